@@ -119,8 +119,8 @@ def _machines(verb: str, parameters: "Parameters", client: "Client", stop: threa
         return None
     from guards.talos.client import TalosClient
 
-    folder = Path(TALOS_FOLDER)
-    return TalosClient(folder, parameters.cluster_namespace, parameters.cluster_name, client.now, stop=stop)
+    talosconfig = Path(TALOS_FOLDER, f"{parameters.cluster_namespace}.{parameters.cluster_name}")
+    return TalosClient(talosconfig, client.now, stop=stop)
 
 
 def _receiver(parameters: "Parameters") -> "Receiver | None":

@@ -26,7 +26,7 @@ from guards.parameters import SCOPES, Parameters, Scope
 GONE_LOOKS = 3
 GONE_PERIOD = timedelta(seconds=30)
 """A Machine is gone when it was absent from so many looks in a row over so long: a label may be edited and put back."""
-OUTCOME_PATIENCE = timedelta(minutes=2)
+OUTCOME_TIMEOUT = timedelta(minutes=2)
 """So long the last word is tried to be stored: the next run must know of it."""
 LONGEST_SENTENCE = 4_000
 """Characters of the last word that are stored: with the commands in it."""
@@ -49,12 +49,12 @@ class LeaseSession:
         self._stored: Memory | None = None
         self._absent: Mapping[str, Streak] = {}
         self._looked_at: datetime | None = None
-        self._said = ""
+        self._last_line = ""
 
     @property
     def why_not(self) -> str | None:
         """Why nothing may be done by this run now; None = the Lease is held."""
-        return None if self.fence.held else (self.fence.lost or self._said or "the Lease is not held")
+        return None if self.fence.held else (self.fence.lost or self._last_line or "the Lease is not held")
 
     def summary_of_acts(self) -> str:
         """What this run did, for its last word; "" = nothing."""
@@ -70,7 +70,7 @@ class LeaseSession:
         """The Memory to go on with: an earlier pod's of this run, or a new one."""
         self._acquire()
         ledger = self.fence.ledger
-        under_way = is_under_way(ledger, self.parameters.workflow_uid)  # `argo retry` gives a new patience
+        under_way = is_under_way(ledger, self.parameters.workflow_uid)  # `argo retry` starts the timeout anew
         if not self.fence.held or ledger.progress is None or not under_way:
             return Memory(started_at=first.taken_at)
         if self.fence.renewed_at is None:
@@ -98,13 +98,13 @@ class LeaseSession:
     def finish(self, look: Look, result: Result) -> str:
         """Store how the step ended, for a while if need be. What its last word has to add when that failed, or ""."""
         self._acquire()
-        until = self._clock.now() + OUTCOME_PATIENCE
+        until = self._clock.now() + OUTCOME_TIMEOUT
         last = replace(self.ledger(look), outcome=self._outcome(look, result))
         while self.fence.held:
             if self.store(replace(last, acts=self.fence.ledger.acts)):
                 return ""
             if self._clock.now() >= until:
-                tried = f"for {format_duration(OUTCOME_PATIENCE)}"
+                tried = f"for {format_duration(OUTCOME_TIMEOUT)}"
                 return f"; this outcome could not be stored in the Lease {tried}: the next run will not know of it"
             self._clock.wait(OUTCOME_RETRY)
         return ""
@@ -173,8 +173,8 @@ class LeaseSession:
         return attempts(workflow, [str(scope) for scope in SCOPES]) <= 1
 
     def _say(self, reason: str) -> None:
-        if reason != self._said:
-            self._said = reason
+        if reason != self._last_line:
+            self._last_line = reason
             self._journal.line(self._clock.now(), f"the Lease: {reason}")
 
 
@@ -182,6 +182,9 @@ class NoLease:
     """Outside of a Workflow: nothing is stored, nothing is taken up."""
 
     renew_every = timedelta.max
+
+    def __init__(self, step: Scope) -> None:
+        self.step = step
 
     def begin(self, first: Snapshot) -> Memory:
         return Memory(started_at=first.taken_at)
@@ -202,13 +205,13 @@ Session = LeaseSession | NoLease
 def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> str:
     """The end of the run, by its exit hook: give the Lease back, with the outcome where no step could store it.
 
-    Tried for OUTCOME_PATIENCE; what to add to the last word when that failed, "" = nothing.
+    Tried for OUTCOME_TIMEOUT; what to add to the last word when that failed, "" = nothing.
     """
     last = None
     if result.exit is not Exit.BUG:  # else how it ended is not established
         run, name = parameters.workflow_uid, parameters.workflow_name
         last = LastRun(run, name, {}, int(result.exit), result.sentence[:LONGEST_SENTENCE], clock.now())
-    until = clock.now() + OUTCOME_PATIENCE
+    until = clock.now() + OUTCOME_TIMEOUT
     while True:
         try:
             Fence(cluster, clock, parameters).release(last)

@@ -27,7 +27,7 @@ LONGEST = 5.0
 """Seconds that one message may take."""
 AGAIN_AFTER = timedelta(minutes=1)
 """From a message that did not arrive to the next try of any."""
-PATIENCE = timedelta(minutes=1)
+DELIVERY_TIMEOUT = timedelta(minutes=1)
 """So long the last message of a run is tried."""
 AT_THE_END = 10.0
 """Seconds between two tries of that one."""
@@ -92,11 +92,11 @@ class Notifier:
             self._tell(look, ending(look.parameters, result, look.now))
 
     def _tell(self, look: Look, message: Message) -> Look:
-        told = look.memory.told
-        if told.get(message.id):
+        delivered = look.memory.told
+        if delivered.get(message.id):
             return look
         look = self._noted(look, message, arrived=False)
-        why_not = self._receiver.send(replace(message, repeat=message.id in told))
+        why_not = self._receiver.send(replace(message, repeat=message.id in delivered))
         if why_not and why_not != self._why_not:
             self._journal.line(self._clock.now(), f"nobody was told “{message.title}”: {why_not}")
         self._why_not = why_not
@@ -119,11 +119,11 @@ def tell_end(clock: Clock, receiver: Receiver, parameters: Parameters, result: R
     """
     message = ending(parameters, result, clock.now())
     ours = ledger is not None and ledger.progress_run == parameters.workflow_uid
-    told = ledger.progress.told if ledger and ledger.progress and ours else {}
-    if told.get(message.id) or (result.exit is Exit.DONE and result.decision is not None):
+    delivered = ledger.progress.told if ledger and ledger.progress and ours else {}
+    if delivered.get(message.id) or (result.exit is Exit.DONE and result.decision is not None):
         return ""
-    message = replace(message, repeat=message.id in told)
-    until = clock.now() + PATIENCE
+    message = replace(message, repeat=message.id in delivered)
+    until = clock.now() + DELIVERY_TIMEOUT
     while why_not := receiver.send(message):
         if clock.now() >= until:
             return f"; nobody was told: {why_not}"

@@ -22,7 +22,6 @@ from guards.kube.observe import Observer
 from guards.kube.ports import Clock
 from guards.lease_session import Session
 from guards.notify import Notifier
-from guards.parameters import Scope
 from guards.remediate import Remediator
 
 OUTAGE_LIMIT = timedelta(minutes=15)
@@ -109,14 +108,13 @@ class OutageTooLong(KubeError):
 
 def supervise(
     poller: Poller,
-    scope: Scope,
     first: Snapshot,
     session: Session,
     remediator: Remediator | None = None,
     notifier: Notifier | None = None,
 ) -> Result:
-    """Watch `scope` until it is rolled, or until a guard says no. `first` is the look the step began with."""
-    memory, snapshot = session.begin(first), first
+    """Watch the session's scope until it is rolled, or until a guard says no. `first`: the look the step began with."""
+    memory, snapshot, scope = session.begin(first), first, session.step
     announced: set[str] = set()
     while True:
         look = advance(memory, snapshot, poller.observer.parameters)

@@ -192,14 +192,14 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
         if refused:
             return refused
     if not in_workflow:
-        return supervise(poller, scope, first, NoLease())
+        return supervise(poller, first, NoLease(scope))
     session = LeaseSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
     if is_under_way(ledger, parameters.workflow_uid):
         poller.reachable(session.take_up)
     remediator = None if only_watches else _remediator(environment, poller, session)
     receiver = environment.receiver
     notifier = Notifier(environment.clock, environment.journal, receiver, session) if receiver else None
-    return supervise(poller, scope, first, session, remediator, notifier)
+    return supervise(poller, first, session, remediator, notifier)
 
 
 def _stored_result(environment: Environment, parameters: Parameters, scope: Scope, ledger: Ledger) -> Result | None:

@@ -18,14 +18,9 @@ from workflows.init.command import EXAMPLES as INIT_EXAMPLES
 from workflows.init.command import init
 from workflows.options import (
     SITE,
-    Context,
-    Kubeconfig,
-    Namespace,
-    SiteFile,
+    Which,
     load_site,
-    management_cluster,
     parameter_flags,
-    target,
 )
 from workflows.plan.command import EXAMPLES as PLAN_EXAMPLES
 from workflows.plan.command import plan
@@ -109,7 +104,7 @@ examples:
 {CODES}""",
 )
 @reported
-def export(
+def export(  # noqa: PLR0913 - a parameter is a flag
     site: Annotated[Path, typer.Option(metavar="FILE", help="Site file; overlay/ is written beside it.")] = SITE,
     check: Annotated[bool, typer.Option("--check", help="Write nothing; say what differs.")] = False,
     diff: Annotated[bool, typer.Option("--diff", help="As --check; show it as a unified diff.")] = False,
@@ -212,12 +207,8 @@ examples:
 )
 @reported
 @parameter_flags()
-def submit(
-    given: dict[str, str],
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    site: SiteFile = None,
+def submit(  # noqa: PLR0913 - a parameter is a flag
+    which: Which,
     watch: Annotated[bool, typer.Option("--watch", help="Print each change until the end; then as --wait.")] = False,
     wait: Annotated[bool, typer.Option("--wait", help="End when the run ends, with its exit code.")] = False,
     timeout: Annotated[str | None, typer.Option(metavar="DURATION", help="Longest time to wait, like 3h.")] = None,
@@ -230,8 +221,8 @@ def submit(
     from workflows.submit import submission
     from workflows.submit import submit as create
 
-    where = target(site, namespace, given)
-    patience = _duration(timeout) if timeout is not None else None
+    where = which.target()
+    limit = _duration(timeout) if timeout is not None else None
     if (watch or wait) and dry_run is not DryRun.NONE:
         raise Problem(Exit.USAGE, "--dry-run starts no run to wait for. Next: leave out --watch and --wait")
     if timeout is not None and not (watch or wait):
@@ -245,16 +236,16 @@ def submit(
 
     if dry_run is DryRun.CLIENT:
         return show(body, " (client dry run)")
-    with management_cluster(kubeconfig, context) as client:
+    with which.connected() as client:
         say(f"{_cluster(where)}  scope {where.parameters.scope}  Workflow namespace {where.namespace}")
         created = create(client, where, body, dry_run=dry_run is DryRun.SERVER)
         show(created, " (server dry run)" if dry_run is DryRun.SERVER else "")
         with status.left_alone():
             if watch:
                 reader = status.reader(client, where, created["metadata"]["name"])
-                status.to_the_end(reader, status.console(stderr=True), patience)
+                status.to_the_end(reader, status.console(stderr=True), limit)
             elif wait:
-                _wait(client, where, created, patience)
+                _wait(client, where, created, limit)
     return None
 
 

@@ -18,7 +18,7 @@ from workflows.overlay import HEADER, KUSTOMIZATION, ROOT, folders, kustomizatio
 from workflows.pool_by_pool import of_pool
 from workflows.site import Image, Site
 
-Theirs = dict[PurePosixPath, tuple[PurePosixPath, Manifest]]
+Kustomizations = dict[PurePosixPath, tuple[PurePosixPath, Manifest]]
 """Path where a kustomization of ours would be -> (path, content) of the user's own in that folder."""
 
 
@@ -93,16 +93,16 @@ def export(site: Site, root: Path, check: bool = False, image: bool = False, onl
     `image`: also the pin in a kustomization of the user's. `only`: the name of a pool, where nothing else is to change.
     Raises HandWritten, Unreadable and OtherImage before it writes at all, Unwritable in the middle.
     """
-    theirs = dict(_theirs(site, root))
-    texts = {path: text for path, text in (rendered(site) | starters(site)).items() if path not in theirs}
-    changes = (*_changes(root, texts), *_left_over(site, root, texts), *_pins(site, root, theirs, image))
+    hand_written = dict(_hand_written(site, root))
+    texts = {path: text for path, text in (rendered(site) | starters(site)).items() if path not in hand_written}
+    changes = (*_changes(root, texts), *_left_over(site, root, texts), *_pins(site, root, hand_written, image))
     changes = tuple(of_pool(changes, only)) if only else changes
     gone = {change.path for change in changes if change.new is None}
     files = {path for folder in folders(site) for path in _files(root, folder)} | texts.keys()
     if not check:
         _write(root, changes)
-    todos = tuple(_todos(site, theirs, files - gone))
-    return Exported(tuple(texts), changes, todos, (*_notes(site, theirs), *_abandoned(site, root)))
+    todos = tuple(_todos(site, hand_written, files - gone))
+    return Exported(tuple(texts), changes, todos, (*_notes(site, hand_written), *_abandoned(site, root)))
 
 
 def _write(root: Path, changes: Iterable[Change]) -> None:
@@ -113,7 +113,7 @@ def _write(root: Path, changes: Iterable[Change]) -> None:
             raise Unwritable(root / change.path, error.strerror) from error
 
 
-def _theirs(site: Site, root: Path) -> Iterator[tuple[PurePosixPath, tuple[PurePosixPath, Manifest]]]:
+def _hand_written(site: Site, root: Path) -> Iterator[tuple[PurePosixPath, tuple[PurePosixPath, Manifest]]]:
     for ours in kustomizations(site):
         for name in kustomize.FILE_NAMES:
             path = ours.with_name(name)
@@ -150,19 +150,19 @@ def _left_over(site: Site, root: Path, texts: dict[PurePosixPath, str]) -> list[
     return [Change(path, old, None) for path, old in ours if path not in texts and old.startswith(HEADER)]
 
 
-def _todos(site: Site, theirs: Theirs, files: set[PurePosixPath]) -> Iterator[Todo]:
+def _todos(site: Site, hand_written: Kustomizations, files: set[PurePosixPath]) -> Iterator[Todo]:
     """`files`: what is there once the export is written."""
     wanted = kustomizations(site)
-    for ours, (path, content) in theirs.items():
+    for ours, (path, content) in hand_written.items():
         beside = {each.name for each in files if each.parent == path.parent}
         todo = Todo(path, kustomize.lacking(wanted[ours], content), kustomize.dangling(content, beside))
         if todo.add or todo.remove:
             yield todo
 
 
-def _pins(site: Site, root: Path, theirs: Theirs, write: bool) -> Iterator[Change]:
+def _pins(site: Site, root: Path, hand_written: Kustomizations, write: bool) -> Iterator[Change]:
     """The image in kustomizations of the user's, where it is another one than the site's."""
-    for path, content in theirs.values():
+    for path, content in hand_written.values():
         seen = [pinned for entry in kustomize.pins(content, site.image.name) if (pinned := kustomize.pinned(entry))]
         others = [each for each in seen if each != site.image.pin]
         if others and not write:
@@ -172,8 +172,8 @@ def _pins(site: Site, root: Path, theirs: Theirs, write: bool) -> Iterator[Chang
             yield Change(path, old, kustomize.with_pin(old, site.image))
 
 
-def _notes(site: Site, theirs: Theirs) -> Iterator[str]:
-    for path, content in theirs.values():
+def _notes(site: Site, hand_written: Kustomizations) -> Iterator[str]:
+    for path, content in hand_written.values():
         for entry in kustomize.pins(content, site.image.name):
             if "newTag" in entry and "digest" in entry:
                 yield (

@@ -69,20 +69,20 @@ class Follower:
 
 def ending(workflow: Object) -> Result | None:
     """None while the Workflow runs. Its outcome is the report's; without one it is not established."""
-    phase, said = text(workflow, "status", "phase"), text(workflow, "status", "message") or "without a message"
+    phase, message = text(workflow, "status", "phase"), text(workflow, "status", "message") or "without a message"
     if phase not in _ENDED:
         return None
     found = reports(workflow)
     if not found:
-        return unknown(f"the Workflow ended as {phase} ({said}) without its report")
+        return unknown(f"the Workflow ended as {phase} ({message}) without its report")
     report = found[-1]
     if text(report, "phase") == "Error" and text(report, "outputs", "exitCode") == "0":  # a store for artifacts is down
         return Result(Exit.DONE, f"{_summary(workflow)}; Argo could not keep the report: {text(report, 'message')}")
     if text(report, "phase") != "Succeeded":
-        said = text(report, "message")
-        return of_message(said) or unknown(f"its report says {said!r}")
+        message = text(report, "message")
+        return of_message(message) or unknown(f"its report says {message!r}")
     if phase != "Succeeded":
-        return unknown(f"its report is good, but the Workflow ended as {phase} ({said})")
+        return unknown(f"its report is good, but the Workflow ended as {phase} ({message})")
     return Result(Exit.DONE, _summary(workflow))
 
 
@@ -92,8 +92,8 @@ def unknown(why: str) -> Result:
 
 
 def _summary(workflow: Object) -> str:
-    told = [step.summary for step in read_steps(workflow) if step.summary]
-    return told[-1] if told else "the rollout is done"
+    summaries = [step.summary for step in read_steps(workflow) if step.summary]
+    return summaries[-1] if summaries else "the rollout is done"
 
 
 def reports(workflow: Object) -> list[dict[str, Any]]:

@@ -31,12 +31,12 @@ def mistakes(root: Node, model: type[BaseModel], error: ValidationError, forms: 
     found: dict[tuple[Place, str], str] = {}
     for problem in sorted(error.errors(), key=lambda problem: len(problem["loc"])):
         place, path = _found(root, problem["loc"])
-        key, said = problem["loc"][-1:], _said(problem, model, forms)
-        found.setdefault((place, f"{key} {said}"), f"{place.path}:{place.line}: {path}: {said}")
+        key, complaint = problem["loc"][-1:], _complaint(problem, model, forms)
+        found.setdefault((place, f"{key} {complaint}"), f"{place.path}:{place.line}: {path}: {complaint}")
     return [found[each] for each in sorted(found, key=lambda each: each[0])]
 
 
-def _said(problem: Any, model: type[BaseModel], forms: Mapping[str, str]) -> str:
+def _complaint(problem: Any, model: type[BaseModel], forms: Mapping[str, str]) -> str:
     kind, context = problem["type"], problem.get("ctx", {})
     if kind == "missing":
         return "missing"

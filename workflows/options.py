@@ -2,7 +2,7 @@
 
 import inspect
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -43,18 +43,38 @@ _OWN_DEFAULT = {
 }
 
 
+@dataclass(frozen=True, slots=True)
+class Which:
+    """Which rollout a command is about, as its flags say. Every field but the first is a flag."""
+
+    given: dict[str, str]
+    """The parameters of a run that were set: name -> text."""
+    kubeconfig: Kubeconfig = None
+    context: Context = None
+    namespace: Namespace = None
+    site: SiteFile = None
+
+    def target(self) -> "Target":
+        return target(self.site, self.namespace, self.given)
+
+    def connected(self) -> "AbstractContextManager[Client]":
+        return management_cluster(self.kubeconfig, self.context)
+
+
 def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Give a command one flag per parameter of a run. It gets those that were set as `given`: name -> text."""
+    """Give a command the flags of `Which` and one per parameter of a run. It gets them as its first argument."""
     knobs = tuple(knob for knob in ASKED if knob.name not in without)
+    _, *shared = inspect.signature(Which).parameters.values()
 
     def decorate(command: Callable[..., None]) -> Callable[..., None]:
         def run(**values: Any) -> None:
             given = {knob.name: _text(value) for knob in knobs if (value := values.pop(knob.field)) is not None}
-            command(given=given, **values)
+            which = Which(given, **{p.name: values.pop(p.name) for p in shared})
+            command(which, **values)
 
-        own = [p for p in inspect.signature(command, eval_str=True).parameters.values() if p.name != "given"]
+        _, *own = inspect.signature(command, eval_str=True).parameters.values()
         flags = [_flag(knob) for knob in knobs]
-        parameters = [p.replace(kind=inspect.Parameter.KEYWORD_ONLY) for p in own] + flags
+        parameters = [p.replace(kind=inspect.Parameter.KEYWORD_ONLY) for p in (*shared, *own)] + flags
         run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
         run.__annotations__ = {p.name: p.annotation for p in parameters}
         run.__doc__, run.__name__ = command.__doc__, command.__name__

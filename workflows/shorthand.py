@@ -56,15 +56,15 @@ def _changed(node: Node, path: tuple[str, ...], change: Callable[[Node], Node]) 
 def _as_text(patch: Node, folder: Path, talos_version: str, mistakes: list[str]) -> Node:
     try:
         text, found = _read(patch, folder)
-        wrong = [(node.place, said) for part in found for node, said in faults(part, talos_version)]
+        wrong = [(node.place, fault) for part in found for node, fault in faults(part, talos_version)]
         wrong += [] if found else [(patch.place, "the patch is empty")]
     except NotYaml as error:
         text, wrong = "", [(error.place, f"the patch is not YAML: {error}")]
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
         text, wrong = "", [(patch.place, f"{folder / patch.text('file')} cannot be read ({reason})")]
-    said = (f"{place.path}:{place.line}: {text}" for place, text in wrong)
-    mistakes += [each for each in said if each not in mistakes]
+    lines = (f"{place.path}:{place.line}: {text}" for place, text in wrong)
+    mistakes += [each for each in lines if each not in mistakes]
     return Node(text, patch.place)
 
 

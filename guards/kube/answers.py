@@ -80,10 +80,10 @@ def resource(answer: Response, what: str, kind: str) -> str:
 def failure(answer: Response, what: str) -> KubeError:
     """The error for a status outside 2xx. Its message keeps the API server's own words."""
     error = _ERRORS.get(answer.status, Unreachable)
-    said = _message(answer.body) or "no message"
+    message = _message(answer.body) or "no message"
     if error is Unauthenticated:
-        said = f"{said} (credentials refused or expired)"
-    return error(f"{what}: HTTP {answer.status}: {said}")
+        message = f"{message} (credentials refused or expired)"
+    return error(f"{what}: HTTP {answer.status}: {message}")
 
 
 def refusal(answer: Response, what: str, doubt: str) -> KubeError:

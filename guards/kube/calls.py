@@ -51,7 +51,6 @@ class Calls:
 
     def read(
         self,
-        method: str,
         path: str,
         what: str,
         *,
@@ -59,8 +58,11 @@ class Calls:
         budget: Budget | None = None,
         passes: frozenset[int] = frozenset(),
     ) -> Response:
-        """A repeatable request until it is answered with a 2xx or one of `passes`, or its time or tries are over."""
-        budget = budget or self.budget()
+        """A repeatable request until it is answered with a 2xx or one of `passes`, or its time or tries are over.
+
+        With a `body` it is a POST that stores nothing, like a review of rights.
+        """
+        method, budget = "GET" if body is None else "POST", budget or self.budget()
         renewed = False
         for attempt in range(self._limits.tries + 1):
             wish: float | None = None

@@ -24,7 +24,7 @@ from guards.kube.pace import READS, WATCHES, Pace
 from guards.kube.ports import Object
 from guards.kube.reviews import Reviews
 from guards.kube.transport import Limits, Response
-from guards.kube.watch import Alarm, Watcher, start
+from guards.kube.watch import Alarm, Collection, Watcher, start
 
 T = TypeVar("T")
 
@@ -86,7 +86,7 @@ class Client:
 
     def _get(self, kind: Kind, version: str, namespace: str, name: str) -> Object:
         what = f"get {_resource(kind)} {namespace and f'{namespace}/'}{name}"
-        answer = self._calls.read("GET", _path(kind, version, namespace, name), what, passes=frozenset({404}))
+        answer = self._calls.read(_path(kind, version, namespace, name), what, passes=frozenset({404}))
         if answer.status == 404 and answers.missing_name(answer) != name:
             self._not_served(kind, what)
         found = _the_one(kind, version, namespace, name)(answers.success(answer, what), what)
@@ -116,7 +116,7 @@ class Client:
         def fetch(token: str) -> Object:
             query = {"limit": str(PAGE)} | _present(labelSelector=labels, **{"continue": token})
             path = f"{_path(kind, version, namespace)}?{urlencode(query)}"
-            answer = self._calls.read("GET", path, what, budget=budget, passes=frozenset({404, 410}))
+            answer = self._calls.read(path, what, budget=budget, passes=frozenset({404, 410}))
             if answer.status == 410 and token:
                 raise Expired
             if answer.status == 404:
@@ -223,7 +223,7 @@ class Client:
             return ("v1",)  # the core group has no other version, and is discovered elsewhere
         what = f"discover {group}"
         try:
-            answer = self._calls.read("GET", f"/apis/{group}", what)
+            answer = self._calls.read(f"/apis/{group}", what)
         except NotFound as error:
             raise NotServed(f"{name}: no API group {group}: is its controller installed? ({error})") from error
         versions = answers.document(answer, what, "v1", "APIGroup").get("versions")
@@ -235,7 +235,7 @@ class Client:
     def _resource_of(self, group: str, version: str, name: str) -> str:
         what = f"discover {group}/{version}"
         try:
-            return answers.resource(self._calls.read("GET", f"/apis/{group}/{version}", what), what, name)
+            return answers.resource(self._calls.read(f"/apis/{group}/{version}", what), what, name)
         except NotFound:
             return ""  # this version went between two questions
 
@@ -255,9 +255,7 @@ class Client:
 
         collection = _path(kind, "", namespace)
         return Watcher(
-            kind,
-            begin,
-            lambda: self._versions.newest(collection),
+            Collection(kind, begin, lambda: self._versions.newest(collection)),
             lambda: self._sleep(max(self.reads.count(), self._watches.count())),
             self._alarm.mark,
             self._clock.monotonic,

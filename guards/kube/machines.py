@@ -123,7 +123,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         addresses=tuple(_addresses(item)),
         hostnames=tuple(name for name in _of_type(item, "Hostname") if _HOST_NAME.fullmatch(name)),
         kubelet_silent=_is_silent(_node_ready(item, version)),
-        remediation_blocked_by=tuple(_hands_off(item, version)),
+        remediation_blocked_by=tuple(_remediation_blockers(item, version)),
         goes_first=annotation(item, DELETE_MACHINE) is not None,
         labels=string_map(item, "labels"),
     )
@@ -210,7 +210,7 @@ def _is_silent(node: Condition) -> bool:
     return node.found and (node.status is Ready.UNKNOWN or node.reason == "NodeDeleted")
 
 
-def _hands_off(item: Object, version: str) -> Iterator[str]:
+def _remediation_blockers(item: Object, version: str) -> Iterator[str]:
     """Marks by which people and MachineHealthChecks claim a Machine; and a Node that is Ready: its disk may be
     full, or a gate wait for storage.
     """

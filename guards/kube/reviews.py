@@ -24,7 +24,7 @@ class Reviews:
         kind = "SubjectAccessReview" if self.account else "SelfSubjectAccessReview"
         body = {"apiVersion": GROUP, "kind": kind, "spec": self._who() | {"resourceAttributes": attributes}}
         # A POST, but one that stores nothing: as repeatable as any read.
-        answer = self.calls.read("POST", f"/apis/{GROUP}/{kind.lower()}s", what, body=body)
+        answer = self.calls.read(f"/apis/{GROUP}/{kind.lower()}s", what, body=body)
         verdict = (answers.document(answer, what, GROUP, kind).get("status") or {}).get("allowed")
         if not isinstance(verdict, bool):
             raise Unreachable(f"{what}: the review has no verdict")

@@ -8,9 +8,10 @@ import json
 import socket
 import ssl
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from urllib3 import BaseHTTPResponse, Timeout
@@ -62,7 +63,7 @@ class Transport:
     def send(self, method: str, url: str, headers: dict[str, str], body: Any = None, *, seconds: float) -> Response:
         """One request and its whole answer, whatever the status, within `seconds`."""
         read = min(self._limits.read, seconds)
-        with self._exchange(method, url, headers, body, read=read, total=seconds) as response:
+        with self._exchange(partial(self._request, method, url, headers, body), read=read, total=seconds) as response:
             return Response(response.status, response.headers, self._read(response))
 
     @contextmanager
@@ -70,7 +71,7 @@ class Transport:
         self, url: str, headers: dict[str, str], *, seconds: float
     ) -> "Iterator[tuple[Response, Iterator[bytes]]]":
         """One GET whose body arrives in pieces for at most `seconds`; the answer's own body is empty."""
-        with self._exchange("GET", url, headers, None, read=seconds, total=seconds) as response:
+        with self._exchange(partial(self._request, "GET", url, headers, None), read=seconds, total=seconds) as response:
             yield Response(response.status, response.headers, b""), iter(lambda: response.read1(_PIECE), b"")
 
     def close(self) -> None:
@@ -81,17 +82,14 @@ class Transport:
             self._brake.close()
 
     @contextmanager
-    def _exchange(
-        self, method: str, url: str, headers: dict[str, str], body: Any, *, read: float, total: float
-    ) -> Iterator[Any]:
+    def _exchange(self, request: Callable[[Timeout], BaseHTTPResponse], *, read: float, total: float) -> Iterator[Any]:
         self._late = False
         timer = threading.Timer(total, self._stop)
         timer.daemon = True
         timer.start()
         response: Any = None
         try:
-            timeout = Timeout(connect=min(self._limits.connect, total), read=read)
-            response = self._request(method, url, headers, body, timeout)
+            response = request(Timeout(connect=min(self._limits.connect, total), read=read))
             yield response
         except (HTTPError, OSError) as error:
             if not self._late:

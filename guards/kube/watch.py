@@ -8,6 +8,7 @@ import random
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
+from dataclasses import dataclass
 
 from guards.kube.access import Kind
 from guards.kube.answers import failure
@@ -55,6 +56,16 @@ class Alarm:
             return changed
 
 
+@dataclass(frozen=True, slots=True)
+class Collection:
+    """The objects of one kind, as far as they are watched."""
+
+    kind: Kind
+    begin: Open
+    listed: Callable[[], int | None]
+    """The resourceVersion of their newest list; None = there was none."""
+
+
 class Watcher:
     """Watches one kind for the life of the process; every failure is survived, and a gap counts as a change.
 
@@ -63,15 +74,13 @@ class Watcher:
 
     def __init__(
         self,
-        kind: Kind,
-        begin: Open,
-        listed: Callable[[], int | None],
+        of: Collection,
         turn: Callable[[], object],
         mark: Callable[[Kind], None],
         monotonic: Callable[[], float],
         stop: threading.Event,
     ) -> None:
-        self._kind, self._begin, self._listed, self._turn, self._mark = kind, begin, listed, turn, mark
+        self._of, self._turn, self._mark = of, turn, mark
         self._monotonic, self._stop = monotonic, stop
         self._bookmark = 0
         self._refused = 0
@@ -94,17 +103,17 @@ class Watcher:
                 self._stop.wait(pause(failures - 1, first=1.0, cap=LONGEST_BACKOFF))
 
     def _once(self) -> None:
-        version = max(self._listed() or 0, self._bookmark)
+        version = max(self._of.listed() or 0, self._bookmark)
         begin_at = version if version > self._refused else None
-        with self._begin(begin_at, random.randint(*SECONDS)) as (answer, pieces):  # noqa: S311
+        with self._of.begin(begin_at, random.randint(*SECONDS)) as (answer, pieces):  # noqa: S311
             if answer.status != 200:
-                self._mark(self._kind)
+                self._mark(self._of.kind)
                 if answer.status == 410:
                     self._refused = version
-                raise failure(answer, f"watch {self._kind}")
+                raise failure(answer, f"watch {self._of.kind}")
             if self._lost:
                 self._lost = False
-                self._mark(self._kind)
+                self._mark(self._of.kind)
             for line in lines(pieces):
                 self._take(line, version)
 
@@ -113,7 +122,7 @@ class Watcher:
         if version:
             self._bookmark = max(self._bookmark, version)
             return
-        self._mark(self._kind)
+        self._mark(self._of.kind)
         if line.startswith(b'{"type":"ERROR"'):
             self._refused = max(begun_at, self._bookmark)
             raise KubeError  # as after every other failure, `run` begins anew

@@ -1,7 +1,7 @@
 """What a fault with a name is: it strikes a pool whose machines are being replaced, and a rule answers it."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from guards.exits import Exit
 from guards.simulator import etcd_faults
@@ -72,6 +72,10 @@ class Fault:
     """It is about a new machine that hangs: `summary` goes on from there."""
     replicas: int = 0
     """Machines that the pool must have; 0 = any number."""
+
+    def under(self, parameters: Mapping[str, str]) -> "Fault":
+        """The same, where it takes these parameters of the run to happen."""
+        return replace(self, parameters=parameters)
 
     @property
     def label(self) -> str:

@@ -1,6 +1,6 @@
 """Faults of a machine that hangs: what a run may do about it, and all that forbids it (the R-rules)."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 
 from guards.core.evidence import NoAnswer
@@ -10,7 +10,6 @@ from guards.simulator import faults
 from guards.simulator.fault import Fault, Stage, hang_at_birth
 from guards.simulator.records import RebootFault
 
-NOTHING: Mapping[str, str] = {}
 TWO = {"maxConcurrentUnavailable": "2"}
 """So that the run goes on although two machines are down."""
 
@@ -46,7 +45,7 @@ def _hook_beside(stage: Stage) -> Callable[[], None]:
     return delete
 
 
-def _stranger(stage: Stage) -> Callable[[], None]:
+def _orphan(stage: Stage) -> Callable[[], None]:
     return partial(faults.stray_control_plane, stage.world)
 
 
@@ -91,16 +90,10 @@ def _lease_taken(stage: Stage) -> Callable[[], None]:
 
 
 def _fault(
-    name: str,
-    rule: str,
-    summary: str,
-    strike: Callable[[Stage], object],
-    expected: Exit = Exit.TIMED_OUT,
-    *,
-    told: Mapping[str, str] = NOTHING,
+    name: str, rule: str, summary: str, strike: Callable[[Stage], object], expected: Exit = Exit.TIMED_OUT
 ) -> Fault:
     """The newcomer hangs. Where it may not be touched, the run ends when it has waited long enough."""
-    return Fault(name, summary, expected, strike, rule, parameters=told, remediates=True, hung=True)
+    return Fault(name, summary, expected, strike, rule, remediates=True, hung=True)
 
 
 REMEDIATION_FAULTS = (
@@ -112,36 +105,34 @@ REMEDIATION_FAULTS = (
     _fault("delete-after-reboot", "act", "it is rebooted in vain, then deleted", broken, Exit.DONE),
     _fault(
         "budget-spent", "R-budget", "a reboot was in vain, and no more may be done", broken, Exit.REFUSED,
-        told={"maxRemediations": "1"},
-    ),
+    ).under({"maxRemediations": "1"}),
     _fault(
         "reboots-only", "R-ladder", "a reboot was in vain, and nothing may be deleted", broken, Exit.REFUSED,
-        told={"remediate": "reboot"},
-    ),
+    ).under({"remediate": "reboot"}),
     _fault(
         "neighbour-down", "R-others", "another machine is down too",
-        hung(lambda stage: partial(faults.not_ready, stage.world, stage.neighbour)), told=TWO,
-    ),
-    _fault("neighbour-updating", "R-updating", "another machine is being updated in place", hung(_updating), told=TWO),
+        hung(lambda stage: partial(faults.not_ready, stage.world, stage.neighbour)),
+    ).under(TWO),
+    _fault("neighbour-updating", "R-updating", "another machine is being updated in place", hung(_updating)).under(TWO),
     _fault(
         "neighbour-deleting", "R-deleting", "somebody deletes another machine, and a hook holds it",
-        hung(_hook_beside), told=TWO,
-    ),
+        hung(_hook_beside),
+    ).under(TWO),
     _fault("restored", "R-restored", "the management cluster is restored from a backup", hung(_restored)),
     _fault(
         "reboot-refused", "R-refused", "Talos refuses to reboot it",
         hung(lambda stage: partial(faults.reboot_fault, stage.world, stage.newcomer, RebootFault.REFUSED)),
         Exit.REFUSED,
     ),
-    _fault("stranger", "R-foreign", "a control-plane machine that nobody owns turns up", hung(_stranger)),
+    _fault("orphan", "R-foreign", "a control-plane machine that nobody owns turns up", hung(_orphan)),
     _fault("hands-off", "R-hands-off", "a person has marked it: skip-remediation", hung(_annotated(SKIP_REMEDIATION))),
     _fault(
         "machine-paused", "R-paused", "a person has paused it",
         hung(lambda stage: partial(faults.pause, stage.world, "Machine", stage.newcomer)),
     ),
     _fault("cluster-held", "R-hold", "a person holds the Cluster", hung(_held)),
-    _fault("down-before", "R-before", "it had been hanging for an hour when the run began", _down_before, told=TWO),
-    _fault("own-node", "R-own-node", "the run's own pod is on it", heals, told={"nodeName": "{newcomer}"}),
+    _fault("down-before", "R-before", "it had been hanging for an hour when the run began", _down_before).under(TWO),
+    _fault("own-node", "R-own-node", "the run's own pod is on it", heals).under({"nodeName": "{newcomer}"}),
     _fault(
         "just-back", "R-sight", "the management API is back just when it counts as stuck", _out_of_sight, Exit.DONE
     ),

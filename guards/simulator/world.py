@@ -23,7 +23,7 @@ HISTORY = 86_400.0
 class World(State):
     """A Cluster with a control plane and MachineDeployments, all settled at the start, and no spare server."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - all by name, all with a default
         self,
         *,
         seed: int = 0,

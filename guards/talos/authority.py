@@ -1,4 +1,4 @@
-"""A machine whose certificate our authority did not issue: whether it is in maintenance mode, or a stranger.
+"""A machine whose certificate our authority did not issue: whether it is in maintenance mode, or foreign.
 
 It is looked at by one more handshake, which verifies nothing, sends neither a request nor our certificate, and is
 believed nothing but this.

@@ -35,7 +35,7 @@ MODES = {
 
 
 class TalosClient:
-    """The machines of the cluster `namespace`/`cluster`; its talosconfig is the file `namespace.cluster` in `folder`.
+    """The machines of one cluster, reached with the credential in the file `talosconfig`.
 
     `now` tells the present instant (`guards.kube.ports.Clock.now`), for certificates and for the stamp of a round.
     `stop`: once set, nothing is rebooted any more.
@@ -43,15 +43,13 @@ class TalosClient:
 
     def __init__(
         self,
-        folder: Path,
-        namespace: str,
-        cluster: str,
+        talosconfig: Path,
         now: Callable[[], datetime],
         limits: Limits | None = None,
         port: int = PORT,
         stop: threading.Event | None = None,
     ) -> None:
-        self._file = folder / f"{namespace}.{cluster}"
+        self._file = talosconfig
         self._now, self._limits, self._port = now, limits or Limits(), port
         self._stop = stop or threading.Event()
 

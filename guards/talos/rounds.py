@@ -25,7 +25,7 @@ _TELLING = (
     NoAnswer.FOREIGN,
 )
 """Of several silent addresses the first of these counts. Unreachable is only who was asked and gives no sign of life
-anywhere: a stranger's is none, and an address that we have no route to (IPv6) tells nothing."""
+anywhere: a foreign one is none, and an address that we have no route to (IPv6) tells nothing."""
 
 
 async def ask_all(targets: Sequence[Target], tls: SSLContext, port: int, limits: Limits) -> dict[str, Found]:
@@ -50,14 +50,14 @@ class _Asked:
     limits: Limits
 
     async def found(self) -> Found:
-        """The machine itself; else its silence; else, where every address belongs to a stranger, the first stranger.
+        """The machine itself; else its silence; else, where every address belongs to a foreign one, the first of those.
 
-        A stranger never hides a silence: a virtual address is answered by another machine just when its own machine
-        hangs. Nor does it use up the machine's time: all addresses are asked side by side.
+        A foreign one never hides a silence: a virtual address is answered by another machine just when its own
+        machine hangs. Nor does it use up the machine's time: all addresses are asked side by side.
         """
         until = _clock() + self.limits.machine
         tasks = [asyncio.create_task(self._at(each, until)) for each in filter(is_ip, self.target.addresses)]
-        strangers: list[Found] = []
+        foreign: list[Found] = []
         silences: list[Unanswered] = []
         try:
             for task in tasks:
@@ -67,15 +67,15 @@ class _Asked:
                 elif self._is_itself(machine):
                     return machine, etcd
                 else:
-                    strangers.append((machine, etcd))
+                    foreign.append((machine, etcd))
         finally:
             for task in tasks:
                 task.cancel()
         if silences:
             telling = _together(silences)
             return telling, telling
-        if strangers:
-            return strangers[0]
+        if foreign:
+            return foreign[0]
         unasked = _unasked(self.target)
         return unasked, unasked
 

@@ -24,13 +24,12 @@ class Caller:
     """Our client and talosctl with one and the same talosconfig."""
 
     management: Management
-    cluster: str
     config: Path
-    """A talosconfig, where our client looks for it."""
+    """A talosconfig."""
 
     def client(self, behind: timedelta = timedelta(0)) -> TalosClient:
         """`behind`: how much our own clock is."""
-        return TalosClient(self.config.parent, "default", self.cluster, lambda: pki.now() - behind)
+        return TalosClient(self.config, lambda: pki.now() - behind)
 
     def reboot(self, machine: Answer, mode: RebootMode) -> None:
         """By our client."""
@@ -119,7 +118,7 @@ class Lab:
         folder.mkdir()
         file = folder / f"default.{self.cluster}"
         file.write_text(config)
-        return Caller(self.management, self.cluster, file)
+        return Caller(self.management, file)
 
     def as_(self, *roles: str) -> Caller:
         return self.caller(talosconfig(self.management, self.cluster, roles))

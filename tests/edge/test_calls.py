@@ -17,7 +17,7 @@ DONE = reply(200, {"done": True})
 
 
 def get(calls: Calls) -> bytes:
-    return calls.read("GET", "/version", "get it").body
+    return calls.read("/version", "get it").body
 
 
 def create(calls: Calls) -> tuple[int, str]:
@@ -43,7 +43,7 @@ def own_headers(request: Request) -> dict[str, str]:
 
 def test_every_request_says_what_it_speaks_and_who_sends_it(calls: Calls, server: Faulty) -> None:
     server.script = [DONE]
-    assert calls.read("POST", "/reviews", "ask", body={"a": 1}).body == b'{"done": true}'
+    assert calls.read("/reviews", "ask", body={"a": 1}).body == b'{"done": true}'
     assert create(calls) == (200, "create it: whether it was done is unknown")
     read, written = server.seen
     assert (read.method, read.path, json.loads(read.body)) == ("POST", "/reviews", {"a": 1})
@@ -125,7 +125,7 @@ def test_a_renewed_credential_costs_no_try(calls: Calls, server: Faulty) -> None
 
 def test_a_status_that_the_caller_expects_is_an_answer(calls: Calls, server: Faulty) -> None:
     server.script = [failure(404, "none")]
-    assert calls.read("GET", "/version", "get it", passes=frozenset({404})).status == 404
+    assert calls.read("/version", "get it", passes=frozenset({404})).status == 404
     with pytest.raises(NotFound, match=r"^get it: HTTP 404: none$"):
         get(calls)
 
@@ -159,10 +159,10 @@ def test_a_write_without_an_answer_names_the_server(calls: Calls, server: Faulty
 def test_calls_that_belong_together_share_one_time(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
     server.script, budget = [DONE], calls.budget()
     fake_time.at += 29
-    assert calls.read("GET", "/version", "get it", budget=budget).status == 200
+    assert calls.read("/version", "get it", budget=budget).status == 200
     fake_time.at += 1
     with pytest.raises(Unreachable) as caught:
-        calls.read("GET", "/version", "get it", budget=budget)
+        calls.read("/version", "get it", budget=budget)
     assert str(caught.value) == f"get it: {server.url}: no answer within 30s"
     assert len(server.seen) == 1
 

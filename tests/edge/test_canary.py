@@ -138,7 +138,7 @@ def test_the_key_of_a_talosconfig_is_planted_when_it_is_loaded(ears: Ears, tmp_p
     authority = Authority()
     pair = authority.client(["os:operator"])
     (tmp_path / "default.homelab").write_text(talosconfig(authority, client=pair))
-    TalosClient(tmp_path, "default", "homelab", lambda: NOW).credential()
+    TalosClient(tmp_path / "default.homelab", lambda: NOW).credential()
     line = pair.key.decode().splitlines()[1]
     assert leaks(f"says {line}!") != []
     assert leaks(f"says {base64.b64encode(pair.key).decode()}!") != []

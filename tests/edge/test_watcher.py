@@ -11,7 +11,7 @@ import pytest
 from guards.kube.access import CLUSTER, MACHINE, Kind
 from guards.kube.errors import Unreachable
 from guards.kube.transport import Response
-from guards.kube.watch import COALESCE, HEAD, Alarm, Watcher, bookmark, lines, start
+from guards.kube.watch import COALESCE, HEAD, Alarm, Collection, Watcher, bookmark, lines, start
 from tests.edge.conftest import FakeTime
 from tests.edge.wire import event
 
@@ -40,7 +40,7 @@ class Life(threading.Event):
         self.changed: list[Kind] = []
         self.pauses: list[float | None] = []
         turn, now = (lambda: None), self.time.monotonic
-        Watcher(MACHINE, self.begin, lambda: listed, turn, self.changed.append, now, self).run()
+        Watcher(Collection(MACHINE, self.begin, lambda: listed), turn, self.changed.append, now, self).run()
 
     @contextmanager
     def begin(self, version: int | None, seconds: int) -> Iterator[tuple[Response, Iterator[bytes]]]:
@@ -126,7 +126,7 @@ def test_watching_does_not_keep_the_process_alive() -> None:
         stop.set()
         threads.put(threading.current_thread())
 
-    start([Watcher(MACHINE, Life(OK).begin, lambda: None, turn, [].append, lambda: 0, stop)])
+    start([Watcher(Collection(MACHINE, Life(OK).begin, lambda: None), turn, [].append, lambda: 0, stop)])
     assert threads.get(timeout=20).daemon
 
 

@@ -114,7 +114,7 @@ def test_why_a_run_stands_still_is_told_once_in_the_words_of_its_log(uid: str, e
     SCENARIOS["stuck-drain"].prepare(world)
     own = Parameters(cluster_name="homelab", workflow_name="roll-1", workflow_namespace="argo", workflow_uid=uid)
     poller = Poller(Observer(world, world, own), world, Journal(log))
-    assert supervise(poller, Scope.WORKERS, poller.look(), NoLease()).exit is Exit.TIMED_OUT
+    assert supervise(poller, poller.look(), NoLease(Scope.WORKERS)).exit is Exit.TIMED_OUT
     told = [record.body for record in world.all("Event") if isinstance(record, Stored)]
     assert [(event["reason"], event["regarding"]["kind"]) for event in told] == [("RolloutWaits", "Cluster")] * events
     waited = [line.split(None, 1)[1] for line in log.getvalue().splitlines() if "workers: waiting for" in line]

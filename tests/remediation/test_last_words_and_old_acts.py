@@ -212,5 +212,5 @@ def test_a_label_that_is_edited_and_put_back_gives_no_second_reboot() -> None:
 
 
 def test_outside_of_a_workflow_nothing_is_kept_and_the_last_word_stands_as_it_is() -> None:
-    session, look = NoLease(), Look(snapshot(), Memory(started_at=NOON), parameters())
+    session, look = NoLease(Scope.WORKERS), Look(snapshot(), Memory(started_at=NOON), parameters())
     assert session.summary_of_acts() == session.finish(look, Result(Exit.DONE, "done")) == ""

@@ -72,6 +72,6 @@ BUGS = (
     Bug("refused-unseen", "guards/steps.py", "if result.exit is not Exit.REFUSED or not awaited:", "if True:",
         "tests/oracle/test_found.py::test_a_run_may_begin_while_machines_are_reported_one_by_one"),
     Bug("write-tried-again", "guards/kube/calls.py",
-        "answer = self._exchange(method, path, body, self.budget())", "answer = self.read(method, path, what, body=body)",
+        "answer = self._exchange(method, path, body, self.budget())", "answer = self.read(path, what, body=body)",
         "tests/edge/test_writes.py::test_a_write_with_unknown_outcome_is_sent_once"),
 )  # fmt: skip

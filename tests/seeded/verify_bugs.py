@@ -91,7 +91,7 @@ BUGS = (
     Bug(
         "v-health-unseen",
         f"{R}health.py",
-        'yield finding("health-override", workers, place, text, next=look, level=Level.WARNING)',
+        'yield warning("health-override", workers, place, text, next=look)',
         "pass",
         D + "test_a_health_override_that_cannot_be_seen_is_a_warning",
     ),
@@ -230,7 +230,7 @@ BUGS = (
     Bug(
         "v-secret-still-encrypted",
         f"{R}secrets.py",
-        "elif any(each.by_flux is None for each in mine):",
+        "elif any(each.by_flux is None for each in subjects):",
         "elif False:",
         twin("plain-secret-build.still"),
     ),

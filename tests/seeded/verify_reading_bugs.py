@@ -323,8 +323,8 @@ BUGS = (
     Bug(
         "v-since-gone-is-green",
         COMMAND,
-        "    if missing:\n        said",
-        "    if False:\n        said",
+        "    if missing:\n        message",
+        "    if False:\n        message",
         f"{T}test_since.py::test_a_commit_that_is_not_there_is_bad_usage_with_the_command_that_brings_it",
     ),
     Bug(

@@ -128,7 +128,7 @@ def test_the_cluster_is_the_one_that_was_named_and_its_client_hears_of_a_signal(
 def test_only_a_step_that_may_act_talks_to_the_machines(
     verb: str, allowed: int, talks: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("guards.talos.client.TalosClient", lambda *rest, stop=None: (*rest[1:3], stop))
+    monkeypatch.setattr("guards.talos.client.TalosClient", lambda file, _now, stop=None: (str(file), stop))
     worlds: list[Any] = []
 
     def run_step(_verb: str, world: Any, _parameters: object) -> Any:
@@ -140,4 +140,4 @@ def test_only_a_step_that_may_act_talks_to_the_machines(
     client: Any = SimpleNamespace(now=None)
     stop = threading.Event()
     assert entry._step(command, client, Journal(), stop) == 0
-    assert worlds[0].talos == (("default", "homelab", stop) if talks else None)
+    assert worlds[0].talos == (("/var/run/capi-rollout/talos/default.homelab", stop) if talks else None)

@@ -45,6 +45,7 @@ class Session:
     """What is kept in the Lease, and when."""
 
     stored: list[datetime] = field(default_factory=list)
+    step = Scope.WORKERS
     renew_every: timedelta = timedelta(seconds=60)
 
     def begin(self, first: Snapshot) -> Memory:
@@ -66,7 +67,7 @@ def supervised(world: World, monkeypatch: pytest.MonkeyPatch, *verdicts: Verdict
     monkeypatch.setattr(run, "decide", lambda _look, scope: left.pop(0) if scope is Scope.WORKERS else None)
     polls, out = poller(world)
     session: Any = Session()
-    return run.supervise(polls, Scope.WORKERS, world.seen(), session), session, out.getvalue().splitlines()
+    return run.supervise(polls, world.seen(), session), session, out.getvalue().splitlines()
 
 
 def test_it_looks_again_until_a_verdict_ends_it(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -97,5 +98,5 @@ def test_progress_lets_the_next_look_come_sooner(monkeypatch: pytest.MonkeyPatch
 
     monkeypatch.setattr(run, "decide", replaced)
     session: Any = Session()
-    run.supervise(poller(world)[0], Scope.WORKERS, world.seen(), session)
+    run.supervise(poller(world)[0], world.seen(), session)
     assert world.forgiven == [0, 21]

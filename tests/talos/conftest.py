@@ -33,7 +33,7 @@ class Lab:
         return self.folder / "default.homelab"
 
     def client(self, limits: Limits = PATIENT) -> TalosClient:
-        return TalosClient(self.folder, "default", "homelab", lambda: NOW, limits, self.machines.port)
+        return TalosClient(self.folder / "default.homelab", lambda: NOW, limits, self.machines.port)
 
     def machine(self, hostname: str, *addresses: str, member: int = 0xC1) -> Apid:
         """A healthy machine that listens at these addresses, with a certificate for them."""

@@ -167,7 +167,7 @@ def test_a_machine_that_dies_before_it_greets_is_not_connected_to(lab: Lab) -> N
 
 def test_after_a_signal_nothing_is_rebooted(lab: Lab) -> None:
     machine, stop = lab.machine("cp-1", HOME), threading.Event()
-    client = TalosClient(lab.folder, "default", "homelab", lambda: NOW, PATIENT, lab.machines.port, stop)
+    client = TalosClient(lab.folder / "default.homelab", lambda: NOW, PATIENT, lab.machines.port, stop)
     with closing(client.connect(ITSELF)) as channel:
         stop.set()
         with pytest.raises(Unproven, match="told to stop"):

@@ -175,7 +175,7 @@ def test_a_client_certificate_that_has_expired_for_the_machine_is_denied(lab: La
     old = lab.authority.client(["os:operator"], NOW - 9 * DAY, NOW - DAY)
     lab.file.write_text(talosconfig(lab.authority, client=old))
     at_home(lab)
-    client = TalosClient(lab.folder, "default", "homelab", lambda: NOW - 2 * DAY, PATIENT, lab.machines.port)
+    client = TalosClient(lab.folder / "default.homelab", lambda: NOW - 2 * DAY, PATIENT, lab.machines.port)
     answer = client.ask([target("cp-1", HOME)]).machines["uid-cp-1"]
     assert not isinstance(answer, Answer)
     assert answer.why is NoAnswer.DENIED

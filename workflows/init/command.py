@@ -21,7 +21,7 @@ examples:
 
 
 @reported
-def init(
+def init(  # noqa: PLR0913 - a parameter is a flag
     kubeconfig: Kubeconfig = None,
     context: Context = None,
     namespace: Namespace = None,

@@ -10,11 +10,13 @@ import typer
 from guards.exits import Exit
 from guards.parameters import Scope
 from workflows.console import Output, Problem, emit, reported
-from workflows.options import Context, Kubeconfig, Namespace, SiteFile, management_cluster, parameter_flags, target
+from workflows.options import (
+    Which,
+    parameter_flags,
+)
 from workflows.status.command import console, reader
 
 if TYPE_CHECKING:
-    from workflows.options import Target
     from workflows.plan.ahead import Ahead
     from workflows.plan.document import Commits, Plan
     from workflows.plan.files import Files
@@ -43,11 +45,7 @@ class Form(StrEnum):
 @reported
 @parameter_flags()
 def plan(
-    given: dict[str, str],
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    site: SiteFile = None,
+    which: Which,
     git: Annotated[
         str | None,
         typer.Option(metavar="COMMITS", help="As if these were applied: A..B, A.., or A for all since then."),
@@ -61,10 +59,10 @@ def plan(
     from workflows.plan.document import of_cluster, of_files
 
     files = _read(git) if git else None
-    if files and not (kubeconfig or context):
+    if files and not (which.kubeconfig or which.context):
         found: Plan | Commits = of_files(files)
     else:
-        found = of_cluster(_look_ahead(kubeconfig, context, target(site, namespace, given), files))
+        found = of_cluster(_look_ahead(which, files))
     _tell(found, output)
     raise typer.Exit(found.exit)
 
@@ -91,12 +89,13 @@ def _read(commits: str) -> "Files":
         raise Problem(Exit.REFUSED, f"{error}. Next: python -m workflows verify .") from error
 
 
-def _look_ahead(kubeconfig: str | None, context: str | None, where: "Target", files: "Files | None") -> "Ahead":
+def _look_ahead(which: Which, files: "Files | None") -> "Ahead":
     from guards.kube.lease import Unreadable
     from workflows.plan.ahead import certificate_ends, look_ahead
 
+    where = which.target()
     everything = replace(where, parameters=where.parameters.model_copy(update={"scope": Scope.ALL}))
-    with management_cluster(kubeconfig, context) as client:
+    with which.connected() as client:
         try:
             ahead = look_ahead(reader(client, everything), where.parameters, files)
         except Unreadable as error:

@@ -66,11 +66,11 @@ def read(folder: str, commits: str) -> Files:
 
 
 def _objections(after: Tree, before: Tree, since: str, rolled: Rolled) -> tuple[Insight, ...]:
-    said: dict[tuple[str, str], Finding] = {}
+    findings: dict[tuple[str, str], Finding] = {}
     for found in _findings(after, before, since, rolled):
-        said.setdefault((found.rule, found.text), found)  # several pools may be told the same
+        findings.setdefault((found.rule, found.text), found)  # several pools may be told the same
     of_versions = (insight for place, changes in rolled.items() for insight in _versions(after, place, changes))
-    return worst_first((*map(_insight, said.values()), *of_versions))
+    return worst_first((*map(_insight, findings.values()), *of_versions))
 
 
 def _findings(after: Tree, before: Tree, since: str, rolled: Rolled) -> Iterator[Finding]:

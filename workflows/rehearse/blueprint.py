@@ -105,17 +105,19 @@ def _seconds(duration: timedelta | None) -> float | None:
 
 def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
     """A cluster as far as the site file describes it, and what had to be assumed."""
-    told, workers = cluster.control_plane, cluster.workers
-    control_plane = Pool(name=told.name, replicas=told.replicas) if told else Pool(name=f"{cluster.name}-cp")
+    described, workers = cluster.control_plane, cluster.workers
+    control_plane = (
+        Pool(name=described.name, replicas=described.replicas) if described else Pool(name=f"{cluster.name}-cp")
+    )
     pools = [Pool(name=apart(pool.name, control_plane), replicas=pool.replicas) for pool in workers]
-    assumed = [f"{EXAMPLE_SIZE} control-plane machines"] if told is None else []
+    assumed = [f"{EXAMPLE_SIZE} control-plane machines"] if described is None else []
     if not workers:
         pools = [Pool(name=f"{cluster.name}-workers")]
         assumed.append(f"{EXAMPLE_SIZE} workers")
     blueprint = Blueprint(
         cluster=cluster.name,
         namespace=cluster.namespace,
-        version=patch_version(told.version if told else ""),
+        version=patch_version(described.version if described else ""),
         control_plane=control_plane,
         workers=tuple(pools),
         parameters=defaults_of(site, cluster.namespace, cluster.name),

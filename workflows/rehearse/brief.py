@@ -97,11 +97,11 @@ def _ending(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
 
 def _remarks(rehearsal: Rehearsal) -> Iterator[str]:
     """What a rule had to say on the way, each rule once."""
-    heard = set()
+    rules_seen = set()
     for line in rehearsal.lines:
         rule = RULE.search(line.text)
-        if rule and rule[1] not in heard and not line.text.startswith("exit "):
-            heard.add(rule[1])
+        if rule and rule[1] not in rules_seen and not line.text.startswith("exit "):
+            rules_seen.add(rule[1])
             yield f"  {clock(line.elapsed)}  {line.text.strip()}"
 
 

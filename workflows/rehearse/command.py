@@ -8,10 +8,10 @@ from typer.core import TyperCommand
 
 from guards.exits import Exit
 from workflows.console import Output, Problem, emit, reported, say
-from workflows.options import Context, Kubeconfig, Namespace, SiteFile, checked, parameter_flags
+from workflows.options import Which, checked, parameter_flags
 
 if TYPE_CHECKING:
-    from workflows.rehearse.rehearsal import Rehearsal
+    from workflows.rehearse.blueprint import Blueprint
     from workflows.rehearse.source import Source
 
 EXAMPLES = """\b
@@ -62,8 +62,8 @@ def _faults() -> list[str]:
 
 @reported
 @parameter_flags(without=("tcpGeneration",))
-def rehearse(
-    given: dict[str, str],
+def rehearse(  # noqa: PLR0913 - a parameter is a flag
+    which: Which,
     scenario: Annotated[
         str | None,
         typer.Argument(
@@ -72,7 +72,6 @@ def rehearse(
             autocompletion=_playable,
         ),
     ] = None,
-    site: SiteFile = None,
     from_cluster: Annotated[
         bool, typer.Option("--from-cluster", help="Read pools, pace and parameters from the management cluster.")
     ] = False,
@@ -85,9 +84,6 @@ def rehearse(
         typer.Option(metavar="NAME[@POOL]", help="What goes wrong; may be repeated.", autocompletion=_faults),
     ] = None,
     only: Annotated[str | None, typer.Option(metavar="POOL", help="The commit changes this pool alone.")] = None,
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
     seed: Annotated[int, typer.Option(help="Another one, other durations; the same one, the same timeline.")] = 0,
     api: Annotated[str, typer.Option(metavar="v1beta2|v1beta1", help="Version the simulated API speaks.")] = "v1beta2",
     log: Annotated[bool, typer.Option("--log", help="Every line that the steps of the run say.")] = False,
@@ -97,11 +93,11 @@ def rehearse(
 
     Ends with the exit code of the run: 3 also when it would not begin, because a rollout of your pools cannot work.
     """
-    from workflows.rehearse.own import example
+    from workflows.rehearse.own import Settings, commit, example
     from workflows.rehearse.show import show
     from workflows.rehearse.source import Source
 
-    source = Source(site, from_cluster, snapshot, kubeconfig, context, namespace)
+    source, given = Source(which, from_cluster, snapshot), which.given
     of_own = source.given or save or fault or only or "clusterName" in given
     if scenario is None and not of_own:
         return _list(output)
@@ -113,22 +109,18 @@ def rehearse(
         if scenario is not None:
             rehearsal = example(scenario, seed, api, given)
         else:
-            rehearsal = _own(source, given, fault or [], only, save, seed, api)
+            rehearsal = commit(_blueprint(source, save), fault or [], only, Settings(given, seed, api), source.typed)
     except ValueError as error:
         raise Problem(Exit.USAGE, f"{str(error).rstrip('?')}. Next: python -m workflows rehearse") from error
     show(rehearsal, output.value, log=log)
     raise typer.Exit(rehearsal.exit)
 
 
-def _own(
-    source: "Source", given: dict[str, str], faults: list[str], only: str | None, save: Path | None, seed: int, api: str
-) -> "Rehearsal":
-    """A commit on the cluster that was asked for."""
+def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
+    """The cluster that was asked for; also written to `save`."""
     from workflows.rehearse import blueprint
-    from workflows.rehearse.own import commit
-    from workflows.rehearse.play import flags
 
-    cluster = source.blueprint(given)
+    cluster = source.blueprint()
     if save is not None:
         try:
             blueprint.save(cluster, save)
@@ -137,9 +129,7 @@ def _own(
         except OSError as error:
             raise Problem(Exit.REFUSED, f"{save}: cannot be written ({error.strerror})") from error
         say(f"{save}: {cluster.cluster}, without secrets. Next: python -m workflows rehearse --snapshot {save}")
-    chosen = [f"--only {only}"] if only else []
-    typed = [*source.typed, *chosen, *(f"--fault {fault}" for fault in faults), *flags(given)]
-    return commit(cluster, faults, only, given, typed=" ".join(typed), seed=seed, api=api)
+    return cluster
 
 
 def _list(output: Output) -> None:

@@ -30,10 +30,10 @@ class NothingToRehearse(Exception):
     """The cluster is none that a run would watch. The text says why."""
 
 
-def blueprint(cluster: ManagementCluster, clock: Clock, asked: Parameters, told: dict[str, str]) -> Blueprint:
+def blueprint(cluster: ManagementCluster, clock: Clock, asked: Parameters, run_parameters: dict[str, str]) -> Blueprint:
     """Its pools as they are now, at the pace of their machines so far. Raises guards.kube.errors, NothingToRehearse.
 
-    `told`: parameters of its runs.
+    `run_parameters`: parameters of its runs.
     """
     everything = asked.model_copy(update={"scope": Scope.ALL})
     snapshot = Observer(cluster, clock, everything).look()
@@ -52,7 +52,7 @@ def blueprint(cluster: ManagementCluster, clock: Clock, asked: Parameters, told:
         version=patch_version(snapshot.pools_of(Scope.CONTROL_PLANE)[0].version),
         control_plane=control_plane,
         workers=tuple(pool.model_copy(update={"name": apart(pool.name, control_plane)}) for pool in workers),
-        parameters=told,
+        parameters=run_parameters,
     )
 
 

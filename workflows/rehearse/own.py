@@ -3,13 +3,14 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from guards.parameters import Scope
+from guards.parameters import Parameters, Scope
 from guards.simulator.catalogue import FAULTS
 from guards.simulator.fault import Fault, Stage, newcomer
 from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.simulation import Simulation
 from workflows.hints import did_you_mean
 from workflows.rehearse.blueprint import EXAMPLE_SIZE, Blueprint, Pool
-from workflows.rehearse.play import Play, acts, flags, perform, rehearse, told
+from workflows.rehearse.play import Play, acts, flags, perform, rehearse, run_parameters
 from workflows.rehearse.rehearsal import Rehearsal
 
 EXAMPLE = Blueprint(
@@ -25,6 +26,15 @@ class Struck:
 
     fault: Fault
     pool: Pool
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """Parameters of the run that were given, and how the management cluster is simulated."""
+
+    given: Mapping[str, str]
+    seed: int
+    api: str
 
 
 def _fault_of(name: str, what: str = "fault", others: Iterable[str] = ()) -> Fault:
@@ -45,28 +55,23 @@ def example(name: str, seed: int = 0, api: str = "v1beta2", given: Mapping[str, 
     cluster = EXAMPLE.model_copy(update={"control_plane": control_plane})
     pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE.workers[0]
     typed = " ".join((name, *flags(given or {})))
-    return perform(
-        _play(cluster, [Struck(fault, pool)], [pool], given or {}, fault.name, fault.story, typed, seed, api)
-    )
+    staged = _staged(cluster, [Struck(fault, pool)], [pool], Settings(given or {}, seed, api))
+    return perform(Play(fault.name, fault.story, typed, seed, *staged))
 
 
 def commit(
-    blueprint: Blueprint,
-    faults: Sequence[str],
-    only: str | None,
-    given: Mapping[str, str],
-    *,
-    typed: str,
-    seed: int = 0,
-    api: str = "v1beta2",
+    blueprint: Blueprint, faults: Sequence[str], only: str | None, settings: Settings, source: Sequence[str]
 ) -> Rehearsal:
-    """A commit for all pools in scope, or for one, and these faults. ValueError. `given`: parameters of the run."""
+    """A commit for all pools in scope, or for one, and these faults. ValueError. `source`: the blueprint's flags."""
+    given = settings.given
     pools = _rolling(blueprint, given.get("scope", ""), only)
     struck = [_struck(fault, blueprint, pools) for fault in faults]
     sizes = ", ".join(f"{pool.name} ({pool.replicas})" for pool in reversed(pools))
     wrong = "".join(f"; {each.fault.story} ({each.pool.name})" for each in struck)
-    summary = f"a commit replaces {sizes}{wrong}{_told_besides(blueprint, struck, given)}"
-    return perform(_play(blueprint, struck, pools, given, blueprint.cluster, summary, typed, seed, api))
+    summary = f"a commit replaces {sizes}{wrong}{_other_parameters(blueprint, struck, given)}"
+    chosen = [f"--only {only}"] if only else []
+    typed = " ".join((*source, *chosen, *(f"--fault {fault}" for fault in faults), *flags(given)))
+    return perform(Play(blueprint.cluster, summary, typed, settings.seed, *_staged(blueprint, struck, pools, settings)))
 
 
 def _struck(text: str, blueprint: Blueprint, rolling: Sequence[Pool]) -> Struck:
@@ -105,25 +110,17 @@ def _rolling(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, 
     return _places(blueprint).get(scope, blueprint.pools)
 
 
-def _play(
-    blueprint: Blueprint,
-    struck: Sequence[Struck],
-    pools: Sequence[Pool],
-    given: Mapping[str, str],
-    name: str,
-    summary: str,
-    typed: str,
-    seed: int,
-    api: str,
-) -> Play:
-    """A commit gives these pools the next patch of Kubernetes, and the faults strike. `given`: the run's parameters."""
-    parameters = told(_parameters(blueprint, struck, given))
-    world = blueprint.simulation(seed, api, remediator=acts(parameters))
+def _staged(
+    blueprint: Blueprint, struck: Sequence[Struck], pools: Sequence[Pool], settings: Settings
+) -> tuple[Simulation, Parameters]:
+    """A commit gives these pools the next patch of Kubernetes, and the faults strike."""
+    parameters = run_parameters(_parameters(blueprint, struck, settings.given))
+    world = blueprint.simulation(settings.seed, settings.api, remediator=acts(parameters))
     for pool in pools:
         world.change(pool.name, version=_next_patch(blueprint.version))
     for each in struck:
         each.fault.strike(Stage(world, world.pool(each.pool.name), parameters.stuck_after.total_seconds()))
-    return Play(name, summary, typed, seed, world, parameters)
+    return world, parameters
 
 
 def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[str, str]) -> dict[str, str]:
@@ -139,7 +136,7 @@ def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[s
     return found | dict(given)
 
 
-def _told_besides(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[str, str]) -> str:
+def _other_parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[str, str]) -> str:
     """What the faults take that the cluster's own runs are not told."""
     own, played = _parameters(blueprint, (), given), _parameters(blueprint, struck, given)
     other = {name: value for name, value in played.items() if own.get(name) != value}

@@ -45,13 +45,13 @@ def rehearse(name: str, seed: int = 0, api: str = "v1beta2", overrides: Mapping[
         near = did_you_mean(name, SCENARIOS) or f", known: {', '.join(SCENARIOS)}"
         raise ValueError(f"there is no scenario {name!r}{near}")
     scenario = SCENARIOS[name]
-    parameters = told({"clusterName": CLUSTER, **scenario.parameters, **(overrides or {})})
+    parameters = run_parameters({"clusterName": CLUSTER, **scenario.parameters, **(overrides or {})})
     simulation = scenario.simulation(seed, api, remediator=acts(parameters))
     typed = " ".join((name, *flags(overrides or {})))
     return perform(Play(name, scenario.summary, typed, seed, simulation, parameters))
 
 
-def told(given: Mapping[str, str]) -> Parameters:
+def run_parameters(given: Mapping[str, str]) -> Parameters:
     """The parameters of a run; one that may touch machines gets an identity."""
     parameters = Parameters.model_validate(given)
     return Parameters.model_validate({"nodeName": NODE, **RUN, **given}) if acts(parameters) else parameters

@@ -8,7 +8,7 @@ from guards.exits import Exit
 from guards.flags import BadInput
 from guards.kube.access import CLUSTER
 from workflows.console import Problem, say
-from workflows.options import SITE, Target, load_site, management_cluster, target
+from workflows.options import SITE, Target, Which, load_site
 from workflows.rehearse import blueprint, live
 from workflows.rehearse.blueprint import Blueprint
 from workflows.rehearse.own import EXAMPLE
@@ -21,40 +21,36 @@ NEXT = "Next: add --from-cluster"
 class Source:
     """What the flags say of it."""
 
-    site: Path | None
+    which: Which
     from_cluster: bool
     snapshot: Path | None
-    kubeconfig: str | None
-    context: str | None
-    namespace: str | None
-    """Of the Workflows."""
 
     @property
     def given(self) -> bool:
-        return bool(self.site or self.from_cluster or self.snapshot)
+        return bool(self.which.site or self.from_cluster or self.snapshot)
 
     @property
     def typed(self) -> list[str]:
         """The same flags again."""
         values = {
-            "--site": self.site, "--snapshot": self.snapshot, "--kubeconfig": self.kubeconfig,
-            "--context": self.context, "--namespace": self.namespace,
+            "--site": self.which.site, "--snapshot": self.snapshot, "--kubeconfig": self.which.kubeconfig,
+            "--context": self.which.context, "--namespace": self.which.namespace,
         }  # fmt: skip
         flags = [f"{flag} {shlex.quote(str(value))}" for flag, value in values.items() if value is not None]
         return [*(["--from-cluster"] if self.from_cluster else []), *flags]
 
-    def blueprint(self, given: dict[str, str]) -> Blueprint:
-        """The cluster. `given`: parameters of the run, among them which. Problem."""
+    def blueprint(self) -> Blueprint:
+        """The cluster. Problem."""
         if self.snapshot is not None:
-            return self._recorded(self.snapshot, given)
+            return self._recorded(self.snapshot)
         if self.from_cluster:
-            return self._live(given)
-        if self.site is None and not SITE.exists() and "clusterName" not in given:
+            return self._live()
+        if self.which.site is None and not SITE.exists() and "clusterName" not in self.which.given:
             return EXAMPLE
-        return self._described(given)
+        return self._described()
 
-    def _recorded(self, path: Path, given: dict[str, str]) -> Blueprint:
-        if self.site or self.from_cluster:
+    def _recorded(self, path: Path) -> Blueprint:
+        if self.which.site or self.from_cluster:
             raise Problem(Exit.USAGE, "--snapshot has it all. Next: leave out --site and --from-cluster")
         try:
             found = blueprint.load(path)
@@ -62,41 +58,44 @@ class Source:
             again = "correct it, or write another one with --from-cluster --save"
             raise Problem(Exit.USAGE, f"{error}. Next: {again}") from error
         own = {"clusterName": found.cluster, "clusterNamespace": found.namespace}
-        if own | given != given | own:
+        if own | self.which.given != self.which.given | own:
             raise Problem(Exit.USAGE, f"{path} is of {found.namespace}/{found.cluster}. Next: leave out --cluster")
         return found
 
-    def _live(self, given: dict[str, str]) -> Blueprint:
-        where = target(self.site, self.namespace, given)
-        with management_cluster(self.kubeconfig, self.context) as client:
+    def _live(self) -> Blueprint:
+        where = self.which.target()
+        with self.which.connected() as client:
             client.served_version(CLUSTER)  # from here an outage is an error, not something to sit out
             try:
-                told = live.parameters_of_runs(client, where.namespace, where.parameters)
-                return live.blueprint(client, client, where.parameters, self._told(where) if told is None else told)
+                of_runs = live.parameters_of_runs(client, where.namespace, where.parameters)
+                return live.blueprint(
+                    client, client, where.parameters, self._defaults(where) if of_runs is None else of_runs
+                )
             except live.NothingToRehearse as error:
                 raise Problem(Exit.REFUSED, f"{error}. Next: kubectl get clusters -A") from error
             except BadInput as error:
                 raise Problem(error.exit, f"WorkflowTemplate in {where.namespace}: {error}") from error
 
-    def _told(self, where: Target) -> dict[str, str]:
+    def _defaults(self, where: Target) -> dict[str, str]:
         """What runs would be told, where no WorkflowTemplate tells it."""
         site, asked = self._site(), where.parameters
-        told = f"as {self.site or SITE} says" if site else "what is usual"
-        say(f"no WorkflowTemplate to be read in namespace {where.namespace}: the run is told {told}")
+        origin = f"as {self.which.site or SITE} says" if site else "what is usual"
+        say(f"no WorkflowTemplate to be read in namespace {where.namespace}: the run is told {origin}")
         return blueprint.defaults_of(site, asked.cluster_namespace, asked.cluster_name) if site else {}
 
     def _site(self) -> Site | None:
-        return load_site(self.site or SITE) if self.site or SITE.exists() else None
+        return load_site(self.which.site or SITE) if self.which.site or SITE.exists() else None
 
-    def _described(self, given: dict[str, str]) -> Blueprint:
+    def _described(self) -> Blueprint:
         """By the site file, as far as it does."""
-        where = target(self.site, self.namespace, given).parameters
+        where = self.which.target().parameters
         key = (where.cluster_namespace, where.cluster_name)
         site = self._site()
         found = next((each for each in site.clusters if (each.namespace, each.name) == key), None) if site else None
         if site is None or found is None:
             raise Problem(Exit.USAGE, f"no site file tells what {'/'.join(key)} is made of. {NEXT}")
-        told, assumed = blueprint.of_site(site, found)
+        described, assumed = blueprint.of_site(site, found)
         if assumed:
-            say(f"{self.site or SITE} does not say how large {found.name} is: {', '.join(assumed)} are assumed. {NEXT}")
-        return told
+            path = self.which.site or SITE
+            say(f"{path} does not say how large {found.name} is: {', '.join(assumed)} are assumed. {NEXT}")
+        return described

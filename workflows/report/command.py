@@ -7,8 +7,11 @@ import typer
 
 from guards.exits import Exit
 from workflows.console import Output, Problem, emit, reported
-from workflows.options import Context, Kubeconfig, Namespace, SiteFile, management_cluster, parameter_flags, target
-from workflows.status.command import WHICH, reader
+from workflows.options import (
+    Which,
+    parameter_flags,
+)
+from workflows.status.command import OF_A_RUN, reader
 from workflows.status.layout import columns
 
 EXAMPLES = """\b
@@ -27,14 +30,10 @@ class Form(StrEnum):
 
 
 @reported
-@parameter_flags(without=WHICH)
+@parameter_flags(without=OF_A_RUN)
 def report(
-    given: dict[str, str],
+    which: Which,
     run: Annotated[str | None, typer.Argument(metavar="RUN", help="Which; the latest that has ended.")] = None,
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    site: SiteFile = None,
     output: Annotated[Form, typer.Option("-o", "--output", help="Form of the result on stdout.")] = Form.TEXT,
 ) -> None:
     """Tell one run after the fact: which machine went when, what came in its place, and what held it up."""
@@ -43,8 +42,8 @@ def report(
     from workflows.report.remains import NothingLeft, remains
     from workflows.report.text import lines, markdown
 
-    where = target(site, namespace, given)
-    with management_cluster(kubeconfig, context) as client:
+    where = which.target()
+    with which.connected() as client:
         try:
             found = compose(remains(reader(client, where), run or ""))
         except NothingLeft as error:

@@ -7,9 +7,9 @@ from itertools import groupby
 from guards.core.verdict import RULE
 from guards.kube.fields import created
 from guards.kube.ports import Object
+from workflows.report.log import lasted, log_of, pods
 from workflows.report.record import Line, Mark, Report, Slot, Step
 from workflows.report.remains import Remains
-from workflows.report.said import lasted, pods, said
 from workflows.report.slots import slots
 from workflows.status.document import run_status
 from workflows.status.run import read_run
@@ -18,7 +18,7 @@ from workflows.status.run import read_run
 def compose(found: Remains) -> Report:
     """Raises Malformed."""
     run = read_run(found.workflow)
-    log, steps = said(found.workflow), tuple(_steps(found.workflow))
+    log, steps = log_of(found.workflow), tuple(_steps(found.workflow))
     ended = run.ended_at or max((step.ended_at for step in steps), default=created(found.workflow))
     snapshot = found.now.look.snapshot
     places = slots(log, ended, [machine for machine in snapshot.machines if machine.created_at >= run.created_at])
@@ -48,12 +48,12 @@ def _steps(workflow: Object) -> Iterator[Step]:
 
 def _findings(log: Iterable[Line]) -> Iterator[Mark]:
     """What a rule had to say, each text once, and the last word of a step that ended the run."""
-    told = set()
+    listed = set()
     for line in log:
         text, ended = line.text.strip().partition(" Brake: ")[0].rstrip("."), line.text.startswith("exit ")
         rule = RULE.search(text)
-        if line.at is not None and (rule or ended) and text not in told:
-            told.add(text)
+        if line.at is not None and (rule or ended) and text not in listed:
+            listed.add(text)
             yield Mark(at=line.at, what=text, rule=rule[1] if rule else "", grave=ended)
 
 

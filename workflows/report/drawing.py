@@ -103,11 +103,11 @@ def _bar(axis: _Axis, span: Span, y: int) -> str:
     least = 8 if span.state is State.DOWN else 1.5  # the machine that has ended a run was down for no time in it
     x, width = axis.x(span.since), max(least, axis.x(span.until) - axis.x(span.since) - 1)
     why = f": {span.waits_for}" if span.waits_for else ""
-    told = f"{span.machine} {span.state}{why}, {about(span.time)} from {span.since:%H:%M:%S}"
+    tooltip = f"{span.machine} {span.state}{why}, {about(span.time)} from {span.since:%H:%M:%S}"
     high = 3 if span.state is State.READY else BAR
     top = y + 12 - high / 2
     box = f'x="{x}" y="{top}" width="{width:.1f}" height="{high}" rx="1.5"'
-    return f'<rect class="{CLASSES[span.state]}" {box}><title>{escape(told)}</title></rect>'
+    return f'<rect class="{CLASSES[span.state]}" {box}><title>{escape(tooltip)}</title></rect>'
 
 
 def _pins(axis: _Axis, report: Report, height: int) -> Iterator[str]:

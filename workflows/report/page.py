@@ -8,7 +8,7 @@ from statistics import median
 from workflows.report.drawing import CLASSES, drawing
 from workflows.report.record import Line, Mark, Report
 from workflows.report.style import STYLE
-from workflows.report.text import HEADING, cells, clock, mark, outcome, said, started
+from workflows.report.text import HEADING, cells, clock, mark, outcome, sentence_and_brake, started
 from workflows.status.screen import about
 
 POLICY = "default-src 'none'; style-src 'unsafe-inline'"
@@ -28,7 +28,7 @@ def page(report: Report) -> str:
 
 
 def _head(report: Report) -> Iterator[str]:
-    sentence, brake = said(report)
+    sentence, brake = sentence_and_brake(report)
     yield f"<h1>{escape(report.namespace)}/{escape(report.cluster)}</h1>"
     yield f'<p class="quiet">Run {escape(report.run.name)}, {escape(started(report))}</p>'
     yield f'<p class="outcome{" bad" * (report.run.exit != 0)}">{mark(report)} {escape(outcome(report))}</p>'

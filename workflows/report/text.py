@@ -20,7 +20,7 @@ SIGNS = re.compile(r"([\\`*_\[\]<>|#])")
 
 def lines(report: Report, width: int = sys.maxsize) -> Iterator[str]:
     """All of it but the log. `width`: of the terminal; only commands are longer, which must stay whole to be copied."""
-    sentence, brake = said(report)
+    sentence, brake = sentence_and_brake(report)
     yield from _wrapped(f"{report.namespace}/{report.cluster}   run {report.run.name}, {started(report)}", "  ", width)
     yield from _wrapped(f"{mark(report)} {outcome(report)}: {printable(sentence, 2_000)}", "  ", width)
     yield from (f"    {command}" for command in brake)
@@ -38,7 +38,7 @@ def lines(report: Report, width: int = sys.maxsize) -> Iterator[str]:
 
 def markdown(report: Report) -> Iterator[str]:
     """For a ticket, or a wiki."""
-    sentence, brake = said(report)
+    sentence, brake = sentence_and_brake(report)
     yield f"## {_escaped(report.namespace)}/{_escaped(report.cluster)}: {mark(report)} {outcome(report)}"
     yield from ("", _escaped(sentence), "")
     yield f"Run `{report.run.name}`, {started(report)}. {when(report)}."
@@ -73,7 +73,7 @@ def outcome(report: Report) -> str:
     return f"exit code {report.run.exit} after {about(report.ended_at - report.began_at)}"
 
 
-def said(report: Report) -> tuple[str, tuple[str, ...]]:
+def sentence_and_brake(report: Report) -> tuple[str, tuple[str, ...]]:
     """The last sentence, and the commands of the brake where it has some (guards.core.rollout.brake)."""
     sentence, _, brake = report.run.sentence.partition(" Brake: ")
     typed = brake.partition(" (release with ")[0]

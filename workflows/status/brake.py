@@ -9,9 +9,9 @@ import typer
 from guards.exits import Exit
 from guards.naming import PAUSED_ANNOTATION
 from workflows.console import Problem, reported
-from workflows.options import Context, Kubeconfig, SiteFile, management_cluster, parameter_flags, target
+from workflows.options import Which, parameter_flags
 from workflows.program import as_typed
-from workflows.status.command import WHICH, reader
+from workflows.status.command import OF_A_RUN, reader
 
 if TYPE_CHECKING:
     from guards.core.model import Pool, Snapshot
@@ -29,21 +29,15 @@ Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask.")]
 
 
 @reported
-@parameter_flags(without=WHICH)
-def brake(
-    given: dict[str, str],
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    site: SiteFile = None,
-    yes: Yes = False,
-) -> None:
+@parameter_flags(without=OF_A_RUN)
+def brake(which: Which, yes: Yes = False) -> None:
     """Pause every pool whose machines are being replaced, with your own rights. `release` takes exactly that back."""
     from guards.core.rollout.brake import moving
     from workflows.status import pause
     from workflows.status.insights import ours
 
-    where = target(site, None, given)
-    with management_cluster(kubeconfig, context) as client:
+    where = which.target()
+    with which.connected() as client:
         snapshot = reader(client, where).look().look.snapshot
         pools = moving(snapshot)
         if not pools:
@@ -54,20 +48,14 @@ def brake(
 
 
 @reported
-@parameter_flags(without=WHICH)
-def release(
-    given: dict[str, str],
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    site: SiteFile = None,
-    yes: Yes = False,
-) -> None:
+@parameter_flags(without=OF_A_RUN)
+def release(which: Which, yes: Yes = False) -> None:
     """Take back what `brake` has paused, and nothing else: Cluster API goes on replacing machines."""
     from guards.core.look import is_ready
     from workflows.status import pause
 
-    where = target(site, None, given)
-    with management_cluster(kubeconfig, context) as client:
+    where = which.target()
+    with which.connected() as client:
         snapshot = reader(client, where).look().look.snapshot
         found = pause.braked(client, snapshot)
         ours = {pool: who for pool, who in found.items() if who}

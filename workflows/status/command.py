@@ -13,7 +13,10 @@ from guards.exits import Exit
 from guards.kube.access import CLUSTER
 from guards.parameters import ASKED
 from workflows.console import Output, Problem, emit, ending, reported, say
-from workflows.options import Context, Kubeconfig, Namespace, SiteFile, management_cluster, parameter_flags, target
+from workflows.options import (
+    Which,
+    parameter_flags,
+)
 from workflows.program import as_typed
 from workflows.status.layout import columns, wrapped
 
@@ -24,7 +27,7 @@ if TYPE_CHECKING:
     from workflows.options import Target
     from workflows.status.situation import Reader, Situation
 
-WHICH = tuple(knob.name for knob in ASKED if knob.name not in ("clusterName", "clusterNamespace"))
+OF_A_RUN = tuple(knob.name for knob in ASKED if knob.name not in ("clusterName", "clusterNamespace"))
 """All parameters of a run but those that say which Cluster."""
 
 STATUS_EXAMPLES = """\b
@@ -70,21 +73,17 @@ class Stream(StrEnum):
 
 
 @reported
-@parameter_flags(without=WHICH)
+@parameter_flags(without=OF_A_RUN)
 def status(
-    given: dict[str, str],
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    site: SiteFile = None,
+    which: Which,
     output: Annotated[Form, typer.Option("-o", "--output", help="Form of the result on stdout.")] = Form.TABLE,
 ) -> None:
     """Say how a cluster is: what is being replaced, what it waits for, how long it will take, and what needs you."""
     from workflows.status.document import document
     from workflows.status.show import show
 
-    where = target(site, namespace, given)
-    with management_cluster(kubeconfig, context) as client:
+    where = which.target()
+    with which.connected() as client:
         found = document(reader(client, where).look())
     if output in (Form.TABLE, Form.WIDE):
         return show(found, console(), wide=output is Form.WIDE)
@@ -92,13 +91,9 @@ def status(
 
 
 @reported
-@parameter_flags(without=WHICH)
+@parameter_flags(without=OF_A_RUN)
 def watch(
-    given: dict[str, str],
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    site: SiteFile = None,
+    which: Which,
     arm_brake: Annotated[
         bool, typer.Option("--arm-brake", help="At a breach pause the pools of its scope, without asking.")
     ] = False,
@@ -107,44 +102,34 @@ def watch(
     """Follow the run that is under way, whoever started it, and end as it ends; without one, wait for the next."""
     from workflows.status.armed import armed
 
-    where = target(site, namespace, given)
-    with management_cluster(kubeconfig, context) as client, left_alone():
+    where = which.target()
+    with which.connected() as client, left_alone():
         to_the_end(reader(client, where), console(), act=armed(client, _braked) if arm_brake else None, form=output)
 
 
 @reported
-@parameter_flags(without=WHICH)
-def explain(
-    given: dict[str, str],
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    site: SiteFile = None,
-) -> None:
+@parameter_flags(without=OF_A_RUN)
+def explain(which: Which) -> None:
     """Say in one paragraph why it is not moving, and what to type next."""
     from workflows.status.explain import explanation
 
-    where = target(site, namespace, given)
-    with management_cluster(kubeconfig, context) as client:
+    where = which.target()
+    with which.connected() as client:
         paragraph, commands = explanation(reader(client, where).look())
     typer.echo("\n".join([*wrapped(paragraph, columns(), ""), *(f"  {as_typed(command)}" for command in commands)]))
 
 
 @reported
-@parameter_flags(without=WHICH)
+@parameter_flags(without=OF_A_RUN)
 def runs(
-    given: dict[str, str],
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    site: SiteFile = None,
+    which: Which,
     output: Annotated[Output, typer.Option("-o", "--output", help="Form of the result on stdout.")] = Output.TABLE,
 ) -> None:
     """List the runs of a cluster, the newest first: who started them, how long they took, how they ended."""
     from workflows.status.runs import remembered, rows, runs_of
 
-    where = target(site, namespace, given)
-    with management_cluster(kubeconfig, context) as client:
+    where = which.target()
+    with which.connected() as client:
         found = runs_of(client, where.namespace, where.parameters)
         now = client.now() + client.server_ahead()
         last = "" if found else remembered(reader(client, where).lease()[0])
@@ -155,20 +140,14 @@ def runs(
 
 
 @reported
-@parameter_flags(without=WHICH)
-def stop(
-    given: dict[str, str],
-    kubeconfig: Kubeconfig = None,
-    context: Context = None,
-    namespace: Namespace = None,
-    site: SiteFile = None,
-) -> None:
+@parameter_flags(without=OF_A_RUN)
+def stop(which: Which) -> None:
     """Stop the run of a cluster that is at work, or else the next one in the queue. Machines go on being replaced."""
     from guards.core.rollout.brake import commands
     from workflows.status.runs import stop
 
-    where = target(site, namespace, given)
-    with management_cluster(kubeconfig, context) as client:
+    where = which.target()
+    with which.connected() as client:
         now = reader(client, where).look()
         if now.live is None:
             nothing = f"no run of {where.parameters.cluster_name} is under way. Next: python -m workflows runs"

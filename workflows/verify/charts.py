@@ -14,7 +14,7 @@ from workflows.located import Node, Place
 from workflows.reading import NotYaml, documents
 from workflows.verify import shell
 from workflows.verify.files import Files, Worktree, within
-from workflows.verify.findings import Finding, Level, finding, verify_what
+from workflows.verify.findings import Finding, finding, verify_what, warning
 from workflows.verify.kustomize.build import Build
 from workflows.verify.objects import objects_in
 
@@ -88,9 +88,7 @@ class Charts:
             text = (
                 f"the chart {folder} is not rendered, its objects are not verified; `--helm` does it with helm on PATH"
             )
-            build.problems.append(
-                finding("unread", place.path, place, text, next=_verified(folder, release), level=Level.WARNING)
-            )
+            build.problems.append(warning("unread", place.path, place, text, next=_verified(folder, release)))
             return build
         try:
             _take(build, folder, self._rendered(self._helm, folder, release), place)
@@ -106,8 +104,8 @@ class Charts:
         seen = f"{len(folders)} charts are not rendered ({few(folders)})"
         text = f"{seen}, their objects are not verified; `--helm` does it with helm on PATH"
         command = "python -m workflows verify . --helm"
-        said = finding("unread", place.path, place, text, next=command, level=Level.WARNING)
-        return [Build(folders[0], problems=[said])]
+        unread = warning("unread", place.path, place, text, next=command)
+        return [Build(folders[0], problems=[unread])]
 
     def _rendered(self, helm: str, folder: str, release: Release | None) -> str:
         """The manifests. Raises NotRendered."""
@@ -134,8 +132,8 @@ class Charts:
                 raise NotRendered(f"it takes longer than {SECONDS} s") from error
         if done.returncode:
             lines = done.stderr.strip().splitlines() or [f"exit code {done.returncode}"]
-            said = next((line for line in lines if line.startswith("Error: ")), lines[-1])
-            raise NotRendered(said.removeprefix("Error: "))
+            message = next((line for line in lines if line.startswith("Error: ")), lines[-1])
+            raise NotRendered(message.removeprefix("Error: "))
         if len(done.stdout) > MOST:
             raise NotRendered("it makes more than verify reads")
         return done.stdout
@@ -159,10 +157,10 @@ def _not_rendered(folder: str, release: Release | None, place: Place, error: str
     if LACKS_CHARTS in error:
         text = f"the chart {folder} needs charts that are not in this tree, its objects are not verified"
         command = f"helm dependency build {shell.path(folder)}"
-        return finding("unread", place.path, place, text, next=command, level=Level.WARNING)
+        return warning("unread", place.path, place, text, next=command)
     if release is None:
         text = f"the chart {folder} cannot be rendered with its own values, its objects are not verified: {error}"
-        return finding("unread", place.path, place, text, next=template, level=Level.WARNING)
+        return warning("unread", place.path, place, text, next=template)
     return finding("build", place.path, place, f"the chart {folder} cannot be rendered: {error}", next=template)
 
 

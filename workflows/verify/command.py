@@ -105,10 +105,10 @@ def _tell(report: "Report", output: Form, folder: str, options: "Options", *, as
             Exit.USAGE, f"{where}: no YAML files outside of hidden folders, nothing was verified. Next: {hidden}"
         )
     if report.missed:
-        said = f"{few(list(map(shell.printable, report.missed)))}: no YAML file that anything of this tree reads"
+        message = f"{few(list(map(shell.printable, report.missed)))}: no YAML file that anything of this tree reads"
         if len(report.missed) == len(options.only):
-            raise Problem(Exit.USAGE, f"{said}, nothing was verified. Next: python -m workflows verify .")
-        say(said)
+            raise Problem(Exit.USAGE, f"{message}, nothing was verified. Next: python -m workflows verify .")
+        say(message)
     missing = report.unseen if asked else ""
     if text := rendered(report, output, missing):
         typer.echo(text)
@@ -121,8 +121,8 @@ def _tell(report: "Report", output: Form, folder: str, options: "Options", *, as
     if report.count(Level.ERROR):
         raise typer.Exit(Exit.REFUSED)
     if missing:
-        said = shell.printable(f"--since {options.since}: {missing}, nothing was compared with it")
-        raise Problem(Exit.USAGE, f"{said}. Next: {report.fetch or 'git log'}")
+        message = shell.printable(f"--since {options.since}: {missing}, nothing was compared with it")
+        raise Problem(Exit.USAGE, f"{message}. Next: {report.fetch or 'git log'}")
     if not report.objects and not report.unreached:
         raise Problem(
             Exit.USAGE,

@@ -48,8 +48,8 @@ class Commit:
 
     def is_same_in(self, other: "Commit", path: str) -> bool:
         """Whether the file is in both commits the same."""
-        mine, others = (each._files.get(each._behind(each.repository.inside(path))) for each in (self, other))
-        return mine is not None and others is not None and mine[1] == others[1]
+        own, others = (each._files.get(each._behind(each.repository.inside(path))) for each in (self, other))
+        return own is not None and others is not None and own[1] == others[1]
 
     def text(self, path: str) -> str | None:
         name = self._behind(self.repository.inside(path))

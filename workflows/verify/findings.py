@@ -1,6 +1,6 @@
 """What verify says: a finding per place that is wrong, and the catalogue of rules."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from workflows.located import Place
@@ -31,12 +31,14 @@ class Finding:
         return self.text if self.text.startswith(self.object) else f"{self.object}: {self.text}"
 
 
-def finding(
-    rule: str, what: Object | str, place: Place, text: str, *, next: str = "", level: Level = Level.ERROR
-) -> Finding:
-    """Without a `next` of its own: open the file at the line."""
+def finding(rule: str, what: Object | str, place: Place, text: str, *, next: str = "") -> Finding:
+    """An error. Without a `next` of its own: open the file at the line."""
     command = next or f"${{EDITOR:-vi}} +{place.line} {shell.path(place.path)}"
-    return Finding(rule, level, place, str(what), text, command)
+    return Finding(rule, Level.ERROR, place, str(what), text, command)
+
+
+def warning(rule: str, what: Object | str, place: Place, text: str, *, next: str = "") -> Finding:
+    return replace(finding(rule, what, place, text, next=next), level=Level.WARNING)
 
 
 def verify_what(prints: str) -> str:

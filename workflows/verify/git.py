@@ -194,9 +194,9 @@ def git(folder: str, *arguments: str, settings: Mapping[str, str] | None = None)
     if b"promisor remote" in done.stderr:
         raise _left_behind()
     if done.returncode:
-        said = done.stderr.decode(errors="replace").strip() or arguments[-1]
+        message = done.stderr.decode(errors="replace").strip() or arguments[-1]
         advice = _ADVICE.search(done.stderr)  # whose repository it is, in the containers of a CI
-        raise NoCommit(f"git {arguments[0]}: {said}".splitlines()[0], advice[1].decode() if advice else "")
+        raise NoCommit(f"git {arguments[0]}: {message}".splitlines()[0], advice[1].decode() if advice else "")
     return done.stdout.decode(errors="surrogateescape")
 
 

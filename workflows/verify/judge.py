@@ -129,9 +129,9 @@ def judge(folder: str, options: Options | None = None) -> Report:
     finally:
         if repository:
             repository.close()
-    told = [each for each in found if not options.only or each.place.path in options.only]
+    reported = [each for each in found if not options.only or each.place.path in options.only]
     return Report(
-        tuple(_in_order(told)),
+        tuple(_in_order(reported)),
         len(tree.paths),
         len(_judged(tree, reached=True)),
         unseen,
@@ -139,7 +139,7 @@ def judge(folder: str, options: Options | None = None) -> Report:
         same,
         len(_judged(tree, reached=False)),
         len(files.left_out),
-        len(set(found)) - len(set(told)),
+        len(set(found)) - len(set(reported)),
         tuple(sorted(options.only - {*tree.paths, *tree.used, *files.left_out})),
     )
 

@@ -3,6 +3,7 @@
 import os
 import re
 from collections.abc import Callable
+from dataclasses import replace
 
 from workflows.kustomize import FILE_NAMES
 from workflows.located import Node, Place
@@ -112,5 +113,5 @@ class Sources:
         return found
 
     def _say(self, place: Place, text: str, level: Level = Level.ERROR) -> None:
-        said = finding("not-yaml", place.path, place, f"{text}; nothing after it is verified", level=level)
-        self.problems.setdefault(place.path, []).append(said)
+        not_yaml = replace(finding("not-yaml", place.path, place, f"{text}; nothing after it is verified"), level=level)
+        self.problems.setdefault(place.path, []).append(not_yaml)

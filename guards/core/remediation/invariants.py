@@ -86,8 +86,8 @@ def _is_well(machine: Machine, answers: Round) -> bool:
     seen = machine.ready is Ready.TRUE and not (machine.stale or machine.unread)
     untouched = machine.deleting_since is None and not (machine.updating or machine.unmet or machine.foreign)
     settled = machine.available is Ready.TRUE or machine.scope is Scope.CONTROL_PLANE
-    said = answers.machines.get(machine.uid)
-    return seen and untouched and settled and isinstance(said, Answer) and said.stage in ("booting", "running")
+    answer = answers.machines.get(machine.uid)
+    return seen and untouched and settled and isinstance(answer, Answer) and answer.stage in ("booting", "running")
 
 
 def _keeps_quorum(target: Machine, others: list[Machine], answers: Round) -> bool:

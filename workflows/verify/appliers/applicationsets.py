@@ -67,11 +67,11 @@ def _generate(item: Object) -> str:
 def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
     """With what of the set is not known: the same for each of its Applications, and told once."""
     if any(each.judged for each in applier.objects):
-        said = [
+        unread = [
             finding("unread", item, place, f"{text}, and verify does not follow it", next=_generate(item))
             for place, text in _unknown(item, open_)
         ]
-        applier.builds = [replace(build, problems=[*build.problems, *said]) for build in applier.builds]
+        applier.builds = [replace(build, problems=[*build.problems, *unread]) for build in applier.builds]
     return applier
 
 

@@ -45,7 +45,7 @@ class ArgoCd:
         return _spot(self.by, self.config)
 
     @property
-    def heard(self) -> set[str]:
+    def files(self) -> set[str]:
         """Files whose settings are in the ConfigMap as it is applied, or would be."""
         return self.by.files if any(build.folders for build in self.by.builds) else {self.config.path}
 
@@ -57,8 +57,8 @@ class ArgoCds:
         self._found: dict[tuple[ArgoCd | None, str], list[Node]] = {}
         patches = [*filter(_is_config, written)]
         self.known = [ArgoCd(each, item) for each in appliers for item in _configs(each, patches)]
-        heard = {path for each in self.known for path in each.heard} if len(self.known) > 1 else set[str]()
-        self._documents = [each for each in documents if each.place.path not in heard]
+        claimed = {path for each in self.known for path in each.files} if len(self.known) > 1 else set[str]()
+        self._documents = [each for each in documents if each.place.path not in claimed]
 
     def of(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
         """The one that applies the item; None stands for one whose ConfigMap is not in the tree.

@@ -222,5 +222,5 @@ def _printed(item: Object) -> str:
 
 def _unread(build: Build, item: Object, at: Node, text: str) -> list[Finding]:
     judged = [str(each) for each in build.objects if each.judged]
-    said = f"{text} ({few(judged)}), and verify does not follow it"
-    return [finding("unread", item, at.place, said, next=_manifests(item))] if judged else []
+    message = f"{text} ({few(judged)}), and verify does not follow it"
+    return [finding("unread", item, at.place, message, next=_manifests(item))] if judged else []

@@ -80,7 +80,7 @@ class Context:
         patched = {item.root.place: item for item in reversed(self.known) if item.group == FLUX_SOURCE}
         for item in patched.values():
             found.setdefault((item.kind, item.name), set()).add(item.root.text("spec", "ignore"))
-        return {source: said.pop() for source, said in found.items() if len(said) == 1}
+        return {source: candidates.pop() for source, candidates in found.items() if len(candidates) == 1}
 
     @cached_property
     def _addresses(self) -> set[str]:

@@ -15,7 +15,7 @@ from workflows.verify.appliers.places import address
 from workflows.verify.appliers.substitution import Variables
 from workflows.verify.charts import Release, as_text
 from workflows.verify.files import YAML
-from workflows.verify.findings import Level, finding, verify_what
+from workflows.verify.findings import finding, verify_what, warning
 from workflows.verify.kustomize import transforms
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.objects import FLUX, FLUX_HELM, Object
@@ -146,9 +146,7 @@ def _substitute(item: Object, build: Build, around: list[Object], context: Conte
     if variables.guessed:
         text = f"{few(sorted(variables.guessed))} may come from {few(variables.unknown)}, which verify does not read"
         place = item.place("spec", "postBuild", "substituteFrom")
-        build.problems.append(
-            finding("unread", item, place, text, next=_built(item, build.folder), level=Level.WARNING)
-        )
+        build.problems.append(warning("unread", item, place, text, next=_built(item, build.folder)))
 
 
 def release(item: Object, around: list[Object], context: Context) -> Applier:

@@ -87,8 +87,8 @@ def _files(git: Node, context: Context) -> Iterator[Values]:
         if path and not any(context.places.path_of(file, each) for each in unwanted):
             content = next(iter(context.sources.documents(file) or []), _NOTHING)
             for each in content.items() or [content]:
-                said = {key: node.plain() for key, node in each.entries().items()}
-                yield said | _path_values(git, os.path.dirname(path) or ".", filename=os.path.basename(path))
+                entries = {key: node.plain() for key, node in each.entries().items()}
+                yield entries | _path_values(git, os.path.dirname(path) or ".", filename=os.path.basename(path))
 
 
 def _patterns(entries: list[Node]) -> list[list[str]]:

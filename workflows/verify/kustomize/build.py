@@ -1,6 +1,6 @@
 """What one kustomization, folder or chart makes, and what is wrong with it."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from workflows.located import Node, Place
@@ -58,7 +58,7 @@ class Build:
     def unread(self, place: Place, text: str, level: Level = Level.ERROR) -> None:
         self.partial |= level is Level.WARNING
         command = verify_what(self.prints or f"kustomize build {shell.path(self.folder)}")
-        self.problems.append(finding("unread", place.path, place, text, next=command, level=level))
+        self.problems.append(replace(finding("unread", place.path, place, text, next=command), level=level))
 
 
 def _united(some: list[T], more: list[T]) -> list[T]:

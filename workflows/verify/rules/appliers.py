@@ -11,7 +11,7 @@ from guards.kube.access import CLUSTER
 from workflows.located import Node, Place
 from workflows.verify import shell
 from workflows.verify.appliers.model import Applier, Elsewhere
-from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.kustomize.transforms import Move
 from workflows.verify.objects import Key, Object, objects_in
 from workflows.verify.rules import topology
@@ -52,7 +52,7 @@ def unread(tree: Tree) -> Iterator[Finding]:
             for why in topology.unseen(tree, applier, item):
                 text = f"its control plane and MachineDeployments are made from a ClusterClass, and {why}"
                 look = f"python -m workflows plan --cluster {shell.name(item.name, 'CLUSTER')}"
-                yield finding("unread", item, node.place, text, next=look, level=Level.WARNING)
+                yield warning("unread", item, node.place, text, next=look)
 
 
 def elsewhere(tree: Tree) -> Iterator[Finding]:
@@ -65,7 +65,7 @@ def elsewhere(tree: Tree) -> Iterator[Finding]:
         first = several[0]
         named = few([f"{each.by.name}: {each.what}" for each in several])
         text = f"{kind} applies what is not in this tree ({named}), and verify does not read it"
-        yield finding("unread", first.by, first.at.place, text, next=first.next, level=Level.WARNING)
+        yield warning("unread", first.by, first.at.place, text, next=first.next)
 
 
 def unlisted(tree: Tree) -> Iterator[Finding]:
@@ -77,7 +77,7 @@ def unlisted(tree: Tree) -> Iterator[Finding]:
         for item in objects_in(document):
             if item.judged and not is_component(tree.sources, nearest):
                 text = f"is in no kustomization, expected in `resources` of {nearest}: nobody applies it"
-                yield finding("unlisted", item, item.root.place, text, level=Level.WARNING)
+                yield warning("unlisted", item, item.root.place, text)
 
 
 def ignored(tree: Tree) -> Iterator[Finding]:

@@ -7,7 +7,7 @@ from guards.kube.access import MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
 from guards.naming import WORKFLOW_TEMPLATE
 from workflows.located import Node
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import EVENT_SOURCE, SENSOR, Object
 from workflows.verify.tree import Tree
 
@@ -37,7 +37,7 @@ def _lock(item: Object) -> Iterator[Finding]:
         yield finding("lock", item, item.place(*LOCK, 0, "name"), text, next=EXPORT)
     elif not any(each.text("namespace") for each in locks):
         text = "the lock has no namespace, should have: runs in two namespaces would not share it"
-        yield finding("lock", item, item.place(*LOCK, 0), text, next=EXPORT, level=Level.WARNING)
+        yield warning("lock", item, item.place(*LOCK, 0), text, next=EXPORT)
 
 
 def _per_cluster(entry: Node) -> bool:

@@ -13,7 +13,7 @@ from workflows.located import Node
 from workflows.manifests import SYNC_WAVE
 from workflows.verify.appliers.argo_cds import SETTINGS, ArgoCd
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import Object
 from workflows.verify.rules.pairs import depends, pairs, wave
 from workflows.verify.tree import Tree
@@ -71,7 +71,7 @@ def _argo_cd_waits(
             place = workers.place("metadata", "annotations", SYNC_WAVE)
             text = f"no {SETTINGS} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK}"
             look = f"kubectl -n argocd get configmap {SETTINGS} -o yaml | grep -A6 {HEALTH_KEY}"
-            yield finding("health-override", workers, place, text, next=look, level=Level.WARNING)
+            yield warning("health-override", workers, place, text, next=look)
 
 
 def _check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:

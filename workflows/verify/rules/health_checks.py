@@ -6,7 +6,7 @@ from datetime import timedelta
 from guards.kube.access import CLUSTER, MACHINE_HEALTH_CHECK
 from guards.kube.errors import Malformed
 from guards.kube.health_checks import health_check_row
-from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import Object
 from workflows.verify.rules import topology
 from workflows.verify.tree import Tree
@@ -22,13 +22,13 @@ FIELDS = {
 def health_checks(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.judged:
         if item.is_a(MACHINE_HEALTH_CHECK) and item.version in FIELDS:
-            yield from _patience(item)
+            yield from _startup_timeout(item)
         elif item.is_a(CLUSTER):
             for each in topology.health_checks(tree, applier, item):
-                yield from _patience(each)
+                yield from _startup_timeout(each)
 
 
-def _patience(item: Object) -> Iterator[Finding]:
+def _startup_timeout(item: Object) -> Iterator[Finding]:
     field = FIELDS[item.version]
     try:
         timeout = health_check_row(item.plain, item.version).startup_timeout
@@ -40,7 +40,7 @@ def _patience(item: Object) -> Iterator[Finding]:
         wanted = f"should be {_minutes(BOOT)} or more, or 0"
         why = "a machine that still boots is deleted, and so is the one after it"
         text = f"{field[-1]} {seen} {_minutes(timeout)} min, {wanted}: {why}"
-        yield finding("health-check", item, item.place(*field), text, level=Level.WARNING)
+        yield warning("health-check", item, item.place(*field), text)
 
 
 def _minutes(time: timedelta) -> str:

@@ -31,9 +31,9 @@ def _workers_of(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
     cluster, pools = cluster_of_control_plane(tree, item), tree.around(applier, _pool_of)
     names = (cluster, "") if cluster else pools.keys() - {NO_POOL}
     found = [each for name in names for each in pools.get(name, [])]
-    mine = [each for each in found if same_namespace(each[1].namespace, item.namespace)]
-    own = [each for each in mine if each[0] is applier]
-    return own or [each for each in mine if each[0].realm == applier.realm]
+    in_namespace = [each for each in found if same_namespace(each[1].namespace, item.namespace)]
+    own = [each for each in in_namespace if each[0] is applier]
+    return own or [each for each in in_namespace if each[0].realm == applier.realm]
 
 
 def _pool_of(item: Object) -> str:

@@ -140,11 +140,11 @@ def _generated(tree: Tree, entry: Node, what: str, seen: set[Place]) -> Iterator
     lists = (entry, *entry.items("secretFrom"))
     environments = [at for each in lists for at, key, _ in sources(each) if not key]
     of_ksops = entry.text("kind") == KSOPS[0]
-    told = {item.path for item in tree.written if item.kind == "Secret"} if of_ksops else set[str]()
+    reported = {item.path for item in tree.written if item.kind == "Secret"} if of_ksops else set[str]()
     for at, file in encrypted_files(Object(entry)) if of_ksops else files_of(entry):
         if _only_manifests(entry, tree.sources.text(file) or ""):
             continue
-        if file not in told and _is_in_the_open(tree, file, environment=at in environments):
+        if file not in reported and _is_in_the_open(tree, file, environment=at in environments):
             command = f"sops --encrypt --in-place {shell.path(file)}"
             name = str(at.value).rpartition("=")[2]
             yield finding("plaintext-secret", what, at.place, f"{name} {MUST}", next=command)

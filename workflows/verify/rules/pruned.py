@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, TALOS_CONTROL_PLANE
-from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.findings import Finding, warning
 from workflows.verify.objects import Object
 from workflows.verify.rules.changes import diff
 from workflows.verify.tree import Tree
@@ -26,13 +26,12 @@ def pruned(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
         if applier.key(item) not in here and _has_machines(item) and _deletes(by.get(applier.identity), item):
             owner = by[applier.identity]
             text = f"no longer applies {item}, and prunes: that deletes all its machines at once"
-            yield finding(
+            yield warning(
                 "parallel-deployments",
                 owner,
                 owner.place(*PRUNES[owner.kind]),
                 text,
                 next=diff(since, item.root.place),
-                level=Level.WARNING,
             )
 
 

@@ -8,7 +8,7 @@ from guards.kube.access import BOOTSTRAP, CLUSTER, CONTROL_PLANE, MACHINE_DEPLOY
 from guards.naming import CLUSTER_LABEL
 from workflows.located import Place
 from workflows.verify import shell
-from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import CLUSTER_CLASS, Object, same_namespace
 from workflows.verify.tree import Tree
 
@@ -112,18 +112,17 @@ def _dangling(tree: Tree, reference: Reference) -> Finding:
     if aside := next((item for _, item in tree.applied if reference.means(item)), None):
         where = f"{aside.root.place.path}:{aside.root.place.line}"
         text = f"refers to {reference}, which is in {where}, and nobody applies that, as far as this tree says"
-        return finding("reference", reference.of, reference.place, text, level=Level.WARNING)
+        return warning("reference", reference.of, reference.place, text)
     there = sorted({str(item) for _, item in tree.applied if reference.is_kind_of(item)})
     if there or reference.group in (BOOTSTRAP, CONTROL_PLANE):
         seen = f"the tree has {few(there, 4)}" if there else "the tree has none"
         return finding("reference", reference.of, reference.place, f"refers to {reference}, which must exist; {seen}")
     group = f".{reference.group}" if reference.group else ""
     namespace, kind = shell.name(reference.namespace, "NAMESPACE"), shell.name(reference.kind.lower() + group, "KIND")
-    return finding(
+    return warning(
         "reference",
         reference.of,
         reference.place,
         f"refers to {reference}, which cannot be checked: no {reference.kind} is in this tree",
         next=f"kubectl -n {namespace} get {kind} {shell.name(reference.name)}",
-        level=Level.WARNING,
     )

@@ -1,11 +1,12 @@
 """Encrypted Secrets: decrypted on the way into the cluster, by whoever applies them."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from workflows.verify import shell
 from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.findings import Finding, Level, finding, warning
 from workflows.verify.kustomize.generators import EXEC, KSOPS, encrypted_files
 from workflows.verify.objects import Object
 from workflows.verify.rules.plaintext import files_of, is_encrypted
@@ -45,9 +46,11 @@ def _generated(tree: Tree, applier: Applier) -> Iterator[Finding]:
         for at, file in files_of(entry):
             if (text := tree.sources.text(file)) and is_encrypted(text):
                 how = "its Kustomization must have decryption.provider: sops" if applier.by_flux else KSOPS_FROM
-                said = f"{at.value} is put in still encrypted: {how}"
+                message = f"{at.value} is put in still encrypted: {how}"
                 level = Level.ERROR if applier.by else Level.WARNING  # it may be Flux, from elsewhere
-                yield finding("secret-build", f"secretGenerator {entry.text('name')}", at.place, said, level=level)
+                yield replace(
+                    finding("secret-build", f"secretGenerator {entry.text('name')}", at.place, message), level=level
+                )
 
 
 def _decrypts(by: Object) -> bool:
@@ -60,14 +63,14 @@ def _is_used(tree: Tree, generator: Object) -> bool:
 
 def _not_decrypted(tree: Tree, item: Object, appliers: list[Applier]) -> Iterator[Finding]:
     """Told where the file is, once: not with those that apply something else."""
-    mine = [each for each in appliers if each in tree.subjects]
+    subjects = [each for each in appliers if each in tree.subjects]
     if not appliers and tree.subjects:
         text = "is encrypted and in no build, must be in `files` of a ksops generator (with Flux: in `resources`)"
         yield finding("secret-build", item, item.place("sops"), text)
-    elif any(each.by_flux is None for each in mine):
+    elif any(each.by_flux is None for each in subjects):
         text = "is applied still encrypted, must be in `files` of a ksops generator instead: Argo CD decrypts nothing"
         yield finding("secret-build", item, item.place("sops"), text)
-    for by in (each.by_flux for each in mine):
+    for by in (each.by_flux for each in subjects):
         if by is not None and not _decrypts(by):
             text = f"applies {item} still encrypted, must have decryption.provider: sops"
             yield finding("secret-build", by, by.place("spec", "decryption"), text)
@@ -92,7 +95,7 @@ def _build_options(tree: Tree, applier: Applier, generator: Object, folder: str)
         options = tree.argo_cds.settings(argo_cd, OPTIONS)
         if not options:
             text = f"Argo CD must build with {flags}, and no {OPTIONS} is in this tree to see it: {DROPPED}"
-            yield finding("secret-build", generator, generator.root.place, text, next=command, level=Level.WARNING)
+            yield warning("secret-build", generator, generator.root.place, text, next=command)
         elif not all(flag in str(options[0].value).split() for flag in FLAGS):
             text = f"{OPTIONS} is {options[0].value!r}, must hold {flags}, for {generator}: {DROPPED}"
             yield finding("secret-build", SETTINGS, options[0].place, text, next=command)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
 from workflows.located import Node
 from workflows.talos import CONTRACT, SUPPORTED, minor
-from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import CONTROL_PLANE_TEMPLATE, Object
 from workflows.verify.rules import topology
 from workflows.verify.rules.references import TEMPLATE, references_of
@@ -63,7 +63,7 @@ def _fit(item: Object, spec: Node, field: tuple[str, ...]) -> Iterator[Finding]:
             f"version is {item.root.text(*field)}, at most v{latest[0]}.{latest[1]} is supported by {_said(spec)}; "
             "fine where the machines run a newer Talos than that"
         )
-        yield finding("talos-version", item, item.place(*field), text, level=Level.WARNING)
+        yield warning("talos-version", item, item.place(*field), text)
 
 
 def _said(spec: Node) -> str:

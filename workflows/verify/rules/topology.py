@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from guards.core.wording import few
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, TALOS_CONTROL_PLANE, Kind
 from guards.kube.rows import deployment_strategy_path
-from workflows.located import Node, Place, written
+from workflows.located import Node, written
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import CLUSTER_CLASS, CONTROL_PLANE_TEMPLATE, Object
 from workflows.verify.rules.references import Reference, templates_of
@@ -100,7 +100,7 @@ def control_plane(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Obj
     strategy = made_from.root.at("spec", "template", "spec", ROLLOUT) if made_from else None
     content = {"replicas": replicas, ROLLOUT: strategy or written(NO_SURGE, replicas.place)}
     version = f"{reference.group}/{CONTROL_PLANE_TEMPLATE.versions[0]}"
-    yield _made(cluster, TALOS_CONTROL_PLANE, "control-plane", version, content, replicas.place)
+    yield _made(cluster, TALOS_CONTROL_PLANE, "control-plane", version, Node(content, replicas.place))
 
 
 def health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
@@ -113,12 +113,12 @@ def health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Obj
     if of_class is None or of_class.at("machineInfrastructure"):
         parts.append(("control-plane", cluster.root.at(*TOPOLOGY, "controlPlane"), of_class))
     for name, own, inherited in parts:
-        mine, theirs = _health_check(own), _health_check(inherited)
-        content = {key: node for key, node in mine.entries().items() if key not in ON} if mine else {}
-        by, check = (cluster, mine) if content else (found, theirs)
-        if by and check and not (mine and "False" in map(mine.text, ON)):
+        in_cluster, in_class = _health_check(own), _health_check(inherited)
+        content = {key: node for key, node in in_cluster.entries().items() if key not in ON} if in_cluster else {}
+        by, check = (cluster, in_cluster) if content else (found, in_class)
+        if by and check and not (in_cluster and "False" in map(in_cluster.text, ON)):
             version = by.root.text("apiVersion")
-            yield _made(cluster, MACHINE_HEALTH_CHECK, name, version, content or check.entries(), check.place)
+            yield _made(cluster, MACHINE_HEALTH_CHECK, name, version, Node(content or check.entries(), check.place))
 
 
 def _health_check(part: Node | None) -> Node | None:
@@ -135,12 +135,12 @@ def deployment(cluster: Object, pool: Node, strategy: Node) -> Object:
     for key in reversed(deployment_strategy_path(cluster.version)[1:]):
         content = Node({key: content}, strategy.place)
     replicas = pool.at("replicas") or Node(None, pool.place)
-    spec = {"replicas": replicas, **content.value}
-    return _made(cluster, MACHINE_DEPLOYMENT, pool.text("name"), cluster.root.text("apiVersion"), spec, replicas.place)
+    spec = Node({"replicas": replicas, **content.value}, replicas.place)
+    return _made(cluster, MACHINE_DEPLOYMENT, pool.text("name"), cluster.root.text("apiVersion"), spec)
 
 
-def _made(cluster: Object, kind: Kind, name: str, version: str, spec: dict[str, Node], place: Place) -> Object:
+def _made(cluster: Object, kind: Kind, name: str, version: str, spec: Node) -> Object:
     """As it would be written out, with the places of what is known."""
     metadata = {"name": f"{cluster.name}-{name}", "namespace": cluster.namespace}
-    head = written({"apiVersion": version, "kind": kind.name, "metadata": metadata}, place)
-    return Object(Node({**head.value, "spec": Node(spec, place)}, place))
+    head = written({"apiVersion": version, "kind": kind.name, "metadata": metadata}, spec.place)
+    return Object(Node({**head.value, "spec": spec}, spec.place))

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONTROL_PLANE
 from workflows.manifests import SYNC_WAVE
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import Object
 from workflows.verify.rules.pairs import depends, number, pairs, wave
 from workflows.verify.tree import Applied, Tree
@@ -58,7 +58,7 @@ def _apart(first: Applied, then: Applied) -> Finding:
         f"nothing between two, and {WHY[then[1].kind]}"
     )
     place = then[1].place("metadata", "annotations", SYNC_WAVE)
-    return finding("waves", then[1], place, text, level=Level.WARNING)
+    return warning("waves", then[1], place, text)
 
 
 def _label(applier: Applier) -> str:

@@ -14,7 +14,7 @@ STAMPED = re.compile(r"(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d) (.*)")
 """As guards.journal writes them. What has no time stands for lines that are not there."""
 
 
-def said(workflow: Object) -> tuple[Line, ...]:
+def log_of(workflow: Object) -> tuple[Line, ...]:
     """In their order. Raises Malformed."""
     began = created(workflow)
     return tuple(_line(step, row, began) for step, pod in pods(workflow) for row in said_by(pod))
