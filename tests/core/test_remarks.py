@@ -122,3 +122,4 @@ def test_outside_of_the_maintenance_windows() -> None:
     assert said(rolling, windows="thu 12:00 1h") == said(snapshot(), windows=closed) == []
     (unknown,) = said(rolling, windows="22:00 6h Nowhere/Land")
     assert unknown.startswith("whether this is in a maintenance window cannot be told here: No time zone")
+    assert unknown.endswith("[window]")

@@ -117,5 +117,6 @@ def test_why_a_run_stands_still_is_told_once_in_the_words_of_its_log(uid: str, e
     assert supervise(poller, poller.look(), NoLease(Scope.WORKERS)).exit is Exit.TIMED_OUT
     told = [record.body for record in world.all("Event") if isinstance(record, Stored)]
     assert [(event["reason"], event["regarding"]["kind"]) for event in told] == [("RolloutWaits", "Cluster")] * events
+    assert all(event["action"] == "Watch" for event in told)
     waited = [line.split(None, 1)[1] for line in log.getvalue().splitlines() if "workers: waiting for" in line]
     assert all(waited[-1] in event["note"] for event in told)

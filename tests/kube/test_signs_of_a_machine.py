@@ -221,6 +221,13 @@ def test_a_kubelet_is_silent_when_its_node_is_unknown_or_gone(
     assert machine_row(machine(version, seen=told), version).kubelet_silent is silent
 
 
+@pytest.mark.parametrize(("status", "silent"), [("Unknown", True), ("False", False)])
+def test_an_older_cluster_api_tells_of_the_kubelet_in_node_healthy(status: str, silent: bool) -> None:
+    wire = before_the_upgrade(machine("v1beta1"))
+    wire["status"]["conditions"] = [{"type": "NodeHealthy", "status": status}]
+    assert machine_row(wire, "v1beta1").kubelet_silent is silent
+
+
 @BOTH
 def test_a_mark_that_no_owner_heeds_claims_nothing(version: str) -> None:
     """A TalosControlPlane does nothing about a MachineHealthCheck's marks; an external remediation does."""

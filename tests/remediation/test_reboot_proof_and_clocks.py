@@ -59,6 +59,7 @@ def test_nothing_is_proven_by_a_recorded_boot_time_that_only_differs(recorded: i
 def test_a_boot_that_began_before_the_act_is_not_its_reboot(ago: int) -> None:
     """It rebooted by itself, and nobody had asked again when the act was sent."""
     assert proof(120, after(-ago)) is not State.PROVEN
+    assert proof(120, after(-ago), clock=ago + 10) is not State.PROVEN, "nor when its clock was set forward too"
 
 
 @pytest.mark.parametrize("booted", [-30, 30, 90, 200, 290])  # half a minute before: the machine's clock is not ours

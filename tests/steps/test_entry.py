@@ -14,6 +14,8 @@ import pytest
 
 from guards import __main__ as entry
 from guards.journal import Journal
+from guards.notify import Receiver
+from guards.parameters import Notify
 from tests.core.builders import parameters
 
 
@@ -122,6 +124,21 @@ def test_the_cluster_is_the_one_that_was_named_and_its_client_hears_of_a_signal(
     assert made == (("a file", "lab"), stop)
 
 
+def environment_of(verb: str, stop: threading.Event, monkeypatch: pytest.MonkeyPatch, **given: str) -> Any:
+    """What a step with these parameters gets to work with."""
+    found: list[Any] = []
+
+    def run_step(_verb: str, environment: Any, _parameters: object) -> Any:
+        found.append(environment)
+        return SimpleNamespace(exit=0)
+
+    monkeypatch.setattr("guards.steps.run_step", run_step)
+    command: Any = SimpleNamespace(verb=verb, parameters=parameters(**given))
+    client: Any = SimpleNamespace(now=None)
+    assert entry._step(command, client, Journal(), stop) == 0
+    return found[0]
+
+
 @pytest.mark.parametrize(
     ("verb", "allowed", "talks"), [("workers", 1, True), ("workers", 0, False), ("preflight", 2, False)]
 )
@@ -129,15 +146,14 @@ def test_only_a_step_that_may_act_talks_to_the_machines(
     verb: str, allowed: int, talks: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("guards.talos.client.TalosClient", lambda file, _now, stop=None: (str(file), stop))
-    worlds: list[Any] = []
-
-    def run_step(_verb: str, world: Any, _parameters: object) -> Any:
-        worlds.append(world)
-        return SimpleNamespace(exit=0)
-
-    monkeypatch.setattr("guards.steps.run_step", run_step)
-    command: Any = SimpleNamespace(verb=verb, parameters=parameters(maxRemediations=str(allowed)))
-    client: Any = SimpleNamespace(now=None)
     stop = threading.Event()
-    assert entry._step(command, client, Journal(), stop) == 0
-    assert worlds[0].talos == (("/var/run/capi-rollout/talos/default.homelab", stop) if talks else None)
+    found = environment_of(verb, stop, monkeypatch, maxRemediations=str(allowed))
+    assert found.talos == (("/var/run/capi-rollout/talos/default.homelab", stop) if talks else None)
+
+
+def test_a_step_notifies_whom_its_parameters_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    stop, given = threading.Event(), {"notify": "ntfy", "notifySecret": "phone", "workflowNamespace": "argo"}
+    assert environment_of("workers", stop, monkeypatch).receiver is None
+    assert environment_of("workers", stop, monkeypatch, **given).receiver == Receiver(
+        Notify.NTFY, "argo/phone", Path("/var/run/capi-rollout/notify/phone")
+    )
