@@ -48,7 +48,16 @@ def test_beside_a_run_of_one_scope_the_other_pool_has_not_come_in_mid_run(scope:
     supervised(simulation, 3, scope=scope)
     now = reader(simulation).look()
     assert len(document(now).pools) == 2
-    assert explanation(now)[0].startswith("control-plane: waiting for TalosControlPlane homelab-cp: ")
+    assert explanation(now)[0].startswith(f"{scope}: waiting for "), "as the step's log, though both pools roll"
+
+
+def test_a_pool_that_no_step_watches_has_no_deadline() -> None:
+    simulation = world("converged")
+    simulation.change("homelab-cp", version="v1.35.9")
+    supervised(simulation, 3, scope="workers")
+    paragraph, _ = explanation(reader(simulation).look())
+    assert paragraph.startswith("control-plane: waiting for ")
+    assert "the run ends at" not in paragraph
 
 
 def test_who_asks_for_one_scope_is_told_of_its_machines_only() -> None:

@@ -115,9 +115,10 @@ def put(simulation: Simulation, workflow: dict[str, Any]) -> str:
 
 def supervised(simulation: Simulation, minutes: float, **arguments: str) -> None:
     """A run watches for so long, as a step does: what it learns is in the Lease."""
-    uid = put(simulation, run("Running", node("workers", "Running"), **arguments))
+    step = Scope.CONTROL_PLANE if arguments.get("scope") == Scope.CONTROL_PLANE else Scope.WORKERS
+    uid = put(simulation, run("Running", node(step.value, "Running"), **arguments))
     own = parameters(workflowName=RUN, workflowNamespace=RUN_NAMESPACE, workflowUid=uid, **arguments)
-    session = LeaseSession(simulation, simulation, Journal(io.StringIO()), own, Scope.WORKERS)
+    session = LeaseSession(simulation, simulation, Journal(io.StringIO()), own, step)
     eyes = Poller(Observer(simulation, simulation, own), simulation, Journal(io.StringIO()))
     until = simulation.now() + timedelta(minutes=minutes)
     snapshot = eyes.look()

@@ -19,7 +19,7 @@ from workflows.status.situation import Situation
 
 def explanation(now: Situation) -> tuple[str, tuple[str, ...]]:
     """(the paragraph, the commands that come next)."""
-    scope = next((scope for scope in now.look.scopes_with_pools if unfinished(now.look.snapshot, (scope,))), None)
+    scope = _waited_for(now)
     reason = next((insight for insight in insights(now) if insight.level is not Level.INFO), None)
     queue = [_reason(insight) for insight in in_the_queue(now)]
     if scope is None and reason is None and not queue:
@@ -34,6 +34,16 @@ def explanation(now: Situation) -> tuple[str, tuple[str, ...]]:
     return " ".join([*sentences, *queue]), reason.commands if reason else _to_look_at(now.look)
 
 
+def _waited_for(now: Situation) -> Scope | None:
+    """The first scope that is not done; before all others the one that a step is watching."""
+    scopes = [scope for scope in now.look.scopes_with_pools if unfinished(now.look.snapshot, (scope,))]
+    return max(scopes, key=lambda scope: _is_watched(now, scope), default=None)
+
+
+def _is_watched(now: Situation, scope: Scope) -> bool:
+    return now.watcher is not None and now.ledger.progress_step == scope
+
+
 def _to_look_at(look: Look) -> tuple[str, ...]:
     """The first machine that is on its way."""
     describe = f"kubectl -n {look.snapshot.cluster.namespace} describe machine"
@@ -43,7 +53,7 @@ def _to_look_at(look: Look) -> tuple[str, ...]:
 def _deadline(now: Situation, scope: Scope, verdict: Verdict) -> Iterator[str]:
     """How long the run that looks will go on waiting."""
     progress = now.look.memory.progress.get(scope)
-    if now.watcher is None or progress is None or verdict.exit is not None:
+    if not _is_watched(now, scope) or progress is None or verdict.exit is not None:
         return
     until = progress.at + now.look.progress_timeout(scope)
     if unseen_since := now.look.memory.outage_since:
