@@ -106,6 +106,13 @@ def test_the_report_tells_what_the_step_could_not(inbox: Inbox, tmp_path: Path) 
     assert len({each.body["id"] for each in inbox.delivered[1:]}) == 1
 
 
+def test_the_report_says_all_that_it_could_not_do(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    world = bench("second-failure")
+    ended(world, world.run())
+    monkeypatch.setattr("guards.steps.release", lambda *_: "; the Lease could not be released")
+    assert "released; nobody was told: " in step(world, receiver(tmp_path), "report").sentence
+
+
 def test_a_receiver_that_is_gone_changes_no_verdict_and_is_told(tmp_path: Path) -> None:
     with closing(Inbox()) as gone:
         to = receiver(tmp_path, url=f"{gone.url}/{SECRET}")

@@ -85,8 +85,10 @@ def peer(name: str) -> str:
     return f"https://{name}.peers:2380"
 
 
-def machine_status(stage: int) -> Message:
+def machine_status(stage: int, *, ready: bool = False) -> Message:
     spec = cosi.MachineStatusSpec.FromString(bytes([0x08, stage]))  # also stages that the .proto does not know
+    if ready:
+        spec.status.ready = True
     return cosi.GetResponse(
         resource=cosi.Resource(
             metadata=cosi.Metadata(type="MachineStatuses.runtime.talos.dev", id="machine"),

@@ -85,10 +85,11 @@ STAGES = "unknown booting installing maintenance running rebooting shutting-down
 @pytest.mark.thorough
 @pytest.mark.parametrize(("number", "stage"), list(enumerate(STAGES.split())))
 def test_stages_have_talos_own_names(lab: Lab, number: int, stage: str) -> None:
-    lab.machine("worker-1", "127.0.0.1").answers["Get"] = machine_status(number)
+    lab.machine("worker-1", "127.0.0.1").answers["Get"] = machine_status(number, ready=True)
     answer = lab.client().ask([target("worker-1", "127.0.0.1", control_plane=False)]).machines["uid-worker-1"]
     assert isinstance(answer, Answer)
     assert answer.stage == stage.replace("-", " ")
+    assert answer.ready is (stage == "running"), "in any other stage its word counts for nothing"
 
 
 def test_etcd_may_fail_while_the_machine_answers(lab: Lab) -> None:
