@@ -42,13 +42,18 @@ def pause_archive() -> Path:
 
 def executor_archive() -> Path:
     """Argo's executor: one static binary."""
-    archive = IMAGES / f"argoexec-{pins()['ARGO_WF_VERSION']}.tar"
+    archive = IMAGES / f"executor-{pins()['ARGO_WF_VERSION']}.tar"
     if not archive.exists():
         single_program(archive, executor_image(), "bin/argoexec", BIN / "argoexec", "argoexec")
     return archive
 
 
 def single_program(archive: Path, reference: str, name: str, program: Path, entrypoint: str) -> None:
+    """With a /tmp for everybody, as distroless images have it: Argo's executor puts a step's manifest there."""
     with tempfile.TemporaryDirectory(dir=IMAGES) as scratch:
         layer = oci.layer_of_files({name: program.read_bytes()}, Path(scratch) / "layer.tar", mode=0o755)
-        oci.write(archive, reference, [layer], {"Entrypoint": [entrypoint]})
+        tmp = Path(scratch, "root/tmp")
+        tmp.mkdir(parents=True)
+        tmp.chmod(0o1777)
+        base = oci.layer_of_folder(tmp.parent, Path(scratch) / "base.tar")
+        oci.write(archive, reference, [base, layer], {"Entrypoint": [entrypoint]})
