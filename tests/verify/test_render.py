@@ -1,6 +1,7 @@
 """Every form of a report, whole: programs read three of them."""
 
 import json
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -14,6 +15,12 @@ from workflows.verify.render import SARIF_SCHEMA, rendered, summary
 WRONG = finding("lock", "Sensor s", Place("50%, a:b\udcff.yaml", 3), "takes\nno lock", next="kubectl get sensor")
 ODD = warning("unread", "lab/X.yaml", Place("lab/X.yaml", 1), "lab/X.yaml is not read")
 REPORT = Report((WRONG, ODD), files=1, objects=2, unseen="no git", fetch="git fetch", unreached=1, left_out=3)
+
+
+@pytest.mark.parametrize("command", [{}, {"next": "kubectl get sensor"}])
+def test_a_warning_differs_from_an_error_in_its_level_alone(command: dict[str, str]) -> None:
+    about = ("lock", "Sensor s", Place("x.yaml", 3), "takes no lock")
+    assert warning(*about, **command) == replace(finding(*about, **command), level=Level.WARNING)
 
 
 def test_a_finding_opens_the_file_at_the_line_unless_it_knows_better() -> None:

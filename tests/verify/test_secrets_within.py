@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.verify.trees import line_of, ruled
+from workflows.verify.rules.literals import secrets_in
 from workflows.verify.rules.plaintext import RESOURCE_SET, plaintext
 
 MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata: {a: b}\n"
@@ -60,3 +61,33 @@ def test_what_a_template_writes_out_is_in_git(entries: str, is_open: bool, tmp_p
     found = ruled(tmp_path, files, plaintext)
     assert ["hunter2" in line_of(each) for each in found] == [True] * is_open
     assert "hunter2" not in str(found)
+
+
+THIRD = """kind: A
+---
+kind: B
+{{/* a comment
+of two lines */}}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: s
+  labels:
+    app: {{ .Release.Name }}
+    tier: {{/* ends
+    below */}}
+    team: ops
+data:
+  user: {{ .Values.user }}
+
+  password: {{ "hunter2" | b64enc }}
+"""
+
+
+@pytest.mark.parametrize("line_end", ["\n", "\r\n"])
+def test_what_is_written_out_keeps_its_value_and_its_line(line_end: str) -> None:
+    (secret,) = secrets_in(THIRD.replace("\n", line_end), "a.yaml")
+    assert secret.root.plain()["metadata"]["labels"] == {"tier": None, "team": "ops"}
+    assert secret.root.plain()["data"] == {"password": "hunter2"}
+    assert (secret.place("data").line, secret.place("data", "password").line) == (17, 19)

@@ -57,12 +57,31 @@ def test_a_slip_is_told_from_another_project(kind: str, version: str, slip: bool
     assert (("malformed", "error") in said(tmp_path)) is slip
 
 
+def test_a_slip_is_told_at_its_line(tmp_path: Path) -> None:
+    written(tmp_path, {"a.yaml": "kind: Sensor\nmetadata: {name: a}\napiVersion: argoporj.io/v1alpha1\n"})
+    assert [each.place.line for each in report(tmp_path).findings if each.rule == "malformed"] == [3]
+
+
 @pytest.mark.parametrize("by", ["", application(), flux("lab", "lab")])
 def test_a_resource_that_git_ignores_builds_nowhere_else(by: str, tmp_path: Path) -> None:
     committed(written(tmp_path, KUSTOMIZED | {"by.yaml": by, ".gitignore": "all.yaml\n"}))
     (found,) = (each for each in report(tmp_path).findings if each.rule == "build")
     assert (found.level, found.place.path) == ("error", f"{tmp_path}/lab/kustomization.yaml")
     assert found.next == f"git check-ignore -v {tmp_path}/lab/all.yaml"
+
+
+@pytest.mark.parametrize(("by", "wrong"), [("", False), (application(), True)])
+def test_only_who_applies_by_hand_may_keep_an_input_out_of_git(by: str, wrong: bool, tmp_path: Path) -> None:
+    generating = "resources: [all.yaml]\nconfigMapGenerator: [{name: a, envs: [a.env]}]\n"
+    files = {"lab/kustomization.yaml": generating, "lab/a.env": "a=b\n", "by.yaml": by, ".gitignore": "a.env\n"}
+    assert (("build", "error") in said(committed(written(tmp_path, KUSTOMIZED | files)))) is wrong
+
+
+def test_where_no_kustomization_is_written_the_ignored_file_is_the_place(tmp_path: Path) -> None:
+    files = {f"top/{path}": text for path, text in KUSTOMIZED.items()}
+    files |= {"by.yaml": flux("top", "top"), ".gitignore": "all.yaml\n"}
+    found = report(committed(written(tmp_path, files))).findings
+    assert [each.place.path for each in found if each.rule == "build"] == [f"{tmp_path}/top/lab/all.yaml"]
 
 
 def test_an_ignored_folder_that_is_asked_for_builds(tmp_path: Path) -> None:
@@ -72,5 +91,5 @@ def test_an_ignored_folder_that_is_asked_for_builds(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("path", ["lab/all.yaml", "lab/templates/all.yaml", "all.yaml"])
 def test_a_chart_at_the_root_hides_nothing_beside_it(path: str, tmp_path: Path) -> None:
-    files = {"Chart.yaml": "name: x\n", "templates/a.yaml": "{{ x", path: SURGING}
+    files = {"Chart.yaml": "name: x\n", "templates/deep/a.yaml": "a: [", path: SURGING}
     assert said(written(tmp_path, files | SETTINGS)) == {SURGE, ("unread", "warning")}

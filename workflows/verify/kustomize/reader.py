@@ -46,7 +46,7 @@ class Reader:
         if text.startswith("%"):
             build.stop(Place(path, 1), "begins with a directive of YAML, which kustomize does not take")
         if crowded := _SEPARATOR.search(text):
-            line = crowded.string.count("\n", 0, crowded.start()) + 1
+            line = text[: crowded.start()].count("\n") + 1
             build.stop(Place(path, line), "`---` is not alone on its line")
         items = [each for document in documents for each in objects_in(document)]
         return [Object(as_text(each.root, "annotations")) for each in items]
