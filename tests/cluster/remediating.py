@@ -22,10 +22,13 @@ CONTROL_PLANE = "cluster.x-k8s.io/control-plane"
 
 
 def install(management: Management, folder: Path) -> None:
-    """Export with remediation enabled, apply permissions and template; nothing differs but the template's name."""
+    """Export with remediation enabled, apply permissions and template; nothing differs but some names."""
     export(load(SITE), folder)
     overlay = folder / "overlay/management"
-    management.apply((overlay / "capi-rollout/rbac.yaml").read_text())
+    rights = list(yaml.safe_load_all((overlay / "capi-rollout/rbac.yaml").read_text()))
+    for binding in (each for each in rights if each["kind"] == "RoleBinding"):
+        binding["metadata"]["name"] += "-remediating"  # else a process that installs later takes our account out
+    management.apply(yaml.safe_dump_all(rights))
     template: Object = yaml.safe_load(management.built(overlay / "argo-workflows"))
     template["metadata"]["name"] = TEMPLATE
     management.apply(json.dumps(template))
