@@ -43,6 +43,12 @@ def test_a_resource_set_is_as_secret_as_what_it_holds(type_: str, held: str, cou
     assert len(ruled(tmp_path / "generated", generated, plaintext)) == count
 
 
+def test_a_harmless_file_of_a_resource_set_excuses_no_other(tmp_path: Path) -> None:
+    generator = f"secretGenerator: [{{name: s, type: {RESOURCE_SET}, files: [a, b]}}]\n"
+    (found,) = ruled(tmp_path, {"kustomization.yaml": generator, "a": MAP, "b": "hunter2"}, plaintext)
+    assert found.text.startswith("b ")
+
+
 @pytest.mark.parametrize(
     ("entries", "is_open"),
     [

@@ -112,3 +112,9 @@ def test_the_kustomizations_of_a_folder(files: dict[str, str], found: dict[str, 
     assert {content.place.line for content in seen.values()} <= {1}
     first = sources.kustomization(str(tmp_path))
     assert (first and first.plain()) == next(iter(found.values()), None)
+
+
+def test_yaml_may_hold_objects_json_when_it_looks_so_and_jsonnet_never(tmp_path: Path) -> None:
+    files = {"a.yaml": "a: 1", "b.json": MANIFEST, "package.json": "{}", "c.jsonnet": MANIFEST}
+    paths = [str(written(tmp_path, files) / name) for name in files]
+    assert Sources(Worktree()).manifests(paths) == paths[:2]
