@@ -3,6 +3,7 @@
 Counted in the world's own truth, not in what the step says.
 """
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -79,6 +80,7 @@ def test_a_crash_at_every_call_around_an_act(step: str, heals: bool, after: bool
 
 
 @pytest.mark.thorough
+@pytest.mark.skipif("mutmut" in sys.modules, reason="it finds the act by its name, which mutmut changes")
 def test_a_crash_at_every_line_of_an_act() -> None:
     with crash_at_line(0, "_try", ACTING) as seen:
         assert bench_of("workers", heals=True).run().exit is Exit.DONE

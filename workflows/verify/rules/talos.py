@@ -56,17 +56,15 @@ def _fit(item: Object, spec: Node, field: tuple[str, ...]) -> Iterator[Finding]:
         return
     oldest, latest = known
     if kubernetes < oldest:
-        text = (
-            f"version is {item.root.text(*field)}, must be v{oldest[0]}.{oldest[1]} or newer for {_talos_version(spec)}"
-        )
+        text = f"version is {item.root.text(*field)}, must be v{oldest[0]}.{oldest[1]} or newer for {_named(spec)}"
         yield finding("talos-version", item, item.place(*field), text)
     elif kubernetes > latest and talos <= newest:
         text = (
-            f"version is {item.root.text(*field)}, at most v{latest[0]}.{latest[1]} is supported by {_talos_version(spec)}; "
+            f"version is {item.root.text(*field)}, at most v{latest[0]}.{latest[1]} is supported by {_named(spec)}; "
             "fine where the machines run a newer Talos than that"
         )
         yield warning("talos-version", item, item.place(*field), text)
 
 
-def _talos_version(spec: Node) -> str:
+def _named(spec: Node) -> str:
     return f"talosVersion {spec.text('talosVersion')} ({spec.place.path}:{spec.value['talosVersion'].place.line})"
