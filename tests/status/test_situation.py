@@ -60,6 +60,17 @@ def test_a_pool_that_no_step_watches_has_no_deadline() -> None:
     assert "the run ends at" not in paragraph
 
 
+def test_a_run_that_has_ended_and_left_its_lease_watches_nothing() -> None:
+    simulation = world("healthy")
+    supervised(simulation, 3)
+    assert reader(simulation).look().watcher
+    terminated = simulation.get(WORKFLOW, RUN_NAMESPACE, RUN) | {"status": run("Failed")["status"]}
+    simulation.update(WORKFLOW, RUN_NAMESPACE, terminated)
+    now = reader(simulation).look()
+    assert now.watcher is None
+    assert "the run ends at" not in explanation(now)[0]
+
+
 def test_who_asks_for_one_scope_is_told_of_its_machines_only() -> None:
     simulation = world("converged")
     poller = Poller(Observer(simulation, simulation, parameters(scope="workers")), simulation, Journal(io.StringIO()))

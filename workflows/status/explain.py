@@ -41,7 +41,7 @@ def _waited_for(now: Situation) -> Scope | None:
 
 
 def _is_watched(now: Situation, scope: Scope) -> bool:
-    return now.watcher is not None and now.ledger.progress_step == scope
+    return now.live is not None and now.watcher is not None and now.ledger.progress_step == scope
 
 
 def _to_look_at(look: Look) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from guards.core.ledger import open_act
 from guards.core.model import Machine, Pool, Snapshot
-from guards.core.rollout.brake import commands, moving, without_brake
+from guards.core.rollout.brake import commands, moving
 from guards.core.rollout.breach import breaches
 from guards.core.rollout.configuration import configuration
 from guards.core.rollout.done import is_outdated, waits_for
@@ -140,7 +140,7 @@ def _refused(now: Situation) -> Iterator[Insight]:
         )
     if now.live is None:
         for finding in _bad_ends(now):
-            what, _ = without_brake(whole(finding))
+            what = whole(finding)
             yield Insight(
                 level=Level.WARNING, rule=finding.rule, what=what, impact="No run may begin.", commands=(_submit(now),)
             )

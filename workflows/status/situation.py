@@ -93,6 +93,8 @@ class Reader:
         run = foremost(runs)
         queued = tuple(other for other in runs if other.live and other is not run)
         ledger, watcher = self.poller.reachable(self.lease)
+        if watcher and any(watcher.run.endswith(f"/{each.uid}") for each in runs if not each.live):
+            watcher = None  # a run that is terminated leaves its Lease behind
         memory = self._memory or _memory(snapshot, ledger, watcher, run)
         memory = _pinned_anew(memory, snapshot, first=self._memory is None)
         look = advance(memory, snapshot, _parameters(self.parameters, run))
