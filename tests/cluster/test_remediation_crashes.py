@@ -5,6 +5,7 @@ Acts are counted where they arrive: reboots by talos-lab, deletes in a proxy bef
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 import pytest
 
@@ -288,28 +289,40 @@ def test_a_second_installation_watches_only(played: tuple[Played, str]) -> None:
     assert first.reboots == {first.stuck: 1}
 
 
-def zombie(management: Management, lab: str) -> tuple[str, int, Played]:
-    """A step of a Workflow that has long ended wakes up in the next roll."""
+def zombie(management: Management, lab: str, *, forgotten: bool = False) -> tuple[str, int, Played]:
+    """A step of a Workflow that has long ended wakes up in the next roll. `forgotten`: no Lease tells of it."""
     finished = begin(management, lab, "--scope", "workers")
     roll(management, lab, newer(management, lab), control_plane=False)
     finished.ended(300)
     ready(management, ("talos", lab))
-    impostor(management, "zombie", finished.workflow(), account="capi-rollout-remediator")
-    wait_for_pod(management, "zombie", "waits for workers")
+    if forgotten:
+        management.kubectl("-n", "default", "delete", "lease", f"capi-rollout-{lab}")
+    pod = impostor(management, f"zombie-{lab}", finished.workflow(), account="capi-rollout-remediator")
+    wait_for_pod(management, pod, "waits for workers")
     stuck = roll_into_a_fault(management, lab, "workers", node="hung")
-    word = wait_for_pod(management, "zombie", stuck, "must be Running")
+    word = wait_for_pod(management, pod, stuck, "[R-withheld]")
     done = reboots(management, stuck)
-    management.kubectl("-n", "argo", "delete", "pod", "zombie", "--grace-period=5")
+    management.kubectl("-n", "argo", "delete", "pod", pod, "--grace-period=5")
     annotate(management, stuck, node=None)
     ready(management, ("talos", lab))
     return word, done, play(management, lab, node="hung")
 
 
 @pytest.mark.deep
-@pytest.mark.plays.with_args(zombie)
-def test_a_zombie_of_a_finished_workflow_does_nothing(played: tuple[str, int, Played]) -> None:
+@pytest.mark.parametrize(
+    "reason",
+    [
+        pytest.param("was this run's and is not any more", marks=pytest.mark.plays.with_args(zombie), id="remembered"),
+        pytest.param(
+            "is Succeeded, must be Running",
+            marks=pytest.mark.plays.with_args(partial(zombie, forgotten=True)),
+            id="forgotten",
+        ),
+    ],
+)
+def test_a_zombie_of_a_finished_workflow_does_nothing(reason: str, played: tuple[str, int, Played]) -> None:
     word, done, after = played
-    assert "is Succeeded, must be Running" in word
+    assert reason in word
     assert done == 0
     assert (after.run.exit, after.run.phase) == (0, "Succeeded"), after.run.message
     assert after.reboots == {after.stuck: 1}, "the next run takes the Lease over and acts"
