@@ -6,8 +6,10 @@ import pytest
 
 from tests.verify.trees import built
 from workflows.kustomize import FILE_NAMES
+from workflows.verify.files import Worktree
 from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.reader import contains
+from workflows.verify.kustomize.reader import Reader, contains
+from workflows.verify.sources import Sources
 
 POOL = "apiVersion: g.io/v1\nkind: Pool\nmetadata: {name: x}\n"
 FILES = {
@@ -106,3 +108,8 @@ def test_an_absolute_path_may_be_a_file_and_no_folder(tmp_path: Path) -> None:
 )
 def test_what_is_in_a_folder(folder: str, path: str, inside: bool) -> None:
     assert contains(folder, path) is inside
+
+
+def test_an_empty_file_gives_a_generator_nothing(tmp_path: Path) -> None:
+    (tmp_path / "a.env").touch()
+    assert Reader(Sources(Worktree()), restricted=True).text(str(tmp_path), "a.env") == ""

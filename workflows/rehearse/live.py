@@ -33,7 +33,7 @@ class NothingToRehearse(Exception):
 def blueprint(cluster: ManagementCluster, clock: Clock, asked: Parameters, run_parameters: dict[str, str]) -> Blueprint:
     """Its pools as they are now, at the pace of their machines so far. Raises guards.kube.errors, NothingToRehearse.
 
-    `run_parameters`: parameters of its runs.
+    `run_parameters`: name -> text.
     """
     everything = asked.model_copy(update={"scope": Scope.ALL})
     snapshot = Observer(cluster, clock, everything).look()
