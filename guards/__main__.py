@@ -6,22 +6,17 @@ that hold a lock. It is never raised inside the step, and no `except` or `finall
 """
 
 # Nothing that takes its time is imported here: until `main` runs, a signal kills the process without a word.
+import gc
 import os
 import signal
 import sys
 import threading
-from pathlib import Path
 from queue import SimpleQueue
 from types import FrameType
 from typing import TYPE_CHECKING, NoReturn
 
 if TYPE_CHECKING:
-    from guards.flags import Command
     from guards.journal import Journal
-    from guards.kube.client import Client
-    from guards.notify import Receiver
-    from guards.parameters import Parameters
-    from guards.talos.ports import TalosMachines
 
 NODE_NAME = "CAPI_ROLLOUT_NODE_NAME"
 ENDED_BY = (signal.SIGTERM, signal.SIGINT)
@@ -63,75 +58,12 @@ def _work(
 
 
 def _run(argv: list[str], journal: "Journal", stop: threading.Event) -> int:
-    from guards.core.verdict import Result
-    from guards.exits import Exit
-    from guards.flags import BadInput, read_command
-    from guards.kube.clock import ServerClock
+    gc.disable()  # modules are never garbage: searching them for some, again and again, slows the start
+    from guards.start import start
 
-    try:
-        command = read_command(argv, os.environ)
-        client = _client(command, stop)
-        try:
-            return _step(command, client, journal, stop)
-        finally:
-            client.close()
-    except BadInput as error:
-        return int(journal.end(ServerClock().now(), Result(error.exit, str(error))).exit)
-    except Exception as error:
-        journal.end(ServerClock().now(), Result(Exit.BUG, f"a bug of this program, nothing was decided: {error!r}"))
-        raise
-
-
-def _client(command: "Command", stop: threading.Event) -> "Client":
-    # It costs a tenth of a second: bad input and --help do not wait for it.
-    from guards.flags import BadInput
-    from guards.kube.client import Client
-    from guards.kube.connect import connect
-    from guards.kube.errors import NotConfigured
-
-    try:
-        return Client(connect(command.kubeconfig, command.context), stop=stop)
-    except NotConfigured as error:
-        raise BadInput(str(error)) from error
-
-
-def _step(command: "Command", client: "Client", journal: "Journal", stop: threading.Event) -> int:
-    from guards.parameters import BackstopParameters
-
-    parameters = command.parameters
-    if isinstance(parameters, BackstopParameters):
-        from guards.backstop import run_backstop
-
-        return int(run_backstop(client, client, journal, parameters).exit)
-    from guards.steps import Environment, run_step
-
-    machines = _machines(command.verb, parameters, client, stop)
-    world = Environment(client, client, journal, machines, _receiver(parameters))
-    return int(run_step(command.verb, world, parameters).exit)
-
-
-def _machines(verb: str, parameters: "Parameters", client: "Client", stop: threading.Event) -> "TalosMachines | None":
-    """The machines themselves, for the steps that may act; a run that only watches does not load what talks to them."""
-    from guards.naming import TALOS_FOLDER
-    from guards.parameters import SCOPES
-
-    if parameters.max_remediations == 0 or verb not in SCOPES:
-        return None
-    from guards.talos.client import TalosClient
-
-    talosconfig = Path(TALOS_FOLDER, f"{parameters.cluster_namespace}.{parameters.cluster_name}")
-    return TalosClient(talosconfig, client.now, stop=stop)
-
-
-def _receiver(parameters: "Parameters") -> "Receiver | None":
-    from guards.naming import NOTIFY_FOLDER
-    from guards.notify import Receiver
-    from guards.parameters import Notify
-
-    if parameters.notify is Notify.NOBODY:
-        return None
-    secret = parameters.notify_secret
-    return Receiver(parameters.notify, f"{parameters.workflow_namespace}/{secret}", Path(NOTIFY_FOLDER) / secret)
+    gc.freeze()
+    gc.enable()
+    return start(argv, journal, stop)
 
 
 def _goodbye(journal: "Journal", number: int) -> int:

@@ -9,7 +9,7 @@ RUN_KEPT = timedelta(days=7)
 """How long the WorkflowTemplate lets a run stand after its end: a younger generation without a run has had none."""
 
 TALOS_FOLDER = "/var/run/capi-rollout/talos"
-"""Where the acting steps find the Talos credentials, one file per cluster: `<namespace>.<cluster>`."""
+"""Where the acting steps find the Talos credentials, one file per cluster, named by `talosconfig_key`."""
 
 NOTIFY_FOLDER = "/var/run/capi-rollout/notify"
 """Where the steps find who is to be told: a folder for each Secret, with its keys as files."""
@@ -35,6 +35,11 @@ UPDATE_MACHINE = "UpdateMachine"
 def lease_name(cluster: str) -> str:
     """Of the Lease in the Cluster's namespace, so that every installation that watches this Cluster meets the same."""
     return f"capi-rollout-{cluster}"
+
+
+def talosconfig_key(namespace: str, cluster: str) -> str:
+    """Under which key the Secret holds this Cluster's Talos credential; in the pod, the name of its file."""
+    return f"{namespace}.{cluster}"
 
 
 class RunMetadata(TypedDict):

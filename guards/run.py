@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from guards.core.look import Look
 from guards.core.model import Snapshot
@@ -22,7 +22,9 @@ from guards.kube.observe import Observer
 from guards.kube.ports import Clock
 from guards.lease_session import Session
 from guards.notify import Notifier
-from guards.remediate import Remediator
+
+if TYPE_CHECKING:
+    from guards.remediate import Remediator
 
 OUTAGE_LIMIT = timedelta(minutes=15)
 """The management API may be away for so long: it rolls too when the cluster manages itself."""
@@ -110,7 +112,7 @@ def supervise(
     poller: Poller,
     first: Snapshot,
     session: Session,
-    remediator: Remediator | None = None,
+    remediator: "Remediator | None" = None,
     notifier: Notifier | None = None,
 ) -> Result:
     """Watch the session's scope until it is rolled, or until a guard says no. `first`: the look the step began with."""

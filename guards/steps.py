@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import partial
+from typing import TYPE_CHECKING
 
 from guards.core.ledger import Ledger, figures, has_ended, is_under_way
 from guards.core.look import Look
@@ -31,9 +32,11 @@ from guards.lease_session import LeaseSession, NoLease, release
 from guards.naming import triggered_workflow
 from guards.notify import Notifier, Receiver, tell_end
 from guards.parameters import Parameters, Remediate, Scope
-from guards.remediate import Remediator
 from guards.run import Poller, supervise
 from guards.talos.ports import BadCredential, NoCredential, TalosMachines
+
+if TYPE_CHECKING:
+    from guards.remediate import Remediator
 
 
 @dataclass(frozen=True)
@@ -212,8 +215,10 @@ def _stored_result(environment: Environment, parameters: Parameters, scope: Scop
     return Result(Exit(last.exit), last.sentence) if again else None
 
 
-def _remediator(environment: Environment, poller: Poller, session: LeaseSession) -> Remediator:
-    """The power to act, where nothing speaks against it from the beginning."""
+def _remediator(environment: Environment, poller: Poller, session: LeaseSession) -> "Remediator":
+    """The power to act, where nothing speaks against it from the beginning. A step that only watches never loads it."""
+    from guards.remediate import Remediator
+
     assert environment.talos is not None
     parameters = session.parameters
     if parameters.remediate is Remediate.REBOOT_DELETE:

@@ -22,15 +22,20 @@ def test_import_contracts() -> None:
 
 
 def test_a_step_imports_nothing_that_only_a_laptop_has() -> None:
-    step = "guards.__main__, guards.steps, guards.kube.client, guards.kube.connect, guards.talos.client"
+    step = "guards.__main__, guards.start, guards.remediate, guards.talos.client"
     loaded = set(python("-c", f"import sys, {step}; print(*sys.modules)").stdout.split())
     assert {"guards.steps", "guards.talos.client", "urllib3"} <= loaded
     assert not loaded & {"hera", "typer", "rich", "kubernetes", "cryptography", "workflows", "guards.simulator"}
 
 
-def test_help_and_bad_input_do_not_wait_for_the_http_library() -> None:
+def test_a_step_that_only_watches_does_not_load_what_acts() -> None:
+    loaded = set(python("-c", "import sys, guards.start; print(*sys.modules)").stdout.split())
+    assert loaded & {"guards.steps", "guards.remediate", "grpclib"} == {"guards.steps"}
+
+
+def test_signals_are_handled_before_the_libraries_are_loaded() -> None:
     probe = "import sys, guards.__main__; print(*sys.modules)"
-    assert "urllib3" not in python("-c", probe).stdout.split()
+    assert set(python("-c", probe).stdout.split()) & {"guards", "urllib3", "pydantic"} == {"guards"}
 
 
 def test_the_map_of_the_code_names_what_is_there() -> None:

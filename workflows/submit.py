@@ -91,9 +91,8 @@ def check_template(template: Object, target: Target) -> None:
 
 
 def _denied(verb: str, kind: Kind, namespace: str, error: Forbidden) -> Problem:
-    resource = f"{kind.plural}.{kind.group}"
     return Problem(
         Exit.FORBIDDEN,
-        f"not permitted: {verb} {resource} in namespace {namespace} ({error}). "
-        f"Next: kubectl auth can-i {verb} {resource} -n {namespace}",
+        f"not permitted: {verb} {kind.resource} in namespace {namespace} ({error}). "
+        f"Next: kubectl auth can-i {verb} {kind.resource} -n {namespace}",
     )

@@ -30,6 +30,11 @@ class Kind:
     plural: str
     versions: tuple[str, ...]
 
+    @property
+    def resource(self) -> str:
+        """As kubectl takes it: `machines.cluster.x-k8s.io`, `secrets`."""
+        return f"{self.plural}.{self.group}" if self.group else self.plural
+
     def __str__(self) -> str:
         return self.name
 

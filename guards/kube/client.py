@@ -85,7 +85,7 @@ class Client:
         return self._at_the_served_version(kind, lambda version: self._get(kind, version, namespace, name))
 
     def _get(self, kind: Kind, version: str, namespace: str, name: str) -> Object:
-        what = f"get {_resource(kind)} {namespace and f'{namespace}/'}{name}"
+        what = f"get {kind.resource} {namespace and f'{namespace}/'}{name}"
         answer = self._calls.read(_path(kind, version, namespace, name), what, passes=frozenset({404}))
         if answer.status == 404 and answers.missing_name(answer) != name:
             self._not_served(kind, what)
@@ -110,7 +110,7 @@ class Client:
     def _pages(
         self, kind: Kind, version: str, namespace: str, labels: str, read: Callable[[Object], T]
     ) -> "builtins.list[T]":
-        what = f"list {_resource(kind)} in {namespace or 'all namespaces'}"
+        what = f"list {kind.resource} in {namespace or 'all namespaces'}"
         budget = self._calls.budget()
 
         def fetch(token: str) -> Object:
@@ -147,7 +147,7 @@ class Client:
 
     def create(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
         """Create one object, unknown fields refused; the stored object."""
-        what = f"create {_resource(kind)} in {namespace}"
+        what = f"create {kind.resource} in {namespace}"
         version = self.served_version(kind)
         query = _STRICT | ({"dryRun": "All"} if dry_run else {})
         name = str(body["metadata"].get("name") or "")
@@ -167,7 +167,7 @@ class Client:
         """
         head = body["metadata"]
         name = str(head["name"])
-        what = f"update {_resource(kind)} {namespace}/{name}"
+        what = f"update {kind.resource} {namespace}/{name}"
         _certain(what, head.get("uid"), head.get("resourceVersion"))
         version = self.served_version(kind)
         return self._calls.write(
@@ -180,7 +180,7 @@ class Client:
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
         """Delete exactly this object in exactly this state; there is no way to delete by name alone (ValueError)."""
-        what = f"delete {_resource(kind)} {namespace}/{name} (UID {uid}, resourceVersion {resource_version})"
+        what = f"delete {kind.resource} {namespace}/{name} (UID {uid}, resourceVersion {resource_version})"
         _certain(what, uid, resource_version)
         version = self.served_version(kind)
         options = {
@@ -272,10 +272,6 @@ def _path(kind: Kind, version: str, namespace: str, name: str = "") -> str:
 
 def _api_version(kind: Kind, version: str) -> str:
     return f"{kind.group}/{version}" if kind.group else version
-
-
-def _resource(kind: Kind) -> str:
-    return f"{kind.plural}.{kind.group}" if kind.group else kind.plural
 
 
 def _present(**values: str | None) -> dict[str, str]:

@@ -98,13 +98,12 @@ def _by_kind(named: Iterable[Reference]) -> Mapping[tuple[str, str], tuple[Refer
 
 def _not_served(kind: Kind, error: NotServed) -> str:
     return (
-        f"{kind.plural}.{kind.group} cannot be read ({error}): next: install the infrastructure provider of {kind}; "
-        f"{_line(kind)}"
+        f"{kind.resource} cannot be read ({error}): next: install the infrastructure provider of {kind}; {_line(kind)}"
     )
 
 
 def _not_granted(kind: Kind, why: str) -> str:
-    return f"{kind.plural}.{kind.group} cannot be read ({why}): next: {_line(kind)}"
+    return f"{kind.resource} cannot be read ({why}): next: {_line(kind)}"
 
 
 def _line(kind: Kind) -> str:

@@ -162,7 +162,7 @@ class Simulation(World):
         version = self._served(kind)
         if not self._permitted(verb, kind.group, kind.plural, namespace, name):
             raise Forbidden(
-                f"{kind.plural}.{kind.group} is forbidden: the caller cannot {verb} resource "
+                f"{kind.resource} is forbidden: the caller cannot {verb} resource "
                 f'"{kind.plural}" in API group "{kind.group}" in the namespace "{namespace}"'
             )
         return version
@@ -171,7 +171,7 @@ class Simulation(World):
         record = self.find(kind.name, name)
         home = record.namespace if isinstance(record, Stored) else self.namespace
         if record is None or home != namespace:
-            raise NotFound(f'{kind.plural}.{kind.group} "{name}" not found in the namespace "{namespace}"')
+            raise NotFound(f'{kind.resource} "{name}" not found in the namespace "{namespace}"')
         return record
 
     def _call(self) -> None:
@@ -189,7 +189,7 @@ class Simulation(World):
             group, version = OTHER_VERSIONS.get(kind.name, ("", ""))
         if group != kind.group or version not in kind.versions:
             versions = ", ".join(kind.versions)
-            raise NotServed(f"{kind.plural}.{kind.group} is served at {version or 'no version'}; expected {versions}")
+            raise NotServed(f"{kind.resource} is served at {version or 'no version'}; expected {versions}")
         return version
 
     def _permitted(self, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:

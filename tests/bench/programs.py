@@ -8,7 +8,8 @@ from pathlib import Path
 from tests.bench.table import ROOT, Row, Sizes, python
 
 BARE = ("-c", "pass")
-STEP = ("-c", "import guards.steps, guards.kube.client, guards.kube.connect")
+STEP = ("-m", "guards", "--help")
+"""It loads all that a step which watches needs before it reads its command line."""
 HERA = ("-c", "import hera.workflows")
 EXPORT = ("-m", "workflows", "export", "--check")
 

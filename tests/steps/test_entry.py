@@ -1,5 +1,6 @@
 """The entry of a step, in this process: what it is given, who hears of a signal, and what the last word is."""
 
+import gc
 import io
 import os
 import signal
@@ -13,6 +14,7 @@ from typing import Any
 import pytest
 
 from guards import __main__ as entry
+from guards import start
 from guards.journal import Journal
 from guards.notify import Receiver
 from guards.parameters import Notify
@@ -20,11 +22,12 @@ from tests.core.builders import parameters
 
 
 @pytest.fixture(autouse=True)
-def _signals_as_before() -> Iterator[None]:
+def _process_as_before() -> Iterator[None]:
     before = [signal.getsignal(number) for number in entry.ENDED_BY]
     yield
     for number, handler in zip(entry.ENDED_BY, before, strict=True):
         signal.signal(number, handler)
+    gc.unfreeze()
 
 
 @pytest.fixture
@@ -61,6 +64,13 @@ def test_no_cluster_is_bad_input(tmp_path: Path, said: io.StringIO, monkeypatch:
     monkeypatch.setenv("HOME", str(tmp_path))
     assert entry.main(["workers", "--cluster-name", "homelab"]) == 2
     assert "Next: pass --kubeconfig" in said.getvalue()
+
+
+def test_a_step_that_waits_for_hours_has_its_garbage_collected(monkeypatch: pytest.MonkeyPatch) -> None:
+    collected: list[bool] = []
+    monkeypatch.setattr(start, "start", lambda *_: collected.append(gc.isenabled()))
+    entry.main([])
+    assert collected == [True]
 
 
 def test_a_step_works_in_a_thread_that_keeps_nobody_from_ending(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -116,11 +126,11 @@ def test_only_a_pod_of_the_template_writes_what_argo_reads(monkeypatch: pytest.M
 def test_the_cluster_is_the_one_that_was_named_and_its_client_hears_of_a_signal(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("guards.kube.connect.connect", lambda *named: named)
-    monkeypatch.setattr("guards.kube.client.Client", lambda connection, stop=None: (connection, stop))
+    monkeypatch.setattr("guards.start.connect", lambda *named: named)
+    monkeypatch.setattr("guards.start.Client", lambda connection, stop=None: (connection, stop))
     stop: Any = threading.Event()
     command: Any = SimpleNamespace(kubeconfig="a file", context="lab")
-    made: Any = entry._client(command, stop)
+    made: Any = start._client(command, stop)
     assert made == (("a file", "lab"), stop)
 
 
@@ -132,10 +142,10 @@ def environment_of(verb: str, stop: threading.Event, monkeypatch: pytest.MonkeyP
         found.append(environment)
         return SimpleNamespace(exit=0)
 
-    monkeypatch.setattr("guards.steps.run_step", run_step)
+    monkeypatch.setattr("guards.start.run_step", run_step)
     command: Any = SimpleNamespace(verb=verb, parameters=parameters(**given))
     client: Any = SimpleNamespace(now=None)
-    assert entry._step(command, client, Journal(), stop) == 0
+    assert start._step(command, client, Journal(), stop) == 0
     return found[0]
 
 

@@ -39,6 +39,9 @@ class Watcher:
     looked_at: datetime | None
     """When it renewed the Lease last: every 15 s while it looks."""
 
+    def is_run(self, run: Run) -> bool:
+        return self.run.endswith(f"/{run.uid}")
+
 
 @dataclass(frozen=True)  # without slots: cached properties
 class Situation:
@@ -93,7 +96,7 @@ class Reader:
         run = foremost(runs)
         queued = tuple(other for other in runs if other.live and other is not run)
         ledger, watcher = self.poller.reachable(self.lease)
-        if watcher and any(watcher.run.endswith(f"/{each.uid}") for each in runs if not each.live):
+        if watcher and any(watcher.is_run(each) for each in runs if not each.live):
             watcher = None  # a run that is terminated leaves its Lease behind
         memory = self._memory or _memory(snapshot, ledger, watcher, run)
         memory = _pinned_anew(memory, snapshot, first=self._memory is None)

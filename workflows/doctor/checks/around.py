@@ -11,7 +11,7 @@ from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.fields import created, describe, instant, mapping, text
 from guards.kube.lease import FINISHED, Holder
 from guards.kube.ports import Object
-from guards.naming import TALOS_FOLDER, lease_name
+from guards.naming import TALOS_FOLDER, lease_name, talosconfig_key
 from guards.parameters import Parameters
 from guards.talos.ports import BadCredential
 from guards.talos.talosconfig import judged
@@ -71,7 +71,7 @@ def credentials(facts: Facts) -> Iterator[Row]:
 
 
 def _credential(facts: Facts, cluster: Cluster, keys: Object) -> Row:
-    key, secret = f"{cluster.namespace}.{cluster.name}", facts.site.remediation.talos_secret
+    key, secret = talosconfig_key(cluster.namespace, cluster.name), facts.site.remediation.talos_secret
     renew = f"talosctl config new --roles=os:operator --crt-ttl=720h {key}"
     if key not in keys:
         return bad(f"there is no key {key} in Secret {facts.site.argo.namespace}/{secret}: only watched", renew)

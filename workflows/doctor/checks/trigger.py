@@ -30,7 +30,7 @@ def parts(facts: Facts) -> Iterator[Row]:
         if found is None:
             yield bad(f"there is no {what}", GRANT)
         elif why := _not_alive(found, _pods(facts, f"{kind.name.lower()}-name", name), has_pods=kind is not EVENT_BUS):
-            look = f"kubectl -n {site.argo.namespace} describe {kind.plural}.{kind.group} {name}"
+            look = f"kubectl -n {site.argo.namespace} describe {kind.resource} {name}"
             yield bad(f"{what}: {why}", look)
         else:
             yield good(f"{what} is alive")

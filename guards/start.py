@@ -1,0 +1,69 @@
+"""From a command line to a step at work: its parameters, its API server, its machines, and whom it notifies."""
+
+import os
+import threading
+from pathlib import Path
+
+from guards.backstop import run_backstop
+from guards.core.verdict import Result
+from guards.exits import Exit
+from guards.flags import BadInput, Command, read_command
+from guards.journal import Journal
+from guards.kube.client import Client
+from guards.kube.clock import ServerClock
+from guards.kube.connect import connect
+from guards.kube.errors import NotConfigured
+from guards.naming import NOTIFY_FOLDER, TALOS_FOLDER, talosconfig_key
+from guards.notify import Receiver
+from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters
+from guards.steps import Environment, run_step
+from guards.talos.ports import TalosMachines
+
+
+def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
+    """Run the verb of `argv` to its end; the exit code. Once `stop` is set, no more requests are sent."""
+    try:
+        command = read_command(argv, os.environ)
+        client = _client(command, stop)
+        try:
+            return _step(command, client, journal, stop)
+        finally:
+            client.close()
+    except BadInput as error:
+        return int(journal.end(ServerClock().now(), Result(error.exit, str(error))).exit)
+    except Exception as error:
+        journal.end(ServerClock().now(), Result(Exit.BUG, f"a bug of this program, nothing was decided: {error!r}"))
+        raise
+
+
+def _client(command: Command, stop: threading.Event) -> Client:
+    try:
+        return Client(connect(command.kubeconfig, command.context), stop=stop)
+    except NotConfigured as error:
+        raise BadInput(str(error)) from error
+
+
+def _step(command: Command, client: Client, journal: Journal, stop: threading.Event) -> int:
+    parameters = command.parameters
+    if isinstance(parameters, BackstopParameters):
+        return int(run_backstop(client, client, journal, parameters).exit)
+    machines = _machines(command.verb, parameters, client, stop)
+    environment = Environment(client, client, journal, machines, _receiver(parameters))
+    return int(run_step(command.verb, environment, parameters).exit)
+
+
+def _machines(verb: str, parameters: Parameters, client: Client, stop: threading.Event) -> TalosMachines | None:
+    """The machines themselves, for the steps that may act; a run that only watches does not load what talks to them."""
+    if parameters.max_remediations == 0 or verb not in SCOPES:
+        return None
+    from guards.talos.client import TalosClient
+
+    talosconfig = Path(TALOS_FOLDER, talosconfig_key(parameters.cluster_namespace, parameters.cluster_name))
+    return TalosClient(talosconfig, client.now, stop=stop)
+
+
+def _receiver(parameters: Parameters) -> Receiver | None:
+    if parameters.notify is Notify.NOBODY:
+        return None
+    secret = parameters.notify_secret
+    return Receiver(parameters.notify, f"{parameters.workflow_namespace}/{secret}", Path(NOTIFY_FOLDER) / secret)
