@@ -1,6 +1,8 @@
 """The API server, asked without a process for each question: a kubectl takes half a second of CPU."""
 
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -8,6 +10,8 @@ import yaml
 from kubernetes import config
 from kubernetes.client import ApiException
 from kubernetes.dynamic import DynamicClient, Resource
+from urllib3 import HTTPResponse
+from urllib3.exceptions import HTTPError
 
 Object = dict[str, Any]
 
@@ -30,6 +34,27 @@ class Api:
         merge = "application/merge-patch+json"
         self._ask("patch", kind, name=name, namespace=namespace, body=change, content_type=merge)
 
+    def delete_all(self, kind: str, namespace: str, **selectors: str) -> None:
+        """Whatever `label_selector` or `field_selector` finds; it is not waited for."""
+        self._ask("delete", kind, namespace=namespace, **selectors)
+
+    def log(self, pod: str, namespace: str, container: str) -> str:
+        log = self._resource("pods").subresources["log"]
+        return self._send(
+            "get", log, name=pod, namespace=namespace, query_params=[("container", container)]
+        ).data.decode()
+
+    @contextmanager
+    def watch(self, kind: str, namespace: str, seconds: int, **selectors: str) -> Iterator[Iterator[Object]]:
+        """Events of all that is there, then of every change; they end with the block, also for another thread."""
+        resource = self._resource(kind)
+        answer = self._send("get", resource, namespace=namespace, watch=True, timeout_seconds=seconds, **selectors)
+        try:
+            yield _events(answer)
+        finally:
+            with suppress(OSError, RuntimeError, ValueError):  # the server has ended it
+                answer.shutdown()
+
     def apply(self, manifest: str) -> None:
         """Server-side, as the owner of every field; a field that the server does not know is an error."""
         for document in yaml.safe_load_all(manifest):
@@ -43,19 +68,19 @@ class Api:
                     field_manager="kubectl",
                     force_conflicts=True,
                     query_params=strict,
-                )
+                ).drain_conn()
 
     def _ask(self, verb: str, kind: str, **arguments: Any) -> Object:
-        return self._send(verb, self._resource(kind), **arguments)
+        found: Object = self._send(verb, self._resource(kind), **arguments).json()
+        return found
 
-    def _send(self, verb: str, resource: Resource, **arguments: Any) -> Object:
+    def _send(self, verb: str, resource: Resource, **arguments: Any) -> HTTPResponse:
         try:
-            answer = getattr(self._client, verb)(resource, serialize=False, **arguments)
+            answer: HTTPResponse = getattr(self._client, verb)(resource, serialize=False, **arguments)
         except ApiException as error:
             asked = " ".join(filter(None, (verb, resource.kind, arguments.get("name"))))
             raise AssertionError(f"{asked}: {error.status} {error.body}") from error
-        found: Object = json.loads(answer.data)
-        return found
+        return answer
 
     def _resource(self, kind: str) -> Resource:
         if kind not in self._known:
@@ -63,3 +88,8 @@ class Api:
             assert plural, f"the API server serves no {kind}"
             self._known[kind] = next((one for one in plural if one.preferred), plural[0])
         return self._known[kind]
+
+
+def _events(answer: HTTPResponse) -> Iterator[Object]:
+    with answer, suppress(HTTPError):
+        yield from (event for event in map(json.loads, answer) if event["type"] != "ERROR")

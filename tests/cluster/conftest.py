@@ -16,7 +16,7 @@ from ci.cluster.settings import KUBECONFIG
 from ci.image.build import build
 from tests.cluster import remediating
 from tests.cluster.management import SITE, TALOS_LAB, Management
-from tests.cluster.stage import Stage
+from tests.cluster.stage import Scenario, Stage
 from workflows import export
 from workflows.site import load
 
@@ -60,17 +60,23 @@ STUCK = tuple(f"stuck-{number}" for number in range(1, 5))
 @pytest.fixture(scope="session")
 def stage(management: Management, remediating_template: None, request: pytest.FixtureRequest) -> Iterator[Stage]:
     """All scenarios that the tests of this session ask for have begun."""
-    wanted = [marker.args[0] for item in request.session.items if (marker := item.get_closest_marker("plays"))]
     labs = Stage(management, STUCK)
-    labs.begin(wanted)
+    labs.begin(_last_tests(request.session))
     yield labs
     labs.close()
 
 
 @pytest.fixture
-def played(stage: Stage, request: pytest.FixtureRequest) -> Any:
-    """What the scenario of this test returned."""
-    return stage.outcome(request.node.get_closest_marker("plays").args[0])
+def played(stage: Stage, request: pytest.FixtureRequest) -> Iterator[Any]:
+    """What the scenario of this test returned. Its runs go after its last test, unless something has failed."""
+    scenario = request.node.get_closest_marker("plays").args[0]
+    yield stage.outcome(scenario)
+    if request.node is _last_tests(request.session)[scenario] and not request.session.testsfailed:
+        stage.forget(scenario)
+
+
+def _last_tests(session: pytest.Session) -> dict[Scenario, pytest.Item]:
+    return {marker.args[0]: item for item in session.items if (marker := item.get_closest_marker("plays"))}
 
 
 def install(management: Management) -> None:

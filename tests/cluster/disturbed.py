@@ -85,7 +85,8 @@ def wait_for_pod(management: Management, pod: str, *words: str, namespace: str =
     """The first line of this pod that holds all these words; waits for it."""
 
     def said() -> str:
-        return management.run("kubectl", "-n", namespace, "logs", pod, check=False).stdout
+        begun = management.get("pod", pod, namespace)["status"]["phase"] != "Pending"
+        return management.api.log(pod, namespace, "main") if begun else ""
 
     return wait_for_line(f"pod {pod}", said, words, 240)
 

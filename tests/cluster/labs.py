@@ -8,7 +8,7 @@ from pathlib import Path
 
 from ci.cluster import lab
 from guards.core.rollout.preflight import SETTLED
-from tests.cluster.management import SITE, Management, Object, wait_for
+from tests.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 from tests.cluster.recording import is_ready
 from workflows.site import load
 
@@ -18,7 +18,8 @@ Lab = tuple[str, str]
 
 @contextmanager
 def labs(management: Management, *wanted: Lab) -> Iterator[None]:
-    """These workload clusters of 3 + 3 in-memory machines in namespace default, all Ready; deleted after the block."""
+    """These workload clusters of 3 + 3 in-memory machines in namespace default, all Ready; deleted after the block,
+    with their runs."""
     for one in wanted:
         establish(management, one)
         ready(management, one)
@@ -26,6 +27,7 @@ def labs(management: Management, *wanted: Lab) -> Iterator[None]:
         yield
     finally:
         for _, name in wanted:
+            management.api.delete_all("workflows", "argo", label_selector=f"capi-rollout/cluster={name}")
             lab.delete(name)
 
 
@@ -63,7 +65,7 @@ def ready(management: Management, wanted: Lab, namespace: str = "default") -> No
 
 
 def six_ready(management: Management, wanted: Lab, namespace: str = "default") -> None:
-    wait_for(f"six Ready machines of {wanted[1]}", lambda: _all_ready(management, wanted, namespace), 400, 2)
+    wait_for_lab(f"six Ready machines of {wanted[1]}", lambda: _all_ready(management, wanted, namespace), 400, 2)
 
 
 def _all_ready(management: Management, wanted: Lab, namespace: str, lasting: timedelta = timedelta(0)) -> bool:

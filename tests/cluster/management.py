@@ -6,8 +6,8 @@ import shutil
 import subprocess
 import sys
 import time
+import warnings
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -40,14 +40,29 @@ def wait_for(what: str, condition: Callable[[], Any], seconds: float = 120, ever
 
 
 class LabFailed(AssertionError):
-    """The lab has not done its part, so that nothing can be said of the product. What was played is played again."""
+    """A precondition of a scenario does not hold, so that nothing can be said of the product."""
+
+    def __init__(self, seen: str) -> None:
+        super().__init__(f"the lab did not do its part: {seen}")
+
+
+def wait_for_lab(what: str, condition: Callable[[], Any], seconds: float = 120, every: float = 1) -> Any:
+    """`wait_for` something in which the product has no part; LabFailed when it does not come."""
+    try:
+        return wait_for(what, condition, seconds, every)
+    except LabFailed:
+        raise
+    except AssertionError as error:
+        raise LabFailed(str(error)) from error
 
 
 def played_well(play: Callable[[], T]) -> T:
-    """What `play` returns; it has three tries to find a lab that does its part."""
+    """What `play` returns; it has three tries to find a lab that does its part. pytest's summary has the lost ones."""
     for _ in range(2):
-        with suppress(LabFailed):
+        try:
             return play()
+        except LabFailed as failed:
+            warnings.warn(f"{failed}; played again", stacklevel=2)
     return play()
 
 
@@ -160,8 +175,13 @@ class Run:
 
     def ended(self, seconds: float = 300) -> "Run":
         """Wait until the Workflow has ended."""
-        wait_for(f"the end of {self.name}", lambda: self.phase in ("Succeeded", "Failed", "Error"), seconds, 3)
+        wait_for(f"the end of {self.name}", self._ends_soon, seconds)
         return self
+
+    def _ends_soon(self) -> bool:
+        with self.management.api.watch("workflows", "argo", 30, field_selector=f"metadata.name={self.name}") as events:
+            phases = (event["object"].get("status", {}).get("phase") for event in events)
+            return any(phase in ("Succeeded", "Failed", "Error") for phase in phases)
 
     @property
     def exit(self) -> int:
@@ -199,4 +219,4 @@ class Run:
         labels = f"workflows.argoproj.io/workflow={self.name}"
         pods = [pod["metadata"]["name"] for pod in self.management.list("pods", "argo", labels)]
         pod = next(name for name in pods if name.endswith(node["id"].rsplit("-", 1)[-1]))
-        return self.management.kubectl("-n", "argo", "logs", pod, "-c", "main")
+        return self.management.api.log(pod, "argo", "main")

@@ -1,19 +1,17 @@
 """What became of the machines of a lab, as an independent watcher saw it."""
 
-import json
-import subprocess
 import threading
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 
 from tests.cluster.api import Object
-from tests.cluster.management import LabFailed, Management, wait_for
+from tests.cluster.management import LabFailed, Management, wait_for_lab
 
 
 @dataclass
 class Recording:
-    """Every change of the Machines of one cluster, as an own `kubectl get -w` saw it."""
+    """Every change of the Machines of one cluster, as a watch of our own saw it."""
 
     machines: dict[str, Object] = field(default_factory=dict)
     first: dict[str, Object] = field(default_factory=dict)
@@ -24,6 +22,8 @@ class Recording:
 
     most: int = 0
     """Control-plane machines that were there at the same time, deleting ones left out."""
+    first_ready: dict[str, Object] = field(default_factory=dict)
+    """Machine UID -> the machine when it was seen Ready for the first time."""
 
     def take(self, event: Object) -> None:
         machine = event["object"]
@@ -33,6 +33,8 @@ class Recording:
         else:
             self.machines[uid] = self.seen[uid] = machine
             self.first.setdefault(uid, machine)
+            if is_ready(machine):
+                self.first_ready.setdefault(uid, machine)
         for scope, pairs in self.pairs.items():
             pair = self._pair(scope)
             if not pairs or pairs[-1] != pair:
@@ -53,6 +55,30 @@ class Recording:
         """The largest count of deleting and of not Ready machines, each by itself."""
         return max(d for d, _ in self.pairs[scope]), max(n for _, n in self.pairs[scope])
 
+    @property
+    def new(self) -> list[Object]:
+        """The machines that came after the lab's six, the oldest first."""
+        return list(self.seen.values())[6:]
+
+    def check(self) -> None:
+        """LabFailed for a control plane that grew (see `establish`), and for a fault of birth that came too late."""
+        if self.most > 3:
+            raise LabFailed(f"{self.most} control-plane machines were there at once, 3 were wanted")
+        for machine in self.new:
+            born, ready = noted(machine, "born"), self.first_ready.get(machine["metadata"]["uid"])
+            if ready and '"node"' in born and not _was_healed(ready):
+                raise LabFailed(f"{machine['metadata']['name']} was born with {born}, and was Ready all the same")
+
+
+def noted(machine: Object, key: str) -> str:
+    """Its annotation `lab.talos/KEY`; empty without one."""
+    return str(machine["metadata"].get("annotations", {}).get(f"lab.talos/{key}", ""))
+
+
+def _was_healed(machine: Object) -> bool:
+    """Of its fault of birth: by a reboot, or by a scenario that has taken it away."""
+    return bool(noted(machine, "born") and (noted(machine, "reboot-calls") or not noted(machine, "node")))
+
 
 def is_ready(machine: Object) -> bool:
     rows = machine.get("status", {}).get("conditions", [])
@@ -63,31 +89,25 @@ def is_ready(machine: Object) -> bool:
 def recording(management: Management, cluster: str, namespace: str = "default") -> Iterator[Recording]:
     """Watch the Machines of a whole lab while the block runs, which begins when its six machines have been seen.
 
-    Raises LabFailed when the provider has made more control-plane machines than were wanted: see `establish`.
+    Raises LabFailed when the recording is not whole, or does not pass its `check`.
     """
-    command = ["kubectl", "-n", namespace, "get", "machines.v1beta2.cluster.x-k8s.io", "-w", "--output-watch-events"]
-    command += ["-l", f"cluster.x-k8s.io/cluster-name={cluster}", "-o", "json"]
-    result = Recording()
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=management.environment) as watch:
-        thread = threading.Thread(target=_take_all, args=(result, watch.stdout), daemon=True)
+    result, labels = Recording(), f"cluster.x-k8s.io/cluster-name={cluster}"
+    with ExitStack() as watch:
+        events = watch.enter_context(management.api.watch("machines", namespace, 3600, label_selector=labels))
+        thread = threading.Thread(target=_take_all, args=(result, events), daemon=True)
         thread.start()
         try:
-            wait_for(f"the six machines of {cluster}", lambda: len(result.machines) == 6, 30, 0.1)
+            wait_for_lab(f"the six machines of {cluster}", lambda: len(result.machines) == 6, 30, 0.1)
             yield result
         finally:
-            watch.terminate()
+            whole = thread.is_alive()
+            watch.close()
             thread.join()
-            if result.most > 3:
-                raise LabFailed(f"{cluster} had {result.most} control-plane machines at once, 3 were wanted")
+            if not whole:
+                raise LabFailed(f"the watch of the machines of {cluster} broke off")
+            result.check()
 
 
-def _take_all(result: Recording, lines: Iterable[str]) -> None:
-    decoder, text = json.JSONDecoder(), ""
-    for line in lines:
-        text += line
-        try:
-            event, end = decoder.raw_decode(text.lstrip())
-        except ValueError:
-            continue  # the document is not complete yet
-        text = text.lstrip()[end:]
+def _take_all(result: Recording, events: Iterable[Object]) -> None:
+    for event in events:
         result.take(event)

@@ -9,7 +9,8 @@ import yaml
 
 from tests.cluster.credentials import talosconfig
 from tests.cluster.labs import newer, roll
-from tests.cluster.management import Management, Object, Run, wait_for
+from tests.cluster.management import LabFailed, Management, Object, Run, wait_for, wait_for_lab
+from tests.cluster.recording import Recording, noted, recording
 from workflows import export
 from workflows.site import load
 
@@ -78,19 +79,45 @@ def annotate(management: Management, machine: str, **faults: str | None) -> None
     management.patch("machines", machine, change)
 
 
+def _plan_births(management: Management, cluster: str, scope: str, faults: list[dict[str, str]]) -> None:
+    management.patch(
+        "clusters", cluster, {"metadata": {"annotations": {"lab.talos/births": json.dumps({scope: faults})}}}
+    )
+
+
+def is_born_with(machine: Object, faults: dict[str, str]) -> bool:
+    """False = it is not born yet. LabFailed when it has other faults, or a Node and none."""
+    born, planned = noted(machine, "born"), json.dumps(faults, sort_keys=True, separators=(",", ":"))
+    if born != planned and (born or "nodeRef" in machine.get("status", {})):
+        raise LabFailed(f"{machine['metadata']['name']} was born with {born or 'no fault'}, expected {planned}")
+    return bool(born)
+
+
+@contextmanager
+def born_late(management: Management, lab: str, count: int) -> Iterator[Recording]:
+    """A recording in which so many new control-plane Nodes stay NotReady until somebody lets them be."""
+    late = {"node": "not-ready"}
+    _plan_births(management, lab, "control-plane", [late] * count)
+    with recording(management, lab) as seen:
+        try:
+            yield seen
+        finally:
+            for machine in seen.new[:count]:
+                is_born_with(machine, late)
+
+
 def roll_into_a_fault(management: Management, cluster: str, scope: str, **faults: str) -> str:
     """Roll one scope; the first new machine is born with these faults of talos-lab (`node="hung"`). Its name."""
-    births = {"metadata": {"annotations": {"lab.talos/births": json.dumps({scope: [faults]})}}}
-    management.patch("clusters", cluster, births)
+    _plan_births(management, cluster, scope, [faults])
     known = {one["metadata"]["uid"] for one in machines(management, cluster, scope)}
     whole = {"control_plane": scope == "control-plane", "workers": scope == "workers"}
     roll(management, cluster, newer(management, cluster), **whole)
 
     def born() -> str | None:
         new = [one for one in machines(management, cluster, scope) if one["metadata"]["uid"] not in known]
-        return str(new[0]["metadata"]["name"]) if new else None
+        return str(new[0]["metadata"]["name"]) if new and is_born_with(new[0], faults) else None
 
-    return str(wait_for(f"a new machine of {cluster}, {scope}", born, 120, 1))
+    return str(wait_for_lab(f"a new machine of {cluster}, {scope}", born, 120, 1))
 
 
 def reboots(management: Management, machine: str) -> int:
@@ -99,7 +126,7 @@ def reboots(management: Management, machine: str) -> int:
 
 
 def reboots_of(machine: Object) -> int:
-    return int(machine["metadata"].get("annotations", {}).get("lab.talos/reboot-calls", "0"))
+    return int(noted(machine, "reboot-calls") or 0)
 
 
 def wait_for_line(who: str, read: Callable[[], str], words: tuple[str, ...], seconds: float) -> str:
@@ -108,14 +135,14 @@ def wait_for_line(who: str, read: Callable[[], str], words: tuple[str, ...], sec
     def line() -> str | None:
         return next((row for row in read().splitlines() if all(word in row for word in words)), None)
 
-    return str(wait_for(f"{who} to say {words}", line, seconds, 4))
+    return str(wait_for(f"{who} to say {words}", line, seconds, 2))
 
 
 def wait_for_word(management: Management, run: Run, step: str, *words: str) -> str:
     """The first line of the living pod of this step that holds all these words; waits for it."""
 
     def said() -> str:
-        return management.kubectl("-n", "argo", "logs", run.pod(step), "-c", "main")
+        return management.api.log(run.pod(step), "argo", "main")
 
     return wait_for_line(f"{run.name}, step {step},", said, words, 180)
 

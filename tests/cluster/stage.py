@@ -2,6 +2,9 @@
 
 A scenario is a function of (management, name of a whole lab) that returns what there is to be asserted. A test names
 its own with `@pytest.mark.plays.with_args(scenario)` and takes the fixture `played`.
+
+Each begins on a whole lab and is recorded. What else it needs of the lab it says with `wait_for_lab`; when any of
+that fails (LabFailed) it is played again.
 """
 
 from collections.abc import Callable, Iterable
@@ -12,6 +15,7 @@ from typing import Any
 from guards.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
 from tests.cluster.labs import establish, ready
 from tests.cluster.management import Management, Object, played_well
+from tests.cluster.recording import noted, recording
 from tests.cluster.remediating import give_credential, machines
 
 Scenario = Callable[[Management, str], Any]
@@ -28,6 +32,7 @@ class Stage:
         self._pool = ThreadPoolExecutor(self._free.qsize())
         self._played: dict[Scenario, Future[Any]] = {}
         self._founded: set[str] = set()
+        self._runs: dict[Scenario, set[str]] = {}
 
     def begin(self, scenarios: Iterable[Scenario]) -> None:
         for scenario in dict.fromkeys(scenarios):
@@ -36,6 +41,11 @@ class Stage:
     def outcome(self, scenario: Scenario) -> Any:
         """What the scenario returned; raises what it raised."""
         return self._played[scenario].result()
+
+    def forget(self, scenario: Scenario) -> None:
+        """Delete its Workflows, which nobody looks at any more: each of them makes every list longer."""
+        for name in self._runs.pop(scenario, ()):
+            self._management.api.delete_all("workflows", "argo", field_selector=f"metadata.name={name}")
 
     def close(self) -> None:
         self._pool.shutdown(cancel_futures=True)
@@ -46,13 +56,17 @@ class Stage:
         name = self._free.get()
         try:
             self._establish(name)
-            return played_well(lambda: self._on_a_whole_lab(scenario, name))
+            before = _runs(self._management, name)
+            outcome = played_well(lambda: self._on_a_whole_lab(scenario, name))
+            self._runs[scenario] = _runs(self._management, name).keys() - before
+            return outcome
         finally:
             self._free.put(name)
 
     def _on_a_whole_lab(self, scenario: Scenario, name: str) -> Any:
         make_whole(self._management, name)
-        return scenario(self._management, name)
+        with recording(self._management, name):
+            return scenario(self._management, name)
 
     def _establish(self, name: str) -> None:
         if name not in self._founded:
@@ -61,18 +75,22 @@ class Stage:
             give_credential(self._management, name)
 
 
+def _runs(management: Management, lab: str) -> dict[str, Object]:
+    return {run["metadata"]["name"]: run for run in management.list("workflows", "argo", f"capi-rollout/cluster={lab}")}
+
+
 def make_whole(management: Management, name: str) -> None:
     """As new, after whatever was played here before: no run, no memory of one, no fault, every machine Ready."""
-    labels = f"capi-rollout/cluster={name}"
-    for run in management.list("workflows", "argo", labels):
+    for run in _runs(management, name).values():
         if run.get("status", {}).get("phase") in (None, "Pending", "Running"):  # of a scenario that failed
             management.run("argo", "-n", "argo", "terminate", run["metadata"]["name"])
     management.kubectl("-n", "default", "delete", "lease", f"capi-rollout-{name}", "--ignore-not-found")
+    management.patch("taloscontrolplanes", f"{name}-cp", {"spec": {"replicas": 3}})
     clean(management, "clusters", management.get("clusters", name))
     for scope in ("control-plane", "workers"):
         for machine in machines(management, name, scope):
             clean(management, "machines", machine)
-            if "broken" in machine["metadata"].get("annotations", {}).get("lab.talos/born", ""):  # only a new one helps
+            if "broken" in noted(machine, "born"):  # only a new one helps
                 management.kubectl("delete", "machine", machine["metadata"]["name"], "--wait=false")
     ready(management, ("talos", name))
 

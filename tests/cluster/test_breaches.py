@@ -1,6 +1,5 @@
 """Second machines going down on a real Talos lab: hand-overs, late nodes, and every breach, told in the run list."""
 
-import json
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -8,9 +7,9 @@ from dataclasses import dataclass
 import pytest
 
 from tests.cluster.labs import newer, roll
-from tests.cluster.management import HOOK, LabFailed, Management, Run, wait_for
+from tests.cluster.management import HOOK, LabFailed, Management, Run, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording
-from tests.cluster.remediating import CONTROL_PLANE, annotate, machines, wait_for_word
+from tests.cluster.remediating import CONTROL_PLANE, annotate, born_late, machines, wait_for_word
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -21,16 +20,9 @@ def hold(management: Management, lab: str, scope: str) -> None:
         management.patch("machines", machine["metadata"]["name"], {"metadata": {"annotations": {HOOK: ""}}})
 
 
-def born_late(management: Management, lab: str, count: int) -> None:
-    """So many new control-plane Nodes stay NotReady until somebody lets them be."""
-    births = json.dumps({"control-plane": [{"node": "not-ready"}] * count})
-    management.patch("clusters", lab, {"metadata": {"annotations": {"lab.talos/births": births}}})
-
-
 def handover(management: Management, lab: str) -> tuple[Run, Recording, str]:
     """New Nodes are late: the provider deletes the next machine before, which goes when the new one is Ready."""
-    born_late(management, lab, 2)
-    with recording(management, lab) as seen:
+    with born_late(management, lab, 2) as seen:
         hold(management, lab, "control-plane")
         run = management.submit(lab, "--scope", "control-plane", "--poll-interval", "10s")
         roll(management, lab, newer(management, lab), workers=False)
@@ -107,8 +99,7 @@ def judged_at_once(lines: list[str], offence: str) -> None:
 
 
 def no_grace(management: Management, lab: str) -> Breach:
-    born_late(management, lab, 1)
-    with recording(management, lab) as seen:
+    with born_late(management, lab, 1) as seen:
         hold(management, lab, "control-plane")
         run = management.submit(lab, "--scope", "control-plane", "--handover-grace", "0s")
         roll(management, lab, newer(management, lab), workers=False)
@@ -134,14 +125,14 @@ def release_first(management: Management, seen: Recording) -> bool:
 
 def late_nodes(management: Management, lab: str) -> Breach:
     """Two new Nodes are not Ready, however slow the provider is. The second machine goes when the run has seen it."""
-    born_late(management, lab, 2)
-    hold(management, lab, "control-plane")
-    run = management.submit(lab, "--scope", "control-plane")
-    roll(management, lab, newer(management, lab), workers=False)
-    for word in ("deleting 1", "[G3]"):
-        wait_for_word(management, run, "control-plane", word)
-        let_go(management, lab)
-    played = breach(management, run, "control-plane")
+    with born_late(management, lab, 2):
+        hold(management, lab, "control-plane")
+        run = management.submit(lab, "--scope", "control-plane")
+        roll(management, lab, newer(management, lab), workers=False)
+        for word in ("deleting 1", "[G3]"):
+            wait_for_word(management, run, "control-plane", word)
+            let_go(management, lab)
+        played = breach(management, run, "control-plane")
     if "[G2]" not in run.message and "[G5]" in run.message:
         raise LabFailed(f"the provider took half a minute to create a machine: {run.message}")
     return played
@@ -170,7 +161,7 @@ def one_worker_deleting(management: Management, lab: str, seen: Recording) -> tu
     hold(management, lab, "workers")
     run = management.submit(lab, "--scope", "workers")
     roll(management, lab, newer(management, lab), control_plane=False)
-    wait_for("a worker to be deleted", lambda: (1, 1) in seen.pairs["workers"])
+    wait_for_lab("a worker to be deleted", lambda: (1, 1) in seen.pairs["workers"])
     run.pod("workers")
     others = (one["metadata"] for one in machines(management, lab, "workers"))
     return run, next(str(one["name"]) for one in others if "deletionTimestamp" not in one)

@@ -15,7 +15,7 @@ from ci.cluster import lab, lifecycle
 from ci.cluster.settings import KUBECONFIG
 from guards.naming import WORKFLOW_TEMPLATE, run_metadata, triggered_workflow
 from tests.cluster.labs import ready
-from tests.cluster.management import TALOS_LAB, Management, Object, Run, played_well, wait_for
+from tests.cluster.management import TALOS_LAB, Management, Object, Run, played_well, wait_for, wait_for_lab
 from tests.cluster.recording import recording
 from tests.cluster.trigger import BACKSTOP, NAME, NAMESPACE, PLURAL, Trigger, alive, bus, strategy
 
@@ -220,7 +220,7 @@ def test_workers_alone_start_none(booted: Trigger) -> None:
     before = booted.runs(CP)
     change = {"spec": {"template": {"spec": {"version": "v1.35.1"}}}}
     booted.management.patch("machinedeployments", WORKERS, change, NAMESPACE)
-    wait_for("three new workers", lambda: rolled(booted, "v1.35.1"), 300, 2)
+    wait_for_lab("three new workers", lambda: rolled(booted, "v1.35.1"), 300, 2)
 
     there, back = booted.change(CP), booted.change(CP)
 

@@ -18,7 +18,7 @@ from ci.cluster.record import cleaned
 from ci.cluster.settings import pins
 from tests.authoring.lua import health
 from tests.cluster.labs import roll
-from tests.cluster.management import ROOT, Management, Object, wait_for
+from tests.cluster.management import ROOT, Management, Object, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording
 from workflows.argocd import MACHINE_DEPLOYMENT_HEALTH, TALOS_CONTROL_PLANE_HEALTH
 
@@ -48,10 +48,10 @@ def story(management: Management, lab: str) -> Story:
     looks: list[frozenset[str]] = []
     with recording(management, lab) as seen:
         roll(management, lab, MINOR, control_plane=False)
-        stuck = wait_for("a worker that is gone and not replaced", lambda: held_back(management, lab), 120)
+        stuck = wait_for_lab("a worker that is gone and not replaced", lambda: held_back(management, lab), 120)
         wait_for("30 looks", lambda: len(looks.append(machines(management, lab)) or looks) >= 30, 120)
         roll(management, lab, MINOR, workers=False)
-        wait_for("six Ready machines of the new version", lambda: converged(management, lab), 400, 2)
+        wait_for_lab("six Ready machines of the new version", lambda: converged(management, lab), 400, 2)
         wait_for("a Healthy control plane", lambda: healthy(control_plane(management, lab)), 180, 2)
     if os.environ.get("CAPI_ROLLOUT_RECORD") == "1":
         record(stuck)

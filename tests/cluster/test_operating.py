@@ -11,10 +11,9 @@ import pytest
 
 from guards.naming import PAUSED_ANNOTATION
 from tests.cluster.labs import newer, ready, roll
-from tests.cluster.management import SITE, Management, Object, wait_for
+from tests.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording
-from tests.cluster.remediating import annotate, machines, note
-from tests.cluster.test_breaches import born_late
+from tests.cluster.remediating import annotate, born_late, machines, note
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
@@ -39,7 +38,7 @@ def planned(management: Management, lab: str) -> tuple[Object, list[str]]:
         ):
             roll(management, lab, newer(management, lab))
             plan = json.loads(management.workflows("plan", *about(lab), "-o", "json").stdout)
-        wait_for("six machines to go", lambda: len(taken(seen)) >= 6, 600)
+        wait_for_lab("six machines to go", lambda: len(taken(seen)) >= 6, 600)
         ready(management, ("talos", lab))
     return plan, taken(seen)
 
@@ -76,8 +75,7 @@ def armed(management: Management, lab: str) -> Iterator[subprocess.Popen[str]]:
 
 def braked(management: Management, lab: str) -> Braked:
     """New Nodes are late, and the provider does not wait for them: left alone it takes all three machines."""
-    born_late(management, lab, 2)
-    with recording(management, lab) as seen, armed(management, lab) as watch:
+    with born_late(management, lab, 2) as seen, armed(management, lab) as watch:
         management.submit(lab, "--scope", "control-plane")
         roll(management, lab, newer(management, lab), workers=False)
         _, said = watch.communicate(timeout=420)

@@ -6,7 +6,7 @@ import pytest
 
 from tests.cluster.disturbed import kill_step
 from tests.cluster.labs import newer, roll
-from tests.cluster.management import Management, Object, Run, wait_for
+from tests.cluster.management import Management, Object, Run, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, recording
 from tests.cluster.remediating import wait_for_word
 from tests.cluster.test_remediation_refusals import out_of_sight
@@ -36,9 +36,9 @@ def api_lost(management: Management, lab: str) -> Outage:
     with recording(management, lab) as seen:
         run = management.submit(lab, "--scope", "workers", "--poll-interval", "10s")
         roll(management, lab, newer(management, lab), control_plane=False)
-        wait_for("a worker to be deleted", lambda: (1, 1) in seen.pairs["workers"])
+        wait_for_lab("a worker to be deleted", lambda: (1, 1) in seen.pairs["workers"])
         with out_of_sight(management, lab, ""):
-            lost = wait_for("machines that are Unknown", lambda: sum(map(is_lost, seen.machines.values())), 480, 2)
+            lost = wait_for_lab("machines that are Unknown", lambda: sum(map(is_lost, seen.machines.values())), 480, 2)
             first = run.pod("workers")
             kill_step(management, first)
             wait_for("the next pod", lambda: (pod := run.pod("workers")) != first and pod, 120)

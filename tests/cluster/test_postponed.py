@@ -11,7 +11,7 @@ import pytest
 
 from guards.naming import WORKFLOW_TEMPLATE, run_metadata
 from guards.triggered import triggered_run
-from tests.cluster.management import SITE, Management, Object, wait_for
+from tests.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -32,7 +32,7 @@ def full(management: Management) -> Iterator[Management]:
         holder: Object = {"apiVersion": "argoproj.io/v1alpha1", "metadata": {"name": "holder"}}
         create(management, holder | {"kind": "WorkflowTemplate", "spec": spec})  # test_strict allows references only
         create(management, holder | {"kind": "Workflow", "spec": {"workflowTemplateRef": {"name": "holder"}}})
-        wait_for("a Workflow that runs", lambda: status(management, "holder").get("phase") == "Running", 60)
+        wait_for_lab("a Workflow that runs", lambda: status(management, "holder").get("phase") == "Running", 60)
         yield management
     finally:
         management.kubectl("delete", "namespace", NAMESPACE, "--wait=false")

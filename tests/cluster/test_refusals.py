@@ -10,7 +10,7 @@ import pytest
 
 from ci.cluster import lab
 from tests.cluster.labs import ready
-from tests.cluster.management import Management, Object, wait_for
+from tests.cluster.management import Management, Object, wait_for, wait_for_lab
 from tests.cluster.recording import is_ready
 from tests.cluster.test_access import as_token
 
@@ -189,7 +189,7 @@ def test_two_outdated_deployments_would_roll_in_parallel(management: Management,
             code, said = ask(management)
     finally:
         management.kubectl("delete", *more, "--wait=false")
-        wait_for("the second one to be gone", gone, 60, 1)
+        wait_for_lab("the second one to be gone", gone, 60, 1)
     assert code == 3
     assert f"2 MachineDeployments are outdated ({NAME}-more, {NAME}-workers)" in said
 
@@ -219,14 +219,14 @@ def test_scaling_is_cluster_apis_own_work(management: Management, talos: str) ->
 def test_a_real_scale_up_is_no_breach_and_not_unhealthy(management: Management, talos: str) -> None:
     """New machines that are still starting are Cluster API's own work too."""
     with changed(management, MD, {"spec": {"replicas": 5}}, {"spec": {"replicas": 3}}):
-        wait_for("two more machines", lambda: len(management.list("machines", labels=WORKERS)) == 5, 30, 0.2)
+        wait_for_lab("two more machines", lambda: len(management.list("machines", labels=WORKERS)) == 5, 30, 0.2)
         told = [ask(management)]
 
         def all_have_started() -> bool:
             told.append(ask(management))
             return all(map(is_ready, management.list("machines", labels=WORKERS)))
 
-        wait_for("five Ready workers", all_have_started)
+        wait_for_lab("five Ready workers", all_have_started)
     ready(management, ("talos", NAME))
     assert [said for code, said in told if code] == []
 
@@ -325,7 +325,7 @@ def test_a_cluster_without_workers(management: Management, talos: str) -> None:
     """The last one: the lab's MachineDeployment is really deleted."""
     management.kubectl("delete", *MD)
     gone = f"cluster.x-k8s.io/cluster-name={NAME},!cluster.x-k8s.io/control-plane"
-    wait_for("the workers to be gone", lambda: not management.list("machines", labels=gone), 90, 2)
+    wait_for_lab("the workers to be gone", lambda: not management.list("machines", labels=gone), 90, 2)
     code, said = ask(management, "--scope", "workers")
     assert code == 3
     assert "has no MachineDeployment, scope workers needs one" in said

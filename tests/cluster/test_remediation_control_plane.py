@@ -10,7 +10,7 @@ from dataclasses import dataclass
 import pytest
 
 from guards.naming import HOLD_ANNOTATION
-from tests.cluster.management import Management, Object, wait_for
+from tests.cluster.management import Management, Object, wait_for, wait_for_lab
 from tests.cluster.played import Played, says
 from tests.cluster.recording import Recording, recording
 from tests.cluster.remediating import annotate, begin, fault, machines, note, reboots, roll_into_a_fault, wait_for_word
@@ -39,7 +39,7 @@ def unhealthy_etcd(management: Management, lab: str) -> Object:
         row = etcd_condition(management, lab)
         return row if row["status"] == "False" else None
 
-    found: Object = wait_for(f"the etcd of {lab} to be called unhealthy", condition, 90, 1)
+    found: Object = wait_for_lab(f"the etcd of {lab} to be called unhealthy", condition, 90, 1)
     return found
 
 
@@ -162,7 +162,7 @@ def test_with_the_proof_the_same_run_acts(played: tuple[dict[str, str], int, Pla
 def two_voters(management: Management, lab: str) -> tuple[str, int, Played]:
     """A control plane of two: without the stuck machine there is no quorum. It heals by itself in the end."""
     management.patch("taloscontrolplanes", f"{lab}-cp", {"spec": {"replicas": 2}})
-    wait_for("two machines", lambda: len(machines(management, lab, STEP)) == 2, 180, 2)
+    wait_for_lab("two machines", lambda: len(machines(management, lab, STEP)) == 2, 180, 2)
     wait_for("a quiet control plane", lambda: "converged" in _preflight(management, lab), 180, 3)
     run = begin(management, lab, "--scope", STEP, "--allow-two-control-planes")
     stuck = roll_into_a_fault(management, lab, STEP, node="hung", boot="stuck")
@@ -170,7 +170,6 @@ def two_voters(management: Management, lab: str) -> tuple[str, int, Played]:
     done = reboots(management, stuck)
     annotate(management, stuck, node=None, boot=None)
     run.ended(600)
-    management.patch("taloscontrolplanes", f"{lab}-cp", {"spec": {"replicas": 3}})
     return word, done, Played(run, stuck, Recording())
 
 

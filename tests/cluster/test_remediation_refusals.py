@@ -10,7 +10,7 @@ import pytest
 from guards.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
 from tests.cluster.disturbed import lone_machine
 from tests.cluster.labs import newer, ready, roll
-from tests.cluster.management import Management, Object, Run, wait_for
+from tests.cluster.management import Management, Object, Run, wait_for, wait_for_lab
 from tests.cluster.played import Played
 from tests.cluster.recording import recording
 from tests.cluster.remediating import (
@@ -168,7 +168,9 @@ def test_beside_a_foreign_machine_nothing_is_touched(played: tuple[Played, str])
 def own_node(management: Management, lab: str) -> tuple[str, int, Run]:
     """The step runs on the very machine that hangs: a template that says so. The machine heals by itself in the end."""
     stuck = roll_into_a_fault(management, lab, "workers", node="hung")
-    node = wait_for("its node", lambda: management.get("machine", stuck)["status"].get("nodeRef", {}).get("name"), 60)
+    node = wait_for_lab(
+        "its node", lambda: management.get("machine", stuck)["status"].get("nodeRef", {}).get("name"), 60
+    )
     template = variant(management, lab, CAPI_ROLLOUT_NODE_NAME=str(node))
     run = begin(management, lab, "--scope", "workers", template=template)
     word = wait_for_word(management, run, "workers", stuck, "[R-own-node]")

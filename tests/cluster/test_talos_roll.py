@@ -6,7 +6,7 @@ from itertools import pairwise
 import pytest
 
 from tests.cluster.labs import newer, ready, roll
-from tests.cluster.management import Management, Object, Run, wait_for
+from tests.cluster.management import Management, Object, Run, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording
 
 pytestmark = pytest.mark.cluster("capi")
@@ -111,7 +111,7 @@ def pod_deleted(management: Management, lab: str) -> tuple[Run, Recording]:
     with recording(management, lab) as seen:
         run = management.submit(lab, "--scope", "workers", "--poll-interval", "10s")
         roll(management, lab, newer(management, lab), control_plane=False)
-        wait_for("a worker to be deleted", lambda: (1, 1) in seen.pairs["workers"])
+        wait_for_lab("a worker to be deleted", lambda: (1, 1) in seen.pairs["workers"])
         pod = run.pod("workers")
         # A pod that Argo has not yet seen running is created anew within the same attempt.
         wait_for("Argo to know that it runs", lambda: [node["phase"] for node in attempts(run)] == ["Running"], 60)

@@ -129,5 +129,6 @@ def alive(management: Management, folder: Path) -> Iterator[Trigger]:
     finally:
         for kind in ("eventsource", "sensor", "cronworkflow"):
             management.kubectl("-n", "argo", "delete", kind, "-l", "app.kubernetes.io/part-of=capi-rollout")
+        management.api.delete_all("workflows", "argo", label_selector=f"capi-rollout/namespace={NAMESPACE}")
         with suppress(AssertionError):  # a finalizer of a lab that is still there must not hide what failed
             management.kubectl("delete", "namespace", NAMESPACE, "--timeout=120s")

@@ -1,0 +1,60 @@
+"""The scenarios of tests/cluster tell a lab that failed from a product that did."""
+
+import pytest
+
+from tests.cluster.api import Object
+from tests.cluster.management import LabFailed, played_well, wait_for_lab
+from tests.cluster.recording import Recording
+from tests.cluster.remediating import is_born_with
+
+HUNG = {"born": '{"node":"hung"}', "node": "hung"}
+
+
+def machine(notes: dict[str, str], *, ready: bool = False, name: str = "new") -> Object:
+    annotations = {f"lab.talos/{key}": value for key, value in notes.items()}
+    status = {"nodeRef": {"name": name}, "conditions": [{"type": "Ready", "status": "True"}]} if ready else {}
+    return {"metadata": {"name": name, "uid": name, "labels": {}, "annotations": annotations}, "status": status}
+
+
+def recorded(*life: Object) -> Recording:
+    seen = Recording()
+    for one in (*(machine({}, ready=True, name=f"old-{number}") for number in range(6)), *life):
+        seen.take({"type": "MODIFIED", "object": one})
+    return seen
+
+
+@pytest.mark.parametrize("notes", [{}, HUNG], ids=["before its fault", "with its fault"])
+def test_a_machine_that_was_to_hang_and_was_ready_is_the_failure_of_the_lab(notes: dict[str, str]) -> None:
+    with pytest.raises(LabFailed, match=r"^the lab did not do its part: new was born with"):
+        recorded(machine(notes, ready=True), machine(HUNG)).check()
+
+
+@pytest.mark.parametrize("notes", [HUNG | {"reboot-calls": "1"}, {"born": HUNG["born"]}], ids=["reboot", "by hand"])
+def test_one_that_was_healed_is_not(notes: dict[str, str]) -> None:
+    seen = recorded(machine({}), machine(HUNG), machine(notes, ready=True))
+    seen.check()
+    assert "new" in seen.first_ready
+
+
+def test_a_fault_of_birth_is_waited_for_until_there_is_a_node() -> None:
+    assert [is_born_with(machine(notes), {"node": "hung"}) for notes in ({}, HUNG)] == [False, True]
+    with pytest.raises(LabFailed, match="born with no fault"):
+        is_born_with(machine({}, ready=True), {"node": "hung"})
+
+
+def test_a_lab_has_three_tries_and_each_lost_one_is_told() -> None:
+    with pytest.warns(match="waiting for a Node") as told, pytest.raises(LabFailed):
+        played_well(lambda: wait_for_lab("a Node", lambda: None, 0))
+    assert len(told) == 2
+
+
+def test_the_product_has_one() -> None:
+    tries = []
+
+    def wrong() -> None:
+        tries.append("played")
+        raise AssertionError("two reboots")
+
+    with pytest.raises(AssertionError, match="two reboots"):
+        played_well(wrong)
+    assert tries == ["played"]
