@@ -8,7 +8,7 @@ import re
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import StrEnum
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 from pydantic.alias_generators import to_camel
@@ -34,7 +34,10 @@ class Scope(StrEnum):
     WORKERS = "workers"
 
 
-SCOPES = (Scope.CONTROL_PLANE, Scope.WORKERS)
+Role = Literal[Scope.CONTROL_PLANE, Scope.WORKERS]
+"""The scope that a machine or a pool belongs to: never "all"."""
+
+SCOPES: tuple[Role, Role] = (Scope.CONTROL_PLANE, Scope.WORKERS)
 """The two kinds of pools, in the order of waiting."""
 
 

@@ -1,5 +1,6 @@
 """The layers of this repository hold, and what runs in pods stays small."""
 
+import ast
 import os
 import re
 import subprocess
@@ -19,6 +20,16 @@ def test_import_contracts() -> None:
     done = python("-c", "from importlinter.cli import lint_imports_command as run; run()")
     assert done.returncode == 0, done.stdout
     assert " 0 broken" in done.stdout
+
+
+def test_the_core_imports_only_what_computes() -> None:
+    """A list of what is allowed: one of what is forbidden would miss the next way to a file or a socket."""
+    pure = "collections.abc contextlib dataclasses datetime enum functools hashlib ipaddress itertools operator re "
+    pure += "statistics typing urllib.parse zoneinfo"
+    nodes = [node for file in (ROOT / "guards/core").rglob("*.py") for node in ast.walk(ast.parse(file.read_text()))]
+    imported = {str(node.module) for node in nodes if isinstance(node, ast.ImportFrom)}
+    imported |= {each.name for node in nodes if isinstance(node, ast.Import) for each in node.names}
+    assert {name for name in imported if not name.startswith("guards.")} == set(pure.split())
 
 
 def test_a_step_imports_nothing_that_only_a_laptop_has() -> None:

@@ -191,7 +191,7 @@ def management_cluster(kubeconfig: str | None, context: str | None) -> "Iterator
         yield client
     except Unreachable as error:
         next_command = f"kubectl --context {connection.context} version"
-        raise Problem(Exit.UNREACHABLE, f"{error}. Next: {next_command}") from error
+        raise Problem(error.exit, f"{error}. Next: {next_command}") from error
     except Unauthenticated as error:
         raise Problem(error.exit, f"{error}. Next: kubectl --context {connection.context} auth whoami") from error
     finally:

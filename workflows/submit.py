@@ -59,7 +59,7 @@ def submit(client: Client, target: Target, body: Object, *, dry_run: bool) -> Ob
     except Unreachable as error:
         selector = f"capi-rollout/cluster={target.parameters.cluster_name}"
         look = f"kubectl -n {target.namespace} get workflows -l {selector}"
-        raise Problem(Exit.UNREACHABLE, f"{error}. Next, before submitting again: {look}") from error
+        raise Problem(error.exit, f"{error}. Next, before submitting again: {look}") from error
 
 
 def _template(client: Client, namespace: str) -> Object:
@@ -67,7 +67,7 @@ def _template(client: Client, namespace: str) -> Object:
         return client.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
     except NotServed as error:
         text = f"{client.connection.server} does not run Argo Workflows: {error}. Next: check --context"
-        raise Problem(Exit.CONTRACT, text) from error
+        raise Problem(error.exit, text) from error
     except NotFound as error:
         text = f"there is no WorkflowTemplate {WORKFLOW_TEMPLATE} in namespace {namespace}. Next: {APPLY}, or pass -n"
         raise Problem(Exit.CONTRACT, text) from error

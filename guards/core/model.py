@@ -10,7 +10,7 @@ from operator import attrgetter
 from typing import Any, Self, TypeVar
 
 from guards.naming import HOLD_ANNOTATION
-from guards.parameters import Scope
+from guards.parameters import Role, Scope
 
 T = TypeVar("T")
 
@@ -42,38 +42,19 @@ class Reference:
         return f"{self.kind}.{self.group}" if self.group else self.kind
 
 
-@dataclass(frozen=True, slots=True)
-class Machine:
-    """One Machine object that carries the Cluster's label."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MachineFacts:
+    """What a Machine object says by itself."""
 
     name: str
     uid: str
-    scope: Scope
-    pool: str
-    """Name of the TalosControlPlane or MachineDeployment at the end of the verified owner chain; "" = foreign."""
-    foreign: str
-    """Why no owner chain could be verified ("has no owner", "is owned by X"); "" when it could."""
     created_at: datetime
     deleting_since: datetime | None
     deletion: str
     """Why the deletion is not through yet, in Cluster API's words ("DrainingNode: …"); "" when not deleting."""
-    ready: Ready
-    ready_reason: str
-    ready_since: datetime | None
-    stale: bool
-    """Ready is only Unknown because Cluster API cannot see the Node (ConnectionDown, InternalError,
-    InspectionFailed), or the object's status is older than its spec: the last known value may still hold."""
-    unread: bool
-    """It carries older conditions and a Node, and not those that are read here: an upgrade of Cluster API has not
-    reached it yet, so nobody can tell how it is."""
-    connection_down: bool
-    available: Ready
-    """Condition Available: Ready for minReadySeconds. UNKNOWN where it is missing."""
     node: str
     """Name of the Node, "" until one has registered."""
     infrastructure_ready: bool
-    outdated: tuple[str, ...]
-    """Why its controller will replace it ("version v1.35.0, wanted v1.35.1"); empty = up to date."""
     updating: str
     """Why it counts as being updated in place ("annotation … is set"); "" = it is not."""
     unmet: tuple[str, ...]
@@ -94,6 +75,31 @@ class Machine:
     """Its Kubernetes version as written; "" = none is."""
     goes_first: bool = False
     """A person has marked it to be deleted before all others of its pool."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Machine(MachineFacts):
+    """One Machine that carries the Cluster's label, with what only the other objects can tell of it."""
+
+    scope: Role
+    pool: str
+    """Name of the TalosControlPlane or MachineDeployment at the end of the verified owner chain; "" = foreign."""
+    foreign: str
+    """Why no owner chain could be verified ("has no owner", "is owned by X"); "" when it could."""
+    ready: Ready
+    ready_reason: str
+    ready_since: datetime | None
+    stale: bool
+    """Ready is only Unknown because Cluster API cannot see the Node (ConnectionDown, InternalError,
+    InspectionFailed), or the object's status is older than its spec: the last known value may still hold."""
+    unread: bool
+    """It carries older conditions and a Node, and not those that are read here: an upgrade of Cluster API has not
+    reached it yet, so nobody can tell how it is."""
+    connection_down: bool
+    available: Ready
+    """Condition Available: Ready for minReadySeconds. UNKNOWN where it is missing."""
+    outdated: tuple[str, ...]
+    """Why its controller will replace it ("version v1.35.0, wanted v1.35.1"); empty = up to date."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +129,7 @@ class Pool:
     kind: str
     name: str
     uid: str
-    scope: Scope
+    scope: Role
     generation: int
     replicas: int
     """Slots: spec.replicas, 1 when absent."""

@@ -32,6 +32,8 @@ class Finding:
     text: str
     subject: str = ""
     """The object it is about, as `Kind name`; "" where the text names it."""
+    field: tuple[str, ...] = ()
+    """The one that is wrong, from a pool's strategy down; empty where it is about no such field."""
 
     def __str__(self) -> str:
         return f"{self.subject}: {self.text} [{self.rule}]" if self.subject else f"{self.text} [{self.rule}]"

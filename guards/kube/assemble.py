@@ -1,17 +1,17 @@
 """Rows -> Snapshot: owner chains verified by UID, each machine compared with what its pool wants. Pure."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from datetime import datetime, timedelta
 
-from guards.core.model import ClusterFacts, Machine, Pool, Snapshot
+from guards.core.model import ClusterFacts, Machine, MachineFacts, Pool, Snapshot
 from guards.kube import machine_sets
 from guards.kube.health_checks import HealthCheckRow, health_checks
 from guards.kube.machines import MachineRow, Sight
 from guards.kube.references import Reference, unlike
 from guards.kube.rows import PoolRow
 from guards.kube.templates import Fingerprints, only_empty_in_one, talos_differences
-from guards.parameters import Scope
+from guards.parameters import Role, Scope
 
 UNSEEN = Sight()
 """A Machine without conditions."""
@@ -122,7 +122,7 @@ def _deployment(row: PoolRow, owners: _Owners) -> Pool:
 
 
 def _pool(
-    row: PoolRow, scope: Scope, paused: tuple[str, ...], unfinished: tuple[str, ...], unknown: tuple[str, ...]
+    row: PoolRow, scope: Role, paused: tuple[str, ...], unfinished: tuple[str, ...], unknown: tuple[str, ...]
 ) -> Pool:
     return Pool(
         kind=row.kind,
@@ -147,20 +147,20 @@ def _pool(
 
 # machines
 
+_FACTS = tuple(each.name for each in fields(MachineFacts))
+
 
 def _machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> Machine:
     pool, foreign, outdated = _belongs(row, rows, owners)
     sight = row.sight or (row.stand_in if before_1_9 else None)
     seen = sight or UNSEEN
+    facts = {name: getattr(row, name) for name in _FACTS}
+    facts["kubelet_silent"] = row.kubelet_silent and not seen.stale
     return Machine(
-        name=row.name,
-        uid=row.uid,
+        **facts,
         scope=Scope.CONTROL_PLANE if row.control_plane else Scope.WORKERS,
         pool=pool,
         foreign=foreign,
-        created_at=row.created_at,
-        deleting_since=row.deleting_since,
-        deletion=row.deletion,
         ready=seen.ready.status,
         ready_reason=seen.ready.reason,
         ready_since=seen.ready.since,
@@ -168,20 +168,7 @@ def _machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> 
         unread=sight is None and row.only_old_conditions and bool(row.node),
         connection_down=seen.connection_down,
         available=seen.available,
-        node=row.node,
-        node_awaited=row.node_awaited,
-        infrastructure_ready=row.infrastructure_ready,
         outdated=outdated,
-        updating=row.updating,
-        unmet=row.unmet,
-        paused=row.paused,
-        resource_version=row.resource_version,
-        addresses=row.addresses,
-        hostnames=row.hostnames,
-        kubelet_silent=row.kubelet_silent and not seen.stale,
-        remediation_blocked_by=row.remediation_blocked_by,
-        version=row.version,
-        goes_first=row.goes_first,
     )
 
 

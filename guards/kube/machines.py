@@ -3,10 +3,9 @@
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from datetime import datetime
 
 from guards.core.evidence import is_ip
-from guards.core.model import Ready
+from guards.core.model import MachineFacts, Ready
 from guards.kube.conditions import MISSING, NEW, OLD, Condition, condition
 from guards.kube.fields import (
     Owner,
@@ -57,38 +56,22 @@ class Sight:
     connection_down: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class MachineRow:
-    name: str
-    uid: str
-    resource_version: str
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MachineRow(MachineFacts):
+    """With what `assemble` needs to find its pool and its health."""
+
     cluster: str
     control_plane: bool
     owner: Owner
     """(kind, uid) of the controller; ("", "") when there is none."""
-    created_at: datetime
-    deleting_since: datetime | None
-    deletion: str
     sight: Sight | None
     """By its v1beta2-style conditions; None where it has none at all."""
     stand_in: Sight | None
     """By its older conditions, where it has those alone and they may be all that Cluster API writes: not at v1beta2."""
     only_old_conditions: bool
-    node: str
-    node_awaited: str
-    infrastructure_ready: bool
-    version: str
     bootstrap: str
     """Name of its TalosConfig."""
     infrastructure: Reference
-    updating: str
-    unmet: tuple[str, ...]
-    paused: bool
-    addresses: tuple[str, ...]
-    hostnames: tuple[str, ...]
-    kubelet_silent: bool
-    remediation_blocked_by: tuple[str, ...]
-    goes_first: bool
     labels: Mapping[str, str]
 
 

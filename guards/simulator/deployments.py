@@ -128,7 +128,7 @@ def _scale(world: State, machine_set: SetRecord) -> None:
         provision(world, stamp(world, machine_set.deployment, machine_set.template, machine_set))
     if machine_set.replicas > len(machines) and blocked:
         world.engine.after(PREFLIGHT_RETRY, lambda: world.poke(machine_set.deployment))
-    _update(world, machine_set, {"blocked": blocked if machine_set.replicas > len(machines) else ""})
+    _update(world, machine_set, {"blocked": blocked if blocked and machine_set.replicas > len(machines) else ""})
 
 
 def _victims(machines: list[MachineRecord], surplus: int) -> list[MachineRecord]:
@@ -137,8 +137,8 @@ def _victims(machines: list[MachineRecord], surplus: int) -> list[MachineRecord]
     return by_priority[: max(surplus, 0)]
 
 
-def _blocked(world: State, machine_set: SetRecord) -> str:
-    """The MachineSet preflight checks: no new Machine while the control plane upgrades or is behind. "" = go on."""
+def _blocked(world: State, machine_set: SetRecord) -> str | None:
+    """The MachineSet preflight checks: no new Machine while the control plane upgrades or is behind. None = go on."""
     control_plane = world.control_plane
     if control_plane.status.get("version", control_plane.template.version) != control_plane.template.version:
         return (
@@ -152,7 +152,7 @@ def _blocked(world: State, machine_set: SetRecord) -> str:
             "kubernetes version skew policy as MachineSet version is higher than ControlPlane version "
             '("KubernetesVersionSkew" preflight check failed)'
         )
-    return ""
+    return None
 
 
 def _minor(version: str) -> int:

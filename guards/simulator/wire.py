@@ -1,6 +1,5 @@
 """Records as API objects: exactly what the API server would send, in either version of Cluster API."""
 
-from collections.abc import Callable
 from datetime import datetime
 from typing import Any
 
@@ -106,7 +105,3 @@ def reference(kind: str, name: str, capi: str, namespace: str) -> Object:
     if capi == "v1beta2":
         return {"apiGroup": version.split("/")[0], "kind": kind, "name": name}
     return {"apiVersion": version, "kind": kind, "name": name, "namespace": namespace}
-
-
-Renderer = Callable[[Record, str, str], Object]
-"""record, version of Cluster API, namespace -> API object."""

@@ -43,7 +43,7 @@ def judged(path: Path, content: bytes, now: datetime) -> Login:
 
 
 def _bad(path: Path, seen: str, expected: str) -> BadCredential:
-    return BadCredential(f"{path}: {seen}, expected {expected}. Next: {_renew(path)}")
+    return BadCredential(f"{path}: {seen}, expected {expected}", _renew(path))
 
 
 def _renew(path: Path) -> str:

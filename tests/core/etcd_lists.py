@@ -5,13 +5,12 @@ from dataclasses import dataclass, field
 
 from guards.core.evidence import EtcdView, Member, NoAnswer, Unanswered
 from guards.core.model import Machine
-from guards.core.remediation.quorum import why_not_delete, why_not_reboot
+from guards.core.remediation.quorum import why_not_lose
 from tests.core.builders import machine
 
 NOBODY = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.9: no answer")
 DARK = frozenset({0})
 """The target says nothing: the usual case."""
-ACTS = {"reboot": why_not_reboot, "delete": why_not_delete}
 
 
 def address(number: int) -> str:
@@ -74,9 +73,9 @@ class Told:
         return next((each for each in mine if each != 100), mine[0] if mine else 0)
 
 
-def rules(told: Told, act: str, answers: Mapping[str, object] | None = None) -> set[str]:
+def rules(told: Told, answers: Mapping[str, object] | None = None) -> set[str]:
     """Rules that speak against rebooting or deleting the first machine; none = it may be done."""
-    found = ACTS[act](told.cps[0], told.cps[1:], told.views(), dict(answers or {}))  # type: ignore[arg-type]
+    found = why_not_lose(told.cps[0], told.cps[1:], told.views(), dict(answers or {}))  # type: ignore[arg-type]
     return {finding.rule for finding in found}
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from guards.core.evidence import EtcdView, Member, NoAnswer, Unanswered, same_host
 from guards.core.model import Machine
-from guards.core.remediation.quorum import is_member, why_not_delete, why_not_reboot
+from guards.core.remediation.quorum import is_member, why_not_lose
 from tests.core.builders import machine
 
 STATES = ("healthy", "silent", "learner", "absent")
@@ -49,10 +49,9 @@ def survives(states: tuple[str, ...], *, deleted: bool) -> bool:
     return while_away and (after_removal or not deleted)
 
 
-def judged(states: tuple[str, ...], *, deleted: bool) -> bool:
+def judged(states: tuple[str, ...]) -> bool:
     cps = machines(len(states))
-    why_not = why_not_delete if deleted else why_not_reboot
-    return not why_not(cps[0], cps[1:], etcd(cps, states))
+    return not why_not_lose(cps[0], cps[1:], etcd(cps, states))
 
 
 MULTISETS = [(target, *others) for target in STATES for others in combinations_with_replacement(STATES, 6)]
@@ -65,9 +64,9 @@ MULTISETS = [(target, *others) for target in STATES for others in combinations_w
 def test_every_etcd_of_one_to_seven_machines(size: int, deleted: bool) -> None:
     """All states of all machines; the target is the first, which of them it is means nothing."""
     cases = list(product(STATES, repeat=size)) if size < 7 else MULTISETS
-    wrong = [states for states in cases if judged(states, deleted=deleted) != survives(states, deleted=deleted)]
+    wrong = [states for states in cases if judged(states) != survives(states, deleted=deleted)]
     assert wrong == []
-    assert any(judged(states, deleted=deleted) for states in cases) == (size >= 3)
+    assert any(judged(states) for states in cases) == (size >= 3)
 
 
 SAFE: tuple[str, ...] = ("silent", "healthy", "healthy")
@@ -81,7 +80,7 @@ def doubts(*, node: str = "node-0", **view: object) -> set[str]:
     assert isinstance(seen, EtcdView)
     told[cps[1].uid] = replace(seen, **view)  # type: ignore[arg-type]
     target = replace(cps[0], node=node)
-    return {finding.rule for finding in why_not_delete(target, cps[1:], told)}
+    return {finding.rule for finding in why_not_lose(target, cps[1:], told)}
 
 
 def members(*names: str) -> tuple[Member, ...]:
@@ -114,14 +113,14 @@ def test_a_doubt_in_one_view_forbids_it(rule: str, view: dict[str, object]) -> N
 def test_a_leader_that_is_no_member_leads_nobody() -> None:
     cps = machines(3)
     told = {uid: replace(view, leader=999) for uid, view in etcd(cps, SAFE).items() if isinstance(view, EtcdView)}
-    assert {finding.rule for finding in why_not_reboot(cps[0], cps[1:], told)} == {"Q-leader"}
+    assert {finding.rule for finding in why_not_lose(cps[0], cps[1:], told)} == {"Q-leader"}
 
 
 def test_a_target_without_a_node_is_safe_only_when_all_members_belong_to_others() -> None:
     assert doubts(node="") == {"Q-unmatched"}
     cps = machines(3)
     told = etcd(cps, ("absent", "healthy", "healthy"))
-    assert why_not_delete(replace(cps[0], node=""), cps[1:], told) == []
+    assert why_not_lose(replace(cps[0], node=""), cps[1:], told) == []
 
 
 def test_a_stale_member_is_nobody() -> None:
@@ -131,7 +130,7 @@ def test_a_stale_member_is_nobody() -> None:
     told: dict[str, EtcdView | Unanswered] = {
         cps[n].uid: EtcdView(100 + n, 101, learner=False, errors=(), alarms=(), members=stale) for n in (1, 2)
     }
-    assert {finding.rule for finding in why_not_reboot(cps[0], cps[1:], told)} == {"Q-unmatched"}
+    assert {finding.rule for finding in why_not_lose(cps[0], cps[1:], told)} == {"Q-unmatched"}
     assert is_member(cps[0], cps[1:], told) is None
 
 

@@ -8,15 +8,12 @@ from guards.core.evidence import Answer, Member
 from guards.core.model import Machine
 from guards.core.remediation.quorum import is_member
 from tests.core.builders import NOON
-from tests.core.etcd_lists import ACTS, DARK, Told, address, healthy, machines, own, rules, stale, url
-
-EACH_ACT = pytest.mark.parametrize("act", ACTS)
+from tests.core.etcd_lists import DARK, Told, address, healthy, machines, own, rules, stale, url
 
 
-@EACH_ACT
-def test_three_healthy_members_may_lose_one(act: str) -> None:
-    assert rules(Told(machines(3), healthy(3), DARK), act) == set()
-    assert rules(Told(machines(3), healthy(3)), act) == set()
+def test_three_healthy_members_may_lose_one() -> None:
+    assert rules(Told(machines(3), healthy(3), DARK)) == set()
+    assert rules(Told(machines(3), healthy(3))) == set()
 
 
 STALE = {
@@ -35,58 +32,52 @@ STALE = {
 }
 
 
-@EACH_ACT
 @pytest.mark.parametrize("size", [3, 4, 5])
 @pytest.mark.parametrize("member", STALE.values(), ids=STALE)
-def test_a_stale_member_forbids_every_loss(member: Member, size: int, act: str) -> None:
-    assert "Q-unmatched" in rules(Told(machines(size), healthy(size, member), DARK), act)
+def test_a_stale_member_forbids_every_loss(member: Member, size: int) -> None:
+    assert "Q-unmatched" in rules(Told(machines(size), healthy(size, member), DARK))
 
 
-@EACH_ACT
 @pytest.mark.parametrize("member", STALE.values(), ids=STALE)
-def test_a_stale_member_beside_a_target_that_has_left_forbids_it(member: Member, act: str) -> None:
+def test_a_stale_member_beside_a_target_that_has_left_forbids_it(member: Member) -> None:
     """But one under the target's own name and address cannot be told from its own: then it has not left."""
     told = Told(machines(4), healthy(4, member, without=[0]))
     if member is STALE["under-the-targets-name-at-its-own-address"]:
-        assert rules(told, act) == set()
+        assert rules(told) == set()
         assert is_member(told.cps[0], told.cps[1:], told.views()) is True
     else:
-        assert "Q-unmatched" in rules(told, act)
+        assert "Q-unmatched" in rules(told)
         assert is_member(told.cps[0], told.cps[1:], told.views()) is not False
 
 
-@EACH_ACT
-def test_what_the_first_delete_leaves_behind_forbids_the_second_one(act: str) -> None:
+def test_what_the_first_delete_leaves_behind_forbids_the_second_one() -> None:
     """cp-2 was deleted, its member was never removed, its host is back under the same name with a member of its own."""
     left_behind = stale("node-2", url(2), number=77)
-    assert "Q-unmatched" in rules(Told(machines(3), healthy(3, left_behind), DARK), act)
+    assert "Q-unmatched" in rules(Told(machines(3), healthy(3, left_behind), DARK))
 
 
-@EACH_ACT
-def test_a_neighbour_without_a_member_forbids_it(act: str) -> None:
-    assert rules(Told(machines(4), healthy(4, without=[2]), DARK), act)
-    assert rules(Told(machines(4), healthy(4, without=[0, 2])), act)
+def test_a_neighbour_without_a_member_forbids_it() -> None:
+    assert rules(Told(machines(4), healthy(4, without=[2]), DARK))
+    assert rules(Told(machines(4), healthy(4, without=[0, 2])))
 
 
-@EACH_ACT
 @pytest.mark.parametrize("target", ["member", "left"])
 @pytest.mark.parametrize(
     "odd",
     [own(3, learner=True), own(3, started=False), own(3, started=False, learner=True)],
     ids=["learner", "unstarted", "unstarted-learner"],
 )
-def test_a_member_that_is_not_a_voter_yet_forbids_it(odd: Member, target: str, act: str) -> None:
+def test_a_member_that_is_not_a_voter_yet_forbids_it(odd: Member, target: str) -> None:
     told = Told(machines(4), healthy(3, odd, without=[0] if target == "left" else []), DARK)
-    assert "Q-learner" in rules(told, act)
+    assert "Q-learner" in rules(told)
 
 
-@EACH_ACT
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize(
     "odd", [own(0, learner=True), own(0, started=False)], ids=["learner", "unstarted"]
 )  # fmt: skip
-def test_a_target_that_is_no_voter_yet_is_left_alone(odd: Member, size: int, act: str) -> None:
-    assert "Q-learner" in rules(Told(machines(size), (odd, *healthy(size, without=[0])), DARK), act)
+def test_a_target_that_is_no_voter_yet_is_left_alone(odd: Member, size: int) -> None:
+    assert "Q-learner" in rules(Told(machines(size), (odd, *healthy(size, without=[0])), DARK))
 
 
 # names and addresses
@@ -111,61 +102,54 @@ NAMES: dict[str, tuple[dict[str, object], str | None]] = {
 }
 
 
-@EACH_ACT
 @pytest.mark.parametrize("number", [0, 1], ids=["target", "neighbour"])
 @pytest.mark.parametrize("case", NAMES)
-def test_a_member_is_found_by_node_hostname_address_or_talos_host_name(case: str, number: int, act: str) -> None:
+def test_a_member_is_found_by_node_hostname_address_or_talos_host_name(case: str, number: int) -> None:
     names, host = NAMES[case]
     cps = machines(3)
     cps[number] = named(cps[number], **names)
     members = tuple(own(n, name="etcd-name") if n == number else own(n) for n in range(3))
     answers = {cps[number].uid: answer(host)} if host else {}
-    assert rules(Told(cps, members, DARK), act, answers) == set()
+    assert rules(Told(cps, members, DARK), answers) == set()
     elsewhere = tuple(own(n, name="etcd-name", at=url(90)) if n == number else own(n) for n in range(3))
-    assert "Q-unmatched" in rules(Told(cps, elsewhere, DARK), act, answers), "the address is not the machine's"
+    assert "Q-unmatched" in rules(Told(cps, elsewhere, DARK), answers), "the address is not the machine's"
 
 
-@EACH_ACT
 @pytest.mark.parametrize("number", [0, 1], ids=["target", "neighbour"])
-def test_a_machine_without_any_name_forbids_it(number: int, act: str) -> None:
+def test_a_machine_without_any_name_forbids_it(number: int) -> None:
     cps = machines(3)
     cps[number] = named(cps[number])
-    assert "Q-unmatched" in rules(Told(cps, healthy(3), DARK), act)
+    assert "Q-unmatched" in rules(Told(cps, healthy(3), DARK))
 
 
-@EACH_ACT
-def test_two_machines_of_one_name_forbid_it(act: str) -> None:
+def test_two_machines_of_one_name_forbid_it() -> None:
     for first, second in ((0, 1), (1, 0), (1, 2), (2, 1)):
         for name in (f"node-{second}", f"node-{second}.lan", f"NODE-{second}"):
             cps = machines(3)
             cps[first] = replace(cps[first], node=name)
-            assert "Q-unmatched" in rules(Told(cps, healthy(3), DARK), act), (first, second, name)
+            assert "Q-unmatched" in rules(Told(cps, healthy(3), DARK)), (first, second, name)
 
 
-@EACH_ACT
 @pytest.mark.parametrize("other", [0, 2], ids=["target", "neighbour"])
-def test_two_machines_and_two_members_of_one_name_forbid_it(act: str, other: int) -> None:
+def test_two_machines_and_two_members_of_one_name_forbid_it(other: int) -> None:
     """F-E6: only their addresses tell them apart."""
     cps = machines(3)
     cps[other] = replace(cps[other], node="node-1")
     members = tuple(own(n, name="node-1" if n == other else None) for n in range(3))
-    assert "Q-unmatched" in rules(Told(cps, members, DARK), act)
+    assert "Q-unmatched" in rules(Told(cps, members, DARK))
 
 
-@EACH_ACT
 @pytest.mark.parametrize("number", [0, 1, 2])
-def test_a_member_at_another_machines_address_forbids_it(number: int, act: str) -> None:
+def test_a_member_at_another_machines_address_forbids_it(number: int) -> None:
     for at in {url(n) for n in (0, 1, 2, 90)} - {url(number)}:
         members = tuple(own(n, at=at if n == number else "") for n in range(3))
-        assert "Q-unmatched" in rules(Told(machines(3), members, DARK), act), at
+        assert "Q-unmatched" in rules(Told(machines(3), members, DARK)), at
 
 
-@EACH_ACT
-def test_two_members_that_have_swapped_their_addresses_forbid_it(act: str) -> None:
-    assert "Q-unmatched" in rules(Told(machines(3), (own(0), own(1, at=url(2)), own(2, at=url(1))), DARK), act)
+def test_two_members_that_have_swapped_their_addresses_forbid_it() -> None:
+    assert "Q-unmatched" in rules(Told(machines(3), (own(0), own(1, at=url(2)), own(2, at=url(1))), DARK))
 
 
-@EACH_ACT
 @pytest.mark.parametrize(
     ("addresses", "at"),
     [
@@ -176,32 +160,29 @@ def test_two_members_that_have_swapped_their_addresses_forbid_it(act: str) -> No
     ],
     ids=["second-address", "ipv6", "ipv6-spelled-out", "beside-a-name"],
 )
-def test_any_of_a_machines_addresses_may_be_its_members(addresses: tuple[str, ...], at: str, act: str) -> None:
+def test_any_of_a_machines_addresses_may_be_its_members(addresses: tuple[str, ...], at: str) -> None:
     cps = machines(3)
     cps[0] = replace(cps[0], addresses=addresses)
-    assert rules(Told(cps, (own(0, at=at), own(1), own(2)), DARK), act) == set()
+    assert rules(Told(cps, (own(0, at=at), own(1), own(2)), DARK)) == set()
 
 
 # the member that is gone
 
 
-@EACH_ACT
 @pytest.mark.parametrize(("size", "allowed"), [(2, False), (3, True), (4, True), (5, True)])
-def test_a_machine_that_has_left_etcd_may_go_when_all_others_vote(size: int, allowed: bool, act: str) -> None:
+def test_a_machine_that_has_left_etcd_may_go_when_all_others_vote(size: int, allowed: bool) -> None:
     told = Told(machines(size), healthy(size, without=[0]))
-    assert (rules(told, act) == set()) is allowed
+    assert (rules(told) == set()) is allowed
     assert is_member(told.cps[0], told.cps[1:], told.views()) is False
 
 
-@EACH_ACT
-def test_a_machine_that_has_left_etcd_stays_while_one_other_is_silent(act: str) -> None:
+def test_a_machine_that_has_left_etcd_stays_while_one_other_is_silent() -> None:
     told = Told(machines(5), healthy(5, without=[0]), frozenset({3}))
-    assert rules(told, act)
+    assert rules(told)
     assert is_member(told.cps[0], told.cps[1:], told.views()) is None
 
 
-@EACH_ACT
 @pytest.mark.parametrize("size", [1, 2])
-def test_two_voters_or_fewer_lose_none(size: int, act: str) -> None:
-    assert rules(Told(machines(size), healthy(size)), act)
-    assert rules(Told(machines(size), healthy(size), DARK), act)
+def test_two_voters_or_fewer_lose_none(size: int) -> None:
+    assert rules(Told(machines(size), healthy(size)))
+    assert rules(Told(machines(size), healthy(size), DARK))

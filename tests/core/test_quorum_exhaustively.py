@@ -10,7 +10,10 @@ from itertools import combinations_with_replacement, product
 import pytest
 
 from guards.core.evidence import EtcdView, Member, Unanswered
-from tests.core.etcd_lists import ACTS, NOBODY, machines, url
+from guards.core.remediation.quorum import why_not_lose
+from tests.core.etcd_lists import NOBODY, machines, url
+
+ACTS = ("reboot", "delete")
 
 pytestmark = pytest.mark.thorough
 
@@ -124,8 +127,8 @@ def test_nothing_is_allowed_that_the_count_of_votes_forbids_and_all_that_it_prov
     unsafe, timid, allowed = [], [], set()
     for states, rows in worlds(size):
         told = views(size, states, rows)
-        for act, why_not in ACTS.items():
-            may = not why_not(cps[0], cps[1:], told)
+        may = not why_not_lose(cps[0], cps[1:], told)
+        for act in ACTS:
             good = provable(states, rows) and survives(rows, act)
             if may and not good:
                 unsafe.append((act, states, rows))

@@ -3,7 +3,7 @@
 import pytest
 
 from guards.core.evidence import Member
-from guards.core.remediation.quorum import why_not_reboot
+from guards.core.remediation.quorum import why_not_lose
 from tests.core.etcd_lists import DARK, Told, healthy, machines, own, stale, url
 
 CASES: dict[str, tuple[Told, str, tuple[str, ...]]] = {
@@ -57,7 +57,7 @@ CASES: dict[str, tuple[Told, str, tuple[str, ...]]] = {
 
 @pytest.mark.parametrize(("told", "rule", "words"), CASES.values(), ids=CASES)
 def test_a_refusal_names_rule_machine_and_what_was_seen(told: Told, rule: str, words: tuple[str, ...]) -> None:
-    found = why_not_reboot(told.cps[0], told.cps[1:], told.views())
+    found = why_not_lose(told.cps[0], told.cps[1:], told.views())
     assert {each.rule for each in found} == {rule}
     for word in words:
         assert any(word in each.text for each in found), (word, found)
@@ -66,5 +66,5 @@ def test_a_refusal_names_rule_machine_and_what_was_seen(told: Told, rule: str, w
 def test_a_machine_that_was_not_asked_is_named() -> None:
     told = Told(machines(3), healthy(3))
     views = {uid: view for uid, view in told.views().items() if uid != "uid-cp-2"}
-    (found,) = why_not_reboot(told.cps[0], told.cps[1:], views)
+    (found,) = why_not_lose(told.cps[0], told.cps[1:], views)
     assert (found.rule, found.text) == ("Q-silent", "etcd on cp-2 does not answer: it was not asked")

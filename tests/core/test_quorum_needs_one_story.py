@@ -3,14 +3,11 @@
 import pytest
 
 from guards.core.evidence import Member
-from tests.core.etcd_lists import ACTS, DARK, Told, healthy, machines, own, rules, stale, url
-
-EACH_ACT = pytest.mark.parametrize("act", ACTS)
+from tests.core.etcd_lists import DARK, Told, healthy, machines, own, rules, stale, url
 
 
-@EACH_ACT
 @pytest.mark.parametrize("number", [1, 2])
-def test_what_only_one_of_them_sees_forbids_it(number: int, act: str) -> None:
+def test_what_only_one_of_them_sees_forbids_it(number: int) -> None:
     """Also when it is the last one that is read: no list stands for the others."""
     seen: dict[str, tuple[Member, ...]] = {
         "one more": healthy(3, stale("node-9", url(90))),
@@ -24,10 +21,9 @@ def test_what_only_one_of_them_sees_forbids_it(number: int, act: str) -> None:
     }
     for what, members in seen.items():
         told = Told(machines(3), healthy(3), DARK, {number: {"members": members}})
-        assert rules(told, act), what
+        assert rules(told), what
 
 
-@EACH_ACT
 @pytest.mark.parametrize("number", [1, 2])
 @pytest.mark.parametrize(
     "view",
@@ -44,21 +40,19 @@ def test_what_only_one_of_them_sees_forbids_it(number: int, act: str) -> None:
     ],
     ids=str,
 )
-def test_a_neighbour_that_is_not_a_healthy_voter_forbids_it(number: int, view: dict[str, object], act: str) -> None:
+def test_a_neighbour_that_is_not_a_healthy_voter_forbids_it(number: int, view: dict[str, object]) -> None:
     """101 leads; one of them follows 102, or nobody, or is not well."""
-    assert rules(Told(machines(3), healthy(3), DARK, {number: view}), act)
+    assert rules(Told(machines(3), healthy(3), DARK, {number: view}))
 
 
-@EACH_ACT
-def test_a_target_that_leads_may_go_when_all_others_vote(act: str) -> None:
+def test_a_target_that_leads_may_go_when_all_others_vote() -> None:
     """One election is to be expected (F-G9)."""
     told = Told(machines(3), healthy(3), DARK, {1: {"leader": 100}, 2: {"leader": 100}})
-    assert rules(told, act) == set()
+    assert rules(told) == set()
 
 
-@EACH_ACT
-def test_a_leader_that_is_no_voter_leads_nobody(act: str) -> None:
+def test_a_leader_that_is_no_voter_leads_nobody() -> None:
     """Both follow a member that is not in the list: whoever that is, it is not this etcd."""
     for leader in (999, 0):
         told = Told(machines(3), healthy(3), DARK, {1: {"leader": leader}, 2: {"leader": leader}})
-        assert rules(told, act), leader
+        assert rules(told), leader

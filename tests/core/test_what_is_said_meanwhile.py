@@ -168,3 +168,5 @@ def test_sentences_stay_apart_when_the_brake_between_them_is_taken_out() -> None
     said = "w-1 is down. Brake: one; two (release with another)."
     assert without_brake(said) == ("w-1 is down", ("one", "two"))
     assert without_brake(f"{said} It is stuck")[0] == "w-1 is down. It is stuck"
+    assert without_brake(said[: said.index("two") + 2]) == ("w-1 is down", ()), "half a command is never offered"
+    assert without_brake(said[:-3]) == ("w-1 is down", ("one", "two"))

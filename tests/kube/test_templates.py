@@ -8,6 +8,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from guards.kube import templates
 from guards.kube.templates import (
     cloned_from,
     machine_template,
@@ -177,6 +178,10 @@ BOTH = pytest.mark.parametrize("version", ["v1beta2", "v1beta1"])
 @BOTH
 def test_a_field_that_rolls_is_one_difference(version: str, path: tuple[str, ...]) -> None:
     assert len(changed(version, *path, to=ROLLS[path])) == 1
+
+
+def test_verify_goes_by_the_same_fields() -> None:
+    assert {path[3:] for path in templates.ROLLS} == {path for path, value in ROLLS.items() if value}
 
 
 @pytest.mark.parametrize("path", IN_PLACE)

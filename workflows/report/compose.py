@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime
 from itertools import groupby
 
+from guards.core.rollout.brake import without_brake
 from guards.core.verdict import RULE
 from guards.kube.fields import created
 from guards.kube.ports import Object
@@ -50,7 +51,7 @@ def _findings(log: Iterable[Line]) -> Iterator[Mark]:
     """What a rule had to say, each text once, and the last word of a step that ended the run."""
     listed = set()
     for line in log:
-        text, ended = line.text.strip().partition(" Brake: ")[0].rstrip("."), line.text.startswith("exit ")
+        text, ended = without_brake(line.text.strip())[0].rstrip("."), line.text.startswith("exit ")
         rule = RULE.search(text)
         if line.at is not None and (rule or ended) and text not in listed:
             listed.add(text)

@@ -5,6 +5,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
+from guards.core.rollout.brake import without_brake
 from guards.durations import format_duration
 from guards.text import printable
 from workflows.report.record import Mark, Report, Slot
@@ -74,10 +75,11 @@ def outcome(report: Report) -> str:
 
 
 def sentence_and_brake(report: Report) -> tuple[str, tuple[str, ...]]:
-    """The last sentence, and the commands of the brake where it has some (guards.core.rollout.brake)."""
-    sentence, _, brake = report.run.sentence.partition(" Brake: ")
-    typed = brake.partition(" (release with ")[0]
-    return sentence, tuple(printable(command, 500) for command in typed.split("; ") if command)
+    """The last sentence, and the commands of the brake where it has some."""
+    sentence, commands = without_brake(report.run.sentence)
+    return sentence + ("." if commands and not sentence.endswith(".") else ""), tuple(
+        printable(command, 500) for command in commands
+    )
 
 
 def remarks(report: Report) -> tuple[Mark, ...]:

@@ -138,8 +138,8 @@ class Charts:
             raise NotRendered("it makes more than verify reads")
         return done.stdout
 
-    def _leads_out(self, folder: str) -> str:
-        """A link to what the chart must not show; "" when there is none."""
+    def _leads_out(self, folder: str) -> str | None:
+        """A link to what the chart must not show; None when there is none."""
         ahead = [folder]
         for each in ahead:
             paths = (f"{at}/{name}" for at, folders, files in os.walk(each) for name in (*folders, *files))
@@ -148,7 +148,7 @@ class Charts:
                     return link
                 if real not in ahead:
                     ahead.append(real)  # a folder of the tree, with links of its own
-        return ""
+        return None
 
 
 def _not_rendered(folder: str, release: Release | None, place: Place, error: str) -> Finding:

@@ -4,6 +4,7 @@ import os
 import re
 from collections.abc import Callable
 from dataclasses import replace
+from typing import NamedTuple
 
 from workflows.kustomize import FILE_NAMES
 from workflows.located import Node, Place
@@ -18,6 +19,14 @@ OF_A_MANIFEST = ("apiVersion", "kind", "metadata")
 """Words that every manifest holds."""
 TO_FILL_IN = re.compile(r"\{\{|\{%|\$\{|@\w+@")
 """What somebody replaces before anybody applies the file: in templates of Jinja, Go, clusterctl, make."""
+
+
+class Broken(NamedTuple):
+    """Where reading ended, and why."""
+
+    place: Place
+    text: str
+    level: Level = Level.ERROR
 
 
 class Sources:
@@ -68,6 +77,10 @@ class Sources:
 
     def inline(self, scalar: Node) -> list[Node]:
         """YAML inside a YAML scalar."""
+        return self._noted(*self.try_inline(scalar))
+
+    def try_inline(self, scalar: Node) -> tuple[list[Node], Broken | None]:
+        """The same for a caller that says by itself what cannot be read."""
         return self._all(str(scalar.value), scalar.place.path, scalar.place.line - (not scalar.block))
 
     def kustomization(self, folder: str) -> Node | None:
@@ -94,24 +107,26 @@ class Sources:
         try:
             text = self.files.text(path)
         except Unreadable as error:
-            self._say(Place(path, 1), f"cannot be read ({error})")
-            return []
+            return self._noted([], Broken(Place(path, 1), f"cannot be read ({error})"))
         if text is not None and path.endswith(JSON):
             text = text.replace("\t", " ")  # YAML has every other thing of JSON
-        return None if text is None else self._all(text, path, 0)
+        return None if text is None else self._noted(*self._all(text, path, 0))
 
-    def _all(self, text: str, path: str, before: int) -> list[Node]:
+    def _all(self, text: str, path: str, before: int) -> tuple[list[Node], Broken | None]:
         found: list[Node] = []
         try:
             found.extend(documents(text, path, before, self._budget))
         except NotYaml as error:
             number = error.place.line - before - 1
             template = any(map(TO_FILL_IN.search, text.split("\n")[number : number + 1]))
-            self._say(error.place, f"is not YAML: {error}", Level.WARNING if template else Level.ERROR)
+            return found, Broken(error.place, f"is not YAML: {error}", Level.WARNING if template else Level.ERROR)
         except RecursionError:
-            self._say(Place(path, before + 1), "is nested too deeply to be read")
-        return found
+            return found, Broken(Place(path, before + 1), "is nested too deeply to be read")
+        return found, None
 
-    def _say(self, place: Place, text: str, level: Level = Level.ERROR) -> None:
-        not_yaml = replace(finding("not-yaml", place.path, place, f"{text}; nothing after it is verified"), level=level)
-        self.problems.setdefault(place.path, []).append(not_yaml)
+    def _noted(self, found: list[Node], broken: Broken | None) -> list[Node]:
+        if broken:
+            place, text, level = broken
+            not_yaml = finding("not-yaml", place.path, place, f"{text}; nothing after it is verified")
+            self.problems.setdefault(place.path, []).append(replace(not_yaml, level=level))
+        return found

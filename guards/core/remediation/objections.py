@@ -13,7 +13,7 @@ from guards.core.ledger import REFUSED_AGAIN_AFTER, Action, Ledger, refusals
 from guards.core.look import Look, has_settled, is_available
 from guards.core.model import Machine, Ready
 from guards.core.remediation.ladder import Rung, has_stayed_silent, is_maintenance, is_unreachable
-from guards.core.remediation.quorum import why_not_delete, why_not_reboot
+from guards.core.remediation.quorum import why_not_lose
 from guards.core.verdict import Finding
 from guards.core.wording import names
 from guards.durations import format_duration
@@ -224,12 +224,10 @@ def _stage(case: Case, own: Answer) -> Iterator[Finding]:
 
 
 def _etcd(case: Case) -> Iterator[Finding]:
-    """A reboot of a machine whose member is gone follows the same rule as its delete."""
     if case.machine.scope is not Scope.CONTROL_PLANE:
         return
     others = [m for m in case.others if m.scope is Scope.CONTROL_PLANE]
-    why_not = why_not_reboot if case.rung.action is Action.REBOOT else why_not_delete
-    yield from why_not(case.machine, others, case.answers.etcd, case.answers.machines)
+    yield from why_not_lose(case.machine, others, case.answers.etcd, case.answers.machines)
 
 
 OBJECTIONS: tuple[Callable[[Case], Iterator[Finding]], ...] = (

@@ -11,6 +11,7 @@ from guards.core.evidence import Answer, EtcdView, Member, Unanswered
 from guards.core.model import Machine
 from guards.core.remediation.members import Matches, match
 from guards.core.verdict import Finding
+from guards.core.wording import names
 
 Views = Mapping[str, EtcdView | Unanswered]
 Answers = Mapping[str, Answer | Unanswered]
@@ -22,11 +23,11 @@ def quorum(voters: int) -> int:
     return voters // 2 + 1
 
 
-def why_not_reboot(target: Machine, others: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> list[Finding]:
-    """Everything that forbids to reboot `target`; empty = etcd keeps its quorum. `others`: all other machines.
+def why_not_lose(target: Machine, others: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> list[Finding]:
+    """Everything that forbids a reboot or a delete of `target`; empty = etcd keeps its quorum.
 
-    `answers`: what the machines say about themselves, for their host names. A machine whose member is gone may be
-    rebooted where it may be deleted.
+    `others`: all other machines. `answers`: what the machines say about themselves, for their host names.
+    One rule for both acts: after a delete the provider removes the member, and a smaller etcd needs no larger quorum.
     """
     if not others:
         return [Finding("Q-others", f"etcd: there is no other control-plane machine than {target.name} to ask")]
@@ -39,10 +40,6 @@ def why_not_reboot(target: Machine, others: Sequence[Machine], etcd: Views, answ
     if voters < 2 or healthy < quorum(voters):
         return [Finding("Q-voters", f"etcd has {voters} voting members: without {target.name} there is no quorum")]
     return []
-
-
-why_not_delete = why_not_reboot
-"""The same: after a delete the provider removes the member, and a smaller etcd needs no larger quorum."""
 
 
 def is_member(target: Machine, others: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> bool | None:
@@ -65,9 +62,9 @@ def _unfit(others: Sequence[Machine], etcd: Views) -> Iterator[Finding]:
         yield from _unhealthy(machine, etcd.get(machine.uid))
     views = [view for m in others if isinstance(view := etcd.get(m.uid), EtcdView)]
     if len({view.members for view in views}) > 1:
-        yield Finding("Q-lists", f"etcd: the members of {_names(others)} tell different member lists")
+        yield Finding("Q-lists", f"etcd: the members of {names(others)} tell different member lists")
     if len({view.leader for view in views}) > 1:
-        yield Finding("Q-leader", f"etcd: the members of {_names(others)} follow different leaders")
+        yield Finding("Q-leader", f"etcd: the members of {names(others)} follow different leaders")
 
 
 def _ids(members: Sequence[Member]) -> frozenset[int]:
@@ -88,7 +85,3 @@ def _unhealthy(machine: Machine, view: EtcdView | Unanswered | None) -> Iterator
         yield Finding("Q-leader", f"{who}: it knows of no leader")
     for what in (*view.alarms, *view.errors):
         yield Finding("Q-alarm", f"{who}: {what}")
-
-
-def _names(machines: Sequence[Machine]) -> str:
-    return ", ".join(machine.name for machine in machines)

@@ -6,8 +6,8 @@ from guards.core.model import Pool, Snapshot
 from guards.core.rollout.done import is_outdated
 from guards.naming import PAUSED_ANNOTATION
 
-_BRAKE = re.compile(r"\.? Brake: (.+?) \(release with .+?\)\.")
-"""What `pause_commands` writes."""
+_BRAKE = re.compile(r"\.? Brake: (?:(.+?) \(release with (?:.+?\)\.|.*$)|.*$)")
+"""What `pause_commands` writes, or its beginning: Argo and the Lease keep a sentence only up to a length."""
 
 
 def moving(snapshot: Snapshot) -> tuple[Pool, ...]:
@@ -29,10 +29,10 @@ def commands(snapshot: Snapshot) -> tuple[str, ...]:
 
 
 def without_brake(sentence: str) -> tuple[str, tuple[str, ...]]:
-    """(a last word without the brake in it, the commands of that brake)."""
+    """(a last word without the brake in it, the commands of that brake; none where some may be cut off)."""
     found = _BRAKE.search(sentence)
     rest = _BRAKE.sub(lambda brake: "." if sentence.startswith(" ", brake.end()) else "", sentence)
-    return rest, tuple(found[1].split("; ")) if found else ()
+    return rest, tuple(found[1].split("; ")) if found and found[1] else ()
 
 
 def pause_commands(snapshot: Snapshot) -> str:

@@ -40,7 +40,7 @@ def _over_budget_in_slots(look: Look) -> Iterator[str]:
             yield counts.label
 
 
-EMPTY_SLOTS = Sustained("G5", _over_budget_in_slots, looks=3, period=timedelta(seconds=30), ends_the_run=True)
+EMPTY_SLOTS = Sustained("G5", _over_budget_in_slots, looks=3, period=timedelta(seconds=30), in_every_step=True)
 """Between "old is gone" and "new exists" a gap is normal for seconds."""
 
 

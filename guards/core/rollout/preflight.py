@@ -84,10 +84,10 @@ def _bad_end(ended: LastRun, look: Look, ledger: Ledger) -> Iterator[Finding]:
     )
 
 
-def refused_too_soon(look: Look, ledger: Ledger) -> str:
-    """What a run that is refused now may wait for; "" = nothing. Nothing but machines speaks against it then."""
+def refused_too_soon(look: Look, ledger: Ledger) -> str | None:
+    """What a run that is refused now may wait for; None = nothing. Nothing but machines speaks against it then."""
     if any(configuration(look)) or any(last_run(look, ledger)):
-        return ""
+        return None
     hidden = any(is_hidden(machine) for machine in look.machines)
     soon = look.now - look.memory.started_at < KEPT_LIMIT
     if hidden and (soon or is_unreachable(look.snapshot)):  # after an outage, or in one
@@ -95,7 +95,7 @@ def refused_too_soon(look: Look, ledger: Ledger) -> str:
     growing = all(_is_growing(counts, look, ledger) for counts in budgets(look))
     if any(breaches(look)) and growing and not any(budget_left(look)):
         return "more machines are starting, as a change of replicas has asked for"
-    return ""
+    return None
 
 
 def _is_growing(counts: Counts, look: Look, ledger: Ledger) -> bool:

@@ -10,6 +10,8 @@ from guards.core.model import Pool
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 
+MAX_SURGE, MAX_UNAVAILABLE = ("rollingUpdate", "maxSurge"), ("rollingUpdate", "maxUnavailable")
+
 
 def resolve(value: int | str | None, replicas: int, default: int, *, up: bool) -> int | None:
     """maxSurge or maxUnavailable as Cluster API resolves it against replicas; None = not a number or percentage."""
@@ -27,6 +29,10 @@ def _seen(value: int | str | None, default: int) -> str:
     return f"absent (means {default})" if value is None else repr(value)
 
 
+def _resolved(machines: int | None, pool: Pool) -> str:
+    return ", neither a number nor a percentage" if machines is None else f" = {machines} of {pool.replicas}"
+
+
 def strategy_of(pool: Pool) -> Iterator[Finding]:
     """Only a strategy that deletes first, one by one, can finish without a spare machine."""
     if pool.strategy.type != "RollingUpdate":
@@ -35,6 +41,7 @@ def strategy_of(pool: Pool) -> Iterator[Finding]:
             f"rollout strategy is {pool.strategy.type}, must be RollingUpdate "
             f"({pool.strategy.type} replaces nothing by itself); set it in git",
             str(pool),
+            ("type",),
         )
     else:
         check = _control_plane_strategy if pool.scope is Scope.CONTROL_PLANE else _workers_strategy
@@ -48,6 +55,7 @@ def _control_plane_strategy(pool: Pool) -> Iterator[Finding]:
             "max-surge",
             f"maxSurge is {_seen(surge, 1)}, must be 0 (there is no spare machine); set it to 0 in git",
             str(pool),
+            MAX_SURGE,
         )
 
 
@@ -59,16 +67,18 @@ def _workers_strategy(pool: Pool) -> Iterator[Finding]:
     if surge != 0:
         yield Finding(
             "max-surge",
-            f"maxSurge is {_seen(pool.strategy.max_surge, 1)} = {surge} of {pool.replicas}, "
+            f"maxSurge is {_seen(pool.strategy.max_surge, 1)}{_resolved(surge, pool)}, "
             "must be 0 (there is no spare machine); set it to 0 in git",
             str(pool),
+            MAX_SURGE,
         )
     if unavailable != 1:
         yield Finding(
             "max-unavailable",
-            f"maxUnavailable is {_seen(pool.strategy.max_unavailable, 0)} = {unavailable} of "
-            f"{pool.replicas}, must be 1; set it to 1 in git",
+            f"maxUnavailable is {_seen(pool.strategy.max_unavailable, 0)}{_resolved(unavailable, pool)}, "
+            "must be 1; set it to 1 in git",
             str(pool),
+            MAX_UNAVAILABLE,
         )
 
 

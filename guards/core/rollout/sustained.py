@@ -18,8 +18,8 @@ class Sustained:
     """Of which budgets or scopes it is true at one look."""
     looks: int
     period: timedelta
-    ends_the_run: bool = False
-    """Each step goes by it, not only the one that waits for that scope."""
+    in_every_step: bool = False
+    """Every step looks sooner while it is awaited, not only the one that waits for that scope."""
 
     def since(self, look: Look, of: str, period: timedelta | None = None) -> datetime | None:
         """When it began to be true of this budget or scope; None = it does not count yet. `period`: not its own."""
@@ -28,5 +28,5 @@ class Sustained:
 
     def is_awaited(self, look: Look, scope: Scope) -> bool:
         """It has begun to be true of something that the step for this scope goes by, and does not count yet."""
-        begun = [of for name, of in look.memory.sustained if name == self.name and (self.ends_the_run or of == scope)]
+        begun = [of for name, of in look.memory.sustained if name == self.name and (self.in_every_step or of == scope)]
         return any(self.since(look, of) is None for of in begun)

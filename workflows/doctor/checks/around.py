@@ -78,7 +78,7 @@ def _credential(facts: Facts, cluster: Cluster, keys: Object) -> Row:
     try:
         login = judged(Path(TALOS_FOLDER) / key, base64.b64decode(str(keys[key])), facts.now)
     except BadCredential as error:
-        return bad(str(error).partition(" Next:")[0], renew)
+        return bad(error.problem, renew)
     except ValueError:
         return bad(f"{key} in Secret {secret} is not base64", renew)
     why_not = unusable(login.credential, facts.now, Parameters(cluster_name=cluster.name))

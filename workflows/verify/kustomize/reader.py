@@ -146,10 +146,10 @@ def _items(document: Node) -> list[Node]:
     return document.items("items") if whole else [document]
 
 
-def _lacks(document: Node) -> str:
+def _lacks(document: Node) -> str | None:
     if not isinstance(document.value, dict):
         return "is no object"
     if not document.text("kind"):
         return "has no kind"
     unnamed = not document.text("metadata", "name") and not document.text("kind").endswith("List")
-    return "has no metadata.name" if unnamed else ""
+    return "has no metadata.name" if unnamed else None

@@ -59,13 +59,8 @@ def _pool(item: Object) -> Iterator[Finding]:
         yield finding("malformed", item, item.place(*error.path), error.problem)
         return
     for found in (*strategy_of(pool), *(size_of(pool, allow_two=False) if not workers else ())):
-        where = {
-            "strategy": (*root, "type"),
-            "max-surge": (*root, "rollingUpdate", "maxSurge"),
-            "max-unavailable": (*root, "rollingUpdate", "maxUnavailable"),
-        }.get(found.rule, ("spec", "replicas"))
-        text = found.text.replace(f" = None of {pool.replicas}", ", neither a number nor a percentage")
-        yield finding(found.rule, item, item.place(*where), text)
+        where = (*root, *found.field) if found.field else ("spec", "replicas")
+        yield finding(found.rule, item, item.place(*where), found.text)
 
 
 def written(item: Object) -> Pool:

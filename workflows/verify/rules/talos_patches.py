@@ -30,12 +30,9 @@ def _strategic(tree: Tree, entry: Node, talos_version: str) -> Iterator[Fault]:
     if not isinstance(entry.value, str):
         yield entry, "a strategic patch is text, begun with `|`; this is a value of its own"
         return
-    before = len(tree.sources.problems.get(entry.place.path, []))
-    documents = tree.sources.inline(entry)
-    broken = tree.sources.problems.get(entry.place.path, [])[before:]
-    del tree.sources.problems.get(entry.place.path, [])[before:]
+    documents, broken = tree.sources.try_inline(entry)
     if broken:
-        yield Node(None, broken[0].place), f"the strategic patch {broken[0].text.rpartition(';')[0]}"
+        yield Node(None, broken.place), f"the strategic patch {broken.text}"
     elif not documents:
         yield entry, "the strategic patch is empty"
     for document in documents:
