@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.core.rollout.unattended import Answer, ControlPlaneGeneration, StartDecision, judge
+from guards.core.rollout.unattended import ControlPlaneGeneration, Need, StartDecision, judge
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.journal import Journal
@@ -73,20 +73,20 @@ def _one(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, generation: ControlPlaneGeneration
 ) -> Report:
     try:
-        judgement = judge(generation, _exists(cluster, parameters.workflow_namespace, generation.run), clock.now())
-        return _follow(cluster, parameters.workflow_namespace, generation, judgement)
+        decision = judge(generation, _exists(cluster, parameters.workflow_namespace, generation.run), clock.now())
+        return _follow(cluster, parameters.workflow_namespace, generation, decision)
     except KubeError as error:
         return _failed(str(generation), error)
 
 
 def _follow(
-    cluster: ManagementCluster, namespace: str, generation: ControlPlaneGeneration, judgement: StartDecision
+    cluster: ManagementCluster, namespace: str, generation: ControlPlaneGeneration, decision: StartDecision
 ) -> Report:
-    seen = f"{generation} {judgement.why}"
-    if judgement.answer is Answer.UNKNOWN:
+    seen = f"{generation} {decision.why}"
+    if decision.need is Need.UNKNOWN:
         where = f"--cluster {generation.cluster} --cluster-namespace {generation.namespace}"
         return Report(f"{seen}; next: python -m workflows submit {where}", Exit.REFUSED)
-    if judgement.answer is Answer.NOTHING:
+    if decision.need is Need.NOTHING:
         return Report(seen)
     values = {
         "clusterName": generation.cluster,

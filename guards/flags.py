@@ -65,7 +65,7 @@ def read_command(argv: list[str], environment: Mapping[str, str]) -> Command:
     knobs = BACKSTOP_KNOBS if verb == "backstop" else KNOBS
     foreign = [knob.flag for knob in _FLAGS if given[knob.field] is not None and knob.field not in _fields(knobs)]
     if foreign:
-        raise BadInput(f"{', '.join(foreign)}: no flag of {verb}; python -m guards --help lists verbs and flags")
+        raise BadInput(f"{', '.join(foreign)}: not a flag of {verb}; python -m guards --help lists verbs and flags")
     texts = {knob.name: environment[knob.env] for knob in knobs if knob.env in environment}
     if given["file"]:
         texts |= read_file(Path(given["file"]))
@@ -93,7 +93,9 @@ def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
     try:
         known = _SITE_VALUES.validate_json(texts["siteValues"])
     except ValidationError as error:
-        raise BadInput(f"siteValues: {texts['siteValues']!r} is no JSON of texts by Cluster and parameter") from error
+        raise BadInput(
+            f"siteValues: {texts['siteValues']!r} is not a JSON object of texts by Cluster and parameter"
+        ) from error
     cluster = f"{texts.get('clusterNamespace', 'default')}/{texts.get('clusterName')}"
     values = known.get("", {}) | known.get(cluster, {})
     return {**texts, **{name: value for name, value in values.items() if not texts.get(name)}}
@@ -127,7 +129,7 @@ def read_file(path: Path) -> dict[str, str]:
     except OSError as error:
         raise BadInput(f"parameter file {path}: {error.strerror}") from error
     except ValueError as error:
-        raise BadInput(f"parameter file {path}: is no JSON ({error})") from error
+        raise BadInput(f"parameter file {path}: is not JSON ({error})") from error
     shape = isinstance(rows, list) and all(
         isinstance(row, dict) and isinstance(row.get("name"), str) and isinstance(row.get("value"), str) for row in rows
     )

@@ -44,7 +44,7 @@ class Journal:
         self._progress_file = progress_file
         self._last: tuple[str, ...] = ()
         self._timeline = Timeline()
-        self._ending: Result | None = None
+        self._result: Result | None = None
         self._lock = threading.Lock()
 
     @classmethod
@@ -74,21 +74,21 @@ class Journal:
             for name, value in figures.items():
                 _write(self._outputs / name, str(value))
 
-    def end(self, now: datetime, ending: Result) -> Result:
+    def end(self, now: datetime, result: Result) -> Result:
         """The last word, everywhere it is looked for; the one that stands, when there was one before."""
         with self._lock:
-            if self._ending is None:
-                self._ending = ending
-                mark = "ok" if ending.exit == 0 else f"exit {int(ending.exit)}"
-                line = self._note(now, f"{mark}: {ending.sentence}")
-                self._write_files(ending)
+            if self._result is None:
+                self._result = result
+                mark = "ok" if result.exit == 0 else f"exit {int(result.exit)}"
+                line = self._note(now, f"{mark}: {result.sentence}")
+                self._write_files(result)
                 self._print(now, line)
-            return self._ending
+            return self._result
 
     def line(self, now: datetime, text: str) -> None:
         """One line, whatever was said before; nothing after the last word."""
         with self._lock:
-            if self._ending is None:
+            if self._result is None:
                 self._print(now, self._note(now, text))
 
     def recall(self, lines: Iterable[str]) -> None:
@@ -109,14 +109,14 @@ class Journal:
         with suppress(OSError, ValueError):
             print(f"{now:%H:%M:%S} {line}", file=self._out, flush=True)
 
-    def _write_files(self, ending: Result) -> None:
+    def _write_files(self, result: Result) -> None:
         if self._termination_log is not None:
-            _write(self._termination_log, cut(printable(ending.sentence, TERMINATION_LIMIT), TERMINATION_LIMIT))
+            _write(self._termination_log, cut(printable(result.sentence, TERMINATION_LIMIT), TERMINATION_LIMIT))
         if self._outputs is not None:
             with suppress(OSError):
                 self._outputs.mkdir(parents=True)  # it may be there
-            _write(self._outputs / "decision", str(ending.decision or ""))
-            _write(self._outputs / "summary", cut(printable(ending.sentence, OUTPUT_LIMIT), OUTPUT_LIMIT))
+            _write(self._outputs / "decision", str(result.decision or ""))
+            _write(self._outputs / "summary", cut(printable(result.sentence, OUTPUT_LIMIT), OUTPUT_LIMIT))
             _write(self._outputs / "timeline", self._timeline.text())
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from guards.core.lasting import lasting_part
 from guards.core.ledger import Ledger, has_ended
 from guards.core.look import Look
-from guards.core.rollout.news import Message, ending, news
+from guards.core.rollout.news import Message, last_message, news
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
 from guards.journal import Journal
@@ -51,7 +51,7 @@ class Receiver:
                 return f"Secret {self.secret} has no key url"
             return self._post(url, key, message)
         except (OSError, ValueError) as error:  # the text of some holds the URL
-            return f"Secret {self.secret} holds no URL, or a key that is none ({type(error).__name__})"
+            return f"Secret {self.secret} holds no URL, or an invalid key ({type(error).__name__})"
 
     def _post(self, url: str, key: str, message: Message) -> str | None:
         asked = request(self.form, url, key, message)
@@ -89,7 +89,7 @@ class Notifier:
     def end(self, look: Look, result: Result) -> None:
         """Tell how the run ended, if it did with this step, and that is on record: else its report tells it."""
         if has_ended(self._session.fence.ledger, self._session.parameters.workflow_uid):
-            self._tell(look, ending(look.parameters, result, look.now))
+            self._tell(look, last_message(look.parameters, result, look.now))
 
     def _tell(self, look: Look, message: Message) -> Look:
         delivered = look.memory.told
@@ -113,11 +113,11 @@ class Notifier:
 
 
 def tell_end(clock: Clock, receiver: Receiver, parameters: Parameters, result: Result, ledger: Ledger | None) -> str:
-    """The end of a run, by its report, where no step could tell it. A run that found nothing to do is no news.
+    """The end of a run, by its report, where no step could tell it. A run that found nothing to do is not news.
 
     `ledger`: None = it cannot be read. What to add to the last word when nobody could be told; "" = nothing.
     """
-    message = ending(parameters, result, clock.now())
+    message = last_message(parameters, result, clock.now())
     ours = ledger is not None and ledger.progress_run == parameters.workflow_uid
     delivered = ledger.progress.told if ledger and ledger.progress and ours else {}
     if delivered.get(message.id) or (result.exit is Exit.DONE and result.decision is not None):

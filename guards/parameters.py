@@ -223,7 +223,9 @@ class Parameters(BaseModel):
 class BackstopParameters(BaseModel):
     """What the verb `backstop` looks after. Frozen; bad values raise pydantic's ValidationError."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True)
+    model_config = ConfigDict(
+        frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True, defer_build=True
+    )
 
     namespaces: Names = Field(description="Namespaces that hold Clusters, with commas between them.")
     workflow_namespace: Name = Field(description="Namespace of the runs.")

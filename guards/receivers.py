@@ -36,7 +36,7 @@ def request(receiver: Notify, url: str, key: str, message: Message) -> Request:
     """`url` may hold a name and a password. `key` signs a webhook; "" = nothing does. ValueError: one is malformed."""
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
-        raise ValueError("is no URL like https://…")
+        raise ValueError("is not a URL like https://…")
     bare = parts._replace(netloc=parts.netloc.rpartition("@")[2])
     made = FORMS[receiver](urlunsplit(bare), message)
     headers = {"Content-Type": "application/json", **_signed(key, made.body, message)}

@@ -37,11 +37,11 @@ REFUSALS = {
         "resolving against replicas"
     ),
     "max-unavailable": "MachineDeployment: not 1 after resolving against replicas",
-    "strategy": "OnDelete; a strategy that changes in mid-run",
+    "strategy": "OnDelete; a strategy that changes mid-run",
     "control-plane-size": "one machine (never progresses), two (no quorum left; `allowTwoControlPlanes`)",
     "has-pools": "no TalosControlPlane in scope; no MachineDeployment with `scope=workers`",
     "paused": (
-        "Cluster, TalosControlPlane, MachineDeployment, MachineSet or Machine, by spec or annotation; in mid-run it is "
+        "Cluster, TalosControlPlane, MachineDeployment, MachineSet or Machine, by spec or annotation; mid-run it is "
         "waited for"
     ),
     "hold": "annotation `capi-rollout/hold: <reason>` on the Cluster",
@@ -57,8 +57,8 @@ REFUSALS = {
         "remediation on: a MachineHealthCheck that gives up on a starting machine before `stuckAfter` (else said)"
     ),
     "stuck-after": "remediation on: `stuckAfter` is not shorter than the timeout, nothing would ever be remediated",
-    "replicas": "in mid-run: replicas changed",
-    "identity": "in mid-run: an object was recreated, is gone or being deleted",
+    "replicas": "mid-run: replicas changed",
+    "identity": "mid-run: an object was recreated, is gone or being deleted",
 }
 """Rule -> what is refused before a run, or ends one when it changes."""
 OBJECTIONS = {
@@ -80,10 +80,10 @@ OBJECTIONS = {
     "R-before": "it was down before the run began: nobody was rolling it",
     "R-own-node": "this very step runs on it",
     "R-sight": (
-        "RemoteConnectionProbe is not True; the clusters and their clocks were in sight for less than 60 s and 3 "
+        "RemoteConnectionProbe is not True; the clusters were reachable, with steady clocks, for less than 60 s and 3 "
         "looks; or the machine's Talos says that all is well with it"
     ),
-    "R-silence": ("a neighbour does not answer the Talos API in this round, or its own answer is none (below)"),
+    "R-silence": ("a neighbour does not answer the Talos API in this round, or its own answer does not count (below)"),
     "R-identity": "at its address, or at another one's, answers a machine of another name",
     "R-maintenance": (
         "its certificate is of no known authority: maintenance mode, or nobody can tell. Never tried insecurely"
@@ -102,7 +102,7 @@ QUORUM = {
     "Q-others": "there is no other machine to ask",
     "Q-silent": "another machine's etcd does not answer",
     "Q-learner": "a member without a vote, or one that has not started",
-    "Q-member": "another machine is no voting member by its own list",
+    "Q-member": "another machine is not a voting member by its own list",
     "Q-leader": "a member knows of no leader, or follows another one",
     "Q-alarm": "a raised alarm, or an error a member reports of itself",
     "Q-lists": "the members tell different lists",

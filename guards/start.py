@@ -4,7 +4,6 @@ import os
 import threading
 from pathlib import Path
 
-from guards.backstop import run_backstop
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.flags import BadInput, Command, read_command
@@ -46,6 +45,8 @@ def _client(command: Command, stop: threading.Event) -> Client:
 def _step(command: Command, client: Client, journal: Journal, stop: threading.Event) -> int:
     parameters = command.parameters
     if isinstance(parameters, BackstopParameters):
+        from guards.backstop import run_backstop
+
         return int(run_backstop(client, client, journal, parameters).exit)
     machines = _machines(command.verb, parameters, client, stop)
     environment = Environment(client, client, journal, machines, _receiver(parameters))

@@ -53,7 +53,7 @@ def parse_window(text: str) -> Window:
     """Raises ValueError that says how to write it."""
     found = re.fullmatch(FORM, text)
     if found is None:
-        raise ValueError(f"{text!r} is no maintenance window: write for example sat,sun 22:00 6h Europe/Berlin")
+        raise ValueError(f"{text!r} is not a maintenance window: write for example sat,sun 22:00 6h Europe/Berlin")
     lasts = parse_duration(found["lasts"])
     if not timedelta(0) < lasts <= LONGEST:
         raise ValueError(f"{text!r} lasts {found['lasts']}, expected more than 0s and 7 days at most")

@@ -52,7 +52,7 @@ def test_signals_are_handled_before_the_libraries_are_loaded() -> None:
 def test_the_map_of_the_code_names_what_is_there() -> None:
     """Every path in docs/architecture.md that has a folder exists, and the glossary is short enough to be read."""
     page = (ROOT / "docs/architecture.md").read_text()
-    named = re.findall(r"`((?:guards|workflows|tests|docs|overlay|scripts)/[^`]+)`", page)
+    named = re.findall(r"`((?:guards|workflows|tests|docs|overlay|scripts)/[^` ]+)", page)
     assert len(named) > 20
     assert [path for path in named if not (ROOT / path).exists()] == []
     words = page.partition("| word |")[2].splitlines()[2:]

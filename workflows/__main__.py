@@ -6,7 +6,7 @@ from workflows import streams
 
 
 def main() -> None:
-    """A full disk, a closed pipe, a folder that is none, and Ctrl-C are no bugs: a line at most, and an exit code."""
+    """A full disk, a closed pipe, a folder that is none, and Ctrl-C are not bugs: a line at most, and an exit code."""
     try:
         with streams.checked():
             _command()

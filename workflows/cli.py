@@ -11,7 +11,7 @@ from guards import __version__
 from guards.durations import parse_duration
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from workflows.console import Debug, Output, Problem, emit, ending, reported, say
+from workflows.console import Debug, Output, Problem, emit, reported, say, say_result
 from workflows.doctor.command import EXAMPLES as DOCTOR_EXAMPLES
 from workflows.doctor.command import doctor
 from workflows.init.command import EXAMPLES as INIT_EXAMPLES
@@ -256,7 +256,7 @@ def _wait(client: "Client", where: "Target", created: "Object", timeout: timedel
     name, uid = created["metadata"]["name"], created["metadata"]["uid"]
     client.watch([WORKFLOW], where.namespace, ",".join(f"{key}={value}" for key, value in labels(where).items()))
     end = Follower(client, client, where.namespace, name, uid).to_the_end(timeout)
-    ending(end.exit, end.sentence)
+    say_result(end.exit, end.sentence)
 
 
 app.command(short_help="Say what would be replaced.", epilog=f"{PLAN_EXAMPLES}\n{CODES}")(plan)

@@ -65,7 +65,7 @@ def emit(document: Any, output: Output, *, table: str, name: str) -> None:
         typer.echo(text, color=_colour())
 
 
-def ending(code: int, sentence: str) -> None:
+def say_result(code: int, sentence: str) -> None:
     """The last word of a command that waited for a run, its brake on lines of its own, and the exit code."""
     from guards.core.rollout.brake import without_brake
 

@@ -33,7 +33,7 @@ class Follower:
     namespace: str
     name: str
     uid: str
-    _blind_since: datetime | None = None
+    _unreachable_since: datetime | None = None
 
     def to_the_end(self, timeout: timedelta | None) -> Result:
         """How the rollout ended. CLI_TIMEOUT when that takes longer than `timeout`: the run goes on."""
@@ -54,20 +54,20 @@ class Follower:
             return unknown(f"Workflow {self.namespace}/{self.name} is gone")
         except Unreachable as error:
             return self._could_not(error)
-        self._blind_since = None
+        self._unreachable_since = None
         if workflow["metadata"].get("uid") != self.uid:
             return unknown(f"Workflow {self.namespace}/{self.name} is another one of the same name")
-        return ending(workflow)
+        return result_of(workflow)
 
     def _could_not(self, error: Unreachable) -> Result | None:
         now = self.clock.now()
-        self._blind_since = self._blind_since or now
-        if now - self._blind_since < OUTAGE_LIMIT:
+        self._unreachable_since = self._unreachable_since or now
+        if now - self._unreachable_since < OUTAGE_LIMIT:
             return None
         return Result(Exit.UNREACHABLE, f"no look for {format_duration(OUTAGE_LIMIT)}: {error}; the run goes on")
 
 
-def ending(workflow: Object) -> Result | None:
+def result_of(workflow: Object) -> Result | None:
     """None while the Workflow runs. Its outcome is the report's; without one it is not established."""
     phase, message = text(workflow, "status", "phase"), text(workflow, "status", "message") or "without a message"
     if phase not in _ENDED:

@@ -162,7 +162,7 @@ class _Document:
             if not isinstance(value, dict | list):
                 return str(value)
         if not isinstance(event, yaml.ScalarEvent):
-            raise _refused(event, "a key that is no text")
+            raise _refused(event, "a key that is not text")
         if event.anchor:
             self._anchors[event.anchor] = event.value, "", 1
         return str(event.value)
@@ -172,7 +172,7 @@ def _merged(key: Any, value: Node) -> list[Node]:
     """The mappings that `<<` takes in; what comes first wins."""
     found = value.value if isinstance(value.value, list) else [value]
     if not all(isinstance(each.value, dict) for each in found):
-        raise _refused(key, "`<<` of something that is no mapping")
+        raise _refused(key, "`<<` of something that is not a mapping")
     return found
 
 
@@ -188,7 +188,7 @@ def _value(event: Any) -> Any:
         return _text(event)  # and data, whatever `!secret` or `!vault` means to whom it is for
     value = plain_value(event.value)
     if type(value) not in _TYPES[kind]:
-        raise _refused(event, f"{event.value[:40]!r} is no {kind}")
+        raise _refused(event, f"{event.value[:40]!r} is not a valid {kind}")
     return value
 
 

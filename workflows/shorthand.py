@@ -1,4 +1,4 @@
-"""What people may write shorter in a site file, written out: `defaults` of the pools, patches that are no text."""
+"""What people may write shorter in a site file, written out: `defaults` of the pools, patches that are not text."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -15,7 +15,7 @@ PATCHES = "strategicPatches"
 def written_out(root: Node, folder: Path, mistakes: list[str]) -> Node:
     """The same with every pool complete and every patch as text. `folder`: where a patch's `file` is looked for.
 
-    What is no Talos configuration is added to `mistakes`, each once.
+    What is not a Talos configuration is added to `mistakes`, each once.
     """
 
     defaults = root.entries("defaults")

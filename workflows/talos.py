@@ -90,7 +90,7 @@ def _part(document: Node, known: bool) -> Iterator[Fault]:
         for key, node in keys.items():
             if key not in SECTIONS:
                 wanted = f"expected {', '.join(SECTIONS)}, or apiVersion and kind"
-                yield node, f"{key} is no part of a Talos configuration, {wanted}"
+                yield node, f"{key} is not part of a Talos configuration, {wanted}"
             elif key in FIELDS:
                 yield from _section(key, node, known)
 
@@ -102,7 +102,7 @@ def _section(name: str, section: Node, known: bool) -> Iterator[Fault]:
         yield section, f"{name} is {str(section.value)[:40]!r}, expected a mapping"
     for key, node in section.entries().items() if known else ():
         if key not in FIELDS[name] and key != "$patch":
-            yield node, f"{key} is no field of {name}{did_you_mean(key, FIELDS[name])}"
+            yield node, f"{key} is not a field of {name}{did_you_mean(key, FIELDS[name])}"
 
 
 def operation_faults(entry: Node) -> Iterator[Fault]:

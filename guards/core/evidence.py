@@ -14,7 +14,7 @@ class NoAnswer(StrEnum):
     """No connection, a reset, or no whole answer in time."""
     UNKNOWN_AUTHORITY = "unknown authority"
     """Its certificate is of no known authority: maintenance mode, or nobody can tell."""
-    FOREIGN = "stranger"
+    FOREIGN = "foreign"
     """Something else is at its address: no Talos machine, or another cluster's. It tells nothing about this one."""
     DENIED = "denied"
     """It does not accept our certificate, or our role may not ask this."""

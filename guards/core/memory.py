@@ -157,7 +157,7 @@ class Memory:
     # the same, look after look
     looked_at: datetime | None = passing(default=None)
     steady: Streak | None = passing(default=None)
-    """Looks without a gap: before an act, the API servers must have been in sight for a while."""
+    """Looks without a gap: before an act, the API servers must have been reachable for a while."""
     sustained: Mapping[tuple[str, str], Streak] = passing(default_factory=dict)
     """(name of what is observed, budget or scope) -> the looks that saw it (guards.core.rollout.sustained)."""
 

@@ -207,7 +207,7 @@ class Snapshot(Facts):
     pools: tuple[Pool, ...]
     machines: tuple[Machine, ...]
     notes: tuple[str, ...] = ()
-    """What the look wants said that is no fact about a machine ("read at v1beta1: …")."""
+    """What the look wants said that is not a fact about a machine ("read at v1beta1: …")."""
     health_checks: tuple[HealthCheck, ...] = ()
     server_ahead: timedelta = timedelta(0)
     """How far the API server's clock is ahead of `taken_at`: its timestamps are compared with both together."""

@@ -23,7 +23,7 @@ from guards.kube.transport import ConnectionFailed, Limits, Response, Transport
 T = TypeVar("T")
 
 SHORTEST_SECRET = 8
-"""Bytes: what is shorter is no credential of any cluster, and stands in every other word."""
+"""Bytes: what is shorter is not a credential of any cluster, and stands in every other word."""
 
 _USER_AGENT = "capi-rollout"
 

@@ -20,7 +20,7 @@ def describe(item: Object) -> str:
 
 
 def at(item: Object, *path: str) -> Any:
-    """The value at the path, None where something on the way is absent or null. Malformed when it is no object."""
+    """The value at the path, None where something on the way is absent or null. Malformed when it is not an object."""
     value: Any = item
     for i, key in enumerate(path):
         if value is None:
@@ -88,7 +88,7 @@ def items(item: Object, *path: str) -> list[Object]:
     if value is None:
         return []
     if not isinstance(value, list) or not all(isinstance(entry, dict) for entry in value):
-        raise Malformed(describe(item), f"{'.'.join(path)} is no list of objects", path)
+        raise Malformed(describe(item), f"{'.'.join(path)} is not a list of objects", path)
     return value
 
 
@@ -98,7 +98,7 @@ def texts(item: Object, *path: str) -> tuple[str, ...]:
     if value is None:
         return ()
     if not isinstance(value, list) or not all(isinstance(entry, str) for entry in value):
-        raise Malformed(describe(item), f"{'.'.join(path)} is no list of strings", path)
+        raise Malformed(describe(item), f"{'.'.join(path)} is not a list of strings", path)
     return tuple(value)
 
 
@@ -117,7 +117,7 @@ def instant(item: Object, *path: str) -> datetime | None:
     try:
         return datetime.fromisoformat(value).astimezone(UTC)
     except (ValueError, OverflowError):  # the 45th of a month
-        raise Malformed(describe(item), f"{'.'.join(path)} is {value!r}, which is no instant", path) from None
+        raise Malformed(describe(item), f"{'.'.join(path)} is {value!r}, which is not an instant", path) from None
 
 
 def created(item: Object) -> datetime:

@@ -22,7 +22,7 @@ class _CannotTell(Exception):
 
 @dataclass
 class Infrastructure:
-    """One run's view of them. Raises guards.kube.errors for what is no property of a kind (an outage)."""
+    """One run's view of them. Raises guards.kube.errors for what is not a property of a kind (an outage)."""
 
     listings: Listings
     _granted: set[Kind] = field(default_factory=set)

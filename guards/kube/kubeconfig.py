@@ -68,9 +68,9 @@ def _yaml(path: Path) -> dict[str, Any]:
         # Without the parser's own words, and not as the cause: it quotes the line, which may hold a token.
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1})" if mark else ""
-        raise NotConfigured(f"{path}: is no YAML{where}, expected a kubeconfig. Next: kubectl config view") from None
+        raise NotConfigured(f"{path}: is not YAML{where}, expected a kubeconfig. Next: kubectl config view") from None
     if not isinstance(document, dict):
-        raise NotConfigured(f"{path}: is empty or no mapping, expected a kubeconfig. Next: kubectl config view")
+        raise NotConfigured(f"{path}: is empty or not a mapping, expected a kubeconfig. Next: kubectl config view")
     return document
 
 
@@ -109,7 +109,7 @@ def _load(source: str, context: str) -> "Configuration":
 
 def _endpoint(loaded: "Configuration", source: str) -> Endpoint:
     if not (loaded.proxy or "http://").startswith(("http://", "https://")):
-        seen = "its proxy-url is neither http:// nor https://, and no other is spoken here"
+        seen = "its proxy-url is neither http:// nor https://, and no other is supported"
         raise NotConfigured(f"{source}: {seen}. Next: kubectl config view --minify")
 
     def authorization() -> str | None:

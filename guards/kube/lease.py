@@ -187,7 +187,7 @@ class Fence:
     def _alive(self, holder: str) -> str | None:
         who = Holder.parse(holder)
         if who is None:
-            return f"Lease {self._name} is held by {holder!r}, which is no Workflow: it is never taken over"
+            return f"Lease {self._name} is held by {holder!r}, which is not a Workflow: it is never taken over"
         try:
             workflow = self._cluster.get(WORKFLOW, who.namespace, who.workflow)
         except NotFound:

@@ -122,7 +122,7 @@ def _acts(lease: Object, key: str) -> tuple[Act, ...]:
 def _outcome(lease: Object) -> LastRun | None:
     found: LastRun | None = _load(lease, OUTCOME, LastRun)
     if found is not None and found.exit is not None and found.exit not in set(Exit):
-        raise _malformed(lease, OUTCOME, f"exit: {found.exit} is no exit code of a run")
+        raise _malformed(lease, OUTCOME, f"exit: {found.exit} is not an exit code of a run")
     return found
 
 
@@ -169,7 +169,7 @@ def _odd_instants(value: Any, raw: Any) -> Iterator[str]:
     """What was read as an instant and is none that we write. `raw`: the JSON it was read from."""
     if isinstance(value, datetime):
         if value.tzinfo is None or "T" not in str(raw) or not 2000 <= value.year < 3000:
-            yield f"{raw!r:.60} is no instant as 2026-01-31T12:00:00Z"
+            yield f"{raw!r:.60} is not an instant like 2026-01-31T12:00:00Z"
     elif isinstance(value, Mapping):
         yield from (odd for key, one in value.items() for odd in _odd_instants(one, raw[key]))
     elif isinstance(value, tuple):

@@ -47,15 +47,15 @@ def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Paramete
     until = clock.now() + SETTLE
     while True:
         try:
-            ending = judge(cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name), parameters)
+            result = judge(cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name), parameters)
         except NotFound:
             return Result(Exit.BUG, f"{where} does not exist: the outcome is not established")
         except KubeError as error:
-            ending, unknown = None, f"could not read {where}: {error}"
+            result, unknown = None, f"could not read {where}: {error}"
         else:
             unknown = f"{where}: its steps are not finished, the outcome is not established"
-        if ending is not None:
-            return ending
+        if result is not None:
+            return result
         if clock.now() >= until:
             return Result(
                 Exit.BUG, f"{unknown}; look: argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"
@@ -64,7 +64,7 @@ def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Paramete
 
 
 def judge(workflow: Object, parameters: Parameters) -> Result | None:
-    """The ending that the nodes tell; None while a step has not ended. The first step that failed decides."""
+    """The result that the nodes tell; None while a step has not ended. The first step that failed decides."""
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
         return Result(Exit.BUG, f"Workflow {parameters.workflow_name} is another one of the same name")
     steps = read_steps(workflow)
@@ -107,7 +107,7 @@ def nodes_of(workflow: Object) -> list[Object]:
             "ALWAYS_OFFLOAD_NODE_STATUS=false in the workflow-controller"
         )
     if not all(isinstance(node, dict) for node in found.values()):
-        raise Malformed(f"{describe(workflow)}: status.nodes has values that are no objects")
+        raise Malformed(f"{describe(workflow)}: status.nodes has values that are not objects")
     return list(found.values())
 
 
@@ -159,7 +159,7 @@ def _failure(step: Step) -> Result:
 
 
 def of_message(message: str) -> Result | None:
-    """The ending in a node's `main: Error (exit code 3): sentence`; None when it holds no code of ours."""
+    """The result in a node's `main: Error (exit code 3): sentence`; None when it holds no code of ours."""
     match = _CODE.search(message)
     if match is None or int(match[1]) not in set(Exit) or int(match[1]) == Exit.DONE:
         return None

@@ -30,7 +30,7 @@ def reconcile_control_plane(world: State, pool: Pool) -> None:
 
 
 def _int_value(max_surge: int | str | None) -> int:
-    """As IntOrString.IntValue(): texts that are no number act as 0; absent acts as 1."""
+    """As IntOrString.IntValue(): texts that are not a number act as 0; absent acts as 1."""
     if max_surge is None:
         return 1
     return int(max_surge) if isinstance(max_surge, int) or max_surge.isdecimal() else 0

@@ -98,7 +98,7 @@ def named(world: World, name: str) -> MachineRecord:
 
 
 def cut_workload(world: World) -> None:
-    """Cluster API loses the workload cluster's API: the probe fails after a while, conditions go dark later."""
+    """Cluster API loses the workload cluster's API: the probe fails after a while, conditions go stale later."""
     cluster = world.cluster
     lost_at = cluster.contact_lost_at = world.now()
 
@@ -164,7 +164,7 @@ def stray_control_plane(world: World) -> None:
 def pause(world: World, kind: str, name: str) -> None:
     """Someone pauses the Cluster (its spec) or any other object (annotation)."""
     record = world.find(kind, name)
-    assert record is not None, f"there is no {kind} {name}"
+    assert record is not None, f"there is not a valid {kind} {name}"
     if record is world.cluster:
         world.cluster.paused = True
         record.generation += 1
@@ -177,7 +177,7 @@ def pause(world: World, kind: str, name: str) -> None:
 def resume(world: World, kind: str, name: str) -> None:
     """The pause is over."""
     record = world.find(kind, name)
-    assert record is not None, f"there is no {kind} {name}"
+    assert record is not None, f"there is not a valid {kind} {name}"
     world.cluster.paused = False if record is world.cluster else world.cluster.paused
     record.annotations.pop(PAUSED, None)
     world.touch(record)

@@ -55,7 +55,7 @@ def _down_before(stage: Stage) -> None:
     stage.world.advance(stage.stuck_after + 45 * 60)
 
 
-def _out_of_sight(stage: Stage) -> None:
+def _unreachable(stage: Stage) -> None:
     """The management API is back half a minute after the newcomer has begun to count as stuck."""
     heals(stage)
     away = min(stage.stuck_after, 8 * 60)
@@ -134,7 +134,7 @@ REMEDIATION_FAULTS = (
     _fault("down-before", "R-before", "it had been hanging for an hour when the run began", _down_before).under(TWO),
     _fault("own-node", "R-own-node", "the run's own pod is on it", heals).under({"nodeName": "{newcomer}"}),
     _fault(
-        "just-back", "R-sight", "the management API is back just when it counts as stuck", _out_of_sight, Exit.DONE
+        "just-back", "R-sight", "the management API is back just when it counts as stuck", _unreachable, Exit.DONE
     ),
     _fault(
         "neighbour-silent", "R-silence", "another machine does not answer the Talos API",

@@ -30,13 +30,13 @@ def ready_after(seconds: float, stage: Stage) -> None:
         stage.world.plan(f"{stage.pool.name}-{number}", ready=seconds)
 
 
-def blind(stage: Stage) -> None:
+def workload_outage(stage: Stage) -> None:
     stage.world.at(8 * MINUTE, partial(faults.cut_workload, stage.world))
     stage.world.at(15 * MINUTE, partial(faults.restore_workload, stage.world))
 
 
-def outage(stage: Stage) -> None:
-    stage.world.at(5 * MINUTE, partial(faults.cut_management, stage.world, 4 * MINUTE))
+def outage(stage: Stage, minutes: int = 4) -> None:
+    stage.world.at(5 * MINUTE, partial(faults.cut_management, stage.world, minutes * MINUTE))
 
 
 ROLL_FAULTS = (
@@ -51,6 +51,7 @@ ROLL_FAULTS = (
         "too-late-nodes", "new machines are Ready 5 min after their Node", Exit.REFUSED,
         partial(ready_after, 5 * MINUTE), "G2", "control-plane",
     ),
-    Fault("blind", "the workload API is out of sight from minute 8 to 15", Exit.DONE, blind, "G4"),
+    Fault("blind", "the workload API is unreachable from minute 8 to 15", Exit.DONE, workload_outage, "G4"),
     Fault("outage", "the management API is away from minute 5 to 9", Exit.DONE, outage),
+    Fault("long-outage", "the management API is away for 20 min", Exit.UNREACHABLE, partial(outage, minutes=20)),
 )  # fmt: skip

@@ -123,11 +123,14 @@ ALL = (
     ),
     Scenario("refusal", "maxSurge is 1: refused before the roll, with the brake", Exit.REFUSED, _refusal),
     Scenario("paused", "the MachineDeployment is paused: refused before the roll", Exit.REFUSED, _paused),
-    Scenario("brake", "somebody pulls the brake in mid-run and releases it again", Exit.DONE, _brake),
-    Scenario("blind", "the workload API is out of sight for 7 min: G4 waits", Exit.DONE, _workers(roll_faults.blind)),
+    Scenario("brake", "somebody pulls the brake mid-run and releases it again", Exit.DONE, _brake),
+    Scenario(
+        "blind", "the workload API is unreachable for 7 min: G4 waits", Exit.DONE,
+        _workers(roll_faults.workload_outage),
+    ),
     Scenario("outage", "the management API is away for 4 min", Exit.DONE, _workers(roll_faults.outage)),
-    Scenario("second-commit", "a newer commit arrives in mid-run and is followed", Exit.DONE, _second_commit),
-    Scenario("scaled", "replicas change in mid-run: the run ends", Exit.REFUSED, _scaled),
+    Scenario("second-commit", "a newer commit arrives mid-run and is followed", Exit.DONE, _second_commit),
+    Scenario("scaled", "replicas change mid-run: the run ends", Exit.REFUSED, _scaled),
 )  # fmt: skip
 
 SCENARIOS = {scenario.name: scenario for scenario in ALL}

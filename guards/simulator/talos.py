@@ -20,7 +20,7 @@ _SEEN = {
     NoAnswer.UNKNOWN_AUTHORITY: "its certificate is signed by unknown authority",
     NoAnswer.FOREIGN: "a plain-text server",
     NoAnswer.DENIED: "PermissionDenied",
-    NoAnswer.BROKEN: "the answer is no MachineStatus",
+    NoAnswer.BROKEN: "the answer is not a MachineStatus",
     NoAnswer.NOT_ASKED: "not asked",
 }
 

@@ -9,7 +9,7 @@ import ssl
 from guards.core.evidence import NoAnswer, Unanswered
 from guards.talos.certificate import from_der
 from guards.talos.connection import Connection
-from guards.talos.silence import asks_for_a_certificate, unanswered
+from guards.talos.no_answer import asks_for_a_certificate, unanswered
 
 MAINTENANCE = "maintenance-service.talos.dev"
 """Common name in a Talos machine's certificate in maintenance mode (constants.MaintenanceServiceCommonName)."""

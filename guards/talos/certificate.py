@@ -33,7 +33,7 @@ def from_pem(text: bytes) -> Certificate:
 
 
 def from_der(certificate: bytes) -> Certificate:
-    """ValueError when these bytes are no certificate."""
+    """ValueError when these bytes are not a certificate."""
     ((_, signed),) = _parts(certificate)
     fields = [content for tag, content in _parts(_parts(signed)[0][1]) if tag != _VERSION]
     _serial, _algorithm, issuer, validity, subject, *_ = fields

@@ -16,10 +16,10 @@ from guards.core.evidence import Answer, Credential, NoAnswer, Round, Target, Un
 from guards.parameters import RebootMode
 from guards.talos.connection import Connection, Limits, within
 from guards.talos.methods import REBOOT
+from guards.talos.no_answer import refused, silent
 from guards.talos.ports import BadCredential, NoCredential, NotConnected, Refused, Unproven
 from guards.talos.questions import who
 from guards.talos.rounds import ask_all
-from guards.talos.silence import refused, silent
 from guards.talos.talos_pb2 import RebootRequest
 from guards.talos.talosconfig import Login, load
 

@@ -51,7 +51,7 @@ class NotSent(ConnectionResetError):
 
 
 class NotHttp2(Exception):
-    """What came after TLS is no greeting of an HTTP/2 server. The message says what was seen."""
+    """What came after TLS is not a greeting of an HTTP/2 server. The message says what was seen."""
 
 
 class Connection(Channel):
@@ -174,7 +174,7 @@ def greets(data: bytes) -> bool:
         return False
     length, kind, flags, stream = int.from_bytes(data[:3]), data[3], data[4], int.from_bytes(data[5:9])
     if length > _LONGEST or length % 6 or kind != _SETTINGS or flags & _ACK or stream:
-        raise NotHttp2(f"no HTTP/2 server, it begins with {data[:40]!r}")
+        raise NotHttp2(f"not an HTTP/2 server, it begins with {data[:40]!r}")
     return len(data) >= _HEADER + length
 
 

@@ -25,7 +25,7 @@ from guards.text import printable
 T = TypeVar("T")
 
 LATEST_BOOT = 2**33
-"""Unix seconds, in the year 2242: what is later is no instant that a machine's clock shows."""
+"""Unix seconds, in the year 2242: what is later is not an instant that a machine's clock shows."""
 
 MACHINE_STATUS = GetRequest(namespace="runtime", type="MachineStatuses.runtime.talos.dev", id="machine")
 

@@ -9,8 +9,8 @@ from typing import Any, TypeVar
 from guards.core.evidence import Answer, EtcdView, NoAnswer, Target, Unanswered, is_ip, same_host
 from guards.talos.authority import looked_at
 from guards.talos.connection import Connection, Limits, within
+from guards.talos.no_answer import silent
 from guards.talos.questions import about_etcd, about_itself
-from guards.talos.silence import silent
 
 T = TypeVar("T")
 Found = tuple[Answer | Unanswered, EtcdView | Unanswered]
@@ -86,7 +86,7 @@ class _Asked:
                 machine = await _looked_at(connection, until, machine)
                 return machine, machine
             if not self._is_itself(machine):
-                return machine, _stranger(machine, self.target)
+                return machine, _foreign(machine, self.target)
             if not self.target.control_plane:
                 return machine, Unanswered(NoAnswer.NOT_ASKED, f"{address}: a worker, expected no etcd member")
             return machine, await _heard(connection, until, about_etcd(connection))
@@ -129,8 +129,8 @@ def _clock() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _stranger(machine: Answer, target: Target) -> Unanswered:
-    expected = target.node or "a machine that is no other Node"
+def _foreign(machine: Answer, target: Target) -> Unanswered:
+    expected = target.node or "a machine that is not another Node"
     return Unanswered(NoAnswer.BROKEN, f"{machine.address}: {machine.hostname} answers here, expected {expected}")
 
 

@@ -92,7 +92,7 @@ def _pem(path: Path, context: Mapping[str, object], name: str) -> bytes:
         pem = base64.b64decode(str(value), validate=True)
         if b"-----BEGIN " in pem:
             return pem
-    raise _bad(path, f"`{name}` of its context is no PEM text", "base64 of PEM text")
+    raise _bad(path, f"`{name}` of its context is not PEM text", "base64 of PEM text")
 
 
 def _judge(path: Path, crt: bytes, now: datetime) -> Credential:

@@ -81,7 +81,7 @@ def test_nor_when_it_is_paused_new_or_failed(change: Object, ours: dict[str, str
 
 
 def test_argo_cds_own_check_opens_the_wave_in_mid_roll(theirs: dict[str, str]) -> None:
-    """It is no gate either: Running says how many machines there are, not which."""
+    """It is not a gate either: Running says how many machines there are, not which."""
     deployment = at("workers-gone", DEPLOYMENTS)
     rolling = {row["type"]: row["status"] for row in deployment["status"]["conditions"]}["RollingOut"]
     assert (rolling, health(theirs["MachineDeployment"], deployment)[0]) == ("True", "Healthy")

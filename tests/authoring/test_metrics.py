@@ -21,7 +21,7 @@ def test_only_the_report_counts_for_it_is_never_started_again(template: Any) -> 
 def test_the_figures_are_those_that_the_report_writes(template: Any) -> None:
     outputs = {row["name"]: row["valueFrom"]["default"] for row in part(template, "report")["outputs"]["parameters"]}
     assert tuple(figures(Ledger(), "")) == FIGURES
-    assert [outputs[name] for name in FIGURES] == ["0", "0", "0"], "Argo refuses a metric that is no number"
+    assert [outputs[name] for name in FIGURES] == ["0", "0", "0"], "Argo refuses a metric that is not a number"
 
 
 def test_no_label_has_a_value_for_each_run_or_machine(template: Any) -> None:

@@ -41,10 +41,10 @@ PATCH = 'machine: {sysctls: {a: "1"}}\n'
 MISTAKES = {
     "a field that Talos has not": (
         "- machine: {instal: {}}",
-        "19: instal is no field of machine, did you mean install?",
+        "19: instal is not a field of machine, did you mean install?",
     ),
-    "in a text, where it stands": ("- |\n  machine:\n    instal: {}", "21: instal is no field of machine"),
-    "in a file": ("- file: bad.yaml", "/bad.yaml:2: kubelt is no field of machine, did you mean kubelet?"),
+    "in a text, where it stands": ("- |\n  machine:\n    instal: {}", "21: instal is not a field of machine"),
+    "in a file": ("- file: bad.yaml", "/bad.yaml:2: kubelt is not a field of machine, did you mean kubelet?"),
     "no such file": ("- file: none.yaml", "/none.yaml cannot be read (No such file or directory)"),
     "no YAML": ('- "machine: ["', ": the patch is not YAML: "),
     "nothing": ('- ""', "19: the patch is empty"),
@@ -108,7 +108,7 @@ def test_a_mistake_in_the_defaults_is_told_once(tmp_path: Path) -> None:
         load(path)
 
     assert str(caught.value).splitlines()[1:] == [
-        f"  {path}:6: tim is no field of machine, did you mean time?",
+        f"  {path}:6: tim is not a field of machine, did you mean time?",
         f"  {path}:4: defaults.talosVersion: seen 1.13, expected text, in quotes where it looks like a number",
     ]
 

@@ -42,7 +42,7 @@ def test_every_pool_has_the_defaults_that_it_does_not_replace() -> None:
 def test_the_defaults_are_judged_by_themselves_too() -> None:
     found, mistakes = read("defaults:\n  strategicPatches:\n  - machine: {}\n  - machin: {}\n", Path("/"))
     assert found["defaults"]["strategicPatches"] == ["machine: {}\n", "machin: {}\n"]
-    assert [each.split(",")[0] for each in mistakes] == ["f:4: machin is no part of a Talos configuration"]
+    assert [each.split(",")[0] for each in mistakes] == ["f:4: machin is not part of a Talos configuration"]
 
 
 def test_patches_of_a_pool_come_after_those_of_the_defaults() -> None:
@@ -75,7 +75,7 @@ def test_a_patch_may_be_a_file_beside_the_site_file(tmp_path: Path) -> None:
 
 
 POOL = "clusters:\n- workers:\n  - strategicPatches:\n"
-UNKNOWN = "instal is no field of machine, did you mean install?"
+UNKNOWN = "instal is not a field of machine, did you mean install?"
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def test_a_patch_that_is_none_is_told_where_it_stands(patch: str, mistake: str, 
     found, mistakes = read(POOL + "".join(f"    {line}\n" for line in patch.splitlines()), tmp_path)
     assert mistakes == [mistake.replace("{folder}", str(tmp_path))]
     (text,) = found["clusters"][0]["workers"][0]["strategicPatches"]
-    assert isinstance(text, str), "else it would be told once more, as something that is no text"
+    assert isinstance(text, str), "else it would be told once more, as something that is not text"
     if "not YAML" in mistake or "cannot be read" in mistake:
         assert text == ""
 
@@ -110,13 +110,13 @@ def test_a_patch_is_held_against_the_talos_of_its_pool() -> None:
     patch = {"strategicPatches": [{"machine": {"fresh": {}}}]}
     assert len(pools({"talosVersion": "v1.14"}, patch)) == 2, "a later one may have more fields"
     text = f"{POOL}    - machine: {{fresh: 1}}\n    talosVersion: v1.13"
-    assert read(text, Path("/"))[1] == ["f:4: fresh is no field of machine, did you mean features?"]
+    assert read(text, Path("/"))[1] == ["f:4: fresh is not a field of machine, did you mean features?"]
 
 
 def test_what_several_pools_share_is_told_once() -> None:
     text = f"{POOL}    - a: 1\n  - strategicPatches: [b: 1]\n"
     shared = text.replace("  - strat", "  - &a\n    strat", 1) + "  - *a\n  controlPlane: *a"
     assert [each.split(",")[0] for each in read(shared, Path("/"))[1]] == [
-        "f:5: a is no part of a Talos configuration",
-        "f:6: b is no part of a Talos configuration",
+        "f:5: a is not part of a Talos configuration",
+        "f:6: b is not part of a Talos configuration",
     ]

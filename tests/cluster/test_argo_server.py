@@ -13,7 +13,7 @@ from guards.exits import Exit
 from tests.cluster.argo_server import NAME, Server, put, serving, store
 from tests.cluster.management import SITE, Management, Object, Run
 from workflows import workflow_template
-from workflows.follow import ending
+from workflows.follow import result_of
 from workflows.site import Argo, load
 from workflows.status.run import read_run
 
@@ -46,7 +46,7 @@ def template(server: Server, preflight: str, repository: Object | None = None) -
 
 def result(run: Run) -> Result:
     """As our commands tell it."""
-    found = ending(run.ended().workflow())
+    found = result_of(run.ended().workflow())
     assert found is not None
     return found
 

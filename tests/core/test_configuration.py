@@ -69,7 +69,7 @@ DEPLOYMENTS = {
     ("34%", "67%"): [SURGE.format("'34%' = 2 of 3"), UNAVAILABLE.format("'67%' = 2 of 3")],
     (1, None): [SURGE.format("1 = 1 of 3"), UNAVAILABLE.format("absent (means 0) = 0 of 3")],
     (1, 0): [SURGE.format("1 = 1 of 3"), UNAVAILABLE.format("0 = 0 of 3")],
-    (0, "all"): [UNAVAILABLE.format("'all' = None of 3")],
+    (0, "all"): [UNAVAILABLE.format("'all', neither a number nor a percentage")],
 }
 
 

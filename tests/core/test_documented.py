@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from guards.core.rollout.decide import SUSTAINED
 from guards.rules import RULES
 
 ROOT = Path(__file__).parents[2]
@@ -23,3 +24,9 @@ def named(code: str) -> Iterator[str]:
 def test_the_catalogue_has_every_rule_that_is_named_and_no_other() -> None:
     files = [*(ROOT / "guards/core").rglob("*.py"), ROOT / "guards/remediate.py"]
     assert {rule for path in files for rule in named(path.read_text())} == RULES
+
+
+def test_every_rule_with_a_streak_is_listed() -> None:
+    """One that is not would never count."""
+    code = "".join(path.read_text() for path in (ROOT / "guards/core").rglob("*.py"))
+    assert sorted(re.findall(r'Sustained\(\s*"(.+?)"', code)) == sorted(each.name for each in SUSTAINED)

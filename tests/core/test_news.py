@@ -13,7 +13,7 @@ from guards.core.model import Machine
 from guards.core.rollout.brake import pause_commands
 from guards.core.rollout.decide import decide
 from guards.core.rollout.fold import advance
-from guards.core.rollout.news import Event, Message, ending, news
+from guards.core.rollout.news import Event, Message, last_message, news
 from guards.core.verdict import Finding, Result, Verdict
 from guards.exits import Exit
 from guards.parameters import Scope
@@ -92,7 +92,7 @@ def test_an_act_is_told_once_it_may_have_happened_and_only_by_the_run_that_did_i
 
 def test_a_bad_end_brings_the_brake_and_keeps_what_is_said_behind_it() -> None:
     brake = pause_commands(snapshot(old("cp-1"), old("w-1")))
-    message = ending(ASKED, Result(Exit.REFUSED, f"two are down [G2]. {brake}; this run did: a reboot"), NOON)
+    message = last_message(ASKED, Result(Exit.REFUSED, f"two are down [G2]. {brake}; this run did: a reboot"), NOON)
     assert message.event is Event.FAILED
     assert message.text.splitlines()[0] == "two are down [G2]; this run did: a reboot"
     assert message.commands == (
@@ -102,19 +102,19 @@ def test_a_bad_end_brings_the_brake_and_keeps_what_is_said_behind_it() -> None:
 
 
 def test_a_bad_end_without_a_brake_says_nothing_of_one() -> None:
-    message = ending(ASKED, Result(Exit.REFUSED, "max-surge is 1"), NOON)
+    message = last_message(ASKED, Result(Exit.REFUSED, "max-surge is 1"), NOON)
     assert (message.text, message.commands) == ("max-surge is 1", ())
 
 
 def test_a_good_end() -> None:
-    message = ending(ASKED, Result(Exit.DONE, "workers: all 3 machines are up to date"), NOON)
+    message = last_message(ASKED, Result(Exit.DONE, "workers: all 3 machines are up to date"), NOON)
     assert (message.event, message.text) == (Event.FINISHED, "workers: all 3 machines are up to date")
 
 
 def test_another_end_of_the_same_run_is_another_message() -> None:
     """After `argo retry`."""
     ends = (Result(Exit.REFUSED, "one"), Result(Exit.REFUSED, "two"), Result(Exit.TIMED_OUT, "one"))
-    assert len({ending(ASKED, end, NOON).id for end in ends}) == 3
+    assert len({last_message(ASKED, end, NOON).id for end in ends}) == 3
 
 
 def test_a_standstill_says_why_nothing_is_done() -> None:
@@ -124,4 +124,4 @@ def test_a_standstill_says_why_nothing_is_done() -> None:
 
 
 def test_an_end_is_the_same_whatever_is_added_to_its_long_sentence() -> None:
-    assert len({ending(ASKED, Result(Exit.REFUSED, "x" * 199 + more), NOON).id for more in ("one", "two")}) == 1
+    assert len({last_message(ASKED, Result(Exit.REFUSED, "x" * 199 + more), NOON).id for more in ("one", "two")}) == 1

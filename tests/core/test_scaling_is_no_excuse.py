@@ -1,4 +1,4 @@
-"""Machines that come or go with `replicas` are no breach; and nothing else hides behind them."""
+"""Machines that come or go with `replicas` are not a breach; and nothing else hides behind them."""
 
 from dataclasses import replace
 

@@ -117,7 +117,7 @@ def test_machines_that_a_change_of_replicas_has_asked_for_are_waited_for(before:
     machines = [old("w-1"), machine("w-2"), deleting("w-3"), starting("w-4"), starting("w-5")]
     look = advance(Memory(started_at=NOON), snapshot(*machines, pools=(pool(CP), workers)), parameters())
     awaited = refused_too_soon(look, Ledger(progress=Memory(started_at=NOON, pinned=known)))
-    assert awaited.startswith("more machines") is waits
+    assert (awaited or "").startswith("more machines") is waits
 
 
 def test_what_is_over_needs_no_person() -> None:

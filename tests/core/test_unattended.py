@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.rollout.unattended import Answer, ControlPlaneGeneration, judge
+from guards.core.rollout.unattended import ControlPlaneGeneration, Need, judge
 from tests.core.builders import NOON
 
 LOST = ControlPlaneGeneration(
@@ -22,21 +22,21 @@ MOMENT = timedelta(microseconds=1)
 
 
 def test_a_generation_without_a_run_is_started() -> None:
-    judgement = judge(LOST, False, NOON)
+    decision = judge(LOST, False, NOON)
 
-    assert judgement.answer is Answer.START
-    assert judgement.why == "has no run since 2026-01-01 11:40:00 UTC"
+    assert decision.need is Need.START
+    assert decision.why == "has had no run since 2026-01-01 11:40:00 UTC"
     assert LOST.run == "capi-homelab-control-plane-2b1c5f0e-g7"
 
 
 CASES = {
-    "has its run": (LOST, True, Answer.NOTHING, "has its run capi-homelab-control-plane-2b1c5f0e-g7"),
-    "deleting": (replace(LOST, deleting=True), False, Answer.NOTHING, "is being deleted"),
-    "no label": (replace(LOST, cluster=""), False, Answer.NOTHING, "has no label cluster.x-k8s.io/cluster-name"),
-    "almost a week": (replace(LOST, changed_at=NOON - WEEK + MOMENT), False, Answer.START, "has no run since"),
-    "a week": (replace(LOST, changed_at=NOON - WEEK), False, Answer.NOTHING, "is older than 7 days"),
-    "age unknown": (replace(LOST, changed_at=None), False, Answer.UNKNOWN, "no managedFields"),
-    "age unknown, has its run": (replace(LOST, changed_at=None), True, Answer.NOTHING, "has its run"),
+    "has its run": (LOST, True, Need.NOTHING, "has its run capi-homelab-control-plane-2b1c5f0e-g7"),
+    "deleting": (replace(LOST, deleting=True), False, Need.NOTHING, "is being deleted"),
+    "no label": (replace(LOST, cluster=""), False, Need.NOTHING, "has no label cluster.x-k8s.io/cluster-name"),
+    "almost a week": (replace(LOST, changed_at=NOON - WEEK + MOMENT), False, Need.START, "has had no run since"),
+    "a week": (replace(LOST, changed_at=NOON - WEEK), False, Need.NOTHING, "is older than 7 days"),
+    "age unknown": (replace(LOST, changed_at=None), False, Need.UNKNOWN, "no managedFields"),
+    "age unknown, has its run": (replace(LOST, changed_at=None), True, Need.NOTHING, "has its run"),
 }
 
 
@@ -44,7 +44,7 @@ CASES = {
 def test_what_is_left_out(case: str) -> None:
     watched, has_run, answer, why = CASES[case]
 
-    judgement = judge(watched, has_run, NOON)
+    decision = judge(watched, has_run, NOON)
 
-    assert judgement.answer is answer
-    assert why in judgement.why
+    assert decision.need is answer
+    assert why in decision.why

@@ -291,7 +291,7 @@ def test_a_pool_that_comes_in_mid_run_ends_it_like_replicas() -> None:
     new = [starting(f"gpu-{number}", after(9), pool="gpu") for number in (1, 2, 3)]
     looks = [snapshot(*rolling), snapshot(*rolling, *new, pools=(pool(CP), pool(WORKERS), gpu), at=after(10))]
     verdict = last(looks, parameters(), CP)
-    assert "gpu: has come in mid-run, with 3 machines [replicas]" in verdict.sentence
+    assert "gpu: was added mid-run, with 3 machines [replicas]" in verdict.sentence
     assert "Brake" not in verdict.sentence
 
 

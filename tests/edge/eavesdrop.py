@@ -64,6 +64,7 @@ class Ears(logging.Handler):
     @property
     def _raised(self) -> Callable[..., None]:
         def heard(error: Exception, *arguments: object) -> None:
+            Exception.__init__(error, *arguments)
             self._errors.setdefault(repr(arguments), error)
 
         return heard

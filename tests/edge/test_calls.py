@@ -72,7 +72,7 @@ def test_an_api_server_may_live_below_a_path(server: Faulty, fake_time: FakeTime
 def test_an_answer_that_repeats_the_credential_is_read_without_it(
     server: Faulty, fake_time: FakeTime, credential: str | None, told: str
 ) -> None:
-    """What is shorter than eight characters is no credential, and may be part of any word."""
+    """What is shorter than eight characters is not a credential, and may be part of any word."""
     calls = calls_of(Connection("test", "", lambda: Endpoint(server.url, lambda: credential)), fake_time)
     said = credential.split()[1] if credential else "nothing"
     server.script = [reply(200, f"you said: {said}".encode())]

@@ -80,7 +80,7 @@ def quoted_by_a_cause(secret: str) -> None:
         try:
             raise ValueError(f'line 3: "{secret}"')
         except ValueError as error:
-            raise Unreachable("is no YAML") from error
+            raise Unreachable("is not YAML") from error
 
 
 def sent(secret: str) -> None:

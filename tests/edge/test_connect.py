@@ -62,9 +62,9 @@ def test_home_is_the_last_resort(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 @pytest.mark.parametrize(
     ("text", "context", "message"),
     [
-        ("", None, "is empty or no mapping"),
-        ("a: [", None, "is no YAML"),
-        ("[]", None, "is empty or no mapping"),
+        ("", None, "is empty or not a mapping"),
+        ("a: [", None, "is not YAML"),
+        ("[]", None, "is empty or not a mapping"),
         ("contexts: []", None, r"no current-context \(contexts: none\)"),
         ("current-context: mgnt\ncontexts: [{name: mgmt}]", None, r"no context 'mgnt'; did you mean 'mgmt'\?"),
         ("contexts: [{name: mgmt}]", "prod", r"no context 'prod'; did you mean 'mgmt'\?"),

@@ -39,7 +39,11 @@ def test_a_context_without_a_namespace_or_a_user_is_one(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("data", "problem"),
-    [(b"a: 1\nb: c: d\n", "is no YAML (line 2)"), (b"\xff\xfe", "is no YAML"), (b"- a\n", "is empty or no mapping")],
+    [
+        (b"a: 1\nb: c: d\n", "is not YAML (line 2)"),
+        (b"\xff\xfe", "is not YAML"),
+        (b"- a\n", "is empty or not a mapping"),
+    ],
 )
 def test_a_file_that_is_no_kubeconfig_says_where(tmp_path: Path, data: bytes, problem: str) -> None:
     (tmp_path / "config").write_bytes(data)

@@ -34,8 +34,8 @@ def test_what_is_one_document(data: bytes, value: Any) -> None:
     ("data", "why"),
     [
         (b'{"b": 1, "a": 1, "a": 2}', "^the key 'a' appears twice in one object$"),
-        (b"[NaN]", "^NaN is no JSON number$"),
-        (b"-Infinity", "^-Infinity is no JSON number$"),
+        (b"[NaN]", "^NaN is not a JSON number$"),
+        (b"-Infinity", "^-Infinity is not a JSON number$"),
         (b"1" + b"0" * 50 + b"e999", f"^1{'0' * 39} is too large a number$"),
         (b"-1e999", "^-1e999 is too large a number$"),
         (b"[" * 100_000, "^nested too deeply$"),

@@ -112,7 +112,7 @@ def test_an_instant_is_one_of_this_millennium(at: str, readable: bool) -> None:
     if readable:
         assert f"{ledger_of(kept).acts[0].at:%Y-%m-%dT%H:%M:%SZ}" == at
     else:
-        with pytest.raises(Malformed, match="is no instant"):
+        with pytest.raises(Malformed, match="is not an instant"):
             ledger_of(kept)
 
 

@@ -51,10 +51,10 @@ WRONG: list[tuple[Reader, Any, str]] = [
     (fields.seconds, -1, "is -1, expected 0 to 2147483647"),
     (fields.int_or_text, 1.5, "is '1.5', expected a number or a percentage"),
     (fields.int_or_text, [LONG], f'is "[\'{LONG[:78]}", expected a number or a percentage'),
-    (fields.items, ["a"], "is no list of objects"),
-    (fields.texts, [1], "is no list of strings"),
+    (fields.items, ["a"], "is not a list of objects"),
+    (fields.texts, [1], "is not a list of strings"),
     (fields.instant, LONG, f"is '{LONG[:40]}', expected an RFC 3339 instant"),
-    (fields.instant, "2026-02-45T00:00:00Z", "is '2026-02-45T00:00:00Z', which is no instant"),
+    (fields.instant, "2026-02-45T00:00:00Z", "is '2026-02-45T00:00:00Z', which is not an instant"),
     (fields.strings, {"a": None}, ".a is 'None', expected a string"),
     (fields.strings, {"a": [LONG]}, f'.a is "[\'{LONG[:78]}", expected a string'),
 ]

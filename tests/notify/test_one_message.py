@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from guards import notify
-from guards.core.rollout.news import ending
+from guards.core.rollout.news import last_message
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.parameters import Notify
@@ -22,7 +22,10 @@ def test_it_is_bounded_and_a_redirection_is_no_arrival(tmp_path: Path, monkeypat
     monkeypatch.setattr(notify, "Transport", transport)
     monkeypatch.setattr(notify, "LONGEST", 3)
     (tmp_path / "url").write_text("http://127.0.0.1/hook")
-    assert notify.Receiver(Notify.WEBHOOK, "argo/x", tmp_path).send(ending(ASKED, END, NOON)) == "webhook answered 300"
+    assert (
+        notify.Receiver(Notify.WEBHOOK, "argo/x", tmp_path).send(last_message(ASKED, END, NOON))
+        == "webhook answered 300"
+    )
     limits = transport.call_args.args[1]
     assert (limits.connect, limits.read, limits.body) == (3, 3, 1024 * 1024)
 

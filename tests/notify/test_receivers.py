@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.core.rollout.news import Event, Message, ending
+from guards.core.rollout.news import Event, Message, last_message
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.parameters import Notify
@@ -37,8 +37,12 @@ BRAKE = (
 def messages() -> list[Message]:
     started, act = told(at(NOON, old("w-1")), [REBOOT])
     (waiting,) = [each for each in told(at(NOON, old("w-1", paused=True))) if each.event is Event.WAITING]
-    failed = ending(ASKED, Result(Exit.REFUSED, f"workers: 2 machines are not Ready, {HOSTILE} [G2]. {BRAKE}"), NOON)
-    finished = ending(ASKED, Result(Exit.DONE, "workers: all 3 machines are up to date, available and stable"), NOON)
+    failed = last_message(
+        ASKED, Result(Exit.REFUSED, f"workers: 2 machines are not Ready, {HOSTILE} [G2]. {BRAKE}"), NOON
+    )
+    finished = last_message(
+        ASKED, Result(Exit.DONE, "workers: all 3 machines are up to date, available and stable"), NOON
+    )
     return [started, waiting, act, failed, replace(failed, repeat=True), finished]
 
 

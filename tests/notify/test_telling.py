@@ -129,9 +129,9 @@ def test_a_receiver_that_is_gone_changes_no_verdict_and_is_told(tmp_path: Path) 
 
 @pytest.mark.parametrize(("keys", "why"), [
     ({}, "Secret argo/capi-rollout-notify has no key url"),
-    ({"url": f"ntfy.sh/{SECRET}"}, "Secret argo/capi-rollout-notify holds no URL, or a key that is none (ValueError)"),
+    ({"url": f"ntfy.sh/{SECRET}"}, "Secret argo/capi-rollout-notify holds no URL, or an invalid key (ValueError)"),
     ({"url": f"http://x:port/{SECRET}"}, "webhook cannot be reached (LocationParseError)"),
-    ({"url": "http://127.0.0.1", "key": "whsec_1"}, "holds no URL, or a key that is none (Error)"),
+    ({"url": "http://127.0.0.1", "key": "whsec_1"}, "holds no URL, or an invalid key (Error)"),
 ])  # fmt: skip
 def test_a_secret_that_is_of_no_use_is_told(keys: dict[str, str], why: str, tmp_path: Path) -> None:
     world = bench()

@@ -10,7 +10,7 @@ WHY = ("version v1.35.0 → v1.35.1",)
 
 
 def test_machines_of_a_changed_pool_are_outdated_and_no_others() -> None:
-    """How many there are is no matter of a roll, and its new generation has had no run yet."""
+    """How many there are is not a matter of a roll, and its new generation has had no run yet."""
     seen = snapshot(pools=(pool(CP, version="v1.35.0"), pool(WORKERS, generation=7, version="v1.35.0")))
     changes = {"version": "v1.35.1", "strategy": Strategy("OnDelete", None, None), "skipped_checks": ("All",)}
     written = pool(WORKERS, replicas=9, uid="", generation=0, **changes)

@@ -98,7 +98,7 @@ def test_what_replaces_no_machine(edit: tuple[str, str], tmp_path: Path) -> None
 
 
 def test_commits_are_taken_as_git_takes_them(tmp_path: Path) -> None:
-    """What is not committed, and what others have committed meanwhile, is no part of a branch."""
+    """What is not committed, and what others have committed meanwhile, is not part of a branch."""
     committed(written(tmp_path, KUSTOMIZED))
     git(tmp_path, "checkout", "-qb", "feature")
     committed(written(tmp_path, newer("workers")))

@@ -141,7 +141,7 @@ def holding(world: Simulation, holder: str) -> None:
     [
         (f"{RUN_NAMESPACE}/other/uid-2", "which is running"),
         ("elsewhere/other/uid-2", "of another installation, whose state cannot be read"),
-        ("somebody", "which is no Workflow: it is never taken over"),
+        ("somebody", "which is not a Workflow: it is never taken over"),
     ],
     ids=["running", "elsewhere", "stranger"],
 )

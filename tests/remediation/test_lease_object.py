@@ -122,8 +122,8 @@ def test_that_of_a_dead_run_is_taken_after_standing_still_for_its_duration(bench
             "Failed",
             f'kubectl -n default patch lease {LEASE_NAME} --type merge -p \'{{"spec":{{"holderIdentity":""}}}}\'',
         ),
-        ("somebody", "Failed", "held by 'somebody', which is no Workflow"),
-        ("a//b", "Failed", "held by 'a//b', which is no Workflow"),
+        ("somebody", "Failed", "held by 'somebody', which is not a Workflow"),
+        ("a//b", "Failed", "held by 'a//b', which is not a Workflow"),
     ],
     ids=["alive", "in a namespace that cannot be read", "no identity", "half an identity"],
 )

@@ -115,7 +115,7 @@ def test_after_an_outage_it_looks_for_a_minute_first() -> None:
     world.at(30 * MINUTE, lambda: faults.cut_management(world, 9 * MINUTE))
     ending = bench.run()
     assert (ending.exit, bench.reboots) == (Exit.DONE, 1), bench.text
-    assert "in sight for less than 1m" in bench.text
+    assert "reachable, with steady clocks, for less than 1m" in bench.text
     (instants,) = [found for found in world.reboots.values() if found]
     assert (instants[0] - world.engine.start).total_seconds() >= 40 * MINUTE
 

@@ -16,7 +16,7 @@ from guards.core.model import Machine
 from guards.core.remediation.advice import note_answers
 from guards.core.remediation.ladder import Rung, rung
 from guards.core.remediation.objections import Case, may_come_up, objections
-from guards.talos.silence import silent
+from guards.talos.no_answer import silent
 from tests.core.builders import NOON, after, down, machine, parameters, snapshot
 
 STUCK = down("w-1", addresses=("10.0.0.1",), kubelet_silent=True)

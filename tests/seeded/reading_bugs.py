@@ -71,7 +71,7 @@ BUGS = (
     Bug("lease-asked-without-name", PERMISSIONS, "(LEASE_NAMED, name)", '(LEASE_NAMED, "")',
         "tests/steps/test_steps.py::test_the_last_line_is_the_ending"),
     Bug("names-ignored", ACCESS, "meant = not self.names or name in self.names", "meant = True",
-        "tests/simulator/test_doors.py::test_a_named_permission_holds_for_that_name_alone"),
+        "tests/simulator/test_ports.py::test_a_named_permission_holds_for_that_name_alone"),
     Bug("review-without-name", "guards/kube/reviews.py", 'attributes |= {"name": name} if name else {}', "",
         "tests/edge/test_reviews.py::test_a_review_names_the_object_and_the_account_with_its_groups"),
     Bug("version-of-the-question", LISTINGS, "version = served_at(item, kind)", "version = kind.versions[0]", FOLLOWED),

@@ -2,9 +2,9 @@
 
 from tests.seeded.bug import Bug
 
-AUTHORITY, CONNECTION, SILENCE = "guards/talos/authority.py", "guards/talos/connection.py", "guards/talos/silence.py"
+AUTHORITY, CONNECTION, SILENCE = "guards/talos/authority.py", "guards/talos/connection.py", "guards/talos/no_answer.py"
 BACKSTOP_KNOBS, CLIENT = "guards/talos/rounds.py", "guards/talos/client.py"
-STRANGERS = "tests/talos/test_strangers.py::test_"
+STRANGERS = "tests/talos/test_foreign_servers.py::test_"
 REBOOT = "tests/talos/test_reboot.py::test_"
 RULES = STRANGERS + "a_machine_that_breaks_the_rules_of_http_2_is_broken"
 
@@ -38,7 +38,7 @@ BUGS = (
         "guards/talos/methods.py",
         "await within(connection.limits.call, self._answer(connection, request))",
         "await self._answer(connection, request)",
-        "tests/talos/test_silence.py::test_one_question_that_hangs_is_enough",
+        "tests/talos/test_no_answer.py::test_one_question_that_hangs_is_enough",
     ),
     Bug(
         "t-stranger-hides-a-silence",

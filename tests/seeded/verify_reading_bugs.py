@@ -33,7 +33,7 @@ BUGS = (
     Bug(
         "v-not-yaml-silent",
         SOURCES,
-        'self._say(error.place, f"is not YAML: {error}", Level.WARNING if template else Level.ERROR)',
+        'return found, Broken(error.place, f"is not YAML: {error}", Level.WARNING if template else Level.ERROR)',
         "pass",
         twin("plain-not-yaml.tab"),
     ),
@@ -245,7 +245,7 @@ BUGS = (
     Bug("v-without-kind", READS, "if lacks and document.value:", "if False:", F + "[kind]"),
     Bug(
         "v-unknown-key",
-        f"{K}form.py",
+        "workflows/verify/kustomization_form.py",
         "        if inner is None:\n            yield",
         "        if inner is None:\n            continue\n            yield",
         F + "[key]",

@@ -16,10 +16,17 @@ from workflows.rehearse.own import BY_RULE
 from workflows.rehearse.show import timeline
 
 ROOT = Path(__file__).parents[2]
-GOLDEN = ROOT / "tests/golden/remediation"
+GOLDEN = ROOT / "tests/golden"
 PROTECTING = (*OBJECTIONS, *QUORUM)
-READ = ("reboot-heals", "delete-after-reboot", "own-node", "no-quorum", "held-by-hook")
-"""Stories that are kept word for word: what may be done, and why nothing is."""
+READ = (
+    "remediation/reboot-heals",
+    "remediation/delete-after-reboot",
+    "remediation/own-node",
+    "remediation/no-quorum",
+    "remediation/held-by-hook",
+    "exits/long-outage",
+)
+"""Stories that are kept word for word: what may be done, why nothing is, and exit code 69."""
 
 
 def test_every_rule_has_a_story_or_a_reason_why_not() -> None:
@@ -52,13 +59,14 @@ def test_every_other_fault_ends_as_the_list_says(name: str) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", READ)
-def test_the_story_is_the_golden_one(name: str) -> None:
-    path = GOLDEN / f"{name}.txt"
+@pytest.mark.parametrize("file", READ)
+def test_the_story_is_the_golden_one(file: str) -> None:
+    path = GOLDEN / f"{file}.txt"
+    name = path.stem
     if os.environ.get("UPDATE_GOLDEN") == "1":
         path.write_text(timeline(story(name)), encoding="utf-8")
     assert timeline(story(name)) == path.read_text(encoding="utf-8")
 
 
 def test_every_golden_has_its_story() -> None:
-    assert sorted(path.stem for path in GOLDEN.iterdir()) == sorted(READ)
+    assert sorted(f"{path.parent.name}/{path.stem}" for path in GOLDEN.glob("*/*")) == sorted(READ)

@@ -103,7 +103,7 @@ def test_a_lost_change_gets_its_run(api: FakeApi, look: Look) -> None:
     assert ending.exit is Exit.DONE
     assert not any("labelSelector" in path for _, path, _ in api.requests), "of every Cluster"
     assert ending.sentence.endswith("started capi-homelab-control-plane-2b1c5f0e-g7")
-    assert "TalosControlPlane default/homelab-control-plane generation 7 has no run since 2999" in ending.sentence
+    assert "TalosControlPlane default/homelab-control-plane generation 7 has had no run since 2999" in ending.sentence
     assert api.posts() == [
         {
             "apiVersion": "argoproj.io/v1alpha1",

@@ -193,8 +193,8 @@ def test_the_backstop_takes_its_own_parameters_only(tmp_path: Path) -> None:
         (["backstop", "--namespaces", "a,,b", "--workflow-namespace", "argo"], "(--namespaces): '' is not a"),
         (["backstop", "--namespaces", "", "--workflow-namespace", "argo"], "(--namespaces): '' is not a"),
         (["backstop", "--namespaces", "a"], "workflowNamespace (--workflow-namespace): is required"),
-        (["backstop", "--scope", "all"], "--scope: no flag of backstop"),
-        (["workers", "--cluster-name", "x", "--namespaces", "a"], "--namespaces: no flag of workers"),
+        (["backstop", "--scope", "all"], "--scope: not a flag of backstop"),
+        (["workers", "--cluster-name", "x", "--namespaces", "a"], "--namespaces: not a flag of workers"),
     ],
 )
 def test_flags_that_belong_to_another_verb(argv: list[str], said: str) -> None:

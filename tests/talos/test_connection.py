@@ -93,7 +93,7 @@ def test_what_is_no_greeting_is_why_it_was_lost(authority: Authority) -> None:
         await reader.read()
 
     async def look(connection: Connection) -> None:
-        with pytest.raises(NotHttp2, match="no HTTP/2 server"):
+        with pytest.raises(NotHttp2, match="not an HTTP/2 server"):
             await connection.open()
 
     assert isinstance(connected(authority, http_1, look).lost, NotHttp2)

@@ -13,7 +13,7 @@ from guards.core.evidence import NoAnswer
 from guards.talos.authority import _judge
 from guards.talos.connection import GREETING, HANDSHAKE, NotHttp2, NotSent
 from guards.talos.methods import Nonsense
-from guards.talos.silence import asks_for_a_certificate, refused, silent
+from guards.talos.no_answer import asks_for_a_certificate, refused, silent
 
 EXPECTED = {
     NoAnswer.UNREACHABLE: "an answer of the Talos API",
@@ -65,7 +65,7 @@ REFUSED = "our client certificate is refused"
         (tls("WRONG_VERSION_NUMBER"), HANDSHAKE, NoAnswer.FOREIGN,
          "a server that does not speak TLS (WRONG_VERSION_NUMBER)"),
         (tls("SSLV3_ALERT_BAD_CERTIFICATE"), GREETING, NoAnswer.DENIED,
-         f"{REFUSED}: it does not hold in the machine's eyes (SSLV3_ALERT_BAD_CERTIFICATE)"),
+         f"{REFUSED}: the machine does not accept it (SSLV3_ALERT_BAD_CERTIFICATE)"),
         (tls("TLSV1_ALERT_ACCESS_DENIED"), GREETING, NoAnswer.DENIED,
          f"{REFUSED}: access denied (TLSV1_ALERT_ACCESS_DENIED)"),
         (tls("TLSV1_ALERT_INTERNAL_ERROR"), GREETING, NoAnswer.BROKEN,

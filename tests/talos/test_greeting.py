@@ -16,7 +16,7 @@ SETTINGS = bytes.fromhex("00000c 04 00 00000000 f0f000000001 000300000064")
 @pytest.mark.parametrize("length", range(len(SETTINGS)))
 def test_a_greeting_is_waited_for_until_it_is_whole(length: int) -> None:
     assert greets(SETTINGS[:length]) is False
-    assert greets(SETTINGS + SETTINGS[:length]) is True, "what follows it is no part of it"
+    assert greets(SETTINGS + SETTINGS[:length]) is True, "what follows it is not part of it"
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,7 @@ def test_only_settings_of_the_connection_are_a_greeting(header: str, greeting: b
         return
     with pytest.raises(NotHttp2) as caught:
         greets(said + b"x" * 40)
-    assert str(caught.value) == f"no HTTP/2 server, it begins with {said + b'x' * 31!r}"
+    assert str(caught.value) == f"not an HTTP/2 server, it begins with {said + b'x' * 31!r}"
 
 
 def test_a_limit_holds_whatever_the_work_does_with_being_cancelled() -> None:

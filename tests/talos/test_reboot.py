@@ -17,8 +17,8 @@ from guards.talos.ports import NotConnected, Refused, Unproven
 from tests.talos.apid import Apid, context, stat
 from tests.talos.conftest import PATIENT, QUICK, Lab, target
 from tests.talos.pki import NOW, Authority, talosconfig
-from tests.talos.test_silence import hang, silence
-from tests.talos.test_strangers import refusing
+from tests.talos.test_foreign_servers import refusing
+from tests.talos.test_no_answer import hang, silence
 
 HOME = "127.0.0.1"
 ITSELF = Answer(HOME, "cp-1", "v1.13.9", 1_800_000_000, timedelta(hours=1), "running")

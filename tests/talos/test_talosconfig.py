@@ -104,7 +104,7 @@ def test_each_of_its_three_values_is_base64_of_pem(name: str, authority: Authori
     assert refused(with_value(authority, client, name, None)) == absent
     damaged = "%" + base64.b64encode(authority.crt).decode()
     for value in (base64.b64encode(b"no PEM").decode(), "-----BEGIN CERTIFICATE-----", damaged, 3):
-        said = f"`{name}` of its context is no PEM text, expected base64 of PEM text"
+        said = f"`{name}` of its context is not PEM text, expected base64 of PEM text"
         assert refused(with_value(authority, client, name, value)) == said
 
 

@@ -80,8 +80,8 @@ BASE = {
             "there is no v1 X x to patch",
         ),
         ("resources: [base.yaml]\npatches: [{patch: '- {op: add, path: /a}'}]", "there is no target"),
-        ("resources: [base.yaml]\npatches: [{target: {name: '('}, patch: '[]'}]", "no regular expression"),
-        ("resources: [base.yaml]\npatches: [{target: {labelSelector: a b}, patch: '[]'}]", "is none"),
+        ("resources: [base.yaml]\npatches: [{target: {name: '('}, patch: '[]'}]", "not a regular expression"),
+        ("resources: [base.yaml]\npatches: [{target: {labelSelector: a b}, patch: '[]'}]", "is not valid"),
         ("resources: [base.yaml]\npatches: [{target: {}, patch: '- {op: insert, path: /a}'}]", "'insert'"),
         ("resources: [base.yaml]\npatches: [{target: {}, patch: '- {op: remove, path: /spec/b}'}]", "nothing at 'b'"),
         (

@@ -124,7 +124,7 @@ OTHERS = "Error: found in Chart.yaml, but missing in charts/ directory: other"
 def test_a_chart_that_cannot_be_rendered_is_as_grave_as_what_is_missing(
     does: str, release: Release | None, rule: str, command: str, said: str, tmp_path: Path
 ) -> None:
-    """What others bring is no fault of the tree; a chart that somebody applies as it is must build."""
+    """What others bring is not a fault of the tree; a chart that somebody applies as it is must build."""
     found = build(tmp_path, does, release)
     place = AT.place if release else Place(f"{tmp_path}/chart/Chart.yaml", 1)
     (problem,) = found.problems

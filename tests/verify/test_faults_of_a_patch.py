@@ -44,14 +44,14 @@ def test_what_talos_takes_has_no_fault(text: str) -> None:
         (
             "machine: {}\nspec: {}\nnodes: {}",
             [
-                (2, f"spec is no part of a Talos configuration, expected {SECTIONS}, or apiVersion and kind"),
-                (3, f"nodes is no part of a Talos configuration, expected {SECTIONS}, or apiVersion and kind"),
+                (2, f"spec is not part of a Talos configuration, expected {SECTIONS}, or apiVersion and kind"),
+                (3, f"nodes is not part of a Talos configuration, expected {SECTIONS}, or apiVersion and kind"),
             ],
         ),
         (f"machine: {'x' * 50}", [(1, f"machine is '{'x' * 40}', expected a mapping")]),
         (
             "cluster:\n  $patch: delete\n  etcdd: {}",
-            [(1, f"$patch: delete of cluster {EMPTIED}"), (3, "etcdd is no field of cluster, did you mean etcd?")],
+            [(1, f"$patch: delete of cluster {EMPTIED}"), (3, "etcdd is not a field of cluster, did you mean etcd?")],
         ),
         ("- {op: put, path: /a}", [(1, "op is 'put', expected add, replace, remove, move, copy, test, with a path")]),
         ("- {op: add}", [(1, "op is 'add', expected add, replace, remove, move, copy, test, with a path")]),

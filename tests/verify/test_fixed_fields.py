@@ -61,13 +61,13 @@ def test_a_cluster_may_refer_to_something_else_but_not_to_nothing(field: str, tm
     assert told(tmp_path, one, two) == []
     assert told(tmp_path, head, one) == []
     assert told(tmp_path, one, head) == [
-        (f"spec.{field} is gone since HEAD, must stay: the API server refuses that", "spec:")
+        (f"spec.{field} has been removed since HEAD, must stay: the API server refuses that", "spec:")
     ]
 
 
 def test_a_cluster_has_a_topology_from_the_first_day_or_never(tmp_path: Path) -> None:
     without = f"{CLASSY.partition('  topology')[0]}  paused: false\n"
-    gone = "spec.topology is gone since HEAD, must stay: the API server refuses that"
+    gone = "spec.topology has been removed since HEAD, must stay: the API server refuses that"
     assert told(tmp_path, CLASSY, without) == [(gone, "spec:")]
     new = "spec.topology is new since HEAD, must not be: the API server refuses it for a Cluster that exists"
     assert told(tmp_path, without, CLASSY) == [(new, "topology:")]

@@ -3,7 +3,7 @@
 import pytest
 
 from workflows.reading import documents
-from workflows.verify.kustomize import form
+from workflows.verify import kustomization_form
 
 V1BETA1, V1ALPHA1 = "kustomize.config.k8s.io/v1beta1", "kustomize.config.k8s.io/v1alpha1"
 LONG = "7" * 70
@@ -11,7 +11,7 @@ LONG = "7" * 70
 
 def problems(text: str) -> list[tuple[int, str]]:
     (content,) = documents(text, "kustomization.yaml")
-    return [(place.line, said) for place, said in form.problems(form.normal(content))]
+    return [(place.line, said) for place, said in kustomization_form.problems(kustomization_form.normal(content))]
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,7 @@ def test_what_kustomize_takes(text: str) -> None:
 
 def test_keys_are_known_in_any_capitals() -> None:
     (content,) = documents("NAMEPREFIX: a\nResources: [{X: 1}]\nMine: 1", "kustomization.yaml")
-    assert form.normal(content).plain() == {"namePrefix": "a", "resources": [{"X": 1}], "Mine": 1}
+    assert kustomization_form.normal(content).plain() == {"namePrefix": "a", "resources": [{"X": 1}], "Mine": 1}
 
 
 @pytest.mark.parametrize(
@@ -52,10 +52,10 @@ def test_keys_are_known_in_any_capitals() -> None:
             f"apiVersion is '{V1ALPHA1}', expected {V1BETA1} for a Kustomization",
         ),
         ("---\napiVersion: ''\nkind: Kustomization\nresources: null", 2, "is empty"),
-        ("resources: [a]\nresource: [a]", 2, "resource is no field of a kustomization"),
-        ("resources: [a]\nimages:\n- nam: x", 3, "images.nam is no field of a kustomization"),
+        ("resources: [a]\nresource: [a]", 2, "resource is not a field of a kustomization"),
+        ("resources: [a]\nimages:\n- nam: x", 3, "images.nam is not a field of a kustomization"),
         ("resources: [a]\npatches:\n- path: p\n  target: {kind: 5}", 4, "patches.target.kind is 5, expected text"),
-        ("resources: a", 1, "resources is no list"),
+        ("resources: a", 1, "resources is not a list"),
         ("resources:\n- [a]", 2, "resources is a list, expected text"),
         ("resources: [a]\nreplicas: [{name: x, count: true}]", 2, "replicas.count is True, expected a whole number"),
         ("resources: [a]\nreplicas: [{name: x, count: '2'}]", 2, "replicas.count is '2', expected a whole number"),

@@ -191,11 +191,11 @@ def test_what_has_no_namespace_is_in_none(namespace: str, meant: bool) -> None:
 @pytest.mark.parametrize(
     ("target", "why"),
     [
-        ({"name": "("}, r"target '\(' is no regular expression"),
+        ({"name": "("}, r"target '\(' is not a regular expression"),
         ({"name": "(a+)+"}, r"target '\(a\+\)\+' is not one that verify can follow"),
         ({"name": "a*b*c*d*"}, "is not one that verify can follow"),
-        ({"kind": "Other", "name": "("}, "is no regular expression"),
-        ({"labelSelector": "a b"}, "selector 'a b' is none"),
+        ({"kind": "Other", "name": "("}, "is not a regular expression"),
+        ({"labelSelector": "a b"}, "selector 'a b' is not valid"),
     ],
 )
 def test_a_target_that_cannot_be_read(target: dict[str, str], why: str) -> None:

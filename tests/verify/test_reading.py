@@ -50,9 +50,9 @@ def test_anchors_merges_and_dates() -> None:
         ("a: 1\nb: 2\na: 3\n", 3, "'a' is given twice"),
         ("a: &x [*x]\n", 1, "contains itself"),
         ("a: *nobody\n", 1, "undefined alias"),
-        ("a: !!int x\n", 1, "'x' is no int"),
+        ("a: !!int x\n", 1, "'x' is not a valid int"),
         ("a: 1\nb: \x00\n", 2, ""),
-        ("{{ .Values.x }}\n", 1, "no text"),
+        ("{{ .Values.x }}\n", 1, "not text"),
     ],
 )
 def test_what_is_not_yaml(text: str, line: int, said: str) -> None:

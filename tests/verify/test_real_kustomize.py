@@ -19,9 +19,9 @@ from tests.verify.random_trees import tree, write
 from workflows.verify.files import Worktree
 from workflows.verify.findings import Finding, Level
 from workflows.verify.judge import judge
+from workflows.verify.kustomization_form import FORM
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.builder import Builder
-from workflows.verify.kustomize.form import FORM
 from workflows.verify.sources import Sources
 
 pytestmark = pytest.mark.cluster("tools")

@@ -17,15 +17,15 @@ CASES: dict[str, tuple[str, dict[str, str], str]] = {
     ),
     "kind": ("resources: [all.yaml, values.yaml]", {"values.yaml": "replicas: 3\n"}, "has no kind"),
     "name": ("resources: [all.yaml, x.yaml]", {"x.yaml": "apiVersion: v1\nkind: X\n"}, "has no metadata.name"),
-    "scalar": ("resources: [all.yaml, x.yaml]", {"x.yaml": "text\n"}, "is no object"),
+    "scalar": ("resources: [all.yaml, x.yaml]", {"x.yaml": "text\n"}, "is not an object"),
     "separator": (
         "resources: [all.yaml, x.yaml]",
         {"x.yaml": "kind: X\nmetadata: {name: x}\n--- text\n"},
         "not alone on its line",
     ),
-    "key": ("resources: [all.yaml]\npatch: []", {}, "patch is no field of a kustomization"),
-    "deep-key": ("resources: [all.yaml]\nimages: [{nam: x}]", {}, "images.nam is no field"),
-    "type": ("resources: all.yaml", {}, "resources is no list"),
+    "key": ("resources: [all.yaml]\npatch: []", {}, "patch is not a field of a kustomization"),
+    "deep-key": ("resources: [all.yaml]\nimages: [{nam: x}]", {}, "images.nam is not a field"),
+    "type": ("resources: all.yaml", {}, "resources is not a list"),
     "text": ("resources: [all.yaml]\nnamespace: 5", {}, "namespace is 5, expected text"),
     "texts": (
         "resources: [all.yaml]\ncommonLabels: {a: 1}",
@@ -144,12 +144,12 @@ CASES: dict[str, tuple[str, dict[str, str], str]] = {
     "bracket": (
         "resources: [all.yaml]\npatches: [{target: {kind: Cluster}, patch: '[{op: remove, path: /spec}]'}]",
         {},
-        "begins with `\\[` and is no JSON",
+        "begins with `\\[` and is not JSON",
     ),
     "bracket-in-file": (
         "resources: [all.yaml]\npatches: [{target: {kind: Cluster}, path: p.yaml}]",
         {"p.yaml": "[{op: remove, path: /spec}]"},
-        "begins with `\\[` and is no JSON",
+        "begins with `\\[` and is not JSON",
     ),
     "no-content": ("# nothing yet\n", {}, "is empty"),
     "yaml-directive": (

@@ -131,7 +131,7 @@ OF_ARGO_CD = "options: {labels: {argocd.argoproj.io/secret-type: cluster}}"
     ],
 )
 def test_a_value_is_judged_as_the_generator_reads_it(entry: str, text: str, secret: bool, tmp_path: Path) -> None:
-    """A key in base64 ends with `=`, and is no variable without a value."""
+    """A key in base64 ends with `=`, and is not a variable without a value."""
     files = {"kustomization.yaml": f"secretGenerator: [{{name: s, {entry}}}]\n", "file": text}
     assert len(ruled(tmp_path, files, plaintext)) == secret
 

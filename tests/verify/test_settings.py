@@ -54,11 +54,11 @@ def test_what_a_kustomization_uses_is_read_all_the_same(tmp_path: Path) -> None:
     ("text", "line", "wrong"),
     [
         ("exclud: [x]\n", 1, "did you mean exclude"),
-        ("exclude: samples\n", 1, "no list of paths"),
-        ("exclude: []\n", 1, "no list of paths"),
-        ("exclude: [5]\n", 1, "no list of paths"),
+        ("exclude: samples\n", 1, "not a list of paths"),
+        ("exclude: []\n", 1, "not a list of paths"),
+        ("exclude: [5]\n", 1, "not a list of paths"),
         ("exclude: [a]\nonly: [b]\n", 2, "only is unknown"),
-        ("- x\n", None, "no mapping"),
+        ("- x\n", None, "not a mapping"),
         ("a: 1\na: 2\n", 2, "given twice"),
     ],
 )

@@ -1,4 +1,4 @@
-"""Two management clusters in one tree: what goes to the one is no matter of the other, wherever their roots lie."""
+"""Two management clusters in one tree: what goes to the one is not a matter of the other, wherever their roots lie."""
 
 from pathlib import Path
 

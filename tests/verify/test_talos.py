@@ -53,8 +53,8 @@ def _block(entry: str) -> str:
 @pytest.mark.parametrize(
     ("entry", "line", "text"),
     [
-        ("machin: {}", 0, "machin is no part of a Talos configuration"),
-        ("machine: {}\nspec: {}", 1, "spec is no part of"),
+        ("machin: {}", 0, "machin is not part of a Talos configuration"),
+        ("machine: {}\nspec: {}", 1, "spec is not part of"),
         ("kind: HostnameConfig\nhostname: x", 0, "has apiVersion and kind"),
         ("apiVersion: v1alpha1", 0, "has apiVersion and kind"),
         ("just text", 0, "expected a mapping"),
@@ -63,8 +63,8 @@ def _block(entry: str) -> str:
         ("machine: {}\nmachine: {}", 1, "is not YAML: key 'machine' is given twice"),
         ("machine: hello", 0, "machine is 'hello', expected a mapping"),
         ("machine: {}\ncluster: []", 1, "cluster is '[]', expected a mapping"),
-        ("machine: {instal: {}}", 0, "instal is no field of machine, did you mean install?"),
-        ("cluster:\n  apiserver: {}", 1, "apiserver is no field of cluster, did you mean apiServer?"),
+        ("machine: {instal: {}}", 0, "instal is not a field of machine, did you mean install?"),
+        ("cluster:\n  apiserver: {}", 1, "apiserver is not a field of cluster, did you mean apiServer?"),
         ("$patch: delete", 0, "of everything takes away what was generated"),
         ("machine: {$patch: delete}", 0, "of machine takes away"),
         ("debug: true\ncluster: {$patch: replace}", 1, "$patch: replace of cluster takes away"),

@@ -42,7 +42,7 @@ def problems(build: Build) -> list[str]:
     ("text", "said"),
     [
         ("resources: [c, d]", ["broken/kustomization.yaml:2 gone.yaml is neither a file nor a folder with a kustomization.yaml"]),
-        (f"{WHOLE}resource: []", [f"{HERE}:2 resource is no field of a kustomization"]),
+        (f"{WHOLE}resource: []", [f"{HERE}:2 resource is not a field of a kustomization"]),
         (f"{WHOLE}components: [gone]", [f"{HERE}:2 gone is neither a file nor a folder with a kustomization.yaml"]),
         (f"{WHOLE}components: [base]", ["base/kustomization.yaml:1 is a Kustomization, used as a Component; it must be in `resources`"]),
         ("resources:\n- x.yaml\n- component", ["component/kustomization.yaml:1 is a Component, used as a Kustomization; it must be in `components`"]),
@@ -52,10 +52,10 @@ def problems(build: Build) -> list[str]:
         ("resources:\n- x.yaml\n-", [f"{HERE}:3 an entry is empty, expected a path"]),
         ("resources:\n- crowded.yaml", ["crowded.yaml:8 `---` is not alone on its line"]),
         ("resources:\n- directive.yaml", ["directive.yaml:1 begins with a directive of YAML, which kustomize does not take"]),
-        ("resources:\n- list.yaml", [f"list.yaml:{line} {lacks}, and is in `resources` at {HERE}:2" for line, lacks in ((4, "has no metadata.name"), (5, "has no kind"), (6, "is no object"))]),
-        ("resources:\n- template.yaml", [f"{HERE}:2 template.yaml is not YAML: a key that is no text; nothing after it is verified"]),
+        ("resources:\n- list.yaml", [f"list.yaml:{line} {lacks}, and is in `resources` at {HERE}:2" for line, lacks in ((4, "has no metadata.name"), (5, "has no kind"), (6, "is not an object"))]),
+        ("resources:\n- template.yaml", [f"{HERE}:2 template.yaml is not YAML: a key that is not text; nothing after it is verified"]),
         ("resources:\n- values.yaml", [f"values.yaml:1 has no kind, and is in `resources` at {HERE}:2"]),
-        ("resources:\n- broken.yaml", []),  # that it is no YAML is told already
+        ("resources:\n- broken.yaml", []),  # that it is not YAML is told already
         (f"{WHOLE}generators:\n- gone.yaml", [f"{HERE}:3 generator gone.yaml does not exist"]),
         (f"{WHOLE}configurations:\n- gone.yaml", [f"{HERE}:3 gone.yaml does not exist"]),
         (f"{WHOLE}crds: [gone.yaml]", [f"{HERE}:2 gone.yaml does not exist"]),
@@ -68,7 +68,7 @@ def problems(build: Build) -> list[str]:
         (f"{WHOLE}patches:\n- target: {{kind: Pool}}", [f"{HERE}:3 a patch has neither `patch` nor `path`"]),
         (f"{WHOLE}patches:\n- target: {{kind: Pool}}\n  path: y.yaml", [f"{HERE}:3 has a target and several merge patches, must have one"]),
         (f"{WHOLE}patches:\n- path: y.yaml", ["y.yaml:3 the patch does not fit: there is no g.io/v1 Pool y to patch", "y.yaml:7 the patch does not fit: there is no g.io/v1 Pool z to patch"]),
-        (f"{WHOLE}patches: [{{target: {{kind: Pool}}, path: json.yaml}}]", ["json.yaml:1 the patch begins with `[` and is no JSON; write each operation behind a `- `"]),
+        (f"{WHOLE}patches: [{{target: {{kind: Pool}}, path: json.yaml}}]", ["json.yaml:1 the patch begins with `[` and is not JSON; write each operation behind a `- `"]),
         (f"{WHOLE}patchesStrategicMerge:\n- empty.yaml", [f"{HERE}:3 patch empty.yaml is empty"]),
         (f"{WHOLE}patchesStrategicMerge:\n- ../empty.yaml", [f"{HERE}:3 ../empty.yaml is not in or below ., as kustomize wants files (folders may be)"]),
         (f"{WHOLE}patchesJson6902:\n- target: {{kind: Pool}}\n  patch: '[]'", [f"{HERE}:3 patchesJson6902 has a target without a name, must have one"]),

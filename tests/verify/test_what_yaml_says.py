@@ -49,11 +49,11 @@ def test_a_tag_says_more_than_the_form_and_an_unknown_one_nothing(text: str, val
     ("text", "kind"), [("yes", "int"), ("1.5", "int"), ("yes", "float"), ("1", "bool"), ("''", "bool"), ("0", "null")]
 )
 def test_a_value_that_is_not_what_its_tag_says_is_refused(text: str, kind: str) -> None:
-    assert refused(f"a: 1\nb: !!{kind} {text}") == (2, f"{text.strip(chr(39))!r} is no {kind}")
+    assert refused(f"a: 1\nb: !!{kind} {text}") == (2, f"{text.strip(chr(39))!r} is not a valid {kind}")
 
 
 def test_only_the_beginning_of_a_wrong_value_is_quoted() -> None:
-    assert refused(f"!!int {'x' * 50}") == (1, f"'{'x' * 40}' is no int")
+    assert refused(f"!!int {'x' * 50}") == (1, f"'{'x' * 40}' is not a valid int")
 
 
 def test_every_value_stands_where_its_key_does_or_its_item() -> None:
@@ -91,10 +91,10 @@ def test_keys_may_be_aliases_and_take_in_mappings(text: str, value: Any) -> None
 @pytest.mark.parametrize(
     ("text", "line", "reason"),
     [
-        ("a: 1\n? [b]\n: 2", 2, "a key that is no text"),
-        ("a: &x {b: 1}\n*x : 2", 2, "a key that is no text"),
-        ("a: 1\n<<: 2", 2, "`<<` of something that is no mapping"),
-        ("a: &x {b: 1}\nc:\n  <<: [*x, 2]", 3, "`<<` of something that is no mapping"),
+        ("a: 1\n? [b]\n: 2", 2, "a key that is not text"),
+        ("a: &x {b: 1}\n*x : 2", 2, "a key that is not text"),
+        ("a: 1\n<<: 2", 2, "`<<` of something that is not a mapping"),
+        ("a: &x {b: 1}\nc:\n  <<: [*x, 2]", 3, "`<<` of something that is not a mapping"),
         ("a: 1\nb: 2\na: 3", 3, "key 'a' is given twice"),
         ("a: 1\nb: *x", 2, "undefined alias"),
         ("a: 1\nb: &x [*x]", 2, "an alias that contains itself"),

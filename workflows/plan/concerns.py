@@ -1,9 +1,8 @@
 """What speaks against replacing the machines, or is worth knowing before it begins."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from datetime import timedelta
 
-from guards.core.model import Pool
 from guards.core.rollout.brake import commands
 from guards.core.rollout.done import is_outdated
 from guards.core.rollout.preflight import refused_too_soon
@@ -12,10 +11,11 @@ from guards.exits import Exit
 from guards.parameters import Scope
 from guards.windows import next_window, parse_windows
 from workflows.plan.ahead import Ahead
+from workflows.plan.versions import versions
 from workflows.status.insights import Insight, Level, held_up, in_passing, unread, whole, worst_first
 from workflows.status.pace import time_left
 from workflows.status.screen import about
-from workflows.status.version_checks import never_created, waits_for_control_plane
+from workflows.status.version_checks import waits_for_control_plane
 
 SOON = timedelta(days=1)
 """A roll whose length nobody knows is taken to be over by then."""
@@ -64,23 +64,6 @@ def _versions(ahead: Ahead) -> Iterator[Insight]:
     control_plane = next(iter(snapshot.pools_of(Scope.CONTROL_PLANE)), None)
     waiting = [pool for pool in rolling if waits_for_control_plane(snapshot, pool)]
     yield from versions(rolling, control_plane, waiting)
-
-
-def versions(rolling: Iterable[Pool], control_plane: Pool | None, waiting: Iterable[Pool]) -> Iterator[Insight]:
-    """What Cluster API's own checks of versions make of MachineDeployments that roll."""
-    for pool in rolling:
-        if pool.scope is Scope.WORKERS and control_plane and (why := never_created(pool, control_plane)):
-            yield Insight(
-                level=Level.ERROR,
-                what=f"{pool}: {why}",
-                impact="A worker is deleted, and Cluster API never creates the one in its place.",
-            )
-    for pool in waiting:
-        yield Insight(
-            level=Level.WARNING,
-            what=f"{pool}: a deleted worker has no successor until the whole control plane has its new version",
-            impact="One place is empty until then. Workers that are changed in a later commit avoid that.",
-        )
 
 
 def _window(ahead: Ahead) -> Iterator[Insight]:

@@ -8,8 +8,8 @@ from guards.kube.access import TALOS_CONTROL_PLANE
 from guards.parameters import Scope
 from workflows.plan.changes import VERSION, Place, place_of, rolled, written
 from workflows.plan.commit import Change
-from workflows.plan.concerns import versions
 from workflows.plan.trees import two_trees
+from workflows.plan.versions import versions
 from workflows.status.insights import Insight, Level, worst_first
 from workflows.status.version_checks import heeds_control_plane, numbers
 from workflows.verify.findings import Finding

@@ -69,16 +69,16 @@ def perform(play: Play) -> Rehearsal:
     transcript = _Transcript(simulation.now(), [])
     tally, film = _tally(simulation), Film(simulation)
     talos = SimulatedTalos(simulation) if acts(play.parameters) else None
-    decision, ending = _steps(Environment(simulation, simulation, transcript, talos), play.parameters)
+    decision, result = _steps(Environment(simulation, simulation, transcript, talos), play.parameters)
     return Rehearsal(
         scenario=play.name,
         summary=play.summary,
         typed=play.typed,
         seed=play.seed,
         api=simulation.api,
-        exit=int(ending.exit),
+        exit=int(result.exit),
         decision=decision,
-        sentence=ending.sentence,
+        sentence=result.sentence,
         simulated_seconds=int(simulation.engine.seconds - began),
         requests=simulation.requests,
         worst={scope: Worst(deleting=d, not_ready=n, down=w) for scope, (d, n, w) in tally.items()},
@@ -101,16 +101,16 @@ class _Transcript(Journal):
 
 def _steps(world: Environment, parameters: Parameters) -> tuple[str, Result]:
     """preflight, control-plane, workers: each only when the one before lets it, as in the WorkflowTemplate."""
-    ending = _step("preflight", world, parameters)
-    decision = str(ending.decision or "")
-    if ending.exit != Exit.DONE or ending.decision is not Decision.ROLL:
-        return decision, ending
+    result = _step("preflight", world, parameters)
+    decision = str(result.decision or "")
+    if result.exit != Exit.DONE or result.decision is not Decision.ROLL:
+        return decision, result
     for scope in SCOPES:
         if parameters.covers(scope):
-            ending = _step(str(scope), world, parameters)
-            if ending.exit != Exit.DONE:
+            result = _step(str(scope), world, parameters)
+            if result.exit != Exit.DONE:
                 break
-    return decision, ending
+    return decision, result
 
 
 def _step(verb: str, world: Environment, parameters: Parameters) -> Result:

@@ -12,7 +12,7 @@ import typer
 from guards.exits import Exit
 from guards.kube.access import CLUSTER
 from guards.parameters import ASKED
-from workflows.console import Output, Problem, emit, ending, reported, say
+from workflows.console import Output, Problem, emit, reported, say, say_result
 from workflows.options import (
     Which,
     parameter_flags,
@@ -186,7 +186,7 @@ def to_the_end(
 
     with nullcontext(as_json(console)) if form is Stream.JSON else shown(console, wide=form is Stream.WIDE) as show:
         end = follow(reader, show, timeout, act)
-    ending(end.exit, end.sentence)
+    say_result(end.exit, end.sentence)
 
 
 def console(*, stderr: bool = False) -> "Console":

@@ -246,7 +246,7 @@ def in_passing(now: Situation) -> Iterator[Insight]:
             yield Insight(level=level, rule=finding.rule, what=finding.text)
 
 
-def _out_of_sight(now: Situation) -> Iterator[Insight]:
+def _unreachable(now: Situation) -> Iterator[Insight]:
     """Cluster API keeps a Machine's last word for minutes after it has lost sight."""
     cluster = now.look.snapshot.cluster
     if is_unreachable(now.look.snapshot):
@@ -266,7 +266,7 @@ def unread(now: Situation) -> Iterator[Insight]:
 
 SOURCES: tuple[Callable[[Situation], Iterator[Insight]], ...] = (
     _breach,
-    _out_of_sight,
+    _unreachable,
     _refused,
     _unwatched,
     _stuck,

@@ -9,7 +9,7 @@ from guards.kube.fields import annotation, created, instant, items, label, requi
 from guards.kube.ports import Object
 from guards.kube.workflow import nodes_of, read_steps
 from guards.text import printable
-from workflows.follow import ending, reports
+from workflows.follow import reports, result_of
 from workflows.person import SUBMITTED_BY
 
 STARTING = ("ContainerCreating", "PodInitializing")
@@ -70,7 +70,7 @@ def read_run(workflow: Object) -> Run:
         phase=phase,
         step=busy[-1].name if busy else "",
         waits=blocked[-1] if blocked else text(workflow, "status", "message") if phase == "Pending" else "",
-        result=ending(workflow),
+        result=result_of(workflow),
         replaced=_replaced(workflow),
         parameters=given,
     )

@@ -152,7 +152,7 @@ class Charts:
 
 
 def _not_rendered(folder: str, release: Release | None, place: Place, error: str) -> Finding:
-    """What others bring (charts it depends on, values that nobody in this tree gives) is no fault of the tree."""
+    """What others bring (charts it depends on, values that nobody in this tree gives) is not a fault of the tree."""
     template = f"helm template {shell.path(folder)}"
     if LACKS_CHARTS in error:
         text = f"the chart {folder} needs charts that are not in this tree, its objects are not verified"

@@ -88,7 +88,7 @@ def _asked_for(paths: list[Path]) -> tuple[str, frozenset[str]]:
 
 
 def _tell(report: "Report", output: Form, folder: str, options: "Options", *, asked: bool) -> None:
-    """`asked`: whether somebody named the commit. Green without having looked at what was asked for is no green."""
+    """`asked`: whether somebody named the commit. Green without having looked at what was asked for is not green."""
     from guards.core.wording import few
     from workflows.verify.findings import Level
     from workflows.verify.render import rendered, summary

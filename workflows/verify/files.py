@@ -14,7 +14,7 @@ from workflows.reading import TooMany
 
 YAML = (".yaml", ".yml")
 JSON = ".json"
-"""Read by Argo CD and by kustomize; most of it is no manifest."""
+"""Read by Argo CD and by kustomize; most of it is not a manifest."""
 JSONNET = ".jsonnet"
 """Run by Argo CD. Only listed here, to say that it is not read."""
 LARGEST = 16 * 2**20
@@ -25,7 +25,7 @@ DEEPEST = 100
 
 
 class Unreadable(Exception):
-    """A file that is there and is no text, or must not be read. The text says why."""
+    """A file that is there and is not text, or must not be read. The text says why."""
 
 
 class Files(Protocol):

@@ -15,7 +15,7 @@ from workflows.verify import shell
 from workflows.verify.files import Folders, trail_of
 
 LINK, SUBMODULE = "120000", "160000"
-"""Modes of what is no file of its own."""
+"""Modes of what is not a file of its own."""
 OF_A_HOOK = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX")
 """Set by git for its hooks; from another folder they lead nowhere, or to another repository."""
 OFFLINE = {"GIT_ALLOW_PROTOCOL": "none", "GIT_NO_LAZY_FETCH": "1", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
@@ -45,11 +45,11 @@ class Repository:
 
     def __init__(self, folder: str) -> None:
         """Raises NoCommit where there is none."""
-        if not _is_below_one(folder):  # most that is no repository is known without asking git
+        if not _is_below_one(folder):  # most that is not a repository is known without asking git
             raise NoCommit(f"{folder} is in no git repository")
         self.top = os.path.realpath(git(folder, "rev-parse", "--show-toplevel").removesuffix("\n"))
         if not os.path.exists(f"{self.top}/.git"):
-            raise NoCommit(f"core.worktree is {self.top}, which is no repository")
+            raise NoCommit(f"core.worktree is {self.top}, which is not a repository")
         self._process: subprocess.Popen[bytes] | None = None
         self._folders = Folders()
         self._modules: dict[str, Repository] = {}

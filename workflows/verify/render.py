@@ -77,7 +77,7 @@ def _escaped(text: str, also: str = "") -> str:
 
 
 def _utf8(path: str) -> str:
-    """A path is bytes; what is no UTF-8 in it is shown as such."""
+    """A path is bytes; what is not UTF-8 in it is shown as such."""
     return os.fsencode(path).decode(errors="replace")
 
 

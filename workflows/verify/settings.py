@@ -30,7 +30,7 @@ def excluded(files: Files, folder: str) -> tuple[str, ...]:
 
 def _patterns(content: Node, path: str) -> tuple[str, ...]:
     if not isinstance(content.value, dict):
-        raise BadSettings(f"{path}: is no mapping, expected `exclude: [samples]`")
+        raise BadSettings(f"{path}: is not a mapping, expected `exclude: [samples]`")
     for key, node in content.value.items():
         if key not in KEYS:
             near = did_you_mean(key, KEYS)
@@ -39,5 +39,7 @@ def _patterns(content: Node, path: str) -> tuple[str, ...]:
         return ()
     patterns = content.items("exclude")
     if not patterns or not all(isinstance(each.value, str) and each.value for each in patterns):
-        raise BadSettings(f"{path}:{content.value['exclude'].place.line}: exclude is no list of paths, like [samples]")
+        raise BadSettings(
+            f"{path}:{content.value['exclude'].place.line}: exclude is not a list of paths, like [samples]"
+        )
     return tuple(str(each.value) for each in patterns)

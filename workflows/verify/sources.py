@@ -9,9 +9,9 @@ from typing import NamedTuple
 from workflows.kustomize import FILE_NAMES
 from workflows.located import Node, Place
 from workflows.reading import Budget, NotYaml, documents
+from workflows.verify import kustomization_form
 from workflows.verify.files import JSON, JSONNET, Files, Unreadable
 from workflows.verify.findings import Finding, Level, finding
-from workflows.verify.kustomize import form
 from workflows.verify.objects import FLUX, Object, objects_in
 
 IsSame = Callable[[str], bool]
@@ -90,7 +90,7 @@ class Sources:
         return self._kustomizations[folder]
 
     def kustomizations(self, folder: str) -> dict[str, Node]:
-        """File -> content; kustomize refuses more than one, and one that is no mapping."""
+        """File -> content; kustomize refuses more than one, and one that is not a mapping."""
         found = {}
         for path in (os.path.normpath(f"{folder}/{name}") for name in FILE_NAMES):
             read = self.documents(path)
@@ -98,7 +98,7 @@ class Sources:
                 continue
             content = read[0] if read else Node({}, Place(path, 1))
             if not content.text("apiVersion").startswith(FLUX):
-                found[path] = form.normal(content)
+                found[path] = kustomization_form.normal(content)
         return found
 
     def _parsed(self, path: str) -> list[Node] | None:

@@ -47,7 +47,7 @@ class Tree:
     """Folders with a kustomization."""
     charts: Charts
     templates: set[str]
-    """Files of charts that are no YAML until they are rendered."""
+    """Files of charts that are not YAML until they are rendered."""
     appliers: list[Applier] = field(default_factory=list)
     elsewhere: list[Elsewhere] = field(default_factory=list)
     subjects: list[Applier] = field(default_factory=list)

@@ -80,7 +80,7 @@ def _unknown(machine: Machine, snapshot: Snapshot) -> list[str]:
 
 
 def left_etcd(machine: Machine, snapshot: Snapshot, answers: Round) -> bool:
-    """Proven: a control-plane machine that is no member any more; it is of no use to anybody, whatever its version."""
+    """Proven: a control-plane machine that is no longer a member; it is of no use to anybody, whatever its version."""
     if machine.scope is not Scope.CONTROL_PLANE:
         return False
     others = [m for m in snapshot.machines_of(Scope.CONTROL_PLANE) if m.uid != machine.uid]

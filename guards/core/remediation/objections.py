@@ -21,7 +21,7 @@ from guards.parameters import BudgetScope, Scope
 
 STEADY_LOOKS = 3
 STEADY_PERIOD = timedelta(seconds=60)
-"""The API servers must have been in sight for so many looks over so long: after an outage everything looks down."""
+"""The API servers must have been reachable for so many looks over so long: after an outage everything looks down."""
 
 WORKING_STAGES = ("booting", "running")
 """Talos stages in which a machine may be taken. In every other one it is busy with something that must not be cut."""
@@ -84,7 +84,8 @@ def _marks(case: Case) -> Iterator[Finding]:
     foreign = [m for m in case.look.snapshot.machines_of(Scope.CONTROL_PLANE) if m.foreign]
     if foreign and Scope.CONTROL_PLANE in case.look.scopes:  # else its owner was not read
         yield Finding(
-            "R-foreign", f"{names(foreign)} carries the control plane's label and is none of it: the provider counts it"
+            "R-foreign",
+            f"{names(foreign)} carries the control plane's label and does not belong to it: the provider counts it",
         )
     for why in machine.remediation_blocked_by:
         yield Finding("R-hands-off", why)
@@ -102,7 +103,7 @@ def _memory(case: Case) -> Iterator[Finding]:
     """What this run cannot know any more ends its acting, for good."""
     if case.look.memory.restored:
         yield Finding(
-            "R-restored", f"{case.look.memory.restored}: what this run knows of its machines may be no longer true"
+            "R-restored", f"{case.look.memory.restored}: what this run knows of its machines may no longer be true"
         )
     if case.look.memory.forgetful:
         yield Finding("R-memory", "an earlier pod of this run could not store all that it knew of its machines")
@@ -143,7 +144,7 @@ def _sight(case: Case) -> Iterator[Finding]:
     if steady is None or not steady.lasted(case.look.now, STEADY_LOOKS, STEADY_PERIOD):
         yield Finding(
             "R-sight",
-            f"the clusters and their clocks have been in sight for less than {format_duration(STEADY_PERIOD)}",
+            f"the clusters have been reachable, with steady clocks, for less than {format_duration(STEADY_PERIOD)}",
         )
 
 
@@ -166,7 +167,7 @@ def _target(case: Case) -> Iterator[Finding]:
     own = case.own
     if not case.machine.addresses:
         yield Finding(
-            "R-silence", "its Machine lists no IP address: it cannot be asked, and says nothing by its silence"
+            "R-silence", "its Machine lists no IP address: it cannot be asked, and its silence proves nothing"
         )
     if is_maintenance(own):
         assert isinstance(own, Unanswered)

@@ -62,7 +62,7 @@ def _unfit(others: Sequence[Machine], etcd: Views) -> Iterator[Finding]:
         yield from _unhealthy(machine, etcd.get(machine.uid))
     views = [view for m in others if isinstance(view := etcd.get(m.uid), EtcdView)]
     if len({view.members for view in views}) > 1:
-        yield Finding("Q-lists", f"etcd: the members of {names(others)} tell different member lists")
+        yield Finding("Q-lists", f"etcd: the members of {names(others)} report different member lists")
     if len({view.leader for view in views}) > 1:
         yield Finding("Q-leader", f"etcd: the members of {names(others)} follow different leaders")
 
@@ -78,7 +78,7 @@ def _unhealthy(machine: Machine, view: EtcdView | Unanswered | None) -> Iterator
         return
     for member in view.members:
         if member.learner or not member.hostname:
-            yield Finding("Q-learner", f"{who}: member {member.hostname or hex(member.id)} is no voting member yet")
+            yield Finding("Q-learner", f"{who}: member {member.hostname or hex(member.id)} is not a voting member yet")
     if view.learner or view.member_id not in _ids(view.members):
         yield Finding("Q-member", f"{who}: it is not a voting member by its own list")
     if not view.leader or view.leader not in _ids(view.members):

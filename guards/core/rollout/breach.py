@@ -43,6 +43,9 @@ def _over_budget_in_slots(look: Look) -> Iterator[str]:
 EMPTY_SLOTS = Sustained("G5", _over_budget_in_slots, looks=3, period=timedelta(seconds=30), in_every_step=True)
 """Between "old is gone" and "new exists" a gap is normal for seconds."""
 
+SUSTAINED_BREACHES = (EMPTY_SLOTS,)
+"""Only what is listed here gets a streak."""
+
 
 def _are(machines: tuple[Machine, ...], what: str) -> str:
     verb = "machine is" if len(machines) == 1 else "machines are"

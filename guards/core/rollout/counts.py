@@ -39,7 +39,7 @@ class Counts:
 
     @property
     def explained(self) -> int:
-        """How many of the not ready ones are no breach: G3, G4 and scaling."""
+        """How many of the not ready ones are not a breach: G3, G4 and scaling."""
         return len(self._excused())
 
     @property

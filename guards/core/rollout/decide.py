@@ -6,7 +6,7 @@ from datetime import timedelta
 from guards.core.look import Look
 from guards.core.model import Snapshot
 from guards.core.rollout.brake import pause_commands
-from guards.core.rollout.breach import EMPTY_SLOTS, breaches
+from guards.core.rollout.breach import SUSTAINED_BREACHES, breaches
 from guards.core.rollout.clocks import JUMPING_LIMIT, jumps_for_too_long
 from guards.core.rollout.counts import budgets, handover_ends_in
 from guards.core.rollout.done import ROLLED, done_since, unfinished
@@ -21,8 +21,8 @@ from guards.parameters import SCOPES, Scope
 OFTEN = timedelta(minutes=1)
 """Whoever may act must know how the machines have been all the time."""
 
-SUSTAINED = (EMPTY_SLOTS, ROLLED)
-"""What counts only after several looks: they come sooner then."""
+SUSTAINED = (*SUSTAINED_BREACHES, ROLLED)
+"""All that has a streak (fold.py). While one of them is awaited, looks come sooner."""
 
 
 def decide(look: Look, scope: Scope) -> Verdict:

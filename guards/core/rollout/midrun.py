@@ -45,7 +45,7 @@ def _ends_a_run(refusal: Finding) -> bool:
 
 def _of_pool(pool: Pool, pin: Pin | None) -> Iterator[Finding]:
     if pin is None:
-        yield Finding("replicas", f"{pool}: has come in mid-run, with {pool.replicas} machines")
+        yield Finding("replicas", f"{pool}: was added mid-run, with {pool.replicas} machines")
         return
     if pool.replicas != pin.replicas:
         yield Finding("replicas", f"{pool}: replicas changed from {pin.replicas} to {pool.replicas} in mid-run")

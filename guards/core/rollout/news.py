@@ -83,7 +83,7 @@ def waiting(look: Look, verdict: Verdict, scope: Scope) -> Iterator[Message]:
         )  # fmt: skip
 
 
-def ending(parameters: Parameters, result: Result, now: datetime) -> Message:
+def last_message(parameters: Parameters, result: Result, now: datetime) -> Message:
     """How the run ended. The step that ended it and the report at its end give this message the same id."""
     if result.exit is Exit.DONE:
         return _message(parameters, now, Event.FINISHED, "", result.sentence)

@@ -24,7 +24,7 @@ def remarks(look: Look) -> Iterator[Finding]:
 
 
 def _explained(look: Look) -> Iterator[Finding]:
-    """Why machines that are down are no breach."""
+    """Why machines that are down are not a breach."""
     for counts in budgets(look):
         if counts.handover is not None:
             yield _handover(counts.handover, counts, look)

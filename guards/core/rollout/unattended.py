@@ -12,7 +12,7 @@ from enum import StrEnum
 from guards.naming import CLUSTER_LABEL, RUN_KEPT, triggered_workflow
 
 
-class Answer(StrEnum):
+class Need(StrEnum):
     START = "start"
     NOTHING = "nothing to do"
     UNKNOWN = "unknown"
@@ -44,22 +44,22 @@ class ControlPlaneGeneration:
 
 @dataclass(frozen=True, slots=True)
 class StartDecision:
-    answer: Answer
+    need: Need
     why: str
 
 
-def judge(watched: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:
+def judge(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:
     """What to do about one TalosControlPlane. The Sensor leaves out the same ones."""
-    if watched.deleting:
-        return StartDecision(Answer.NOTHING, "is being deleted")
-    if not watched.cluster:
-        return StartDecision(Answer.NOTHING, f"has no label {CLUSTER_LABEL}, so no Cluster to supervise")
+    if generation.deleting:
+        return StartDecision(Need.NOTHING, "is being deleted")
+    if not generation.cluster:
+        return StartDecision(Need.NOTHING, f"has no label {CLUSTER_LABEL}, so no Cluster to supervise")
     if has_run:
-        return StartDecision(Answer.NOTHING, f"has its run {watched.run}")
-    if watched.changed_at is None:
-        return StartDecision(Answer.UNKNOWN, "has no run, and no managedFields that tell when its spec was changed")
-    if now - watched.changed_at >= RUN_KEPT:
+        return StartDecision(Need.NOTHING, f"has its run {generation.run}")
+    if generation.changed_at is None:
+        return StartDecision(Need.UNKNOWN, "has no run, and no managedFields that tell when its spec was changed")
+    if now - generation.changed_at >= RUN_KEPT:
         return StartDecision(
-            Answer.NOTHING, f"is older than {RUN_KEPT.days} days: a run of it would not be kept any more"
+            Need.NOTHING, f"is older than {RUN_KEPT.days} days: a run of it would not be kept any more"
         )
-    return StartDecision(Answer.START, f"has no run since {watched.changed_at:%Y-%m-%d %H:%M:%S} UTC")
+    return StartDecision(Need.START, f"has had no run since {generation.changed_at:%Y-%m-%d %H:%M:%S} UTC")

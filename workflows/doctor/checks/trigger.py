@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from guards.backstop import read_generation
-from guards.core.rollout.unattended import Answer, ControlPlaneGeneration, judge
+from guards.core.rollout.unattended import ControlPlaneGeneration, Need, judge
 from guards.kube.access import TALOS_CONTROL_PLANE, WORKFLOW
 from guards.kube.errors import Malformed
 from guards.kube.fields import instant, items, label, text
@@ -67,34 +67,34 @@ def last_event(facts: Facts) -> Iterator[Row]:
     runs = {text(each, "metadata", "name"): each for each in facts.all(WORKFLOW, site.argo.namespace)}
     names = {(cluster.namespace, cluster.name) for cluster in site.clusters}
     for namespace in site.namespaces:
-        for watched in map(read_generation, facts.all(TALOS_CONTROL_PLANE, namespace)):
-            if isinstance(watched, Malformed):
-                yield unknown(str(watched))
-            elif (namespace, watched.cluster) in names:
-                yield _heard(facts, watched, runs.get(watched.run))
+        for generation in map(read_generation, facts.all(TALOS_CONTROL_PLANE, namespace)):
+            if isinstance(generation, Malformed):
+                yield unknown(str(generation))
+            elif (namespace, generation.cluster) in names:
+                yield _heard(facts, generation, runs.get(generation.run))
 
 
-def _heard(facts: Facts, watched: ControlPlaneGeneration, run: Object | None) -> Row:
-    decision = judge(watched, run is not None, facts.now)
+def _heard(facts: Facts, generation: ControlPlaneGeneration, run: Object | None) -> Row:
+    decision = judge(generation, run is not None, facts.now)
     if run is not None:
-        return good(f"{watched} started {watched.run}, {text(run, 'metadata', 'creationTimestamp')}")
-    submit = f"python -m workflows submit --cluster {watched.cluster} --cluster-namespace {watched.namespace}"
-    seen = f"{watched} {decision.why}"
-    if decision.answer is not Answer.START:
+        return good(f"{generation} started {generation.run}, {text(run, 'metadata', 'creationTimestamp')}")
+    submit = f"python -m workflows submit --cluster {generation.cluster} --cluster-namespace {generation.namespace}"
+    seen = f"{generation} {decision.why}"
+    if decision.need is not Need.START:
         return unknown(seen, submit)
     namespace = facts.site.argo.namespace
-    if _is_newer(facts.get(SENSOR, namespace, TRIGGER), watched):
-        return unknown(f"{watched} is older than the Sensor: the next change shows whether it is heard")
-    if any(_is_newer(run, watched) for run in facts.all(WORKFLOW, namespace) if _covers(run, watched)):
-        return unknown(f"{watched}: its event got lost, and a run was started by hand since")
+    if _is_newer(facts.get(SENSOR, namespace, TRIGGER), generation):
+        return unknown(f"{generation} is older than the Sensor: the next change shows whether it is heard")
+    if any(_is_newer(run, generation) for run in facts.all(WORKFLOW, namespace) if _covers(run, generation)):
+        return unknown(f"{generation}: its event got lost, and a run was started by hand since")
     return bad(f"{seen}: its event got lost", submit)
 
 
-def _is_newer(found: Object | None, watched: ControlPlaneGeneration) -> bool:
+def _is_newer(found: Object | None, generation: ControlPlaneGeneration) -> bool:
     made = instant(found or {}, "metadata", "creationTimestamp")
-    return made is not None and watched.changed_at is not None and made > watched.changed_at
+    return made is not None and generation.changed_at is not None and made > generation.changed_at
 
 
-def _covers(run: Object, watched: ControlPlaneGeneration) -> bool:
+def _covers(run: Object, generation: ControlPlaneGeneration) -> bool:
     cluster, namespace, scope = (label(run, f"{MARK}{key}") for key in ("cluster", "namespace", "scope"))
-    return (cluster, namespace) == (watched.cluster, watched.namespace) and scope != Scope.WORKERS
+    return (cluster, namespace) == (generation.cluster, generation.namespace) and scope != Scope.WORKERS

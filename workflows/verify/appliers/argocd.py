@@ -30,7 +30,7 @@ OVERLAID = (
     *("namespace", "namePrefix", "nameSuffix", "commonLabels", "commonAnnotations"),
     *("patches", "components", "replicas"),
 )
-"""What Argo CD writes into the kustomization, under the same names; its images are no matter of machines."""
+"""What Argo CD writes into the kustomization, under the same names; its images are not a matter of machines."""
 CHOICES = 1_000
 """Patterns that the braces of one stand for."""
 _EITHER = re.compile(r"(\{[^{}]*\})")

@@ -1,7 +1,7 @@
 """Flux's `postBuild`: `${NAME}` and `${NAME:=default}` in the text of every object, replaced before it is applied.
 
 As fluxcd/pkg/envsubst does it, which is not quite what a shell does: an empty value takes the default, whatever stands
-before that, `$$` is a dollar, and what is no variable stops the whole Kustomization.
+before that, `$$` is a dollar, and what is not a variable stops the whole Kustomization.
 """
 
 import re

@@ -8,8 +8,9 @@ from dataclasses import replace
 from functools import partial
 
 from workflows.located import Node
+from workflows.verify import kustomization_form
 from workflows.verify.findings import Level
-from workflows.verify.kustomize import form, generators, limits, transforms
+from workflows.verify.kustomize import generators, limits, transforms
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.kustomize.merge import NoFit
 from workflows.verify.kustomize.reader import Reader, contains
@@ -75,10 +76,10 @@ class Builder:
         if not found:
             return None
         content = next(iter(found.values()))
-        for place, text in form.problems(content):
+        for place, text in kustomization_form.problems(content):
             build.stop(place, text)
         seen = content.text("kind") or "Kustomization"
-        if seen != kind and seen in form.VERSIONS:
+        if seen != kind and seen in kustomization_form.VERSIONS:
             where = "components" if seen == "Component" else "resources"
             build.stop(content.place, f"is a {seen}, used as a {kind}; it must be in `{where}`")
         return content

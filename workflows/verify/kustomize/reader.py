@@ -120,7 +120,7 @@ def _as_json(patch: str, place: Place, build: Build) -> None:
         try:
             json.loads(patch)
         except (ValueError, RecursionError):
-            build.stop(place, "the patch begins with `[` and is no JSON; write each operation behind a `- `")
+            build.stop(place, "the patch begins with `[` and is not JSON; write each operation behind a `- `")
 
 
 def contains(folder: str, path: str) -> bool:
@@ -148,7 +148,7 @@ def _items(document: Node) -> list[Node]:
 
 def _lacks(document: Node) -> str | None:
     if not isinstance(document.value, dict):
-        return "is no object"
+        return "is not an object"
     if not document.text("kind"):
         return "has no kind"
     unnamed = not document.text("metadata", "name") and not document.text("kind").endswith("List")

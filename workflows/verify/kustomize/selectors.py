@@ -64,7 +64,7 @@ def _matches(pattern: str, seen: list[str]) -> bool:
     try:
         return any(re.fullmatch(pattern, each) is not None for each in seen)
     except re.error as error:
-        raise NoFit(f"target {pattern!r} is no regular expression") from error
+        raise NoFit(f"target {pattern!r} is not a regular expression") from error
 
 
 def _labelled(selector: str, labels: dict[str, Node]) -> bool:
@@ -74,7 +74,7 @@ def _labelled(selector: str, labels: dict[str, Node]) -> bool:
 def _holds(selector: str, term: str, labels: dict[str, Node]) -> bool:
     match = _TERM.fullmatch(term)
     if match is None:
-        raise NoFit(f"selector {selector!r} is none")
+        raise NoFit(f"selector {selector!r} is not valid")
     if match["no"]:
         return match["absent"] not in labels
     key = match["key"]

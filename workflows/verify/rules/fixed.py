@@ -56,7 +56,7 @@ def _refused(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str
             name, place = ".".join(each.field), item.place(*each.field)
             was, now = old.root.at(*each.field), item.root.at(*each.field)
             if each.may_change and was and not now:
-                yield place, f"{name} is gone since {since}, must stay: the API server refuses that"
+                yield place, f"{name} has been removed since {since}, must stay: the API server refuses that"
             if not each.may_change and was and now and was.value != now.value:
                 text = f"{name} differs from {since}, must not: the API server refuses that; give it a new name"
                 yield place, text

@@ -11,7 +11,7 @@ from workflows.verify.rules.references import cluster_of, references_of
 from workflows.verify.tree import Applied, Tree
 
 NO_POOL = "\0"
-"""Instead of a cluster's name: the object is no MachineDeployment."""
+"""Instead of a cluster's name: the object is not a MachineDeployment."""
 
 
 def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
@@ -53,7 +53,7 @@ def cluster_of_control_plane(tree: Tree, item: Object) -> str:
 
 
 def wave(item: Object) -> int | None:
-    """Argo CD's sync wave; 0 when absent, None when it is no number."""
+    """Argo CD's sync wave; 0 when absent, None when it is not a number."""
     written = item.annotation(SYNC_WAVE)
     return number(written) if written else 0
 

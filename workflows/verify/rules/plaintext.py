@@ -10,7 +10,7 @@ from workflows.reading import NotYaml, documents
 from workflows.verify import shell
 from workflows.verify.files import Unreadable
 from workflows.verify.findings import Finding, finding
-from workflows.verify.kustomize.form import normal
+from workflows.verify.kustomization_form import normal
 from workflows.verify.kustomize.generators import KSOPS, encrypted_files, sources
 from workflows.verify.objects import Object, objects_in
 from workflows.verify.rules.literals import secrets_in
@@ -37,7 +37,7 @@ OPEN_TO_ARGO_CD = frozenset(
         *("githubAppID", "githubAppInstallationID", "githubAppEnterpriseBaseUrl", "useAzureWorkloadIdentity"),
     }
 )
-"""Keys of a repository or cluster of Argo CD that are no secret."""
+"""Keys of a repository or cluster of Argo CD that are not secret."""
 NO_LOGIN = re.compile(r'([\s{}:,]|"tlsClientConfig"|"insecure"|true|false|"(caData|serverName)"\s*:\s*"[^"]*")*')
 """The `config` of a cluster of Argo CD that only says whom to trust."""
 USER = re.compile(r"://[^/@\s]*:[^/@\s]+@")
@@ -174,7 +174,7 @@ def is_encrypted(text: str) -> bool:
 
 
 def _values(environment: str) -> Iterator[str]:
-    """A line that is no entry counts as a whole."""
+    """A line that is not an entry counts as a whole."""
     for line in map(str.strip, environment.splitlines()):
         if not line.startswith(("#", "sops_")):
             yield pair[1] if (pair := ENTRY.fullmatch(line)) else line

@@ -1,4 +1,4 @@
-"""A pool that a commit takes out of what is applied: a new name is no rolling update."""
+"""A pool that a commit takes out of what is applied: a new name is not a rolling update."""
 
 from collections.abc import Iterator
 

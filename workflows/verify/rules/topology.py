@@ -19,7 +19,7 @@ TOPOLOGY = ("spec", "topology")
 POOLS = ("workers", "machineDeployments")
 ROLLOUT = "rolloutStrategy"
 NO_SURGE = {"rollingUpdate": {"maxSurge": 0}}
-"""Stands for a strategy that no template of the tree says: that is no matter of its size."""
+"""Stands for a strategy that no template of the tree says: that is not a matter of its size."""
 HEALTH = ("healthCheck", "machineHealthCheck")
 ON = ("enabled", "enable")
 """Each in v1beta2 and v1beta1."""

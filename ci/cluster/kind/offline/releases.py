@@ -1,6 +1,6 @@
 """The releases of Argo and of the providers as files, rendered from their Go modules.
 
-cert-manager's programs are no published modules. It is stood in for by its two kinds, which is all that clusterctl
+cert-manager's programs are not published modules. It is stood in for by its two kinds, which is all that clusterctl
 looks for, and by certificates of our own.
 """
 

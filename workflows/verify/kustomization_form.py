@@ -83,7 +83,7 @@ def _of(node: Node, shape: Shape, path: str) -> Iterator[Problem]:
         yield from _mapping(node, shape, path)
     elif isinstance(shape, list):
         if not isinstance(node.value, list):
-            yield node.place, f"{path} is no list"
+            yield node.place, f"{path} is not a list"
             return
         for item in node.value:
             yield from _of(item, shape[0], path)
@@ -99,7 +99,7 @@ def _mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[Problem
     for key, below in node.value.items():
         inner = known.get(key.lower())
         if inner is None:
-            yield below.place, f"{path + '.' if path else ''}{key} is no field of a kustomization"
+            yield below.place, f"{path + '.' if path else ''}{key} is not a field of a kustomization"
         else:
             yield from _of(below, inner, f"{path + '.' if path else ''}{key}")
 

@@ -14,7 +14,7 @@ from guards.talos.connection import Limits
 from tests.talos.apid import Apid, context
 from tests.talos.conftest import PATIENT, QUICK, Lab, target
 from tests.talos.pki import DAY, NOW, Authority, talosconfig
-from tests.talos.test_silence import HOME, asked
+from tests.talos.test_no_answer import HOME, asked
 
 Place = Callable[[Lab, str], None]
 """Puts somebody at an address of the lab."""
@@ -237,11 +237,13 @@ def frames(text: str, seen: str, id: str) -> object:
 @pytest.mark.parametrize(
     ("said_first", "seen"),
     [
-        pytest.param(b"HTTP/1.1 400 Bad Request\r\n\r\n", "no HTTP/2 server, it begins with b'HTTP/1.1", id="http-1"),
-        frames("000000 04 00 00000001", "no HTTP/2 server", id="of-a-stream"),
-        frames("000000 04 01 00000000", "no HTTP/2 server", id="acknowledged"),
-        frames("000005 04 00 00000000 0000000000", "no HTTP/2 server", id="wrong-length"),
-        frames("00000c 07 00 00000000 000000000000000000000000", "no HTTP/2 server", id="goaway"),
+        pytest.param(
+            b"HTTP/1.1 400 Bad Request\r\n\r\n", "not an HTTP/2 server, it begins with b'HTTP/1.1", id="http-1"
+        ),
+        frames("000000 04 00 00000001", "not an HTTP/2 server", id="of-a-stream"),
+        frames("000000 04 01 00000000", "not an HTTP/2 server", id="acknowledged"),
+        frames("000005 04 00 00000000 0000000000", "not an HTTP/2 server", id="wrong-length"),
+        frames("00000c 07 00 00000000 000000000000000000000000", "not an HTTP/2 server", id="goaway"),
         frames("000006 04 00 00000000 0002 00000007", "InvalidSettingsValueError", id="wrong-value"),
         frames("000000 04 00 00000000 000000 04 00 00000001", "ProtocolError", id="wrong-later"),
         frames("000000 04 00 00000000 000001 ff 00 00000000 00", "UnknownFrameReceived", id="unknown"),

@@ -24,7 +24,7 @@ _WRONG_TIME = frozenset({9, 10})
 _REFUSALS = {
     "CERTIFICATE_EXPIRED": "by the machine's clock it is not valid now",
     "UNKNOWN_CA": "it was not issued by this cluster's Talos authority",
-    "BAD_CERTIFICATE": "it does not hold in the machine's eyes",
+    "BAD_CERTIFICATE": "the machine does not accept it",
     "CERTIFICATE_REQUIRED": "none arrived",
     "CERTIFICATE_REVOKED": "it has been revoked",
     "CERTIFICATE_UNKNOWN": "no reason given",
