@@ -164,7 +164,7 @@ def stray_control_plane(world: World) -> None:
 def pause(world: World, kind: str, name: str) -> None:
     """Someone pauses the Cluster (its spec) or any other object (annotation)."""
     record = world.find(kind, name)
-    assert record is not None, f"there is not a valid {kind} {name}"
+    assert record is not None, f"there is no {kind} {name}"
     if record is world.cluster:
         world.cluster.paused = True
         record.generation += 1
@@ -177,7 +177,7 @@ def pause(world: World, kind: str, name: str) -> None:
 def resume(world: World, kind: str, name: str) -> None:
     """The pause is over."""
     record = world.find(kind, name)
-    assert record is not None, f"there is not a valid {kind} {name}"
+    assert record is not None, f"there is no {kind} {name}"
     world.cluster.paused = False if record is world.cluster else world.cluster.paused
     record.annotations.pop(PAUSED, None)
     world.touch(record)
