@@ -9,7 +9,7 @@ from guards.core.look import Look
 from guards.core.memory import Memory
 from guards.core.model import HealthCheck, Machine, Snapshot, Strategy
 from guards.core.rollout.configuration import configuration, may_be_starting
-from guards.core.rollout.strategy import resolve
+from guards.core.rollout.strategy import resolve, strategy_of
 from tests.core.builders import CLUSTER, CP, NOON, WORKERS, after, machine, old, parameters, pool, snapshot, starting
 
 OLD = tuple(old(f"{stem}-{n}") for stem in ("cp", "w") for n in (1, 2, 3))
@@ -77,6 +77,12 @@ DEPLOYMENTS = {
 def test_the_strategy_of_a_deployment(strategy: tuple[int | str | None, int | str | None]) -> None:
     seen = snapshot(*OLD, pools=(pool(CP), pool(WORKERS, strategy=Strategy("RollingUpdate", *strategy))))
     assert found(seen) == DEPLOYMENTS[strategy]
+
+
+def test_a_finding_names_the_field_whose_line_verify_shows() -> None:
+    pools = [pool(WORKERS, strategy=Strategy(kind, 1, 2)) for kind in ("OnDelete", "RollingUpdate")]
+    fields = [".".join(finding.field) for each in pools for finding in strategy_of(each)]
+    assert fields == ["type", "rollingUpdate.maxSurge", "rollingUpdate.maxUnavailable"]
 
 
 def test_what_replaces_nothing_by_itself() -> None:
