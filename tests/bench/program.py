@@ -50,11 +50,11 @@ class Program:
             return self._found(what, since)[0] - since
 
     def used(self) -> float:
-        """Seconds of processor time, with the children that have ended."""
-        process = Path(f"/proc/{self._process.pid}")
-        own = sum(int((task / "schedstat").read_text().split()[0]) for task in (process / "task").iterdir())
-        ended = (process / "stat").read_text().rpartition(")")[2].split()[13:15]
-        return own / 1e9 + sum(map(int, ended)) / os.sysconf("SC_CLK_TCK")
+        """Seconds of processor time, with the threads and children that have ended."""
+        pid = self._process.pid
+        own = time.clock_gettime(~pid << 3 | 2)  # clock_getcpuclockid(3) on Linux, which Python does not have
+        ended = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[13:15]
+        return own + sum(map(int, ended)) / os.sysconf("SC_CLK_TCK")
 
     def _found(self, what: str, since: float) -> list[float]:
         return [at for at, line in self._lines if at >= since and what in line]
