@@ -1,4 +1,4 @@
-"""Record the interface of a release: python -m tests.compat NAME [CHECKOUT]. The default is this checkout."""
+"""Record the interface and the stored state of a release: python -m tests.compat NAME [CHECKOUT]."""
 
 import json
 import sys
@@ -7,15 +7,22 @@ from pathlib import Path
 
 from tests.compat.interface import describe, documented_names
 
+HERE = Path(__file__).parent
+
 
 def record(name: str, folder: str = ".") -> None:
     checkout = Path(folder).resolve()
     sys.path.insert(0, str(checkout))
-    config = (checkout / "rollout.yaml").read_text(encoding="utf-8")
+    files = checkout / "rollout.yaml", checkout / "tests/compat/enforced.yaml"
+    configs = {file.name: file.read_text(encoding="utf-8") for file in files if file.exists()}
     with tempfile.TemporaryDirectory() as scratch:
-        interface = describe(checkout, config, documented_names(checkout), Path(scratch))
-    rows = [f"{json.dumps(key)}: {json.dumps(value)}" for key, value in {"rollout.yaml": config, **interface}.items()]
-    (Path(__file__).with_name("releases") / f"{name}.json").write_text("{\n" + ",\n".join(rows) + "\n}\n")
+        interface = describe(checkout, configs, documented_names(checkout), Path(scratch))
+    rows = [f"{json.dumps(key)}: {json.dumps(value)}" for key, value in (configs | interface).items()]
+    (HERE / "releases" / f"{name}.json").write_text("{\n" + ",\n".join(rows) + "\n}\n")
+    if "enforced.yaml" in configs:
+        from tests.compat import states  # imports `guards`, which must be the checkout's
+
+        states.record(checkout / "tests/compat/enforced.yaml", HERE / "stored" / name)
 
 
 if __name__ == "__main__":

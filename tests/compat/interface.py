@@ -11,7 +11,7 @@ import re
 import tomllib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from contextlib import chdir
+from contextlib import chdir, closing
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -25,6 +25,9 @@ Traits = Iterator[tuple[str, str]]
 
 UNTIDY_PATCH = "machine:   # Größe\n     nodeLabels: {z: 'yes', a: '007'} \n\n"
 """The Talos providers compare patches as text: an exporter that tidied this one would replace machines."""
+
+DOCUMENTED_TEMPLATES = {"preflight", "control-plane", "workers", "report", "wait-for-approval"}
+"""The templates that the documentation names. The nesting around them is not an interface."""
 
 
 def collect(*sources: Traits) -> Interface:
@@ -174,20 +177,22 @@ def python_api(names: Iterable[str]) -> Traits:
             yield from signature(f"python {name}.{member}", getattr(thing, member, None))
 
 
-def workflow_template(name: str, spec: dict[str, Any]) -> Traits:
+def workflow_template(name: str, spec: dict[str, Any], *, internals: bool) -> Traits:
+    """Yield the lock, the parameters and the templates; with `internals`, all templates and their parameters."""
     yield name, f"lock {json.dumps(spec.get('synchronization'), sort_keys=True)}"
     for each in spec.get("arguments", {}).get("parameters", ()):
         yield name, each["name"]
         yield name, f"{each['name']}={each['value']}" if "value" in each else f"requires {each['name']}"
         yield from ((name, f"{each['name']} choice {choice}") for choice in each.get("enum", ()))
     for template in spec["templates"]:
-        yield f"{name} {template['name']}", ""
-        for side in ("inputs", "outputs"):
+        if internals or template["name"] in DOCUMENTED_TEMPLATES:
+            yield f"{name} {template['name']}", ""
+        for side in ("inputs", "outputs") if internals else ():
             for each in template.get(side, {}).get("parameters", ()):
                 yield f"{name} {template['name']}", f"{side}.{each['name']}"
 
 
-def exported(name: str, config: str, folder: Path) -> Traits:
+def exported(name: str, config: str, folder: Path, *, internals: bool = True) -> Traits:
     folder.mkdir()
     (folder / "rollout.yaml").write_text(config, encoding="utf-8")
     yield from shape("json export", cli("export", "--site", folder / "rollout.yaml", "-o", "json"))
@@ -201,7 +206,11 @@ def exported(name: str, config: str, folder: Path) -> Traits:
             if "cluster.x-k8s.io/" in item["apiVersion"]:
                 yield f"{name} {identity}", json.dumps(item, sort_keys=True)
             if item["kind"] == "WorkflowTemplate":
-                yield from workflow_template(f"{name} {identity}", item["spec"])
+                yield from workflow_template(f"{name} {identity}", item["spec"], internals=internals)
+            if item["kind"] == "CustomResourceDefinition" and not internals:
+                for version in item["spec"]["versions"]:
+                    fields = version["schema"]["openAPIV3Schema"]
+                    yield from schema(f"{name} {identity} {version['name']}", fields, {}, is_input=True)
 
 
 def exports(config: str, scratch: Path) -> Traits:
@@ -222,6 +231,48 @@ def exports(config: str, scratch: Path) -> Traits:
     yield from exported("export+options", yaml.safe_dump(changed, sort_keys=False), scratch / "options")
 
 
-def describe(checkout: Path, config: str, names: Iterable[str], scratch: Path) -> Interface:
+def workflow(name: str, manifest: dict[str, Any]) -> Traits:
+    """Yield what selectors, RBAC and the installed WorkflowTemplate depend on in a submitted Workflow."""
+    metadata, spec = manifest["metadata"], manifest["spec"]
+    yield from ((name, f"{key}={metadata[key]}") for key in ("generateName", "namespace"))
+    yield from ((name, f"label {key}={value}") for key, value in metadata["labels"].items())
+    yield from ((name, f"annotation {key}") for key in metadata["annotations"])
+    yield name, f"template {spec['workflowTemplateRef']['name']}"
+    yield from ((name, f"requires spec.{key}") for key in spec)  # `templateReferencing: Strict` rejects most fields
+    yield from ((name, f"argument {each['name']}={each['value']}") for each in spec["arguments"]["parameters"])
+
+
+def library(path: Path) -> Traits:
+    """Call `submit` against a loopback API server, and the `hera_*` functions."""
+    workflows, fakeapi = import_module("workflows"), import_module("tests.cli.fakeapi")
+    arguments = path, "default/homelab", {"scope": "workers", "workersTimeout": "90m", "acknowledge": True}
+    with closing(fakeapi.FakeApi()) as api:
+        run = workflows.submit(*arguments, kubeconfig=fakeapi.kubeconfig(path.with_name("kubeconfig"), api.url))
+        (posted,) = api.posts()
+    yield from workflow("call submit request", posted)
+    yield from (("call submit", f"{key}={getattr(run, key)}") for key in ("name", "namespace", "dry_run"))
+
+    one_run, template = workflows.hera_workflow(*arguments), workflows.hera_workflow_template(path)
+    backstop, cron = workflows.hera_backstop(path)
+    for function, each in zip(
+        ("hera_workflow", "hera_workflow_template", "hera_backstop[0]", "hera_backstop[1]"),
+        (one_run, template, backstop, cron),
+        strict=True,
+    ):
+        yield f"call {function}", f"{type(each).__name__} {each.namespace}/{each.name or each.generate_name}"
+    yield from workflow("call hera_workflow", one_run.to_dict())
+    yield from workflow_template("call hera_workflow_template", template.to_dict()["spec"], internals=False)
+    yield "call hera_workflow_template", f"entrypoint {template.entrypoint}"
+
+
+def enforced_site(config: str, folder: Path) -> Traits:
+    """Describe the export and the Python API for a config that uses every feature of enforce mode."""
+    yield from exported("export+enforce", config, folder, internals=False)
+    yield from library(folder / "rollout.yaml")
+
+
+def describe(checkout: Path, configs: dict[str, str], names: Iterable[str], scratch: Path) -> Interface:
+    """`configs`: the content of `rollout.yaml` and, for a release with enforce mode, of `enforced.yaml`."""
     static = commands(root_command()), step_program(), schemas(), packaging(checkout), python_api(names)
-    return collect(*static, rehearsals(), exports(config, scratch))
+    enforced = [enforced_site(configs["enforced.yaml"], scratch / "enforced")] if "enforced.yaml" in configs else []
+    return collect(*static, rehearsals(), exports(configs["rollout.yaml"], scratch), *enforced)

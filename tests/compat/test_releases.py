@@ -22,9 +22,9 @@ ACCEPTED = {
 def test_nothing_is_broken(release: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     released = json.loads(release.read_text())
-    config = released.pop("rollout.yaml")
+    configs = {name: released.pop(name) for name in ("rollout.yaml", "enforced.yaml") if name in released}
     names = [element.removeprefix("python ") for element in released if element.startswith("python ")]
-    current = describe(Path(__file__).parents[2], config, names, tmp_path)
+    current = describe(Path(__file__).parents[2], configs, names, tmp_path)
     assert sorted(set(breaks(released, current)) - ACCEPTED) == []
 
 

@@ -1,0 +1,52 @@
+# The enforced config that a new recording copies. Add the keys of each release before recording it.
+argo: {namespace: argo}
+image: {name: registry.example.org/capi-rollout/guards, tag: "0.2.0"}
+enforce: true
+soak: 10m
+approval: {afterFirstMachine: true, beforeWorkers: true}
+windows: ["sat,sun 22:00 6h Europe/Berlin"]
+maxConcurrentClusters: 2
+backstop: true
+checks:
+  - name: ceph
+    stableFor: 3m
+    objects:
+      apiVersion: ceph.rook.io/v1
+      kind: CephCluster
+      namespace: rook-ceph
+      expression: object.status.ceph.health == 'HEALTH_OK'
+defaults:
+  version: v1.36.1
+  talosVersion: v1.13
+  strategicPatches:
+    - machine: {install: {image: "ghcr.io/siderolabs/installer:v1.13.9"}}
+clusters:
+  - name: homelab
+    overlay: homelab
+    checks:
+      - name: freeze
+        objects:
+          cluster: management
+          apiVersion: v1
+          kind: ConfigMap
+          name: freeze
+          expression: object.data.frozen == 'false'
+    controlPlane: {name: homelab-control-plane, replicas: 3, machineTemplate: homelab-control-plane, soak: 30m}
+    workers:
+      - name: homelab-storage
+        replicas: 3
+        machineTemplate: homelab-storage
+        checks:
+          - name: backfill
+            stableFor: 0s
+            prometheus:
+              url: https://prometheus.example.org
+              query: sum(ceph_pg_clean{pool=~"data$"}) == bool sum(ceph_pg_total{pool=~"data$"})
+              secret: capi-rollout-prometheus
+      - {name: homelab-workers, replicas: 4, machineTemplate: homelab-workers, approval: {afterFirstMachine: false}}
+    workerOrder: [homelab-workers, homelab-storage]
+    infrastructure: &sidero {version: v1alpha3, machines: MetalMachine, templates: MetalMachineTemplate}
+  - name: lab
+    namespace: lab
+    enforce: false
+    infrastructure: *sidero

@@ -1,0 +1,81 @@
+"""Run the real steps against the simulator, and save the Lease and the RolloutPermit as they are stored."""
+
+import json
+from contextlib import redirect_stdout
+from functools import partial
+from io import StringIO
+from pathlib import Path
+from types import SimpleNamespace
+
+from guards.core.permits import MACHINE_SET, Permit
+from guards.kube.access import LEASE, ROLLOUT_PERMIT
+from guards.kube.permits import read_gate
+from guards.naming import lease_name, permit_name
+from guards.simulator import permits
+from tests.gate.harness import Cluster
+from tests.gate.test_checks import Checked
+from workflows.gate.record import Author, opened
+from workflows.site import Site
+
+SOAK = json.dumps({"": {"soak": "15m"}})
+RECEIVER = SimpleNamespace(send=lambda message: None)
+
+
+def held() -> Cluster:
+    """The second rollout of a cluster. One machine is replaced and soaks, a check fails, and an override is unused."""
+    cluster = Checked("w", workers={"w": 3})
+    cluster.checked().succeeded()
+    cluster.commit("cp", "w")
+    cluster.advance(10)
+    cluster.rebuilds("cp")
+    cluster.receiver = RECEIVER
+    cluster.on_removal("cp-1", cluster.after, 590, _open_gate, cluster)
+    cluster.on_removal("cp-1", _lose_pod, cluster, 620)
+    cluster.checked(scope="all", canary=SOAK)
+    return cluster
+
+
+def _lose_pod(cluster: Cluster, seconds: float) -> None:
+    cluster.abandon_at = cluster.seconds + seconds
+
+
+def _open_gate(cluster: Cluster) -> None:
+    """Write what `gate open --machine` writes for a worker."""
+    old = next(each for each in cluster.all("MachineSet") if each.replicas)
+    target = Permit(MACHINE_SET, old.name, old.uid, old.generation, old.replicas - 1)
+    body = opened(read_gate(cluster, "default", "homelab"), (target,), Author("alice", "failing disk", cluster.now()))
+    permits.patch(cluster, **body["status"])
+
+
+def revoked() -> Cluster:
+    """A check has started to fail while a permit was unused."""
+    cluster = Checked("w")
+    cluster.back_off()
+    cluster.healthy = lambda: not cluster.grants
+    cluster.once(lambda: cluster.grants, partial(_lose_pod, cluster, 20))
+    cluster.checked()
+    return cluster
+
+
+def suspended() -> Cluster:
+    """The first control-plane machine is replaced and has soaked. The run waits for approval without a pod."""
+    cluster = Checked("cp", "w")
+    cluster.receiver = RECEIVER
+    canary = json.dumps({"": {"soak": "15m", "afterFirstMachine": True}})
+    assert cluster.checked(scope="all", canary=canary).suspension
+    return cluster
+
+
+def record(config: Path, folder: Path) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
+    site = Site.load(config)
+    documents = {"parameters": site.own_parameters(site.clusters[0])}
+    for scenario in (held, revoked, suspended):
+        with redirect_stdout(StringIO()):
+            cluster = scenario()
+        documents[scenario.__name__] = {
+            kind.name: cluster.get(kind, "default", name("homelab"))
+            for kind, name in ((LEASE, lease_name), (ROLLOUT_PERMIT, permit_name))
+        }
+    for name, document in documents.items():
+        (folder / f"{name}.json").write_text(json.dumps(document, indent=2) + "\n")

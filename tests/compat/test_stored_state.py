@@ -1,0 +1,196 @@
+"""An upgrade in the middle of a rollout loses nothing that release de0afab stored. `states.py` produced the files."""
+
+import json
+from dataclasses import fields
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from guards.canary import of_pool
+from guards.check_specs import Check, ObjectCheck, PrometheusCheck, decode
+from guards.core.ledger import Ledger
+from guards.core.memory import Memory
+from guards.kube.lease.fence import Holder
+from guards.kube.lease.ledger_annotations import ledger_of
+from guards.kube.permits import parse_gate, permit_entry
+from workflows.site import Site
+
+HERE = Path(__file__).parent
+STATES = ("held", "revoked", "suspended")
+CLUSTER = "3480c0a8-6748-0185-12ed-41124c530a14"
+CP, W = "221ca685-61d4-80b0-9d6b-9f1dafaa31a5", "a24b5351-3d6e-45d0-8aa7-222a388e12c5"
+CP_1 = "ddd8ff84-069c-611d-a65c-4abc33daa86a"
+PERMIT = "kind name uid generation floor granted_at revoked_at"
+WAIT = "rule reason seen until suspends key pool before"
+
+
+def stored(name: str) -> Any:
+    return json.loads((HERE / f"stored/de0afab/{name}.json").read_text())
+
+
+def ledger(name: str) -> Ledger:
+    return ledger_of(stored(name)["Lease"])
+
+
+def at(time: str, day: int = 5) -> datetime:
+    return datetime.fromisoformat(f"2026-01-{day:02}T{time}Z")
+
+
+def seconds(*values: int) -> tuple[timedelta, ...]:
+    return tuple(timedelta(seconds=value) for value in values)
+
+
+def values(record: object, names: str) -> tuple[Any, ...]:
+    """Select fields by name, so that a later release may add others."""
+    return tuple(getattr(record, name) for name in names.split())
+
+
+@pytest.mark.parametrize("name", STATES)
+def test_every_stored_progress_key_has_a_field(name: str) -> None:
+    """Unknown keys are ignored, so a renamed field would silently read as its default."""
+    progress = json.loads(stored(name)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
+    assert progress["memory"].keys() - {field.name for field in fields(Memory)} == set()
+
+
+@pytest.mark.parametrize("name", STATES)
+def test_permits_are_written_back_unchanged(name: str) -> None:
+    item = stored(name)["RolloutPermit"]
+    assert [permit_entry(permit) for permit in parse_gate(item).permits] == item["status"]["permits"]
+
+
+def test_held_run_keeps_its_identity_and_history() -> None:
+    held = ledger("held")
+    assert Holder.parse(stored("held")["Lease"]["spec"]["holderIdentity"]) == Holder("argo", "run-2", "run-2")
+    assert values(held, "progress_run progress_step acts") == ("run-2", "control-plane", ())
+    assert values(held.outcome, "run workflow generations exit at") == (
+        ("run-2", "run-2", {CP: 2, W: 3}, None, at("00:35:05"))
+    )
+    assert values(held.paces["MachineDeployment w"], "turn starting machines") == (*seconds(195, 12), 3)
+    assert values(held.progress, "started_at cluster_uid forgetful") == (at("00:11:58"), CLUSTER, False)
+    assert held.progress.replacement_times == {
+        "TalosControlPlane cp": seconds(16),
+        "MachineDeployment w": seconds(15, 16, 15),
+    }
+    assert values(held.progress, "replaced most_down sizes") == (1, 1, {CP: 3, W: 3})
+    told = "a4ac217152abdfb4 0dcd4b97351147b6 151944d0d0c795f6 476fbd1220c47289 768f135a64674023"
+    assert held.progress.told == dict.fromkeys(told.split(), True)
+
+
+def test_held_run_keeps_its_pools_and_progress() -> None:
+    memory = ledger("held").progress
+    assert {uid: values(pin, "kind name scope generation replicas template") for uid, pin in memory.pinned.items()} == {
+        CP: ("TalosControlPlane", "cp", "control-plane", 2, 3, ""),
+        W: ("MachineDeployment", "w", "workers", 3, 3, "94eec1e6011941318d395613ec6a0aa0"),
+    }
+    assert values(memory.pinned[W].strategy, "type max_surge max_unavailable") == ("RollingUpdate", 0, 1)
+    assert {uid: values(each, "revision backlog") for uid, each in memory.attempts.items()} == {
+        CP: ("2", 4),
+        W: ("3/w-f1a5c", 6),
+    }
+    assert {scope: values(each, "at what") for scope, each in memory.progress.items()} == {
+        "control-plane": (at("00:25:00.338"), "cp-4 Ready"),
+        "workers": (at("00:24:44"), "the wait since 00:11:58 UTC ended"),
+    }
+    assert memory.good_at == at("00:34:35")
+    assert memory.was_ready == {
+        "69b79235-07f7-aa37-3f15-5b34008e77c3",
+        "1ff3751c-3c56-4751-0b16-6d8602aa43cc",
+        "f0c533fd-92ca-b6e0-1061-3d468a2262bc",
+    }
+
+
+def test_held_run_keeps_its_soak_and_check_waits() -> None:
+    memory = ledger("held").progress
+    soak, check = memory.waits
+    assert values(soak, WAIT) == (
+        "soak", "TalosControlPlane cp soaks for 15m", "its last replacement became available at 00:25:00 UTC",
+        at("00:40:00"), False, "", "TalosControlPlane cp", "cp-2",
+    )  # fmt: skip
+    assert values(check, WAIT) == (
+        "check", "check storage does not pass", "rebuilding",
+        None, False, "storage TalosControlPlane cp cp-2", "TalosControlPlane cp", "cp-2",
+    )  # fmt: skip
+    assert values(memory, "waiting_since waited") == (at("00:25:05"), timedelta(minutes=12, seconds=46))
+    assert values(memory, "unconfirmed suspensions suspended_until") == ({CP, W}, 0, None)
+
+
+def test_held_gate_keeps_its_permit_and_override() -> None:
+    gate = parse_gate(stored("held")["RolloutPermit"])
+    assert [values(each, PERMIT) for each in gate.permits] == [
+        ("Machine", "cp-1", CP_1, None, None, at("00:24:44"), None)
+    ]
+    assert [values(each, "kind name uid generation floor by reason at") for each in gate.overrides] == [
+        ("MachineSet", "w-4efbc", "d98263ed-5dd9-b1a2-4d53-033839454af2", 4, 2, "alice", "failing disk", at("00:34:34"))
+    ]
+    assert gate.run == "argo/run-2"
+    assert gate.message.endswith("cp-2 is held: check storage does not pass (rebuilding) [check]")
+
+
+def test_revoked_worker_permit_stays_revoked() -> None:
+    gate, memory = parse_gate(stored("revoked")["RolloutPermit"]), ledger("revoked").progress
+    assert [values(each, PERMIT) for each in gate.permits] == [
+        ("MachineSet", "w-f3a78", "f548aa2f-77d2-31ed-13a2-70d70b637831", 1, 1, at("00:32:13"), at("00:32:43"))
+    ]
+    assert {uid: pin.idle for uid, pin in memory.pinned.items()} == {CP: True, W: False}
+    assert memory.unconfirmed == {W}
+
+
+def test_suspended_run_keeps_its_approval_request() -> None:
+    suspended = ledger("suspended")
+    memory = suspended.progress
+    assert values(suspended, "progress_run progress_step") == ("run-1", "control-plane")
+    assert values(suspended.outcome, "run generations exit") == ("run-1", {CP: 2, W: 2}, None)
+    assert [values(each, WAIT) for each in memory.waits] == [(
+        "approval", "waiting for approval of spec 57af4265fbd2",
+        "TalosControlPlane cp: cp-4 has the new spec (v1.35.0)",
+        None, True, f"57af4265fbd2:{CP}", "TalosControlPlane cp", "cp-2",
+    )]  # fmt: skip
+    assert memory.waits[0].command.endswith("--spec 57af4265fbd2")
+    assert values(memory, "suspensions suspended_until") == (1, at("00:17:26", day=19))
+    assert values(memory, "started_at waiting_since waited") == (at("00:00:03"), at("00:02:31"), *seconds(125))
+    assert values(memory, "cluster_uid unconfirmed replaced most_down sizes") == (CLUSTER, {CP, W}, 1, 1, {CP: 3, W: 2})
+    assert memory.replacement_times == {"TalosControlPlane cp": seconds(15)}
+    assert {uid: values(pin, "generation template") for uid, pin in memory.pinned.items()} == {
+        CP: (2, ""),
+        W: (2, "bb67c0f27fb01f97cca7cb7e4d323867"),
+    }
+    assert list(memory.told) == ["2351e6a255fff096", "31241366b95ecac8", "cb4a0bc857b6995b", "6903fadd77255fd4"]
+
+
+def test_suspended_gate_has_only_a_revoked_permit() -> None:
+    gate = parse_gate(stored("suspended")["RolloutPermit"])
+    assert [values(each, PERMIT) for each in gate.permits] == [
+        ("Machine", "cp-1", CP_1, None, None, at("00:02:08"), at("00:17:26"))
+    ]
+    assert values(gate, "run overrides") == ("argo/run-1", ())
+
+
+def test_parameters_of_an_active_run_are_decoded() -> None:
+    parameters = stored("parameters")
+    ceph = "ceph.rook.io/v1", "CephCluster", "cephclusters", "object.status.ceph.health == 'HEALTH_OK'", "rook-ceph"
+    query = 'sum(ceph_pg_clean{pool=~"data$"}) == bool sum(ceph_pg_total{pool=~"data$"})'
+    backfill = PrometheusCheck("https://prometheus.example.org", query, "capi-rollout-prometheus")
+    assert decode(parameters["checks"]) == (
+        Check("ceph", 180, ObjectCheck(*ceph, secret="capi-rollout-kubeconfigs")),
+        Check(
+            "freeze", 60, ObjectCheck("v1", "ConfigMap", "configmaps", "object.data.frozen == 'false'", name="freeze")
+        ),
+        Check("backfill", 0, backfill, "workers/homelab-storage"),
+    )
+    pools = ("control-plane", "cp"), ("workers", "homelab-workers"), ("workers", "homelab-storage")
+    assert [
+        values(of_pool(parameters["canary"], *pool), "soak after_first_machine before_workers") for pool in pools
+    ] == [
+        (timedelta(minutes=30), True, True),
+        (timedelta(minutes=10), False, True),
+        (timedelta(minutes=10), True, True),
+    ]
+
+
+def test_unchanged_checks_are_encoded_as_before(tmp_path: Path) -> None:
+    config = tmp_path / "rollout.yaml"
+    config.write_text(json.loads((HERE / "releases/de0afab.json").read_text())["enforced.yaml"])
+    site = Site.load(config)
+    assert site.own_parameters(site.clusters[0])["checks"] == stored("parameters")["checks"]
