@@ -1,6 +1,8 @@
 """Evaluate an instant query through the Prometheus HTTP API."""
 
 import json
+import re
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -14,6 +16,10 @@ from guards.kube.api.strict import parse
 from guards.kube.api.transport import Response, Transport
 from guards.kube.errors import Unreachable
 from guards.text import printable
+
+_INCOMPLETE = re.compile("partial|warning|limited|truncated|error", re.IGNORECASE)
+"""Names of the fields and headers that mark an incomplete result: `warnings` (Prometheus, Thanos, Mimir), `isPartial`
+(VictoriaMetrics), `M3-Results-Limited` and `M3-Returned-Data-Limited` (M3)."""
 
 
 def evaluate(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Outcome:
@@ -44,11 +50,13 @@ def _endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Endpoin
 
 
 def judge(answer: Response, url: str) -> Outcome:
-    """Pass a scalar 1, or a non-empty vector of only 1s, without warnings. A proxy's error page is never quoted."""
+    """Pass a scalar 1, or a non-empty vector of only 1s, if it is complete. A proxy's error page is never quoted."""
     try:
         body = parse(answer.body)
         if answer.status == 200 and body["status"] == "success":
-            return _judge_result(body)
+            if marker := _incomplete(body, answer.headers):
+                return Outcome(State.FAILING, f"the result may be partial: {marker}")
+            return _judge_result(body["data"])
         if body["status"] == "error":
             return Outcome(State.FAILING, f"query failed: {body['error']}")
     except (ValueError, LookupError, TypeError, AttributeError):
@@ -56,10 +64,24 @@ def judge(answer: Response, url: str) -> Outcome:
     return Outcome(State.UNKNOWN, f"{url}: HTTP {answer.status}, not a Prometheus query result")
 
 
-def _judge_result(body: dict[str, Any]) -> Outcome:
-    if body.get("warnings"):
-        return Outcome(State.FAILING, f"the result may be partial: {body['warnings'][0]}")
-    kind, result = body["data"]["resultType"], body["data"]["result"]
+def _incomplete(body: dict[str, Any], headers: Mapping[str, str]) -> str | None:
+    """Return the first marker of an incomplete result, with its value."""
+    fields = (*body.items(), *body["data"].items(), *((name, _header_value(text)) for name, text in headers.items()))
+    markers = (f"{name}: {json.dumps(value)}" for name, value in fields if value and _INCOMPLETE.search(name))
+    return next(markers, None)
+
+
+def _header_value(text: str) -> object:
+    """Decode JSON, so that `false` is not a marker. M3 sends `{"Limited": false, ...}` with a complete result."""
+    try:
+        value = parse(text.encode())
+    except ValueError:
+        return text
+    return value.get("Limited", value) if isinstance(value, dict) else value
+
+
+def _judge_result(data: dict[str, Any]) -> Outcome:
+    kind, result = data["resultType"], data["result"]
     if kind not in ("scalar", "vector"):
         return Outcome(State.FAILING, f"the result is a {printable(str(kind), 20)}, expected a vector or a scalar")
     samples = [{"metric": {}, "value": result}] if kind == "scalar" else result

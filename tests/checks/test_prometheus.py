@@ -1,5 +1,6 @@
 """A query passes only if it returns at least one sample and all samples are 1."""
 
+import json
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
@@ -28,7 +29,7 @@ def judged(body: object, status: int = 200) -> State:
 @pytest.mark.parametrize("body", [vector("1"), vector("1", "1"), result("scalar", [1.5, "1"])])
 def test_ones_pass(body: dict) -> None:
     assert judged(body) is State.PASSING
-    assert judged(body, 503) is not State.PASSING
+    assert State.PASSING not in (judged(body, 206), judged(body, 503))
 
 
 @pytest.mark.parametrize(
@@ -36,7 +37,6 @@ def test_ones_pass(body: dict) -> None:
     [
         *(vector("1", other) for other in ("0", "2", "-1", "0.99", "NaN", "+Inf")),
         vector(),
-        vector("1") | {"warnings": ["one store did not answer"]},
         vector("1") | {"status": "error", "error": "timeout"},
         result("vector", None),
         result("vector", [{"metric": {}, "histogram": [1.5, {}]}]),
@@ -50,6 +50,43 @@ def test_ones_pass(body: dict) -> None:
 )
 def test_nothing_else_passes(body: object) -> None:
     assert judged(body) is not State.PASSING
+
+
+M3_LIMITED = '{"Series":1,"Datapoints":1,"TotalSeries":3,"Limited":true}'
+
+
+@pytest.mark.parametrize(
+    ("fields", "headers", "marker"),
+    [
+        ({"warnings": ["one store did not answer"]}, {}, "one store did not answer"),
+        ({"isPartial": True}, {}, "isPartial"),
+        ({"partial_response": "yes"}, {}, "partial_response"),
+        ({"data": vector("1")["data"] | {"isPartial": True}}, {}, "isPartial"),
+        ({"errorType": "timeout"}, {}, "timeout"),
+        ({}, {"M3-Results-Limited": "max_fetch_series_limit_applied"}, "max_fetch_series_limit_applied"),
+        ({}, {"m3-returned-data-limited": M3_LIMITED}, "m3-returned-data-limited"),
+    ],
+)
+def test_partial_result_fails_and_names_its_marker(source: Source, fields: dict, headers: dict, marker: str) -> None:
+    source.secrets["prom", "ca.crt"] = AUTHORITY.crt
+    source.script = [reply(200, vector("1") | fields, **headers)]
+    outcome = source.evaluator(PrometheusCheck(source.url, "up", "prom"))()
+    assert (outcome.state, marker in outcome.seen) == (State.FAILING, True)
+
+
+@pytest.mark.parametrize(
+    ("fields", "headers"),
+    [
+        ({"isPartial": False, "stats": {"seriesFetched": "1"}}, {}),
+        ({"warnings": [], "error": "", "errorType": None}, {}),
+        ({"infos": ["PromQL info: metric might not be a counter"]}, {}),
+        (result("vector", [{"metric": {"partial": "true", "error": "none"}, "value": [1.5, "1"]}]), {}),
+        ({}, {"M3-Returned-Data-Limited": M3_LIMITED.replace("true", "false"), "X-RateLimit-Limit": "100"}),
+    ],
+)
+def test_complete_result_passes_with_unset_markers(fields: dict, headers: dict) -> None:
+    answer = Response(200, headers, json.dumps(vector("1") | fields).encode())
+    assert prometheus.judge(answer, "url").state is State.PASSING
 
 
 @pytest.fixture
