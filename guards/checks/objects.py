@@ -5,6 +5,7 @@ from guards.checks.expression import Expression
 from guards.checks.outcome import Outcome, State, Unusable, counted
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
+from guards.kube.api.transport import TooLarge
 from guards.kube.errors import Invalid, NotFound, NotServed
 from guards.kube.ports import Object
 
@@ -42,6 +43,8 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespa
             results = client.list(kind_of(check), namespace, check.selector, judge)
     except (Invalid, NotFound, NotServed) as error:
         return Outcome(State.FAILING, str(error))
+    except TooLarge as error:
+        return Outcome(State.FAILING, f"{error}, for a single {check.kind}. Next: exclude it with a selector")
     if not results:
         labels = f" with labels {check.selector}" if check.selector else ""
         return Outcome(State.FAILING, f"no {check.kind}{labels} in {namespace or 'the cluster'}")

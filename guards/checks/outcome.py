@@ -7,8 +7,11 @@ from guards.kube.api.transport import Limits
 
 TIMEOUT = 10.0
 """Seconds for one evaluation, with all its requests."""
-LIMITS = Limits(total=TIMEOUT, read=TIMEOUT, body=2 * 1024 * 1024, tries=1, page=50)
-"""A parsed response takes about ten times its size in memory."""
+RESPONSE_BYTES = 2 * 1024 * 1024
+"""The limit of a query result or a page of objects. Parsing takes about ten times as much memory."""
+OBJECT_BYTES = 8 * 1024 * 1024
+"""The limit of one object. etcd stores 1.5 MiB by default, and JSON escapes can turn a ConfigMap into 6 MiB."""
+LIMITS = Limits(total=TIMEOUT, read=TIMEOUT, body=OBJECT_BYTES, tries=1, page=50, page_bytes=RESPONSE_BYTES)
 SEEN_LIMIT = 400
 """Characters of a message."""
 SHOWN = 3

@@ -10,10 +10,10 @@ from urllib.parse import urlencode
 
 from guards.check_specs import PrometheusCheck
 from guards.checks.credentials import Secrets, bearer, written
-from guards.checks.outcome import LIMITS, TIMEOUT, Outcome, State, Unusable, counted
+from guards.checks.outcome import LIMITS, RESPONSE_BYTES, TIMEOUT, Outcome, State, Unusable, counted
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.strict import parse
-from guards.kube.api.transport import Response, Transport
+from guards.kube.api.transport import Response, TooLarge, Transport
 from guards.kube.errors import Unreachable
 from guards.text import printable
 
@@ -28,9 +28,11 @@ def evaluate(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Outcome:
     login = endpoint.authorization()
     headers = {"Accept": "application/json", "User-Agent": "capi-rollout"} | ({"Authorization": login} if login else {})
     url = f"{check.url.rstrip('/')}/api/v1/query?{urlencode({'query': check.query, 'timeout': f'{TIMEOUT:.0f}s'})}"
-    transport = Transport(endpoint, LIMITS)
+    transport = Transport(endpoint, replace(LIMITS, body=RESPONSE_BYTES))
     try:
         answer = transport.send("GET", url, headers, seconds=TIMEOUT)
+    except TooLarge as error:
+        return Outcome(State.FAILING, f"{check.url}: {error}. Next: aggregate the query, such as with min()")
     except Unreachable as error:
         raise Unreachable(f"{check.url}: {error}") from error
     finally:

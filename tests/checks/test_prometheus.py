@@ -123,3 +123,9 @@ def test_a_missing_secret_is_not_an_anonymous_query(source: Source, check: Prome
 def test_a_server_that_hangs_up_never_passes(source: Source, check: PrometheusCheck) -> None:
     source.on_connection = lambda connection: None
     assert source.evaluator(check)().state is State.UNKNOWN
+
+
+def test_oversized_result_fails(source: Source, check: PrometheusCheck) -> None:
+    source.script = [reply(200, vector("1") | {"padding": "x" * 2 * 1024 * 1024})]
+    outcome = source.evaluator(check)()
+    assert (outcome.state, "aggregate" in outcome.seen) == (State.FAILING, True)

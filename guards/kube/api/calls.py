@@ -16,7 +16,7 @@ from guards.kube.api import answers
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.endpoint import Connection
 from guards.kube.api.retry import Budget, pause, retry_after
-from guards.kube.api.transport import ConnectionFailed, Limits, Response, Transport
+from guards.kube.api.transport import ConnectionFailed, Limits, Response, TooLarge, Transport
 from guards.kube.errors import KubeError, Unreachable
 from guards.kube.ports import Object
 
@@ -71,6 +71,8 @@ class Calls:
                 answer = self._timed(method, path, body, budget)
             except ConnectionFailed as broken:
                 error: KubeError = ConnectionFailed(f"{what}: {self.connection.server}: {broken}")
+            except TooLarge as large:
+                raise TooLarge(f"{what}: {self.connection.server}: {large}") from large
             except Unreachable as final:
                 raise Unreachable(f"{what}: {self.connection.server}: {final}") from final
             else:

@@ -18,7 +18,7 @@ from guards.kube.api import answers
 from guards.kube.api.calls import Calls
 from guards.kube.api.clock import ServerClock, steady
 from guards.kube.api.endpoint import Connection
-from guards.kube.api.lists import PAGE, Expired, Versions, read_pages
+from guards.kube.api.lists import Expired, Pager, Versions, read_pages
 from guards.kube.api.reviews import Reviews
 from guards.kube.api.transport import Limits, Response
 from guards.kube.api.watch import Alarm, Collection, Watcher, start
@@ -51,8 +51,8 @@ class Client:
         self._stop = stop or threading.Event()
         self._clock = ServerClock(monotonic)
         self._sleep = sleep or self._stop.wait
-        self._calls = Calls(connection, limits or Limits(), self._sleep, self._clock, self._stop)
-        self._page = (limits and limits.page) or PAGE
+        self._limits = limits or Limits()
+        self._calls = Calls(connection, self._limits, self._sleep, self._clock, self._stop)
         self.reads, self._watches = Pace(*READS, monotonic), Pace(*WATCHES, monotonic)
         self._alarm = Alarm(self._sleep)
         self._versions = Versions(monotonic)
@@ -115,12 +115,15 @@ class Client:
         self, kind: Kind, version: str, namespace: str, labels: str, read: Callable[[Object], T]
     ) -> "builtins.list[T]":
         what = f"list {kind.resource} in {namespace or 'all namespaces'}"
-        budget = self._calls.budget()
+        budget, pager = self._calls.budget(), Pager(self._limits)
+
+        def request(token: str, limit: int) -> Response:
+            query = {"limit": str(limit)} | _present(labelSelector=labels, **{"continue": token})
+            path = f"{_path(kind, version, namespace)}?{urlencode(query)}"
+            return self._calls.read(path, what, budget=budget, passes=frozenset({404, 410}))
 
         def fetch(token: str) -> Object:
-            query = {"limit": str(self._page)} | _present(labelSelector=labels, **{"continue": token})
-            path = f"{_path(kind, version, namespace)}?{urlencode(query)}"
-            answer = self._calls.read(path, what, budget=budget, passes=frozenset({404, 410}))
+            answer = pager.fetch(partial(request, token))
             if answer.status == 410 and token:
                 raise Expired
             if answer.status == 404:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from guards.kube.api.answers import metadata
+from guards.kube.api.transport import Limits, Response, TooLarge
 from guards.kube.errors import Unreachable, WentBack
 from guards.kube.ports import Object
 
@@ -21,6 +22,38 @@ LONGEST_LAG = 300.0
 
 class Expired(Exception):
     """410 on a continue token: what was read so far is void."""
+
+
+class Pager:
+    """Chooses the `limit` of each page of one list. Kubernetes limits a page by count only, whatever its bytes."""
+
+    def __init__(self, limits: Limits) -> None:
+        self._limits = limits
+        self._most = self._count = limits.page or PAGE
+
+    def fetch(self, request: Callable[[int], Response]) -> Response:
+        """Call `request(limit)` until its response fits `Limits.page_bytes` or `limit` is 1. Raises TooLarge."""
+        page_bytes = self._limits.page_bytes
+        if page_bytes is None:
+            return request(self._count)
+        while True:
+            count = self._count
+            try:
+                answer = request(count)
+            except TooLarge:
+                if count == 1:
+                    raise
+                self._resize(page_bytes, self._limits.body)
+                continue
+            self._resize(page_bytes, len(answer.body))
+            if count == 1 or len(answer.body) <= page_bytes:
+                return answer
+            del answer  # free it before the next one is read
+
+    def _resize(self, page_bytes: int, seen: int) -> None:
+        """Aim at half of `page_bytes`. Grow by doubling, because a large object may be just ahead."""
+        fitting = self._count * page_bytes // (2 * max(seen, 1))
+        self._count = max(1, min(fitting, 2 * self._count, self._most))
 
 
 class Versions:
@@ -126,7 +159,7 @@ def _one_pass(
         if token in tokens:
             raise Unreachable(f"{what}: the continue token repeats, so pagination would never end")
         tokens.add(token)
-    raise Unreachable(f"{what}: more than {MOST_PAGES} pages of {PAGE}")
+    raise Unreachable(f"{what}: more than {MOST_PAGES} pages")
 
 
 def _one_page(page: Object, version: int | None, take: Callable[[Object], None], what: str) -> tuple[int, str]:

@@ -31,6 +31,10 @@ class ConnectionFailed(Unreachable):
     """The exchange broke: no connection, a reset, a truncated body, or out of time. A read may be tried again."""
 
 
+class TooLarge(Unreachable):
+    """The response body exceeds `Limits.body`."""
+
+
 @dataclass(frozen=True, slots=True)
 class Limits:
     """What one call may cost. Times in seconds, sizes in bytes."""
@@ -43,6 +47,8 @@ class Limits:
     """Attempts of one read, as far as `total` allows."""
     page: int | None = None
     """Objects in one page of a list; None = the default."""
+    page_bytes: int | None = None
+    """If set, a larger page is requested again with fewer objects. Only `body` limits a page of one object."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,7 +135,7 @@ class Transport:
         while piece := response.read(_PIECE):
             size += len(piece)
             if size > self._limits.body:
-                raise Unreachable(f"the answer is longer than {self._limits.body} bytes")
+                raise TooLarge(f"the answer is longer than {self._limits.body} bytes")
             pieces.append(piece)
         return b"".join(pieces)
 

@@ -47,7 +47,7 @@ def test_a_list_without_an_end_ends() -> None:
         asked.append(token)
         return page(f"m{token}", token=f"{len(asked)}")
 
-    with pytest.raises(Unreachable, match=r"^list: more than 400 pages of 500$"):
+    with pytest.raises(Unreachable, match=r"^list: more than 400 pages$"):
         read(another)
     assert len(asked) == MOST_PAGES
 

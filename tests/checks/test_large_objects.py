@@ -1,0 +1,107 @@
+"""Checks read objects of any size that etcd stores, with bounded memory and few requests."""
+
+import json
+import tracemalloc
+from collections.abc import Iterator
+from contextlib import closing
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+
+from guards.checks.outcome import Outcome, State
+from guards.kube.api import answers
+from tests.checks.sources import Source, listing, volume, volumes
+from tests.kube.api.faulty import Reply, Request, reply
+
+KIB, MIB = 1024, 1024 * 1024
+ETCD_LIMIT = 1536 * KIB
+
+
+class Paginated(Source):
+    """Serves one Volume for each of `sizes`, and honors `limit` and `continue` as an API server does."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.sizes: list[int] = []
+        self.unhealthy: int | None = None
+        self.limits: list[int] = []
+
+    def check(self, **changes: str) -> Outcome:
+        return self.evaluator(volumes(**changes), timeout=60)()
+
+    def _answer(self, request: Request) -> Reply:
+        query = parse_qs(urlsplit(request.path).query)
+        if "limit" not in query:
+            return super()._answer(request)
+        start, limit = int(query.get("continue", ["0"])[0]), int(query["limit"][0])
+        self.limits.append(limit)
+        numbers = range(start, min(start + limit, len(self.sizes)))
+        items = (volume(f"v{n}", "bad" if n == self.unhealthy else "ok") | {"x": "x" * self.sizes[n]} for n in numbers)
+        return listing(*items, token=str(numbers.stop) if numbers.stop < len(self.sizes) else "")
+
+
+@pytest.fixture
+def server() -> Iterator[Paginated]:
+    with closing(Paginated()) as paginated:
+        yield paginated
+
+
+@pytest.mark.parametrize(
+    "sizes",
+    [[50 * KIB] * 60, [ETCD_LIMIT] * 7, [3 * MIB], [*[100] * 70, 6 * MIB, *[100] * 70]],
+    ids=["page over the limit", "etcd's limit", "one object over the page limit", "one large among small"],
+)
+def test_every_object_is_evaluated_once(server: Paginated, sizes: list[int]) -> None:
+    server.sizes = sizes
+    passed = server.check()
+    assert passed.state is State.PASSING
+    assert len(sizes) == 1 or passed.seen == f"all {len(sizes)} Volume objects"
+    server.unhealthy = max(reversed(range(len(sizes))), key=sizes.__getitem__)
+    failed = server.check()
+    assert (failed.state, f"storage/v{server.unhealthy} " in failed.seen) == (State.FAILING, True)
+
+
+def test_small_objects_use_full_pages(server: Paginated) -> None:
+    server.sizes = [6 * KIB] * 120
+    assert (server.check().state, server.limits) == (State.PASSING, [50, 50, 50])
+
+
+def test_page_size_recovers_after_a_large_object(server: Paginated) -> None:
+    server.sizes = [3 * MIB, *[100] * 200]
+    assert server.check().state is State.PASSING
+    assert server.limits == [50, 16, 5, 1, 1, 2, 4, 8, 16, 32, 50, 50, 50]
+
+
+def test_oversized_page_is_never_parsed(server: Paginated, monkeypatch: pytest.MonkeyPatch) -> None:
+    parsed: list[int] = []
+    monkeypatch.setattr(answers, "parse", lambda data: parsed.append(len(data)) or json.loads(data))
+    server.sizes = [*[KIB] * 50, *[150 * KIB] * 50]
+    assert server.check().state is State.PASSING
+    assert MIB / 2 < max(parsed) <= 2 * MIB
+
+
+@pytest.mark.thorough
+def test_memory_does_not_grow_with_the_list(source: Source) -> None:
+    def page(number: int) -> bytes:
+        return listing(volume(f"v{number}") | {"x": "x" * MIB}, token=str(number) if number < 40 else "")
+
+    evaluate = source.evaluator(volumes(), timeout=60)
+    source.script = [listing(volume("a")), *map(page, range(1, 41))]
+    assert evaluate().state is State.PASSING  # loads the CEL library
+    tracemalloc.start()
+    try:
+        outcome, peak = evaluate(), tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert (outcome.seen, peak < 10 * MIB) == ("all 40 Volume objects", True)
+
+
+def test_named_object_may_exceed_the_page_limit(source: Source) -> None:
+    source.script = [reply(200, volume("a") | {"x": "x" * 3 * MIB})]
+    assert source.evaluator(volumes(namespace="storage", name="a"))().state is State.PASSING
+
+
+def test_object_over_the_object_limit_fails(server: Paginated) -> None:
+    server.sizes = [100, 8 * MIB]
+    outcome = server.check()
+    assert (outcome.state, "for a single Volume" in outcome.seen, server.limits[-1]) == (State.FAILING, True, 1)
