@@ -3,9 +3,9 @@
 import json
 import re
 from collections.abc import Iterable
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass
 from functools import lru_cache
-from typing import Any
+from typing import Any, get_type_hints
 
 SECRETS_FOLDER = "/var/run/capi-rollout/checks"
 """Where the steps find the Secrets of checks: a folder for each, with its keys as files."""
@@ -48,6 +48,8 @@ class Check:
     source: ObjectCheck | PrometheusCheck
     pool: str = ""
     """The `guards.canary.pool_key` of the pool that it guards. Empty: all pools."""
+    skip_for_repair: bool = False
+    """Whether a broken machine may be replaced although this check fails."""
 
     def __str__(self) -> str:
         return f"{self.name} of {self.pool}" if self.pool else self.name
@@ -59,9 +61,16 @@ def admin_secret(cluster: str) -> str:
 
 
 def encode(checks: Iterable[Check]) -> str:
-    """Return JSON without `{{` and `$`, which Argo, kubelet and Flux would substitute in an expression."""
-    rows = [asdict(check, dict_factory=lambda pairs: {k: v for k, v in pairs if v != ""}) for check in checks]
+    """Return JSON without `{{` and `$`, which Argo, kubelet and Flux would substitute in an expression.
+
+    Optional fields are omitted at their defaults, so that a new field does not change an existing export.
+    """
+    rows = [asdict(check, dict_factory=_without_defaults) for check in checks]
     return re.sub(r"\{(?=\{)|\$", lambda found: f"\\u{ord(found[0]):04x}", json.dumps(rows)) if rows else ""
+
+
+def _without_defaults(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    return {name: value for name, value in pairs if value != "" and value is not False}
 
 
 @lru_cache(maxsize=16)
@@ -76,7 +85,8 @@ def decode(text: str) -> tuple[Check, ...]:
 def _check(source: dict[str, Any], **rest: Any) -> Check:
     kind = PrometheusCheck if "query" in source else ObjectCheck
     check = Check(source=kind(**source), **rest)
-    texts = (check.name, check.pool, *(getattr(check.source, field.name) for field in fields(kind)))
-    if not isinstance(check.stable_seconds, int) or not all(isinstance(text, str) for text in texts):
-        raise TypeError(f"check {check.name} has a value of the wrong type")
+    for part in (check, check.source):
+        for name, expected in get_type_hints(type(part)).items():
+            if not isinstance(getattr(part, name), expected):
+                raise TypeError(f"{name} of check {check.name} has the wrong type")
     return check

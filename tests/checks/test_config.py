@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from guards.check_specs import SECRETS_FOLDER, decode
+from guards.check_specs import SECRETS_FOLDER, Check, decode
 from workflows import template
 from workflows.manifests import rbac
 from workflows.site import Site, SiteError, load
@@ -57,6 +57,7 @@ def loaded(folder: Path, *checks: dict, enforce: bool = True, **of_cluster: obje
         (query(query=" "), "query"),
         (query() | {"stableFor": "5"}, "stableFor"),
         (query() | {"stable": "5m"}, "stable"),
+        (query() | {"skipForRepair": "yes please"}, "skipForRepair"),
     ],
 )
 def test_a_bad_value_is_reported_with_its_line(tmp_path: Path, check: dict, key: str) -> None:
@@ -130,3 +131,19 @@ def test_only_management_checks_add_permissions_and_only_to_read(tmp_path: Path)
         "ops": [{"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["freeze"], "verbs": ["get"]}],
     }
     assert [each["kind"] for each in added] == ["Role", "RoleBinding"] * 2
+
+
+def received(folder: Path, *checks: dict) -> tuple[Check, ...]:
+    """Return the checks as a step decodes them from the exported WorkflowTemplate."""
+    return decode(applied_values(template.build(loaded(folder, *checks)), "default", "homelab")["checks"])
+
+
+def test_skip_for_repair_reaches_the_step(tmp_path: Path) -> None:
+    checks = received(tmp_path, query("a"), objects("b") | {"skipForRepair": True, "stableFor": "0s"})
+    assert [(each.skip_for_repair, each.stable_seconds) for each in checks] == [(False, 60), (True, 0)]
+
+
+def test_a_flag_that_is_not_a_boolean_is_not_decoded() -> None:
+    row = {"name": "a", "stable_seconds": 0, "source": {"url": "u", "query": "q"}, "skip_for_repair": "false"}
+    with pytest.raises(ValueError, match="skip_for_repair of check a"):
+        decode(json.dumps([row]))

@@ -129,6 +129,9 @@ class HealthCheck(Part):
     """A CEL expression over Kubernetes objects. Set this or `prometheus`."""
     prometheus: Prometheus | None = None
     """A Prometheus query. Set this or `objects`."""
+    skip_for_repair: bool = False
+    """Let a broken machine be replaced although this check fails, if the check passed until that machine failed and
+    all other machines are available."""
 
     @model_validator(mode="after")
     def _has_one_source(self) -> "HealthCheck":
@@ -139,7 +142,8 @@ class HealthCheck(Part):
     def spec(self, pool: str = "") -> Check:
         source = self.objects or self.prometheus
         assert source is not None
-        return Check(self.name, int(parse_duration(self.stable_for).total_seconds()), source.spec(), pool)
+        seconds = int(parse_duration(self.stable_for).total_seconds())
+        return Check(self.name, seconds, source.spec(), pool, self.skip_for_repair)
 
 
 Checks = Annotated[tuple[HealthCheck, ...], Field(strict=False)]
