@@ -9,6 +9,9 @@ from typing import Any, get_type_hints
 
 SECRETS_FOLDER = "/var/run/capi-rollout/checks"
 """Where the steps find the Secrets of checks: a folder for each, with its keys as files."""
+_TENANT_ID = r"[A-Za-z0-9!_.*'()-]{1,150}"
+TENANT = rf"^{_TENANT_ID}(\|{_TENANT_ID})*$"
+"""Mimir's tenant IDs, joined with `|` for a federated query. The value is sent as a header."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +41,13 @@ class PrometheusCheck:
     url: str
     query: str
     secret: str = ""
-    """The Secret with the keys `token` and `ca.crt`, both optional. Empty: neither is used."""
+    """The Secret with `token`, or `username` and `password`, and with `ca.crt`; all optional. Empty: none is used."""
+    tenant: str = ""
+    """The value of the header X-Scope-OrgID. Empty: it is not sent."""
+
+    def __post_init__(self) -> None:
+        if self.tenant and not re.fullmatch(TENANT, self.tenant):
+            raise ValueError(f"tenant {self.tenant!r} is not a tenant ID")
 
 
 @dataclass(frozen=True, slots=True)

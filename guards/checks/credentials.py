@@ -72,6 +72,15 @@ def bearer(token: str, where: str) -> Callable[[], str | None]:
     return lambda: header
 
 
+def basic(username: bytes, password: bytes, where: str) -> Callable[[], str | None]:
+    if not username or not password:
+        raise Unusable(f"{where} has no {'password' if username else 'username'}; basic authentication needs both keys")
+    if b":" in username:
+        raise Unusable(f"{where}: username contains a colon, which basic authentication does not allow")
+    header = f"Basic {base64.b64encode(username + b':' + password).decode()}"
+    return lambda: header
+
+
 def written(path: Path, content: bytes | None) -> str | None:
     if not content:
         return None

@@ -9,7 +9,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from guards.check_specs import PrometheusCheck
-from guards.checks.credentials import Secrets, bearer, written
+from guards.checks.credentials import Secrets, basic, bearer, written
 from guards.checks.outcome import LIMITS, RESPONSE_BYTES, TIMEOUT, Outcome, State, Unusable, counted
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.strict import parse
@@ -24,9 +24,10 @@ _INCOMPLETE = re.compile("partial|warning|limited|truncated|error", re.IGNORECAS
 
 def evaluate(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Outcome:
     """Send the query once and follow no redirect. Raises Unusable or KubeError if it cannot ask."""
-    endpoint = _endpoint(check, secrets, folder)
-    login = endpoint.authorization()
-    headers = {"Accept": "application/json", "User-Agent": "capi-rollout"} | ({"Authorization": login} if login else {})
+    endpoint, confidential = _endpoint(check, secrets, folder)
+    optional = {"Authorization": endpoint.authorization(), "X-Scope-OrgID": check.tenant}
+    headers = {"Accept": "application/json", "User-Agent": "capi-rollout"}
+    headers |= {name: value for name, value in optional.items() if value}
     url = f"{check.url.rstrip('/')}/api/v1/query?{urlencode({'query': check.query, 'timeout': f'{TIMEOUT:.0f}s'})}"
     transport = Transport(endpoint, replace(LIMITS, body=RESPONSE_BYTES))
     try:
@@ -38,17 +39,26 @@ def evaluate(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Outcome:
     finally:
         transport.close()
     outcome = judge(answer, check.url)
-    return replace(outcome, seen=outcome.seen.replace(login.split()[1], "(credential)")) if login else outcome
+    for text in filter(None, confidential):
+        outcome = replace(outcome, seen=outcome.seen.replace(text, "(credential)"))
+    return outcome
 
 
-def _endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Endpoint:
+def _endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> tuple[Endpoint, tuple[str, ...]]:
+    """Also return the texts that no message may quote. A token takes precedence over a username and password."""
     if not check.secret:
-        return Endpoint(check.url)
-    token, ca = secrets(check.secret, "token"), secrets(check.secret, "ca.crt")
-    if not token and not ca:
-        raise Unusable(f"Secret {check.secret} is missing, or has neither the key token nor ca.crt")
-    login = bearer((token or b"").decode(errors="replace"), f"Secret {check.secret}")
-    return Endpoint(check.url, login, ca=written(folder / "ca.crt", ca))
+        return Endpoint(check.url), ()
+    where = f"Secret {check.secret}"
+    keys = ("token", "username", "password", "ca.crt")
+    token, username, password, ca = ((secrets(check.secret, key) or b"").rstrip(b"\r\n") for key in keys)
+    if not (token or username or password or ca):
+        raise Unusable(f"{where} is missing, or has none of the keys {', '.join(keys)}")
+    if not token and (username or password):
+        login = basic(username, password, where)
+    else:
+        login = bearer(token.decode(errors="replace"), where)
+    confidential = (login() or "").partition(" ")[2], password.decode(errors="replace")
+    return Endpoint(check.url, login, ca=written(folder / "ca.crt", ca)), confidential
 
 
 def judge(answer: Response, url: str) -> Outcome:
@@ -63,7 +73,8 @@ def judge(answer: Response, url: str) -> Outcome:
             return Outcome(State.FAILING, f"query failed: {body['error']}")
     except (ValueError, LookupError, TypeError, AttributeError):
         pass
-    return Outcome(State.UNKNOWN, f"{url}: HTTP {answer.status}, not a Prometheus query result")
+    hint = ". Next: check the keys secret and tenant" if answer.status in (401, 403) else ""
+    return Outcome(State.UNKNOWN, f"{url}: HTTP {answer.status}, not a Prometheus query result{hint}")
 
 
 def _incomplete(body: dict[str, Any], headers: Mapping[str, str]) -> str | None:

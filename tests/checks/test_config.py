@@ -55,6 +55,9 @@ def loaded(folder: Path, *checks: dict, enforce: bool = True, **of_cluster: obje
         (query(url="https://user:password@prometheus"), "url"),
         (query(url="https://prometheus:port"), "url"),
         (query(query=" "), "query"),
+        (query(tenant="a\r\nAuthorization: x"), "tenant"),
+        (query(tenant="a\n"), "tenant"),
+        (query(tenant=""), "tenant"),
         (query() | {"stableFor": "5"}, "stableFor"),
         (query() | {"stable": "5m"}, "stable"),
         (query() | {"skipForRepair": "yes please"}, "skipForRepair"),
@@ -147,3 +150,8 @@ def test_a_flag_that_is_not_a_boolean_is_not_decoded() -> None:
     row = {"name": "a", "stable_seconds": 0, "source": {"url": "u", "query": "q"}, "skip_for_repair": "false"}
     with pytest.raises(ValueError, match="skip_for_repair of check a"):
         decode(json.dumps([row]))
+
+
+def test_tenant_reaches_the_step(tmp_path: Path) -> None:
+    checks = received(tmp_path, query("a"), query("b", url="http://mimir/prometheus", tenant="team-a"))
+    assert [each.source.tenant for each in checks] == ["", "team-a"]

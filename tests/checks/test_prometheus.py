@@ -1,11 +1,12 @@
 """A query passes only if it returns at least one sample and all samples are 1."""
 
 import json
+from dataclasses import replace
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from guards.check_specs import PrometheusCheck
+from guards.check_specs import PrometheusCheck, decode
 from guards.checks import prometheus
 from guards.checks.outcome import State
 from guards.kube.api.transport import Response
@@ -129,3 +130,49 @@ def test_oversized_result_fails(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(200, vector("1") | {"padding": "x" * 2 * 1024 * 1024})]
     outcome = source.evaluator(check)()
     assert (outcome.state, "aggregate" in outcome.seen) == (State.FAILING, True)
+
+
+def test_tenant_is_sent_only_if_configured(source: Source, check: PrometheusCheck) -> None:
+    source.script = [reply(401, b"no org id"), reply(200, vector("1"))]
+    assert "tenant" in source.evaluator(check)().seen
+    assert source.evaluator(replace(check, tenant="team-a|team_b"))().state is State.PASSING
+    assert [request.headers.get("x-scope-orgid") for request in source.seen] == [None, "team-a|team_b"]
+
+
+@pytest.mark.parametrize("tenant", ["a\r\nAuthorization: x", "a\n", "a b", "a/b", "ä", "a|", "{{x}}", "a" * 151])
+def test_invalid_tenant_in_a_parameter_is_rejected(tenant: str) -> None:
+    row = {"name": "a", "stable_seconds": 0, "source": {"url": "u", "query": "q", "tenant": tenant}}
+    with pytest.raises(ValueError, match="not a tenant ID"):
+        decode(json.dumps([row]))
+
+
+LOGIN = {("prom", "username"): b"Aladdin\n", ("prom", "password"): b"open sesame\n"}
+ENCODED = "QWxhZGRpbjpvcGVuIHNlc2FtZQ=="
+"""The example of RFC 7617."""
+
+
+def test_basic_authentication_is_used_without_a_token(source: Source, check: PrometheusCheck) -> None:
+    source.secrets |= LOGIN
+    source.script = [reply(200, vector("1"))]
+    source.evaluator(check)()
+    del source.secrets["prom", "token"]
+    assert source.evaluator(check)().state is State.PASSING
+    assert [request.headers["authorization"] for request in source.seen] == [f"Bearer {TOKEN}", f"Basic {ENCODED}"]
+
+
+def test_an_error_that_repeats_the_password_is_redacted(source: Source, check: PrometheusCheck) -> None:
+    source.secrets |= LOGIN | {("prom", "token"): b""}
+    source.script = [reply(401, {"status": "error", "error": f"{ENCODED} has open sesame"})]
+    assert source.evaluator(check)().seen == "query failed: (credential) has (credential)"
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "named"),
+    [("username", b"", "no username"), ("password", b"\n", "no password"), ("username", b"a:b", "colon")],
+)
+def test_invalid_login_sends_no_request(
+    source: Source, check: PrometheusCheck, key: str, value: bytes, named: str
+) -> None:
+    source.secrets |= LOGIN | {("prom", "token"): b"", ("prom", key): value}
+    outcome = source.evaluator(check)()
+    assert (outcome.state, named in outcome.seen, source.connections) == (State.FAILING, True, [])

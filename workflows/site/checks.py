@@ -9,7 +9,7 @@ from pydantic import AfterValidator, Field, ValidationError, model_validator
 from pydantic_core import InitErrorDetails
 
 from guards.canary import pool_key
-from guards.check_specs import Check, ObjectCheck, PrometheusCheck, admin_secret
+from guards.check_specs import TENANT, Check, ObjectCheck, PrometheusCheck, admin_secret
 from guards.checks.expression import why_invalid
 from guards.durations import parse_duration
 from guards.kube.access import pluralized
@@ -36,7 +36,7 @@ def _cel(text: str) -> str:
 def _url(text: str) -> str:
     parts = urlsplit(text)
     if parts.username is not None:
-        raise ValueError("the URL contains a login; put a token into a Secret and name that in `secret`")
+        raise ValueError("the URL contains a login; put it into a Secret and name that in `secret`")
     plain = text.isascii() and text.isprintable() and not set(text) & set(" ?#")
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.port == 0 or not plain:
         raise ValueError(f"seen {text!r}, expected a base URL like https://prometheus.example.org:9090")
@@ -106,16 +106,19 @@ class Prometheus(Part):
     query: _Text
     """PromQL. Write comparisons with `bool`, such as `max(ceph_health_status) == bool 0`."""
     secret: Name | None = None
-    """Secret in `argo.namespace` with a bearer `token`, a `ca.crt`, or both. Needs an `https` URL."""
+    """Secret in `argo.namespace` with a bearer `token` or `username` and `password`, a `ca.crt`, or both. Needs an
+    `https` URL."""
+    tenant: Annotated[str, Field(pattern=TENANT)] | None = None
+    """Tenant ID for Mimir or Cortex, sent as the header `X-Scope-OrgID`."""
 
     @model_validator(mode="after")
     def _secret_needs_tls(self) -> "Prometheus":
         if self.secret and urlsplit(self.url).scheme != "https":
-            raise ValueError("secret needs an https URL: a token is never sent unencrypted")
+            raise ValueError("secret needs an https URL: a credential is never sent unencrypted")
         return self
 
     def spec(self) -> PrometheusCheck:
-        return PrometheusCheck(self.url, self.query, self.secret or "")
+        return PrometheusCheck(self.url, self.query, self.secret or "", self.tenant or "")
 
 
 class HealthCheck(Part):

@@ -6,6 +6,7 @@ from typing import Annotated, Any
 from pydantic import BaseModel, ConfigDict, Field, GetJsonSchemaHandler, model_validator
 from pydantic.alias_generators import to_camel
 
+from guards.check_specs import TENANT
 from guards.kube.capi.control_planes.registry import PROVIDERS
 from guards.parameters import Notify as _Notify
 
@@ -37,6 +38,7 @@ FORMS = {
     CHECKED_CLUSTER: "workload or management",
     GROUP_VERSION: "an API version like ceph.rook.io/v1 or v1",
     RESOURCE: "a resource name like cephclusters",
+    TENANT: "a tenant ID of up to 150 letters, digits and !-_.*'(), or several joined with |",
     BOOTLOADER: "auto, dual-boot, grub or sd-boot",
     NOT_BLANK: "text that is not empty",
     PROVIDER: f"one of {', '.join(PROVIDERS)} (other: an unsupported control plane, such as RKE2)",
