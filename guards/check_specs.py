@@ -28,6 +28,8 @@ class ObjectCheck:
     selector: str = ""
     secret: str = ""
     """The Secret with the workload cluster's kubeconfig. Empty: the objects are in the management cluster."""
+    allow_empty: bool = False
+    """Whether an empty list passes. A missing named object, namespace or kind never does."""
 
     def __post_init__(self) -> None:
         if self.kind == "Secret" or self.resource == "secrets":

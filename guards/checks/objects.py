@@ -6,9 +6,10 @@ from guards.checks.outcome import Outcome, State, Unusable, counted
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.api.transport import TooLarge
-from guards.kube.errors import Invalid, NotFound, NotServed
+from guards.kube.errors import Forbidden, Invalid, NotFound, NotServed
 from guards.kube.ports import Object
 
+NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
 TOO_MUCH = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
 """Cluster-wide permissions that reveal a kubeconfig as more than read-only."""
 
@@ -26,7 +27,7 @@ def require_read_only(client: Client, where: str) -> None:
 
 
 def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespace: str) -> Outcome:
-    """Pass if at least one object is selected and all satisfy the expression. Raises KubeError if it cannot ask."""
+    """Pass if all selected objects satisfy the expression. Raises KubeError if it cannot ask."""
 
     def judge(item: Object) -> tuple[bool, str]:
         head = item["metadata"]
@@ -46,8 +47,25 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespa
     except TooLarge as error:
         return Outcome(State.FAILING, f"{error}, for a single {check.kind}. Next: exclude it with a selector")
     if not results:
-        labels = f" with labels {check.selector}" if check.selector else ""
-        return Outcome(State.FAILING, f"no {check.kind}{labels} in {namespace or 'the cluster'}")
+        return _empty(check, client, namespace)
     if failing := [seen for passed, seen in results if not passed]:
         return counted(failing, len(results), "objects")
     return Outcome(State.PASSING, results[0][1] if len(results) == 1 else f"all {len(results)} {check.kind} objects")
+
+
+def _empty(check: ObjectCheck, client: Client, namespace: str) -> Outcome:
+    """Judge an empty list. The API server also returns one for a namespace that does not exist."""
+    labels = f" with labels {check.selector}" if check.selector else ""
+    seen = f"no {check.kind}{labels} in {namespace or 'the cluster'}"
+    if not check.allow_empty:
+        return Outcome(State.FAILING, f"{seen}; if that is healthy, set allowEmpty: true")
+    try:
+        if check.namespace:
+            client.get(NAMESPACE, "", check.namespace)
+    except NotFound:
+        return Outcome(
+            State.FAILING, f"Namespace {check.namespace} does not exist. Next: correct the check's namespace"
+        )
+    except Forbidden as error:
+        return Outcome(State.UNKNOWN, f"{seen}, but allowEmpty needs get on Namespace {check.namespace}: {error}")
+    return Outcome(State.PASSING, seen)

@@ -29,7 +29,7 @@ def listing(*items: dict[str, Any], token: str = "") -> bytes:
     return reply(200, {"apiVersion": "example.org/v1", "kind": "VolumeList", "metadata": head, "items": items})
 
 
-def volumes(**changes: str) -> ObjectCheck:
+def volumes(**changes: Any) -> ObjectCheck:
     usual = {"expression": "object.status.health == 'ok'", "secret": KUBECONFIGS}
     return ObjectCheck("example.org/v1", "Volume", "volumes", **usual | changes)
 

@@ -9,6 +9,7 @@ import yaml
 from guards.check_specs import SECRETS_FOLDER, Check, decode
 from workflows import template
 from workflows.manifests import rbac
+from workflows.manifests.checks import ROLE
 from workflows.site import Site, SiteError, load
 from workflows.status.applied import applied_values
 
@@ -16,7 +17,7 @@ METAL = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalM
 POOL = {"replicas": 3, "version": "v1.35.0", "talosVersion": "v1.12", "machineTemplate": "metal"}
 
 
-def objects(name: str = "a", /, **changes: str) -> dict:
+def objects(name: str = "a", /, **changes: object) -> dict:
     return {
         "name": name,
         "objects": {"apiVersion": "ceph.rook.io/v1", "kind": "CephCluster", "expression": "true"} | changes,
@@ -80,6 +81,7 @@ def test_a_bad_value_is_reported_with_its_line(tmp_path: Path, check: dict, key:
         objects(apiVersion="v1", kind="Secret", cluster="management"),
         objects(apiVersion="v1", kind="ConfigMap", resource="secrets"),
         objects(name="a", selector="b=c"),
+        objects(name="a", allowEmpty=True),
         objects(cluster="management", secret="unused"),
         query(url="http://prometheus", secret="token"),
     ],
@@ -155,3 +157,19 @@ def test_a_flag_that_is_not_a_boolean_is_not_decoded() -> None:
 def test_tenant_reaches_the_step(tmp_path: Path) -> None:
     checks = received(tmp_path, query("a"), query("b", url="http://mimir/prometheus", tenant="team-a"))
     assert [each.source.tenant for each in checks] == ["", "team-a"]
+
+
+def test_allow_empty_reaches_the_step(tmp_path: Path) -> None:
+    checks = received(tmp_path, objects("a"), objects("b", allowEmpty=True))
+    assert [each.source.allow_empty for each in checks] == [False, True]
+
+
+def test_allow_empty_may_read_only_its_own_namespace(tmp_path: Path) -> None:
+    checks = objects("a", cluster="management", allowEmpty=True, namespace="ops")
+    site = loaded(tmp_path, checks, objects("b", cluster="management", allowEmpty=True))
+    roles = [each for each in rbac.build(site) if (each["kind"], each["metadata"]["name"]) == ("Role", ROLE)]
+    listed = {"apiGroups": ["ceph.rook.io"], "resources": ["cephclusters"], "verbs": ["list"]}
+    assert {each["metadata"]["namespace"]: each["rules"] for each in roles} == {
+        "default": [listed],
+        "ops": [listed, {"apiGroups": [""], "resources": ["namespaces"], "resourceNames": ["ops"], "verbs": ["get"]}],
+    }

@@ -52,6 +52,59 @@ def test_an_empty_result_or_an_error_never_passes(source: Source, script: list) 
     assert source.evaluator(volumes(expression="true"))().state is not State.PASSING
 
 
+def test_allow_empty_passes_an_empty_list_and_still_evaluates_objects(source: Source) -> None:
+    source.script = [listing(), listing(volume("a")), listing(token="next"), listing(volume("a", "restoring"))]
+    evaluate = source.evaluator(volumes(allow_empty=True))
+    assert [evaluate().state for _ in range(3)] == [State.PASSING, State.PASSING, State.FAILING]
+
+
+OTHER_LIST = {"apiVersion": "example.org/v1", "kind": "BackupList", "metadata": {"resourceVersion": "7"}, "items": []}
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        [failure(403, "forbidden")],
+        [failure(404, "no such resource")],
+        [failure(400, "invalid selector")],
+        [listing(token="next"), failure(500, "etcd is down")],
+        [reply(200, OTHER_LIST)],
+        [reply(200, OTHER_LIST | {"kind": "VolumeList", "items": None})],
+    ],
+    ids=["forbidden", "no CRD", "invalid selector", "half a list", "resource of another kind", "no items"],
+)
+def test_allow_empty_never_passes_an_error(source: Source, script: list) -> None:
+    source.script = script
+    assert source.evaluator(volumes(allow_empty=True))().state is not State.PASSING
+
+
+@pytest.mark.parametrize("versions", [{}, {"example.org": ["v2"]}], ids=["no group", "other version"])
+def test_allow_empty_fails_if_the_api_is_not_served(source: Source, versions: dict) -> None:
+    source.versions, source.script = versions, [listing()]
+    assert source.evaluator(volumes(allow_empty=True))().state is State.FAILING
+
+
+def test_allow_empty_fails_for_a_missing_named_object(source: Source) -> None:
+    source.script = [reply(404, {"details": {"name": "a"}})]
+    assert source.evaluator(volumes(namespace="storage", name="a", allow_empty=True))().state is State.FAILING
+
+
+@pytest.mark.parametrize(
+    ("answer", "state"),
+    [
+        (reply(200, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "storage"}}), State.PASSING),
+        (reply(404, {"details": {"name": "storage"}}), State.FAILING),
+        (failure(403, "forbidden"), State.UNKNOWN),
+    ],
+    ids=["exists", "misspelled", "forbidden"],
+)
+def test_allow_empty_requires_the_namespace_to_exist(source: Source, answer: bytes, state: State) -> None:
+    source.script = [listing(), answer]
+    outcome = source.evaluator(volumes(namespace="storage", allow_empty=True))()
+    assert (outcome.state, "storage" in outcome.seen) == (state, True)
+    assert source.seen[1].path == "/api/v1/namespaces/storage"
+
+
 @pytest.mark.thorough
 def test_a_timeout_never_passes(source: Source) -> None:
     source.script = [source.hold]

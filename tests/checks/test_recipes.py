@@ -25,6 +25,10 @@ STATUSES = {  # name -> healthy, unhealthy
         [{"conditions": [{"type": "Ready", "status": "True"}]}],
         [{"conditions": [{"type": "Ready", "status": "Unknown"}, {"type": "DiskPressure", "status": "True"}]}],
     ),
+    "no-restore": (
+        [{"phase": "Completed"}, {"phase": "Failed"}],
+        [{"phase": "New"}, {"phase": "InProgress"}, {"phase": "WaitingForPluginOperations"}],
+    ),
     "ceph": (
         [ceph("HEALTH_OK")],
         [ceph("HEALTH_WARN"), ceph("HEALTH_ERR"), ceph("HEALTH_OK", "11:50:00"), {"phase": "Progressing"}],

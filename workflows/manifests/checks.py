@@ -16,13 +16,15 @@ def secrets(site: Site) -> list[str]:
 
 
 def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
-    """Return namespace -> rules: `get` on a named object, otherwise `list`."""
+    """Return namespace -> rules: `get` on a named object, otherwise `list`. `allowEmpty` also reads the Namespace."""
     found: dict[str, dict[Rule, None]] = {}
     for namespace, check in _all(site):
         if isinstance(source := check.source, ObjectCheck) and not source.secret:
             verb, names = ("get", (source.name,)) if source.name else ("list", ())
             rule = Rule(source.api_version.rpartition("/")[0], (source.resource,), (verb,), names)
             found.setdefault(source.namespace or namespace, {})[rule] = None
+            if source.allow_empty and source.namespace:
+                found[source.namespace][Rule("", ("namespaces",), ("get",), (source.namespace,))] = None
     return {namespace: tuple(each) for namespace, each in found.items()}
 
 

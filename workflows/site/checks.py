@@ -55,7 +55,7 @@ _Text = Annotated[str, Field(pattern=NOT_BLANK), AfterValidator(_short)]
 
 
 class Objects(Part):
-    """Kubernetes objects. The check passes if at least one is selected and the expression is true for all."""
+    """Kubernetes objects. The check passes if the expression is true for all selected ones."""
 
     cluster: Annotated[str, Field(pattern=CHECKED_CLUSTER)] = "workload"
     """The cluster that holds the objects: `workload` or `management`."""
@@ -75,11 +75,18 @@ class Objects(Part):
     """CEL expression over `object` and `now` that returns a boolean."""
     secret: Name = KUBECONFIGS
     """Secret in `argo.namespace`. Its key `<namespace>.<cluster>` holds the workload cluster's read-only kubeconfig."""
+    allow_empty: bool = False
+    """Pass if no object is selected. The kind and `namespace` must exist. Not allowed with `name`."""
 
     @model_validator(mode="after")
     def _is_consistent(self) -> "Objects":
         if self.name and self.selector:
             raise ValueError("name and selector exclude each other")
+        if self.name and self.allow_empty:
+            raise ValueError(
+                "name and allowEmpty exclude each other, because a misspelled name would always pass; "
+                "remove name and test object.metadata.name in the expression"
+            )
         if self.cluster == "management" and "secret" in self.model_fields_set:
             raise ValueError("secret is for a workload cluster; the management cluster is read with exported RBAC")
         self.spec()  # refuses Secrets
@@ -95,6 +102,7 @@ class Objects(Part):
             name=self.name or "",
             selector=self.selector or "",
             secret=self.secret if self.cluster == "workload" else "",
+            allow_empty=self.allow_empty,
         )
 
 
