@@ -14,7 +14,7 @@ from tests.checks.sources import KEY, Source, b64, listing, volume
 from tests.cli.conftest import ROOT
 from tests.cli.fakeapi import kubeconfig
 from tests.cli.installation import Installation
-from tests.kube.api.faulty import failure
+from tests.kube.api.faulty import Faulty, failure, reply
 from workflows.cli import app
 from workflows.site import load
 
@@ -71,6 +71,17 @@ def test_only_a_pass_is_reported_as_one(
     rows = [row["result"] for row in json.loads(done.stdout)["checks"] if row["check"] == "health-checks"]
     assert (rows, done.exit_code) == ([result], code)
     assert [each["level"] for each in planned()] == [level]
+
+
+@pytest.mark.parametrize(
+    ("query", "results"), [('absent(ALERTS{alertname="X"})', ["good", "unknown"]), ("healthy", ["good"])]
+)
+def test_doctor_warns_about_a_query_on_alerts(cluster: Installation, query: str, results: list[str]) -> None:
+    with closing(Faulty()) as server:
+        server.script = [reply(200, {"status": "success", "data": {"resultType": "scalar", "result": [1.5, "1"]}})]
+        configure({"prometheus": {"url": server.url, "query": query}})
+        rows = json.loads(cli("doctor", "-o", "json").stdout)["checks"]
+    assert [row["result"] for row in rows if row["check"] == "health-checks"] == results
 
 
 def test_plan_contacts_no_url_that_is_not_applied(source: Source, cluster: Installation) -> None:

@@ -1,10 +1,12 @@
 """The `checks` of the config file, evaluated once."""
 
+import re
 from collections.abc import Iterator
 
+from guards.check_specs import PrometheusCheck
 from guards.checks.outcome import State
 from workflows.doctor.facts import Facts
-from workflows.doctor.rows import Mark, Row, good
+from workflows.doctor.rows import Mark, Row, good, unknown
 
 MARKS = {State.PASSING: Mark.GOOD, State.FAILING: Mark.BAD, State.UNKNOWN: Mark.UNKNOWN}
 
@@ -12,5 +14,8 @@ MARKS = {State.PASSING: Mark.GOOD, State.FAILING: Mark.BAD, State.UNKNOWN: Mark.
 def checks(facts: Facts) -> Iterator[Row]:
     for each in facts.health_checks:
         yield Row(MARKS[each.outcome.state], f"{each.namespace}/{each.cluster}: {each.text}")
+        if isinstance(source := each.check.source, PrometheusCheck) and re.search(r"\bALERTS\b", source.query):
+            seen = f"check {each.check} queries ALERTS, so it can pass while an alert is pending or its rule is missing"
+            yield unknown(f"{each.namespace}/{each.cluster}: {seen}; query the alert's metric (docs/checks.md)")
     if not facts.health_checks:
         yield good("not needed: no checks are configured")
