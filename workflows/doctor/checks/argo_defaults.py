@@ -32,6 +32,10 @@ _QUEUES = "can queue a run behind other Workflows; in watch mode machines then m
 _NO_START = "prevents any step from starting"
 _WRONG_STATUS = "can see workflow.status Succeeded for a failed run, because the exit handler decides the outcome"
 _UPLOADS = "makes a step fail while the artifact repository is unavailable"
+_SECURE = (
+    "is Secure, so a change of the WorkflowTemplate ends every active or suspended run as Error, without a report; "
+    "use Strict, or stop the runs before each sync (docs/argo-settings.md)"
+)
 _NOT_EVALUATED = "changes the steps; doctor does not evaluate its effect"
 
 Effect = tuple[Mark, str, str]
@@ -82,6 +86,9 @@ def _of_controller(controller: Controller) -> Iterator[Effect]:
             yield Mark.UNKNOWN, name, _QUEUES
     if controller.section("artifactRepository").get("archiveLogs"):
         yield Mark.UNKNOWN, "artifactRepository.archiveLogs", _UPLOADS
+    restrictions = {str(key).lower(): value for key, value in controller.section("workflowRestrictions").items()}
+    if restrictions.get("templatereferencing") == "Secure":
+        yield Mark.UNKNOWN, "workflowRestrictions.templateReferencing", _SECURE
 
 
 def _of_workflow_defaults(spec: Object, template: Object) -> Iterator[Effect]:
