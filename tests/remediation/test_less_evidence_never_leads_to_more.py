@@ -183,10 +183,33 @@ def leads_to(world: Stuck) -> int:
     return RANK[order.rung.action if order else None]
 
 
+NEVER_REQUIRED = {
+    *("0: no etcd row", "0: etcd silent", "0: no leader"),  # quorum is proven by the peers
+    *(f"{n}: no host names" for n in range(3)),  # the Node name identifies a machine
+    *("nothing seen before", "infrastructure of a neighbour"),
+}
+REQUIRED_FOR_QUORUM = {
+    *(f"{n}: {what}" for n in (1, 2) for what in ("no etcd row", "etcd silent", "no leader", "no list")),
+    *(f"{n}: {what}" for n in (1, 2) for what in ("a member less", "a name less", "no addresses")),
+    "no peer urls",
+}
+REQUIRED_FOR_DELETE = {"up to date unknown", "infrastructure not ready"}
+
+
+def is_required(name: str, scope: Scope, action: Action) -> bool:
+    """Evidence that is in none of the three sets is required for every action."""
+    if name in REQUIRED_FOR_QUORUM:
+        return scope is Scope.CONTROL_PLANE
+    if name in REQUIRED_FOR_DELETE:
+        return action is Action.DELETE
+    return name not in NEVER_REQUIRED
+
+
 @pytest.mark.parametrize("name", LESS)
 @pytest.mark.parametrize("kind", WELL, ids=str)
-def test_one_piece_less_never_leads_to_more(kind: tuple[Scope, Action], name: str) -> None:
-    assert leads_to(LESS[name](WELL[kind])) <= leads_to(WELL[kind])
+def test_missing_evidence_blocks_the_actions_that_require_it(kind: tuple[Scope, Action], name: str) -> None:
+    order = LESS[name](WELL[kind]).order()
+    assert (order.rung.action if order else None) == (None if is_required(name, *kind) else kind[1])
 
 
 @pytest.mark.thorough
@@ -216,13 +239,17 @@ def test_what_the_objections_allow_the_last_check_allows(kind: tuple[Scope, Acti
         assert world.violated(order.rung) == ""
 
 
-@pytest.mark.parametrize("name", sorted({**LESS, **OTHER}.keys() - {"no budget"}))
-@pytest.mark.parametrize("kind", WELL, ids=str)
-def test_also_at_the_look_of_an_act_with_what_was_remembered_before_it(kind: tuple[Scope, Action], name: str) -> None:
-    """The look right before the call has not been folded into the memory; of the target it must be the same."""
-    well, now = WELL[kind], changed(WELL[kind], [name])
-    if now.target == well.target and not now.against(rung(kind[1]), well.memory):
-        assert now.violated(rung(kind[1]), well.memory) == ""
+@pytest.mark.parametrize("action", Action)
+@pytest.mark.parametrize(("scope", "allowed"), [(Scope.CONTROL_PLANE, 16), (Scope.WORKERS, 38)])
+def test_invariants_allow_what_the_rules_allow_at_the_final_poll(scope: Scope, allowed: int, action: Action) -> None:
+    """The poll right before the call is not yet part of the memory, and must show an unchanged target."""
+    well, violations = WELL[scope, action], {}
+    for name in sorted({**LESS, **OTHER}.keys() - {"no budget"}):
+        now = changed(well, [name])
+        if now.target == well.target and not now.against(rung(action), well.memory):
+            violations[name] = now.violated(rung(action), well.memory)
+    assert {name: text for name, text in violations.items() if text} == {}
+    assert len(violations) == allowed, sorted(violations)
 
 
 @pytest.mark.thorough
