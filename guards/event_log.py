@@ -5,7 +5,16 @@ from dataclasses import fields, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from guards.core.history import Dropped, Ended, Event, MachineChanged, PermitChanged, Reported, Waiting
+from guards.core.history import (
+    Dropped,
+    Ended,
+    Event,
+    MachineChanged,
+    PermitChanged,
+    ReplacementChanged,
+    Reported,
+    Waiting,
+)
 from guards.text import all_or_none, cut, printable
 from guards.timeline import Excerpt
 
@@ -13,7 +22,7 @@ OUTPUT = "events"
 FINAL, RETRIED = 64 * 1024, 12 * 1024
 """Bytes, without the `end` event. A step has one final attempt, but Argo keeps up to 50 retried ones too."""
 
-SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChanged.type: 2}
+SHARES = {MachineChanged.type: 7, Waiting.type: 3, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 1}
 """Sixteenths of the limit. A flood of one type cannot displace the others."""
 TEXT_LIMITS = {Waiting.type: 200, Reported.type: 800, Ended.type: 8_192}
 COMMANDS_LIMIT = 32 * 1024

@@ -1,36 +1,40 @@
 """Carry out the gate's plan: revoke at once, grant only with fresh lists, a live gate and the Lease."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from guards.core.gate import commands
 from guards.core.gate.accounting import gate_of, outstanding, unpermitted
 from guards.core.gate.findings import summary
-from guards.core.gate.plan import wanted
-from guards.core.gate.transitions import granted, narrowed, revoked
+from guards.core.gate.plan import current_sets, plan, wanted
+from guards.core.gate.records import records
+from guards.core.gate.transitions import granted, narrowed, replacement_events, revoked
 from guards.core.history import PermitChanged
 from guards.core.look import Look
 from guards.core.permits import Gate, Permit
+from guards.core.replacements import Records
 from guards.core.rollout.brake import pause_commands
 from guards.core.verdict import Finding, Verdict
 from guards.core.wording import few
 from guards.exits import Exit
 from guards.journal import Journal
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.workflow import why_not_running
+from guards.kube.argo.workflow import is_suspended, why_not_running
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.kube.errors import Conflict, Forbidden, KubeError
+from guards.kube.lease.attention import publish_attention
 from guards.kube.lease.fence import Fence, Lost, Unreadable
-from guards.kube.permits import is_current, probe, read_gate, write_permits
+from guards.kube.permits import is_stored, probe, read_gate, write_gate
 from guards.kube.ports import Clock, ManagementCluster
 from guards.lease_session import OUTCOME_RETRY, OUTCOME_TIMEOUT, LeaseSession
 from guards.parameters import Parameters
 
 FRESH = timedelta(seconds=10)
 """Older lists grant nothing."""
+LAST_RESULT = "last result: "
 RETRY_FIRST, RETRY_LONGEST = timedelta(seconds=1), timedelta(minutes=1)
 """After a failed write or probe the delay doubles from the first to the second."""
 
@@ -50,7 +54,20 @@ class Gatekeeper:
     _retry_at: datetime | None = None
     _delay: timedelta = RETRY_FIRST
     _problem: str = ""
+    _attention: list[datetime | None] = field(default_factory=list)
+    """The value that this pod has published last, if any."""
     _unpermitted: set[str] = field(default_factory=set)
+
+    def with_workflow(self, look: Look) -> Look:
+        """Note whether the Workflow is suspended in Argo. If it cannot be read, the last answer stands."""
+        known, parameters = look.memory.workflow, look.parameters
+        if not (known.suspended or plan(look)):
+            return look
+        with suppress(KubeError):
+            now = is_suspended(self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))
+            if now != known.suspended:
+                return replace(look, memory=replace(look.memory, workflow=replace(known, suspended=now)))
+        return look
 
     def after_look(self, look: Look, verdict: Verdict) -> Verdict:
         """Bring the permits in line with this poll, and return the verdict with what came of it."""
@@ -62,7 +79,9 @@ class Gatekeeper:
             return replace(verdict, exit=Exit.REFUSED, sentence=str(Finding("fence", text)))
         if why := self.session.why_not:
             return _waiting(verdict, Finding("fence", f"no permit is granted: {why}"), self.session.renew_every)
-        if self._reconcile(look):
+        relist = self._reconcile(look)
+        self._publish_attention(look.memory.held_since)
+        if relist:
             return replace(verdict, relist=True, look_within=timedelta(0))
         if self._retry_at is not None:
             return _waiting(verdict, Finding("gate", f"no permit is granted: {self._problem}"), self._delay)
@@ -72,24 +91,32 @@ class Gatekeeper:
         """Write at most once. Return True if a permit waits only for fresh lists."""
         permits, active = wanted(look, self.session.step), set(outstanding(look.snapshot))
         lacking, gate = not active.issuperset(permits), gate_of(look.snapshot)
+        sets = current_sets(look, permits)
         due = self._retry_at is None or look.now >= self._retry_at
         with self._retried():
             if active.difference(permits):
-                self._write(look, narrowed(look, permits))
+                self._write(look, narrowed(look, permits), sets)
                 return lacking
             if not due:
                 return False
             if (look.snapshot.whole or self._problem) and (why := _probe(self.cluster, gate, look.parameters)):
                 raise Withheld(f"{why}; next: {commands.DOCTOR}")
+            # The spec is fixed before the lists are read, so that no commit can slip in between them and the permit.
+            if lacking and sets != gate.current_sets:
+                self._write(look, gate.permits, sets)
+                return True
             if lacking and not look.snapshot.whole:
                 return True
             if lacking:
                 self._require_running()
-                self._write(look, granted(look, permits))
-            elif not gate.missing and not is_current(gate, _run(look.parameters), summary(look)):
-                self._write(look, gate.permits)
+            if not gate.missing:
+                self._write(look, granted(look, permits) if lacking else gate.permits, sets)
             self._retry_at, self._delay, self._problem = None, RETRY_FIRST, ""
         return False
+
+    def _publish_attention(self, since: datetime | None) -> None:
+        if self._attention != [since] and _attend(self.cluster, self.session.parameters, since):
+            self._attention = [since]
 
     @contextmanager
     def _retried(self) -> Iterator[None]:
@@ -107,8 +134,14 @@ class Gatekeeper:
         if why := why_not_running(workflow, parameters, str(self.session.step)):
             raise Withheld(why)
 
-    def _write(self, look: Look, permits: tuple[Permit, ...]) -> None:
+    def _write(self, look: Look, permits: tuple[Permit, ...], sets: Mapping[str, str]) -> None:
         gate = gate_of(look.snapshot)
+        new = replace(gate, permits=permits, current_sets=sets, run=_run(look.parameters), message=summary(look))
+        # A permit's record is stored in the same write.
+        then = look if permits == gate.permits else replace(look, snapshot=replace(look.snapshot, gate=new))
+        new = replace(new, records=records(then))
+        if is_stored(new):
+            return
         # A Machine that was updated in place can get an equal permit again, so the time of the grant counts too.
         before, after = ({(p, p.granted_at) for p in each if p.revoked_at is None} for each in (gate.permits, permits))
         alone = self.session.fence.confirm()
@@ -116,7 +149,8 @@ class Gatekeeper:
             raise Withheld("another process of this run has just written the Lease")
         if after - before and self.clock.now() - look.now > FRESH:
             raise Withheld("the API server answers too slowly for current lists")
-        write_permits(self.cluster, gate, permits, _run(look.parameters), summary(look))
+        write_gate(self.cluster, new)
+        self._record_replacements(look, new.records)
         for permit in permits:
             if ((entry := (permit, permit.granted_at)) in before) != (entry in after):
                 self._record(look, permit, granted=entry in after)
@@ -124,6 +158,10 @@ class Gatekeeper:
     def _record(self, look: Look, permit: Permit, *, granted: bool) -> None:
         event = PermitChanged(look.now, granted, permit.kind, permit.name, permit.floor)
         self.journal.line(look.now, event.finding, event)
+
+    def _record_replacements(self, look: Look, after: Records) -> None:
+        for event in replacement_events(look, gate_of(look.snapshot).records, after):
+            self.journal.line(look.now, event.finding, event)
 
     def finish(self, look: Look, verdict: Verdict) -> Verdict:
         """Revoke at the end of the step, and add to its status message whether the gate still holds."""
@@ -133,8 +171,12 @@ class Gatekeeper:
         if failed and (why := why_not_live(self.cluster, self.clock, look.parameters, tries=2)):
             notes.append(Finding("gate", why))
         sentence = "; ".join([verdict.sentence.rstrip("."), *map(str, notes)]) if notes else verdict.sentence
-        not_revoked = revoke_all(self.cluster, self.clock, look.parameters, sentence, ended=not verdict.suspension)
+        ended = not verdict.suspension
+        message = f"{LAST_RESULT}{sentence}" if ended else sentence
+        not_revoked = _revoke(self.cluster, self.clock, look.parameters, message, look)
         if self.session.fence.held and not not_revoked:
+            self._record_replacements(look, records(look))
+            self._publish_attention(None if ended else look.memory.held_since)
             for permit in outstanding(look.snapshot):
                 self._record(look, permit, granted=False)
         sentence += not_revoked
@@ -149,6 +191,15 @@ def _waiting(verdict: Verdict, finding: Finding, at_most: timedelta) -> Verdict:
 
 def _run(parameters: Parameters) -> str:
     return f"{parameters.workflow_namespace}/{parameters.workflow_name}"
+
+
+def _attend(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> bool:
+    """Return False if it is worth another try. An alert that cannot be raised must not hold the rollout."""
+    try:
+        publish_attention(cluster, parameters, since)
+    except KubeError as error:
+        return isinstance(error, Forbidden)
+    return True
 
 
 def _probe(cluster: ManagementCluster, gate: Gate, parameters: Parameters) -> str | None:
@@ -171,17 +222,27 @@ def why_not_live(cluster: ManagementCluster, clock: Clock, parameters: Parameter
     return why
 
 
-def revoke_all(
-    cluster: ManagementCluster, clock: Clock, parameters: Parameters, message: str, *, ended: bool = True
-) -> str:
-    """Revoke this run's permits, or a dead run's. Return a suffix for the status message if that failed."""
+def revoke_all(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: str) -> str:
+    """Close the gate at the end of a run. Return a suffix for the status message if that failed."""
+    return _revoke(cluster, clock, parameters, f"{LAST_RESULT}{result}", None)
+
+
+def _revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, message: str, last: Look | None) -> str:
+    """Revoke this run's permits, or a dead run's.
+
+    `last`: the step's last poll. Its records are stored too, unless somebody has changed them since.
+    """
     until, fence = clock.now() + OUTCOME_TIMEOUT, Fence(cluster, clock, parameters)
     while True:
         try:
             gate = read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name)
             if not gate.missing and (fence.is_ours() or _inherits(fence, gate)):
+                if last and gate.records.roster and gate.records == gate_of(last.snapshot).records:
+                    gate = replace(gate, records=records(last))
                 permits = revoked(gate.permits, clock.now() + clock.server_ahead())
-                write_permits(cluster, gate, permits, _run(parameters), f"last result: {message}" if ended else message)
+                write_gate(cluster, replace(gate, permits=permits, current_sets={}, run=_run(parameters), message=message))
+                if last is None:
+                    _attend(cluster, parameters, None)
         except (KubeError, Unreadable, Withheld) as error:
             if clock.now() >= until or isinstance(error, Forbidden | Unreadable):
                 return f"; permits could not be revoked, so one more machine may go: {error}"
@@ -192,7 +253,7 @@ def revoke_all(
 
 def _inherits(fence: Fence, gate: Gate) -> bool:
     """Take the Lease over if a dead run has left permits. Raises Withheld while the Lease has not expired."""
-    if all(permit.revoked_at for permit in gate.permits) or fence.peek()[1]:
+    if (all(permit.revoked_at for permit in gate.permits) and not gate.current_sets) or fence.peek()[1]:
         return False
     why = fence.acquire(first_pod=False)
     if why and not fence.lost:

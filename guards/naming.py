@@ -11,6 +11,9 @@ RUN_KEPT = timedelta(days=7)
 RUN_DEADLINE = "48h"
 """The default of `argo.deadline`: Argo fails a run that takes longer."""
 
+PATIENCE = timedelta(minutes=55)
+"""A wait that may never end by itself is brought to a person's attention after this long."""
+
 INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
 """A controller handles only the objects whose label equals its `instanceID`, or that lack it if it has none."""
 
@@ -48,6 +51,8 @@ GATE_LABEL, GATE_DISABLED = f"{MARK}gate", "disabled"
 """The Namespace label and value that exclude a namespace from the admission policy."""
 GATE_LIVE = "capi-rollout gate is live at resourceVersion "
 """The policy rejects a probe with this text, the resourceVersion of its cached RolloutPermit, and a full stop."""
+GATES_SPEC = " It ties each permit to a spec."
+"""Follows that text in every policy that knows `status.currentSets`."""
 GATES_DELETE = " It gates the DELETE of the control-plane provider."
 """Follows that text for a cluster whose provider needs it."""
 
@@ -75,6 +80,11 @@ def settings_name(namespace: str, cluster: str) -> str:
 def lease_name(cluster: str) -> str:
     """Of the Lease in the Cluster's namespace, so that every installation that watches this Cluster meets the same."""
     return f"capi-rollout-{cluster}"
+
+
+def attention_lease_name(cluster: str) -> str:
+    """Return the name of the Lease whose `renewTime` tells since when a Cluster's run may need a person."""
+    return f"capi-rollout.attention.{cluster}"
 
 
 def talosconfig_key(namespace: str, cluster: str) -> str:

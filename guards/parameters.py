@@ -234,6 +234,11 @@ class Parameters(BaseModel):
         "false", description="Allow a two-machine control plane. etcd cannot tolerate a failure during the rollout."
     )
     allow_talos_admin: Switch = _knob("false", description="Accept an os:admin Talos credential.")
+    repair_after: Period = _knob(
+        "10m",
+        description="Enforce mode: how long a Node must not be Ready before its machine counts as broken. "
+        "Choose more than a reboot takes.",
+    )
 
     site_values: str = _knob(
         "",
@@ -261,6 +266,11 @@ class Parameters(BaseModel):
     worker_order: PoolNames = _knob(
         "",
         description="Enforce mode: comma-separated MachineDeployments in rollout order. Others follow by name.",
+        json_schema_extra={"own": True},
+    )
+    exempt: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
+        "",
+        description="Comma-separated pools that are not gated: control-plane, or workers/NAME.",
         json_schema_extra={"own": True},
     )
     canary: CanaryText = _knob(

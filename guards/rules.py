@@ -17,6 +17,7 @@ RuleId = Literal[
     "soak", "no-window",
     "check",
     "approval",
+    "replacement", "scale-down", "suspended", "R-data", "R-successor",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not documented below."""
 
@@ -58,7 +59,10 @@ REFUSALS = {
         "MachineDeployment it is resolved against replicas"
     ),
     "max-unavailable": "`maxUnavailable` of a MachineDeployment does not resolve to 1",
-    "strategy": "a pool with machines to replace uses OnDelete, or a rolling pool's strategy changes during the run",
+    "strategy": (
+        "a pool with machines to replace uses OnDelete (enforce mode accepts that for workers), or a rolling pool's "
+        "strategy changes during the run"
+    ),
     "control-plane-size": (
         "the control plane has one machine (the rollout never progresses) or two (etcd cannot tolerate a failure; see "
         "`allowTwoControlPlanes`)"
@@ -126,6 +130,11 @@ OBJECTIONS = {
     "R-hook": (
         "delete only, community Talos provider: the Machine lacks the etcd hook, or the hook is at work on a peer"
     ),
+    "R-data": (
+        "delete only, enforce mode: another replacement is open, or a health check does not pass and may not be "
+        "skipped for a repair"
+    ),
+    "R-successor": "delete only, enforce mode: Cluster API would not create a successor now",
     "R-withheld": (
         "the final check failed: the machine changed, the Lease was lost, the Workflow is not running, or a call failed"
     ),
@@ -169,6 +178,8 @@ GATE = {
     "budget": "the budget is used by an unavailable machine, a permit, or a pool that comes first",
     "unknown": "a Machine's status is stale, or the workload cluster is unreachable",
     "scope": "the pool is outside this run's scope and stays held",
+    "replacement": "a replacement is open; with a soak time or a check, it holds the next machine of every pool",
+    "suspended": "somebody has suspended the Workflow in Argo",
     "soak": "the last replacement has not been available for the soak time yet",
     "check": "a health check does not pass, or has not passed for `stableFor` yet",
     "approval": "the run is suspended until a person approves the spec",
@@ -181,7 +192,11 @@ GATE = {
     "new-run": "only another run may permit the next removal; exits with code 3",
     "version-skew": "Cluster API would not create the replacement worker; exits with code 3",
     "no-window": "no maintenance window is long enough for one replacement; exits with code 3",
-    "cycle": "under a shared budget, a missing worker and the control plane wait for each other; exits with code 3",
+    "cycle": (
+        "a missing worker and the control plane's upgrade wait for each other: through a failing check (pages at "
+        "once), or through a shared budget (exits with code 3)"
+    ),
+    "scale-down": "one write would remove more machines than may be open at a time; exits with code 3",
 }
 """Rule -> its meaning in enforce mode."""
 

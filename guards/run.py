@@ -12,7 +12,7 @@ from guards.core.rollout.changes import Observed, changes, observe
 from guards.core.rollout.decide import decide
 from guards.core.rollout.fold import advance
 from guards.core.rollout.news import waiting
-from guards.core.rollout.waiting import confirmed, with_waits
+from guards.core.rollout.waiting import with_waits
 from guards.core.verdict import Result, Verdict
 from guards.durations import format_duration
 from guards.exits import Exit
@@ -129,7 +129,7 @@ def supervise(
         look = advance(memory, snapshot, poller.observer.parameters)
         if look.memory.progress != memory.progress:
             poller.observer.pace.forgive()
-        look = with_waits(look, scope)
+        look = with_waits(gatekeeper.with_workflow(look) if gatekeeper else look, scope)
         before, recorded = recorded, observe(look)
         poller.journal.record(changes(look.now, before, recorded), look.memory.replaced, look.memory.updated_machines)
         verdict = decide(look, scope)
@@ -161,7 +161,6 @@ def _end(verdict: Verdict, session: Session, look: Look, notifier: Notifier | No
         session.suspend(look, wait)
         left = wait.until - look.snapshot.server_time if wait.until else None
         return replace(result, suspension=wait, resume_in=left)
-    look = confirmed(look, session.step) if result.exit is Exit.DONE else look
     result = replace(result, sentence=sentence + session.finish(look, result))
     if notifier is not None:
         notifier.end(look, result)

@@ -30,7 +30,7 @@ from guards.kube.api.permissions import (
     used_kinds,
 )
 from guards.kube.argo import suspensions, timelines
-from guards.kube.argo.workflow import result_of_run, retried
+from guards.kube.argo.workflow import nodes_of, queue_nodes, result_of_run, retried
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.events import announce_end
 from guards.kube.capi.observe import Observer
@@ -280,11 +280,16 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
 
 def _workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
     """Approvals exist only as resumed nodes of the run's own Workflow, which no pod may write."""
-    if not (parameters.enforce and parameters.workflow_uid and (parameters.canary or parameters.windows)):
+    if not (
+        parameters.enforce
+        and parameters.workflow_uid
+        and (parameters.canary or parameters.windows or parameters.checks)
+    ):
         return WorkflowState()
     namespace, name = parameters.workflow_namespace, parameters.workflow_name
     workflow = poller.reachable(lambda: environment.cluster.get(WORKFLOW, namespace, name))
-    return WorkflowState(suspensions.approved(workflow), suspensions.can_suspend(workflow))
+    has_slot = bool(queue_nodes(nodes_of(workflow)))
+    return WorkflowState(suspensions.approved(workflow), suspensions.can_suspend(workflow), has_slot=has_slot)
 
 
 def _stored_result(environment: Environment, parameters: Parameters, scope: Scope, ledger: Ledger) -> Result | None:

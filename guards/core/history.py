@@ -90,6 +90,25 @@ class PermitChanged:
 
 
 @dataclass(frozen=True, slots=True)
+class ReplacementChanged:
+    """Enforce mode saw a machine depart, or closed its replacement."""
+
+    type: ClassVar[str] = "replacement"
+    at: datetime
+    open: bool
+    name: str
+    pool: str
+    cause: str
+    successor: str = ""
+
+    @property
+    def finding(self) -> Finding:
+        by = f" by {self.successor}" if self.successor not in ("", self.name) else ""
+        state = f"opened ({self.cause})" if self.open else "closed"
+        return Finding("replacement", f"{state}: replacement of {self.name}{by}")
+
+
+@dataclass(frozen=True, slots=True)
 class Dropped:
     """Events of one type were dropped from this time on to keep the output within its limit."""
 
@@ -116,4 +135,4 @@ class Ended:
     """The same for machines that were updated in place; None if there are none."""
 
 
-Event = Started | MachineChanged | Waiting | Reported | PermitChanged | Dropped | Ended
+Event = Started | MachineChanged | Waiting | Reported | PermitChanged | ReplacementChanged | Dropped | Ended

@@ -20,8 +20,8 @@ def suspended(memory: Memory, wait: Wait, now: datetime) -> Memory:
     """Keep what identifies the run and its counters. The pod after a suspension judges the machines afresh."""
     kept = (
         "started_at", "cluster_uid", "restored", "forgetful", "pinned", "waits", "waiting_since", "waited", "told",
-        "conditions_met_at", "replaced", "updated_machines", "update_seen_at", "sizes", "arriving", "most_down",
-        "replacement_times", "unconfirmed",
+        "held_since", "replaced", "updated_machines", "update_seen_at", "sizes", "arriving", "most_down",
+        "replacement_times", "passed", "control_plane_size",
     )  # fmt: skip
     carried = {name: getattr(memory, name) for name in kept}
     return Memory(**carried, suspensions=memory.suspensions + 1, suspended_until=wait.until or now + UNANSWERED)

@@ -64,10 +64,11 @@ class Look(Facts):
 
     @cached_property
     def parked(self) -> tuple[Pool, ...]:
-        """Paused MachineDeployments that the run need not wait for yet: they have no work, or another pool has."""
+        """MachineDeployments that cannot roll, and that the run need not wait for yet: another pool has work."""
         busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
-        others_go_on = not all(map(is_paused, busy))
-        workers = (pool for pool in self.pools if pool.scope is Scope.WORKERS and is_paused(pool))
+        stuck = [pool for pool in self.pools if is_paused(pool) or pool.wrong_strategy]
+        others_go_on = any(pool not in stuck for pool in busy)
+        workers = (pool for pool in stuck if pool.scope is Scope.WORKERS)
         return tuple(pool for pool in workers if others_go_on or pool not in busy)
 
     @cached_property

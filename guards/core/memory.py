@@ -120,11 +120,15 @@ class Pin:
 
 @dataclass(frozen=True, slots=True)
 class WorkflowState:
-    """What the run's own Workflow shows when a pod starts."""
+    """What the run's own Workflow shows."""
 
     approved: frozenset[str] = frozenset()
     """The stops that a person has resumed."""
     can_suspend: bool = True
+    suspended: bool = False
+    """Somebody has used Argo's Suspend. Unlike the other fields, this is read at each poll."""
+    has_slot: bool = False
+    """The run holds a slot of `maxConcurrentClusters`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,12 +195,16 @@ class Memory:
     waited: timedelta = lasting(default=timedelta(0))
     """The total of such periods that have ended."""
     unconfirmed: frozenset[str] = lasting(default=frozenset())
-    """UIDs of the pools whose last soak time and checks are still to come. The next run takes these over."""
+    """UIDs of the pools in which a release without replacement records left a soak time or checks pending."""
+    held_since: datetime | None = lasting(server_time=True, default=None)
+    """Since when there has been a wait that may need a person (guards.core.rollout.attention)."""
+    passed: Mapping[str, tuple[datetime, datetime]] = lasting(moves=True, server_time=True, default_factory=dict)
+    """Check with `skipForRepair` -> the start and the end of its latest row of passes."""
     suspensions: int = lasting(default=0)
     suspended_until: datetime | None = lasting(server_time=True, default=None)
     """Set while the run is suspended: when its next pod is due."""
-    conditions_met_at: Mapping[str, datetime | None] = lasting(server_time=True, default_factory=dict)
-    """Pool UID -> when its replacements last began to meet `requiredConditions`; None while one does not."""
+    control_plane_size: int = lasting(default=0)
+    """The most machines seen in a control plane of an unsupported kind."""
     workflow: WorkflowState = passing(default=WorkflowState())
     replacing_since: Mapping[str, datetime] = lasting(server_time=True, default_factory=dict)
     """Pool UID -> when the machine departed whose replacement is awaited."""

@@ -67,6 +67,13 @@ class MachineFacts:
     """The bootstrap provider has not generated its configuration yet."""
     cause: str = ""
     """What Cluster API reports about the first of bootstrap data, infrastructure and Ready that is missing."""
+    node_ready: Ready = Ready.UNKNOWN
+    """The Node's own Ready condition, without pressure and readiness gates."""
+    node_ready_since: datetime | None = None
+    has_host: bool = True
+    """It has a providerID, an address or provisioned infrastructure, so a Node may be running on it."""
+    never_available: bool = False
+    """Its Available condition has been False since before it had bootstrap data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -107,6 +114,8 @@ class MachineSet:
     outdated: bool
     moves: bool = False
     """It shrinks by moving Machines to the current set, which updates them in place."""
+    ready: int | None = None
+    """`status.readyReplicas`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,6 +197,12 @@ class Pool:
     """Control plane: Machines that its provider replaces for a MachineHealthCheck, which needs no permit."""
     joins_with_kubeadm: bool = False
     """MachineDeployment: its bootstrap template is a KubeadmConfigTemplate."""
+    exempt: bool = False
+    """Control plane: the config file exempts it from the gate."""
+    wrong_strategy: str = ""
+    """MachineDeployment in enforce mode: why its strategy gets no permit."""
+    left_to_delete: int = 0
+    """OnDelete MachineDeployment in enforce mode: its outdated machines, which the rules see as up to date."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
@@ -226,6 +241,10 @@ class ClusterFacts:
     failure_domains: tuple[str, ...] = ()
     """Those for control-plane machines, in the order of the status."""
     topology: Topology | None = None
+    remote_connection_since: datetime | None = None
+    control_plane_replicas: int | None = None
+    """The desired and the up-to-date replicas of the control plane, if the Cluster reports them."""
+    control_plane_up_to_date: int | None = None
 
     @property
     def hold(self) -> str | None:

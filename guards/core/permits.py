@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
+from guards.core.replacements import Records
+
 MACHINE, MACHINE_SET = "Machine", "MachineSet"
 
 
@@ -24,6 +26,8 @@ class Permit:
     """MachineSet only: the lowest `spec.replicas` that the write may set."""
     granted_at: datetime | None = field(default=None, compare=False)
     revoked_at: datetime | None = field(default=None, compare=False)
+    ready: int | None = None
+    """MachineSet only: its `status.readyReplicas`. A failure or a recovery changes which machine would go."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}" + ("" if self.floor is None else f" (down to {self.floor} replicas)")
@@ -59,5 +63,8 @@ class Gate:
     """`namespace/name` of the Workflow that wrote last."""
     missing: str = ""
     """Why the RolloutPermit does not exist; empty if it does."""
+    records: Records = field(default_factory=Records)
+    current_sets: Mapping[str, str] = field(default_factory=dict)
+    """MachineDeployment name -> its current MachineSet, which the policy keeps current while a permit is pending."""
     stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The API object, as the base of a compare-and-swap. No decision reads it."""

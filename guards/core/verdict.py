@@ -62,6 +62,8 @@ class Wait:
     """The held pool as `Kind name`. Set by `waits`, as is `before`."""
     before: str = ""
     """The held removal; empty after the pool's last one."""
+    urgent: bool = False
+    """A person is paged at once."""
 
     @property
     def text(self) -> str:

@@ -1,17 +1,18 @@
 """Read and write a Cluster's RolloutPermit, and prove that the admission policy uses it."""
 
-from collections.abc import Iterable
-from datetime import datetime
-
 from guards.core.permits import Gate, Override, Permit
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Invalid, NotFound, NotServed
 from guards.kube.fields import instant, items, mapping, required, text, whole
 from guards.kube.ports import ManagementCluster, Object
-from guards.naming import GATE_DISABLED, GATE_LABEL, GATE_LIVE, GATES_DELETE, permit_name
+from guards.kube.replacements import parse_records, record_fields, timestamp
+from guards.naming import GATE_DISABLED, GATE_LABEL, GATE_LIVE, GATES_DELETE, GATES_SPEC, permit_name
 from guards.text import printable
 
 MESSAGE_LIMIT = 1_000
+_PROBE = {"probe": True, "currentSets": {}}
+"""An older CRD rejects or prunes the second field, as it would the replacement records."""
+_OUTDATED = "is from an earlier release: export again, and apply gate-crd.yaml and gate-policy.yaml"
 
 
 def read_gate(cluster: ManagementCluster, namespace: str, cluster_name: str) -> Gate:
@@ -27,12 +28,14 @@ def read_gate(cluster: ManagementCluster, namespace: str, cluster_name: str) -> 
 
 def parse_gate(item: Object) -> Gate:
     """Parse a RolloutPermit. Raises Malformed."""
-    overrides = mapping(item, "status", "overrides")
+    overrides, current = mapping(item, "status", "overrides"), mapping(item, "status", "currentSets")
     return Gate(
         permits=tuple(map(_permit, items(item, "status", "permits"))),
         overrides=tuple(_override(target, mapping(overrides, target)) for target in overrides),
         message=text(item, "status", "message"),
         run=text(item, "status", "run"),
+        records=parse_records(item),
+        current_sets={name: text(current, name) for name in current},
         stored=item,
     )
 
@@ -46,6 +49,7 @@ def _permit(entry: Object) -> Permit:
         floor=whole(entry, "floor"),
         granted_at=instant(entry, "grantedAt"),
         revoked_at=instant(entry, "revokedAt"),
+        ready=whole(entry, "ready"),
     )
 
 
@@ -63,18 +67,25 @@ def _override(target: str, entry: Object) -> Override:
     )
 
 
-def write_permits(cluster: ManagementCluster, gate: Gate, permits: Iterable[Permit], run: str, message: str) -> Gate:
+def write_gate(cluster: ManagementCluster, gate: Gate) -> Gate:
     """Store the run's part of the status, if it differs. Raises Conflict if the object changed since it was read."""
-    fields = {"permits": list(map(permit_entry, permits)), "run": run, "message": printable(message, MESSAGE_LIMIT)}
-    body = with_status(gate, fields)
-    if body == gate.stored:
+    if is_stored(gate):
         return gate
+    body = _body(gate)
     return parse_gate(cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body))
 
 
-def is_current(gate: Gate, run: str, message: str) -> bool:
-    """Return whether the status already names this run and has this message."""
-    return (gate.run, gate.message) == (run, printable(message, MESSAGE_LIMIT))
+def is_stored(gate: Gate) -> bool:
+    """Return whether the object that the gate was read from already has this content."""
+    return _body(gate) == gate.stored
+
+
+def _body(gate: Gate) -> Object:
+    """Empty fields are left out, so that revoking also works with the CRD of an earlier release."""
+    fields = {"currentSets": dict(gate.current_sets), **record_fields(gate.records)}
+    body = with_status(gate, fields | {"permits": list(map(permit_entry, gate.permits)), "run": gate.run})
+    status = {key: value for key, value in body["status"].items() if value or key not in fields}
+    return body | {"status": status | {"message": printable(gate.message, MESSAGE_LIMIT)}}
 
 
 def permit_entry(permit: Permit) -> Object:
@@ -85,14 +96,11 @@ def permit_entry(permit: Permit) -> Object:
         "uid": permit.uid,
         "generation": permit.generation,
         "floor": permit.floor,
-        "grantedAt": _timestamp(permit.granted_at),
-        "revokedAt": _timestamp(permit.revoked_at),
+        "ready": permit.ready,
+        "grantedAt": timestamp(permit.granted_at),
+        "revokedAt": timestamp(permit.revoked_at),
     }
     return {key: value for key, value in entry.items() if value is not None}
-
-
-def _timestamp(at: datetime | None) -> str | None:
-    return f"{at:%Y-%m-%dT%H:%M:%SZ}" if at else None
 
 
 def with_status(gate: Gate, fields: Object) -> Object:
@@ -110,13 +118,17 @@ def probe(cluster: ManagementCluster, gate: Gate, *, deletes: bool = False) -> s
         return gate.missing
     namespace, version = (gate.stored["metadata"][key] for key in ("namespace", "resourceVersion"))
     try:
-        cluster.update_status(ROLLOUT_PERMIT, namespace, with_status(gate, {"probe": True}), dry_run=True)
+        cluster.update_status(ROLLOUT_PERMIT, namespace, with_status(gate, _PROBE), dry_run=True)
     except Invalid as error:
         if f"{GATE_LIVE}{version}." in str(error):
+            if GATES_SPEC not in str(error):
+                return f"the admission policy or the RolloutPermit CRD {_OUTDATED}"
             outdated = deletes and GATES_DELETE not in str(error)
             return "the admission policy was exported for another controlPlaneProvider" if outdated else None
         if GATE_LIVE in str(error):
             return "the admission policy sees an outdated copy of the RolloutPermit"
+        if "unknown field" in str(error):
+            return f"the RolloutPermit CRD {_OUTDATED}"
         return f"the admission policy cannot be evaluated ({error})"
     return (
         "no admission policy rejected the probe: the policy or its binding is missing, "

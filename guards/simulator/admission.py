@@ -7,7 +7,7 @@ from datetime import datetime
 
 from guards.kube.errors import Invalid
 from guards.kube.ports import Object
-from guards.simulator.records import MachineRecord, Record, SetRecord
+from guards.simulator.records import MachineRecord, Pool, Record, SetRecord
 
 ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
 ETCD_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
@@ -31,6 +31,8 @@ class Admission:
         self.bound = False
         self.gates_delete = False
         """The policy was exported for the community provider."""
+        self.exempt: set[str] = set()
+        """The names of the pools that the policy was exported without."""
         self.lag = 0.0
         """Seconds until admission sees a write to the RolloutPermit."""
         self.frozen: Revision | None = None
@@ -62,28 +64,41 @@ class Admission:
         """Whether the provider may delete this Machine."""
         return not (self.gates_delete and ETCD_HOOK in machine.annotations) or self.admits_leaving(machine)
 
-    def admits_replicas(self, machine_set: SetRecord, replicas: int) -> bool:
-        """Whether the MachineDeployment controller may write these replicas to the MachineSet."""
+    def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:
+        """Whether the MachineDeployment controller may write these replicas to a set with so many Ready machines."""
         if not self.bound:
             return True
         if replicas >= min(machine_set.replicas, machine_set.deployment.replicas):
             return self.cached.status is not None  # parameterNotFoundAction: Deny rejects every update
-        return self._admits(
-            machine_set, lambda entry: entry.get("generation") == machine_set.generation and replicas >= entry["floor"]
-        )
+
+        def covers(entry: Object) -> bool:
+            unchanged = entry.get("generation") == machine_set.generation and entry.get("ready", ready) == ready
+            return unchanged and replicas >= entry["floor"]
+
+        return self._admits(machine_set, covers)
+
+    def admits_current(self, pool: Pool, machine_set: str) -> bool:
+        """Whether the controller may create this MachineSet, or give it the highest revision."""
+        if not self.bound:
+            return True
+        status = self.cached.status
+        current = (status or {}).get("currentSets", {}).get(pool.name, machine_set)
+        return status is not None and (current == machine_set or self._is_open(pool))
 
     def _admits(self, record: Record, covers: Callable[[Object], bool]) -> bool:
         status = self.cached.status or {}
-        overrides = status.get("overrides") or {}
         entries = [permit for permit in status.get("permits") or [] if "revokedAt" not in permit]
-        if (own := overrides.get(f"{record.kind}/{record.name}")) is not None:
+        if (own := (status.get("overrides") or {}).get(f"{record.kind}/{record.name}")) is not None:
             entries.append({"uid": record.uid} | own)
-        owner = record.owner
+        return self._is_open(record.owner) or any(entry["uid"] == record.uid and covers(entry) for entry in entries)
+
+    def _is_open(self, owner: Record | None) -> bool:
+        overrides = (self.cached.status or {}).get("overrides") or {}
         while owner is not None:
-            if f"{owner.kind}/{owner.name}" in overrides:
+            if f"{owner.kind}/{owner.name}" in overrides or (isinstance(owner, Pool) and owner.name in self.exempt):
                 return True
             owner = owner.owner
-        return any(entry["uid"] == record.uid and covers(entry) for entry in entries)
+        return False
 
     def check_status(self, status: Object) -> None:
         """Raise Invalid if the policy rejects this write to the RolloutPermit's status."""
@@ -94,4 +109,5 @@ class Admission:
             raise Invalid(f"{denied} no params found for policy binding with `Deny` parameterNotFoundAction")
         if "probe" in status:
             deletes = " It gates the DELETE of the control-plane provider." if self.gates_delete else ""
-            raise Invalid(f"{denied} capi-rollout gate is live at resourceVersion {self.cached.version}.{deletes}")
+            live = f"capi-rollout gate is live at resourceVersion {self.cached.version}."
+            raise Invalid(f"{denied} {live} It ties each permit to a spec.{deletes}")

@@ -134,6 +134,8 @@ def _node_ready(node: Node) -> Verdict:
 
 
 def _node_healthy(node: Node) -> Verdict:
+    if node.status == "True" and node.pressure:
+        return "False", "NodeNotHealthy", "* Node.DiskPressure: kubelet has disk pressure"
     if node.status == "True":
         return "True", "NodeHealthy", ""
     if node.status == "False":

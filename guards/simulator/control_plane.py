@@ -104,6 +104,10 @@ def write_status(world: State, pool: Pool, machines: list[MachineRecord], **more
     if fresh != pool.status or pool.observed != pool.generation:
         pool.status, pool.observed = fresh, pool.generation
         world.touch(pool)
+    copied = {"desiredReplicas": pool.replicas, "upToDateReplicas": sum(m.up_to_date for m in machines)}
+    if copied != world.cluster.control_plane_status:
+        world.cluster.control_plane_status = copied
+        world.touch(world.cluster)
 
 
 def _parts(version: str) -> list[int]:

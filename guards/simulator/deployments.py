@@ -15,6 +15,7 @@ from guards.simulator.records import MachineRecord, Pool, SetRecord
 from guards.simulator.rolling_update import Size, planned_replicas
 from guards.simulator.state import State
 
+REVISION = "machinedeployment.clusters.x-k8s.io/revision"
 RESYNC = 600.0
 """Seconds between periodic reconciles, which cap the back-off."""
 PREFLIGHT_RETRY = 15.0
@@ -25,10 +26,8 @@ def reconcile_deployment(world: State, pool: Pool) -> None:
     """One look of both controllers at a MachineDeployment, its MachineSets and their Machines."""
     if world.is_paused(pool):
         pool.watched = None
-    else:
-        current = current_set(world, pool)
-        if not pool.paused and pool.strategy == "RollingUpdate":
-            _roll(world, pool, current)
+    elif (current := current_set(world, pool)) and not pool.paused and pool.strategy == "RollingUpdate":
+        _roll(world, pool, current)
     for machine_set in sets_of(world, pool):
         if not world.is_paused(machine_set):  # the pause of its MachineDeployment does not stop it
             _scale(world, machine_set)
@@ -42,22 +41,42 @@ def sets_of(world: State, pool: Pool) -> list[SetRecord]:
     return [s for s in world.all("MachineSet") if isinstance(s, SetRecord) and s.deployment is pool]
 
 
-def current_set(world: State, pool: Pool) -> SetRecord:
-    """The MachineSet with the deployment's template, created with 0 replicas where there is none."""
+def current_set(world: State, pool: Pool) -> SetRecord | None:
+    """Create the MachineSet with the deployment's template, or make it the latest revision. None if rejected."""
     sets = sets_of(world, pool)
-    found = [s for s in sets if s.template == pool.template]
-    return found[0] if found else create_set(world, pool, 0)
+    found = next((s for s in sets if s.template == pool.template), None)
+    latest = max(map(_revision, sets), default=0)
+    if found and _revision(found) == latest:
+        return found
+    if _backs_off(world, pool, [_size(world, s) for s in sets]):
+        return None
+    if not world.admission.admits_current(pool, _set_name(pool)):
+        _rejected(world, pool)
+        return None
+    pool.watched = None
+    if found is None:
+        return create_set(world, pool, 0)
+    found.annotations[REVISION] = str(latest + 1)
+    world.touch(found)
+    return found
+
+
+def _revision(machine_set: SetRecord) -> int:
+    return int(machine_set.annotations[REVISION])
+
+
+def _set_name(pool: Pool) -> str:
+    return f"{pool.name}-{hashlib.sha256(repr(pool.template).encode()).hexdigest()[:5]}"
 
 
 def create_set(world: State, pool: Pool, replicas: int) -> SetRecord:
-    digest = hashlib.sha256(repr(pool.template).encode()).hexdigest()[:5]
-    name = f"{pool.name}-{digest}"
+    name = _set_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name, "cluster.x-k8s.io/deployment-name": pool.name}
     machine_set = SetRecord(
         kind="MachineSet", name=name, uid=world.uid("MachineSet", name), created=world.wall(), labels=labels,
         owner=pool, deployment=pool, template=pool.template, replicas=replicas,
     )  # fmt: skip
-    machine_set.annotations["machinedeployment.clusters.x-k8s.io/revision"] = str(len(sets_of(world, pool)) + 1)
+    machine_set.annotations[REVISION] = str(max(map(_revision, sets_of(world, pool)), default=0) + 1)
     machine_set.annotations[DESIRED_REPLICAS] = str(pool.replicas)
     world.add(machine_set)
     return machine_set
@@ -72,6 +91,10 @@ def _available(machines: list[MachineRecord]) -> int:
     return sum(machine.available() for machine in machines)
 
 
+def _ready(machines: list[MachineRecord]) -> int:
+    return sum(machine.ready() for machine in machines)
+
+
 def _size(world: State, machine_set: SetRecord) -> Size:
     machines = machines_of(world, machine_set)
     return Size(machine_set.replicas, len(machines), _available(machines))
@@ -81,20 +104,31 @@ def _roll(world: State, pool: Pool, current: SetRecord) -> None:
     """Write the current MachineSet, then the old ones, oldest first. The first rejection ends the reconcile."""
     sets = [current, *(s for s in sets_of(world, pool) if s is not current)]
     sizes = [_size(world, s) for s in sets]
-    watched = pool.generation, dict(pool.annotations), sizes
-    if pool.failures and world.engine.seconds < pool.retry_at and watched == pool.watched:
+    if _backs_off(world, pool, sizes):
         return
-    pool.watched = watched
     for machine_set, replicas in zip(sets, planned_replicas(pool, sizes[0], sizes[1:]), strict=True):
         if (replicas, str(pool.replicas)) == (machine_set.replicas, machine_set.annotations.get(DESIRED_REPLICAS)):
             continue
-        if not world.admission.admits_replicas(machine_set, replicas):
-            delay = 1 + 0.005 * 2 ** min(pool.failures, 20)
-            pool.failures += 1
-            world.requeue(pool, min(delay, RESYNC - world.engine.seconds % RESYNC))
+        if not world.admission.admits_replicas(machine_set, replicas, _ready(machines_of(world, machine_set))):
+            _rejected(world, pool)
             return
         _set_replicas(world, machine_set, replicas)
     pool.failures = 0
+
+
+def _backs_off(world: State, pool: Pool, sizes: list[Size]) -> bool:
+    """After a rejected write, only its retry time or a change of a watched object starts the next reconcile."""
+    watched = pool.generation, dict(pool.annotations), sizes
+    if pool.failures and world.engine.seconds < pool.retry_at and watched == pool.watched:
+        return True
+    pool.watched = watched
+    return False
+
+
+def _rejected(world: State, pool: Pool) -> None:
+    delay = 1 + 0.005 * 2 ** min(pool.failures, 20)
+    pool.failures += 1
+    world.requeue(pool, min(delay, RESYNC - world.engine.seconds % RESYNC))
 
 
 def _set_replicas(world: State, machine_set: SetRecord, replicas: int) -> None:
@@ -167,7 +201,12 @@ def _write_status(world: State, pool: Pool) -> None:
 
 def _counters(machines: list[MachineRecord]) -> dict[str, object]:
     up_to_date = sum(m.conditions["UpToDate"].status == "True" for m in machines if "UpToDate" in m.conditions)
-    return {"replicas": len(machines), "available": _available(machines), "upToDate": up_to_date}
+    return {
+        "replicas": len(machines),
+        "ready": _ready(machines),
+        "available": _available(machines),
+        "upToDate": up_to_date,
+    }
 
 
 def _update(world: State, record: Pool | SetRecord, counters: dict[str, object], *, force: bool = False) -> None:

@@ -33,6 +33,13 @@ def not_ready(world: World, name: str, message: str = "container runtime is down
     lifecycle.observe(world, machine)
 
 
+def pressure(world: World, name: str, on: bool = True) -> None:
+    """The Node reports DiskPressure, or stops doing so. It stays Ready and keeps serving."""
+    machine, node = _running(world, name)
+    node.pressure = on
+    lifecycle.observe(world, machine)
+
+
 def hang(world: World, name: str) -> None:
     """A machine that a reboot heals: NotReady from now on, or never Ready where it is still to come."""
     world.plan(name, ready=NEVER)

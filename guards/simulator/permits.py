@@ -11,7 +11,10 @@ from guards.simulator import stored
 from guards.simulator.state import State
 from guards.simulator.stored import Stored
 
-STATUS_FIELDS = {"run", "message", "permits", "overrides", "overrideHistory", "probe"}
+STATUS_FIELDS = {
+    "run", "message", "permits", "overrides", "overrideHistory", "probe", "currentSets", "replacements", "roster",
+    "clusterUID",
+}  # fmt: skip
 
 
 def install(world: State) -> None:

@@ -59,6 +59,8 @@ class ClusterRecord(Record):
     """Last contact with the workload API; None while it answers."""
     probe: Condition
     """RemoteConnectionProbe."""
+    control_plane_status: dict[str, int] = field(default_factory=dict)
+    """The counters that the Cluster copies from its control plane."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -113,6 +115,7 @@ class Node:
     message: str = NETWORK_NOT_READY
     off: bool = False
     removed: bool = False
+    pressure: bool = False
 
     @property
     def serving(self) -> bool:

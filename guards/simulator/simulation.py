@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from guards.kube.access import EVENT, INFRASTRUCTURE, READ, RUN_RULES, Kind, Rule, cluster_rules, rules_for
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
-from guards.naming import lease_name, permit_name
+from guards.naming import attention_lease_name, lease_name, permit_name
 from guards.simulator import deletion, gaps, permits, stored, wire_community
 from guards.simulator.records import MachineRecord, Record
 from guards.simulator.render import render
@@ -225,6 +225,7 @@ class Simulation(World):
         rules: tuple[Rule, ...] = ()
         if namespace == self.namespace:
             leases = tuple(lease_name(record.name) for record in self.all("Cluster"))
+            leases += (attention_lease_name(self.cluster.name),) if self.enforce else ()
             names = (permit_name(self.cluster.name),) if self.enforce else ()
             rules += cluster_rules(INFRASTRUCTURE_MACHINES, leases, remediator=self.remediator, permits=names)
             if self.exported_for == COMMUNITY:

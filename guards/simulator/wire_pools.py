@@ -21,11 +21,11 @@ def cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
     status: Object = {"observedGeneration": record.observed, "phase": "Provisioned"}
     if capi == "v1beta2":
         status["initialization"] = {"infrastructureProvisioned": True, "controlPlaneInitialized": True}
-        status["conditions"] = new
+        status |= {"conditions": new, "controlPlane": dict(record.control_plane_status)}
     else:
         status |= {"infrastructureReady": True, "controlPlaneReady": True}
         status["conditions"] = [old_condition("ControlPlaneInitialized", "True", record.created)]
-        status["v1beta2"] = {"conditions": new}
+        status["v1beta2"] = {"conditions": new, "controlPlane": dict(record.control_plane_status)}
     return envelope(record, capi, namespace, spec, status)
 
 
@@ -125,7 +125,7 @@ def _counters(record: Pool | SetRecord, capi: str) -> Object:
     if not facts:
         return {}
     replicas, available = facts["replicas"], facts["available"]
-    new = {"readyReplicas": available, "availableReplicas": available, "upToDateReplicas": facts["upToDate"]}
+    new = {"readyReplicas": facts["ready"], "availableReplicas": available, "upToDateReplicas": facts["upToDate"]}
     old: Object = {"readyReplicas": available, "availableReplicas": available}
     if "updated" in facts:
         old["updatedReplicas"] = facts["updated"]

@@ -45,7 +45,8 @@ def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author) -> Object:
     kept = [each for each in gate.permits if each not in abandoned]
     permits = (*revoked(gate.permits, author.at, kept), *revoked(single, author.at))
     history = _history(gate, "close", (*overrides, *abandoned), author)
-    return with_status(gate, {"overrides": {}, "permits": list(map(permit_entry, permits)), "overrideHistory": history})
+    fields = {"overrides": {}, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
+    return with_status(gate, fields | ({"currentSets": {}} if abandoned and gate.current_sets else {}))
 
 
 def _key(target: Permit) -> str:

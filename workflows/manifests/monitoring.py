@@ -7,7 +7,7 @@ itself, and of Machines by a configuration that Cluster API brings along. Held r
 import json
 from collections.abc import Iterator
 
-from guards.naming import binding_name, lease_name
+from guards.naming import PATIENCE, attention_lease_name, binding_name, lease_name
 from guards.parameters import Scope
 from workflows.manifests.admission.policy import submit_command
 from workflows.manifests.metadata import Manifest, manifest, metadata
@@ -30,7 +30,11 @@ FORBIDDEN = 'apiserver_request_total{group="cluster.x-k8s.io",resource=~"machine
 
 
 def build(site: Site) -> Iterator[Manifest]:
-    alerts = (*_alerts(), *(_held(site, cluster) for cluster in site.enforced))
+    alerts = (
+        *_alerts(),
+        *([_needs_attention()] if site.enforced else []),
+        *(_held(site, cluster) for cluster in site.enforced),
+    )
     for name, rules in numbered(OBJECT, packed(((each, each) for each in alerts), ANNOTATION)):
         spec = {"groups": [{"name": NAME, "rules": rules}]}
         yield manifest("monitoring.coreos.com/v1", "PrometheusRule", metadata(name, site.argo.namespace), spec=spec)
@@ -85,6 +89,18 @@ def _failed_within_the_hour() -> str:
             f"({recent} unless {recent} == {earlier})",  # new, or changed during a gap
             f"({FAILED} and count_over_time(({reset})[1h:1m]))",  # back at its old value after a controller restart
         )
+    )
+
+
+def _needs_attention() -> Manifest:
+    since = f'kube_lease_renew_time{{lease=~"{attention_lease_name(".+")}"}}'
+    waited = f"time() - {since} > {int(PATIENCE.total_seconds())}"
+    return _alert(
+        "CapiRolloutNeedsAttention",
+        f'label_replace({waited}, "cluster_name", "$1", "lease", "{attention_lease_name("(.+)")}")',
+        "0m",
+        "A run of {{ $labels.namespace }}/{{ $labels.cluster_name }} waits for a failing check or for a person",
+        "python -m workflows explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}",
     )
 
 

@@ -15,7 +15,7 @@ from guards.kube.access import (
     cluster_rules,
     rules_for,
 )
-from guards.naming import lease_name, permit_name
+from guards.naming import attention_lease_name, lease_name, permit_name
 from workflows.manifests import checks
 from workflows.manifests.metadata import (
     BACKSTOP,
@@ -66,6 +66,7 @@ def grants(site: Site) -> Iterator[Grant]:
         for account in steps:
             for name, clusters in numbered(account, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
                 leases = tuple(lease_name(cluster.name) for cluster in clusters)
+                leases += tuple(attention_lease_name(cluster.name) for cluster in clusters if site.enforces(cluster))
                 permits = tuple(permit_name(cluster.name) for cluster in clusters if site.enforces(cluster))
                 rules = cluster_rules(
                     machines, leases, remediator=account == REMEDIATOR, permits=permits, providers=providers

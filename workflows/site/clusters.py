@@ -13,7 +13,9 @@ from pydantic import (
 )
 from pydantic.config import JsonDict
 
+from guards.canary import pool_key
 from guards.kube.access import INFRASTRUCTURE, Kind, infrastructure_kind, no_infrastructure
+from guards.parameters import Scope
 from guards.windows import parse_window
 from workflows.site.canary import Approval, PoolApproval, Soak
 from workflows.site.checks import Checks
@@ -160,6 +162,21 @@ WindowText = Annotated[str, AfterValidator(_known_window)]
 OF_RUNS: JsonDict = {"propertyNames": {"enum": list(OF_THE_SITE)}}
 
 
+class Exempt(Part):
+    """Pools that roll out on their own, such as a cloud pool that surges."""
+
+    control_plane: bool = False
+    """Exempt the control plane. Workers still wait for it."""
+    machine_deployments: tuple[Annotated[str, Field(pattern=OBJECT_NAME)], ...] = Field(default=(), strict=False)
+    """Names of MachineDeployments. Runs ignore their machines, also for the budget."""
+
+    @property
+    def keys(self) -> tuple[str, ...]:
+        """The pools as the run parameter `exempt` names them."""
+        workers = (pool_key(Scope.WORKERS, name) for name in self.machine_deployments)
+        return (*([str(Scope.CONTROL_PLANE)] if self.control_plane else []), *workers)
+
+
 class Cluster(Part):
     name: Name
     """Name of the Cluster."""
@@ -200,6 +217,8 @@ class Cluster(Part):
     """Overrides the top-level `controlPlaneProvider` for this cluster."""
     control_plane_service_account: ServiceAccount | None = None
     """Overrides the top-level `controlPlaneServiceAccount` for this cluster."""
+    exempt: Exempt = Exempt()
+    """Pools that are neither gated nor a reason to refuse a run."""
 
     @model_validator(mode="after")
     def _overlay_is_complete(self) -> "Cluster":
@@ -211,4 +230,10 @@ class Cluster(Part):
             raise ValueError("an overlay needs controlPlane and at least one entry of workers")
         require_unique("workers", [pool.name for pool in self.workers])
         require_unique("workerOrder", self.worker_order)
+        require_unique("exempt.machineDeployments", self.exempt.machine_deployments)
+        exempt = [pool for pool in self.workers if pool.name in self.exempt.machine_deployments]
+        exempt += [self.control_plane] if self.control_plane and self.exempt.control_plane else []
+        for pool in exempt:
+            if pool.soak or pool.approval or pool.checks:
+                raise ValueError(f"pool {pool.name} is exempt, so its soak, approval and checks would not hold it")
         return self

@@ -228,6 +228,8 @@ class Site(Part):
         )
         if cluster.windows is not None:
             own["windows"] = "; ".join(cluster.windows)
+        if cluster.exempt.keys:
+            own["exempt"] = ",".join(cluster.exempt.keys)
         if not self.enforces(cluster):
             return own
         order = ",".join(cluster.worker_order or (pool.name for pool in cluster.workers))
@@ -244,10 +246,11 @@ class Site(Part):
 
     @property
     def suspends(self) -> bool:
-        """Whether a run can be suspended: for an approval, or until a maintenance window."""
+        """Whether a run can be suspended: for an approval, until a maintenance window, or to give up its slot."""
         settings = (each for cluster in self.enforced for each in parse_canary(self._canary_of(cluster)).values())
         windows = any(self.windows if each.windows is None else each.windows for each in self.enforced)
-        return windows or any(each.after_first_machine or each.before_workers for each in settings)
+        yields = bool(self.max_concurrent_clusters) and any(checks_of(self, each) for each in self.enforced)
+        return windows or yields or any(each.after_first_machine or each.before_workers for each in settings)
 
     @property
     def waits(self) -> bool:

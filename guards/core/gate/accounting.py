@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.health import is_stable
-from guards.core.gate.order import certainly_first, living
+from guards.core.gate.order import by_priority, certainly_first, living
 from guards.core.look import Look, age
 from guards.core.model import Machine, MachineSet, Pool, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Permit
@@ -69,15 +69,15 @@ def _entries(snapshot: Snapshot) -> tuple[Permit, ...]:
 
 
 def is_open(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether an override lets the whole pool roll without permits."""
+    """Return whether an override or an exemption lets the whole pool roll without permits."""
     targets = {(pool.kind, pool.name), ("Cluster", snapshot.cluster.name)}
-    return any((each.kind, each.name) in targets for each in gate_of(snapshot).overrides)
+    return pool.exempt or any((each.kind, each.name) in targets for each in gate_of(snapshot).overrides)
 
 
 def overridden(look: Look, permit: Permit) -> bool:
     """Return whether a one-machine override already admits the same write."""
     unspent = (o for o in gate_of(look.snapshot).overrides if usable_by(o.as_permit, look.snapshot))
-    return any(replace(o.as_permit, uid=o.uid or permit.uid) == permit for o in unspent)
+    return any(replace(o.as_permit, uid=o.uid or permit.uid, ready=permit.ready) == permit for o in unspent)
 
 
 def remaining(look: Look, pool: Pool, permits: Iterable[Permit] = ()) -> int:
@@ -91,9 +91,33 @@ def remaining(look: Look, pool: Pool, permits: Iterable[Permit] = ()) -> int:
 def _remaining_in(look: Look, pool: Pool, machine_set: MachineSet, permits: tuple[Permit, ...]) -> int:
     machines = living(members(look.snapshot, pool, machine_set))
     down = {m.uid for m in machines if not is_stable(m, look)}
-    floor = min([machine_set.replicas, *(p.floor or 0 for p in permits if _names(p, machine_set))])
-    lost = max(0, len(machines) - floor - certainly_first(look.snapshot, pool, machines, down))
+    lost = max(0, len(machines) - _floor(machine_set, permits) - certainly_first(look.snapshot, pool, machines, down))
     return max(0, len(machines) - len(down) - lost)
+
+
+def _floor(machine_set: MachineSet, permits: Iterable[Permit]) -> int:
+    return min([machine_set.replicas, *(p.floor or 0 for p in permits if _names(p, machine_set))])
+
+
+def expected_to_go(look: Look, pool: Pool) -> list[Machine]:
+    """Return the machines that have not departed yet, but whose removal is permitted or already written."""
+    snapshot, permits = look.snapshot, counted(look)
+    if pool.scope is Scope.CONTROL_PLANE:
+        return [m for m in snapshot.machines_in(pool) if any(_names(p, m) for p in permits)]
+    going: list[Machine] = []
+    for each in pool.sets:
+        machines = living(members(snapshot, pool, each))
+        if (excess := len(machines) - _floor(each, permits)) > 0:
+            going += by_priority(snapshot, pool, machines)[:excess]
+    return going
+
+
+def has_permit(look: Look, machine: Machine) -> bool:
+    """Return whether a run has permitted the machine's removal."""
+    return any(
+        accounts_for(p, machine, look.snapshot) or (p in counted(look) and p.uid == machine.machine_set)
+        for p in gate_of(look.snapshot).permits
+    )
 
 
 def unavailable(look: Look, pool: Pool, proposed: Iterable[Permit] = ()) -> int:

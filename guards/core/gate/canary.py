@@ -1,4 +1,4 @@
-"""The soak time after each machine, and the stops that need a person's approval."""
+"""The stops that need a person's approval."""
 
 import hashlib
 from collections.abc import Iterator
@@ -6,14 +6,13 @@ from datetime import timedelta
 
 from guards.canary import Canary, of_pool
 from guards.core.gate import commands
-from guards.core.gate.availability import changed_at, has_rolled, last_available_at
+from guards.core.gate.health import changed_at
 from guards.core.gate.order import living, pools_in_order
 from guards.core.gate.removals import Removal
-from guards.core.look import Look, age
+from guards.core.look import Look
 from guards.core.model import Pool, Snapshot
 from guards.core.verdict import Wait
 from guards.core.wording import few, names
-from guards.durations import format_duration
 from guards.parameters import Scope
 
 TOGETHER = timedelta(seconds=30)
@@ -25,19 +24,9 @@ def settings(look: Look, pool: Pool) -> Canary:
     return of_pool(look.parameters.canary, pool.scope, pool.name)
 
 
-def soak(look: Look, pool: Pool, removal: Removal | None) -> Iterator[Wait]:
-    """A replacement soaks for its own pool's time, and no machine of any pool goes meanwhile."""
-    for each in look.snapshot.pools if removal else (pool,):
-        time = settings(look, each).soak
-        if time and (since := last_available_at(look, each)) and (soaked := age(since, look)) < time:
-            seen = f"its last replacement became available at {since:%H:%M:%S} UTC"
-            until = look.snapshot.server_time + time - soaked
-            yield Wait("soak", f"{each} soaks for {format_duration(time)}", seen, until)
-
-
-def approval(look: Look, pool: Pool, removal: Removal | None) -> Iterator[Wait]:
+def approval(look: Look, pool: Pool, _removal: Removal) -> Iterator[Wait]:
     """Stops follow from the Machines alone, so no new pod or run can miss one."""
-    if removal is None or not look.parameters.canary:
+    if not look.parameters.canary:
         return
     pending = {stop: seen for stop, seen in _stops(look, pool) if not _is_approved(look, stop)}
     if pending:
@@ -66,7 +55,12 @@ def leads(look: Look, single: Pool, later: Pool) -> bool:
         return False
     old = [changed_at(m) for m in look.snapshot.machines_in(later) if m.outdated]
     newer = old and any(changed_at(m) > min(old) + TOGETHER for m in look.snapshot.machines_in(single))
-    return bool(old) and (has_rolled(look, single) or bool(newer))
+    return bool(old) and (_has_rolled(look, single) or bool(newer))
+
+
+def _has_rolled(look: Look, pool: Pool) -> bool:
+    pin = look.memory.pinned.get(pool.uid)
+    return (pin is not None and not pin.idle) or any(m.outdated for m in look.snapshot.machines_in(pool))
 
 
 def _version(pool: Pool) -> str:

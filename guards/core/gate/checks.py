@@ -1,44 +1,39 @@
-"""Health checks as a deliberate wait: before a healthy machine is removed, and after a pool's last one."""
+"""What the result of a health check means for a replacement, and for the repair of a broken machine."""
 
-from collections.abc import Iterator
-from datetime import timedelta
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+from datetime import datetime, timedelta
 
-from guards.canary import pool_key
 from guards.check_specs import Check, decode
-from guards.core.gate.availability import last_available_at
-from guards.core.gate.removals import Removal
+from guards.core.gate.health import is_stable, never_had_a_node
+from guards.core.gate.roster import key_of
 from guards.core.look import Look, age
-from guards.core.model import Pool
+from guards.core.memory import Memory
+from guards.core.model import Machine, Pool
 from guards.core.verdict import Wait
+from guards.core.wording import names
 from guards.durations import format_duration
 
 ROUTINE = "routine"
 """The notification key of the waits that every machine has, so that they are announced once."""
+DETECTION = timedelta(seconds=90)
+"""A check can notice a dead machine this long before Kubernetes and Cluster API report its Node."""
 
 
-def health_checks(look: Look, pool: Pool, removal: Removal | None) -> Iterator[Wait]:
-    """Yield a wait for each check that has not passed for long enough, the failing ones first."""
-    checks = (check for check in decode(look.parameters.checks) if _applies(look, check, pool, removes=bool(removal)))
-    found = filter(None, (_wait(look, check, f"{pool} {removal}") for check in checks))
-    yield from sorted(found, key=lambda wait: wait.key == ROUTINE)
+def checks_of(look: Look, pools: Collection[str]) -> list[Check]:
+    """Return the checks that guard any of these pool keys. A check of a misspelled pool guards every pool."""
+    checks = decode(look.parameters.checks)
+    others = {key_of(pool) for pool in look.snapshot.pools}.difference(pools) if checks else ()
+    return [check for check in checks if check.pool not in others]
 
 
 def longest_stable_for(look: Look, pool: Pool) -> timedelta:
     """Return how long a new pod must see the checks pass before it may permit the pool's next removal."""
-    checks = (check for check in decode(look.parameters.checks) if _applies(look, check, pool, removes=True))
-    return timedelta(seconds=max((check.stable_seconds for check in checks), default=0))
+    return timedelta(seconds=max((check.stable_seconds for check in checks_of(look, [key_of(pool)])), default=0))
 
 
-def _applies(look: Look, check: Check, pool: Pool, *, removes: bool) -> bool:
-    """A pool's check also holds the machine after its last one. One of a misspelled pool guards every pool."""
-    own = next((each for each in look.snapshot.pools if pool_key(each.scope, each.name) == check.pool), None)
-    if own is None or own is pool:
-        return True
-    since = last_available_at(look, own)
-    return removes and since is not None and since == last_available_at(look)
-
-
-def _wait(look: Look, check: Check, occasion: str) -> Wait | None:
+def check_wait(look: Look, check: Check, after: datetime | None, occasion: str) -> Wait | None:
+    """Return a wait unless the check has passed for `stableFor`, counted from no earlier than `after`."""
     reading = look.snapshot.readings.get(check)
     if reading is None:
         return Wait("check", f"check {check} has not been evaluated yet", key=ROUTINE)
@@ -48,9 +43,39 @@ def _wait(look: Look, check: Check, occasion: str) -> Wait | None:
         return Wait("check", f"check {check} has no current result", key=f"{check} {occasion}")
     period, since = timedelta(seconds=check.stable_seconds), reading.passing_since
     by_server = since + reading.server_ahead
-    if available := last_available_at(look):
-        since, by_server = max(since, look.now - age(available, look)), max(by_server, available)
+    if after:
+        since, by_server = max(since, look.now - age(after, look)), max(by_server, after)
     if reading.started_at >= since + period:
         return None
     reason = f"check {check} passes, and must do so for {format_duration(period)}"
     return Wait("check", reason, reading.seen, by_server + period, key=ROUTINE)
+
+
+def is_failing(wait: Wait) -> bool:
+    """Return whether the wait is for a check that was evaluated and does not pass."""
+    return wait.rule == "check" and wait.key != ROUTINE
+
+
+def why_not_skipped(look: Look, check: Check, broken: Machine) -> Iterator[str]:
+    """Yield the reasons why this failing check holds the repair of a broken machine."""
+    if not check.skip_for_repair:
+        yield "the check does not set skipForRepair"
+    passed, failed_at = look.memory.passed.get(str(check)), broken.node_ready_since
+    if not (passed and failed_at and passed[0] <= failed_at <= passed[1] + DETECTION):
+        yield f"this run did not see the check pass until {broken.name} failed"
+    others = (m for m in look.snapshot.machines if m is not broken and not never_had_a_node(m))
+    if down := [m for m in others if not is_stable(m, look)]:
+        yield f"{names(down)} is not available"
+    for pool in look.snapshot.pools:
+        if sum(not never_had_a_node(m) for m in look.snapshot.machines_in(pool)) < pool.replicas:
+            yield f"{pool} lacks a machine"
+
+
+def note_passes(look: Look) -> Memory:
+    """Record the latest unbroken row of passes of each check that a repair may skip."""
+    passed = {
+        str(check): (reading.passing_since + reading.server_ahead, reading.started_at + look.snapshot.server_ahead)
+        for check, reading in look.snapshot.readings.items()
+        if check.skip_for_repair and reading.passing_since
+    }
+    return replace(look.memory, passed={**look.memory.passed, **passed})

@@ -1,8 +1,11 @@
 """Commands that the gate's messages offer to the operator."""
 
+import json
+import shlex
+
 from guards.core.look import Look
 from guards.core.model import Machine, Pool
-from guards.naming import NUDGE_ANNOTATION
+from guards.naming import NUDGE_ANNOTATION, permit_name
 
 DOCTOR = "python -m workflows doctor"
 
@@ -28,3 +31,15 @@ def override(look: Look, machine: Machine) -> str:
 def nudge(look: Look, pool: Pool) -> str:
     """Return the command that ends the back-off of a pool's controller."""
     return kubectl(look, f"annotate {pool.kind.lower()} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
+
+
+def resume(look: Look) -> str:
+    """Return the command that lifts Argo's Suspend."""
+    return f"argo resume -n {look.parameters.workflow_namespace} {look.parameters.workflow_name}"
+
+
+def close(look: Look, replacement: str) -> str:
+    """Return the command that closes a replacement's record, whatever it waits for."""
+    patch = json.dumps({"status": {"replacements": {replacement: None}}}, separators=(",", ":"))
+    name = permit_name(look.snapshot.cluster.name)
+    return kubectl(look, f"patch rolloutpermit {name} --subresource status --type merge -p {shlex.quote(patch)}")

@@ -14,11 +14,14 @@ from guards.core.gate.accounting import (
     unpermitted_updates,
     usable_by,
 )
-from guards.core.gate.health import is_broken
+from guards.core.gate.health import is_down
 from guards.core.gate.order import is_skipped, living
 from guards.core.gate.plan import Turn, plan
+from guards.core.gate.records import open_replacements, pool_of
+from guards.core.gate.removals import Loss, loss_of
+from guards.core.gate.successors import lacks_current_set
 from guards.core.gate.windows import too_short_for_back_off
-from guards.core.look import Look, age, is_ready
+from guards.core.look import Look, age
 from guards.core.model import Machine, Pool
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.core.verdict import Finding
@@ -38,6 +41,7 @@ def findings(look: Look) -> Iterator[Finding]:
     if look.parameters.enforce:
         yield from map(_state, plan(look))
         yield from _further_waits(look)
+        yield from replacements(look)
         yield from _unused_permits(look)
         yield from (each for turn in plan(look) for each in too_short_for_back_off(look, turn.pool))
         yield from _overrides(look)
@@ -50,9 +54,17 @@ def findings(look: Look) -> Iterator[Finding]:
             yield Finding("unpermitted", text, f"Machine {machine.name}")
 
 
+def replacements(look: Look) -> Iterator[Finding]:
+    """Yield each replacement whose machine has departed, with what it waits for."""
+    for record in open_replacements(look):
+        if record.departed_at:
+            subject = str(pool_of(look, record) or record.pool)
+            yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}", subject)
+
+
 def summary(look: Look) -> str:
     """Return one line about the first pools in the plan."""
-    first = [*map(_state, plan(look)[:3]), *_further_waits(look)]
+    first = [*map(_state, plan(look)[:3]), *_further_waits(look)] or [*replacements(look)][:3]
     return "; ".join(map(str, first)) or "no removal is pending"
 
 
@@ -64,8 +76,13 @@ def _further_waits(look: Look) -> list[Finding]:
 
 
 def is_backing_off(look: Look) -> bool:
-    """Return whether a controller may still be waiting to retry a write that now has a permit."""
-    return any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(look))
+    """Return whether a controller may still be waiting to retry a write that the policy now admits."""
+    # The policy rejects a new MachineSet until the permit for the previous spec is revoked.
+    revoked = {
+        p.uid for p in gate_of(look.snapshot).permits if p.revoked_at and age(p.revoked_at, look) < LONGEST_BACK_OFF
+    }
+    rejected = any(lacks_current_set(pool) and revoked & {each.uid for each in pool.sets} for pool in look.pools)
+    return rejected or any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(look))
 
 
 def _state(turn: Turn) -> Finding:
@@ -100,10 +117,10 @@ def _unused_permits(look: Look) -> Iterator[Finding]:
 
 
 def ways_out(look: Look) -> Iterator[Finding]:
-    """Yield how to replace broken machines while so many are down that no run may grant permits."""
+    """Yield how to replace unavailable machines while so many are down that no run may grant permits."""
     for turn in plan(look):
-        broken = (m for removal in turn.allowed for m in removal.machines if is_broken(m, look))
-        if machine := next(broken, None):
+        down = (m for removal in turn.removals if removal.is_repair for m in removal.machines)
+        if (machine := next(down, None)) and not (turn.hold and turn.hold.rule in ("quorum", "override", "unknown")):
             text = f"to replace it without a run: {commands.override(look, machine)}"
             yield Finding("override", text, f"Machine {machine.name}")
 
@@ -123,12 +140,21 @@ def repairs(look: Look) -> Iterator[Finding]:
         machines = living(look.snapshot.machines_in(turn.pool))
         for machine in machines:
             unwanted = machine.outdated or len(machines) > turn.pool.replicas
-            down = is_broken(machine, look) or (is_ready(machine) and machine.unmet)
-            if unwanted and down and not (machine.leaving or is_skipped(turn.pool, machine)):
+            if (
+                unwanted
+                and _needs_help(look, turn.pool, machine)
+                and not (machine.leaving or is_skipped(turn.pool, machine))
+            ):
                 yield from _repair(look, turn.pool, machine, goes=machine.uid in going)
     for machine in living(look.snapshot.machines_of(Scope.CONTROL_PLANE)):
         if machine.leaving:
             yield _manual_delete(look, machine, "is leaving etcd and is not deleted yet. If that lasts")
+
+
+def _needs_help(look: Look, pool: Pool, machine: Machine) -> bool:
+    """A machine that may only be rebooting is waited for."""
+    never_joined = pool.scope is Scope.CONTROL_PLANE and not machine.node and is_down(machine, look)
+    return never_joined or loss_of(look, machine) is not Loss.HEALTHY
 
 
 def _repair(look: Look, pool: Pool, machine: Machine, *, goes: bool) -> Iterator[Finding]:

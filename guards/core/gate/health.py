@@ -1,6 +1,6 @@
 """Machine health as the gate judges it: only from the current poll, and only once it has lasted."""
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from guards.core.look import (
     AFTER_UPDATE,
@@ -13,42 +13,82 @@ from guards.core.look import (
     is_settling,
     updated_at,
 )
-from guards.core.model import Machine
+from guards.core.model import Machine, Pool, Ready
+from guards.parameters import Scope
 
 STABLE_AFTER = timedelta(seconds=5)
 """A machine that has only just become Ready may be flapping."""
-BROKEN_AFTER = timedelta(seconds=30)
-"""A shorter failure, such as a kubelet restart, does not let a machine skip the rollout order."""
+DOWN_AFTER = timedelta(seconds=30)
+"""A machine that has been unavailable for less time is only waited for."""
 
 
 def is_stable(machine: Machine, look: Look) -> bool:
     """Return whether the machine counts as available when a permit is decided."""
     if is_settling(machine, look):
         return False
-    return is_available(machine) and has_settled(machine) and _unchanged_for(machine, look) >= STABLE_AFTER
+    return is_available(machine) and has_settled(machine) and unchanged_for(machine, look) >= STABLE_AFTER
 
 
-def is_broken(machine: Machine, look: Look) -> bool:
-    """Return whether removing the machine costs no availability.
-
-    A required condition can be unmet on every machine at once while all of them serve, so an operator must confirm it.
-    """
+def is_down(machine: Machine, look: Look) -> bool:
+    """Return whether the machine has been unavailable for a while, and no in-place update explains that."""
     if is_hidden(machine) or machine.updating:
         return False
     if (ended := updated_at(machine)) and age(ended, look) < AFTER_UPDATE:
         return False
-    if is_ready(machine):
-        return bool(machine.unmet) and machine.goes_first
-    return _unchanged_for(machine, look) >= BROKEN_AFTER
+    return (not is_ready(machine) or bool(machine.unmet)) and unchanged_for(machine, look) >= DOWN_AFTER
+
+
+def is_broken(machine: Machine, look: Look) -> bool:
+    """Return whether the machine's Node has not been Ready for `repairAfter`."""
+    return is_down(machine, look) and _node_down_for(machine, look) >= look.parameters.repair_after
+
+
+def is_degraded(machine: Machine, look: Look) -> bool:
+    """Return whether the machine is unavailable although its Node may be serving.
+
+    That covers pressure, readiness gates, infrastructure conditions, and a Node that Cluster API cannot find.
+    """
+    if not is_down(machine, look):
+        return False
+    if machine.node:
+        return is_ready(machine) or machine.node_ready is Ready.TRUE
+    return unchanged_for(machine, look) >= look.parameters.repair_after
+
+
+def never_had_a_node(machine: Machine) -> bool:
+    """Return whether the machine is a worker without a host. A missing nodeRef alone proves nothing."""
+    return machine.scope is Scope.WORKERS and not (machine.node or machine.has_host)
+
+
+def _node_down_for(machine: Machine, look: Look) -> timedelta:
+    """Count only the time in which Cluster API could reach the workload cluster."""
+    cluster = look.snapshot.cluster
+    known = machine.node and machine.node_ready is not Ready.TRUE and cluster.remote_connection is Ready.TRUE
+    if not known or machine.node_ready_since is None:
+        return timedelta(0)
+    return age(max(filter(None, (machine.node_ready_since, cluster.remote_connection_since))), look)
+
+
+def available_since(machine: Machine, pool: Pool | None) -> datetime:
+    """Return when an available machine became so, by the API server's clock."""
+    ready, updated = machine.ready_since or machine.created_at, updated_at(machine)
+    return max(ready + pool.min_ready if pool else ready, max(ready, updated) + AFTER_UPDATE if updated else ready)
+
+
+def changed_at(machine: Machine) -> datetime:
+    """Return when the machine got its spec: by an in-place update, or at its creation."""
+    return updated_at(machine) or machine.created_at
 
 
 def next_change(look: Look) -> timedelta:
-    """Return the time until a machine becomes stable or broken without any event."""
+    """Return the time until a machine becomes stable, down or broken without any event."""
     machines = look.snapshot.machines
-    left = [(STABLE_AFTER if is_ready(m) else BROKEN_AFTER) - _unchanged_for(m, look) for m in machines]
-    left += [AFTER_UPDATE - _unchanged_for(m, look) for m in machines if is_settling(m, look)]
+    left = [(STABLE_AFTER if is_available(m) else DOWN_AFTER) - unchanged_for(m, look) for m in machines]
+    left += [AFTER_UPDATE - unchanged_for(m, look) for m in machines if is_settling(m, look)]
+    left += [look.parameters.repair_after - _node_down_for(m, look) for m in machines if not is_ready(m)]
     return min((each for each in left if each > timedelta(0)), default=timedelta.max)
 
 
-def _unchanged_for(machine: Machine, look: Look) -> timedelta:
+def unchanged_for(machine: Machine, look: Look) -> timedelta:
+    """Return the age of the machine's Ready condition."""
     return age(machine.ready_since or machine.created_at, look)

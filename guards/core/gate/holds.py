@@ -5,10 +5,13 @@ from dataclasses import dataclass
 
 from guards.core.gate import commands
 from guards.core.gate.accounting import counted, gate_of, is_open, overridden, remaining, unavailable, usable_by
-from guards.core.gate.health import is_broken, is_stable
+from guards.core.gate.data_safety import counted_against, holding, skips_the_queue, stranded_replicas, with_data
+from guards.core.gate.health import is_stable
 from guards.core.gate.order import living
-from guards.core.gate.removals import Removal, removals
-from guards.core.gate.versions import awaits_version, numbers, skew, waits_for_control_plane
+from guards.core.gate.records import is_guarded
+from guards.core.gate.removals import Loss, Removal, removals
+from guards.core.gate.roster import key_of
+from guards.core.gate.successors import no_successor, unfinished_control_plane
 from guards.core.gate.windows import no_window
 from guards.core.look import Look, is_hidden, is_in_update, is_ready
 from guards.core.model import Pool, Ready
@@ -27,6 +30,8 @@ class Request:
     removal: Removal
     claimed: Mapping[str, int]
     """Pool UID -> its share of the budget, including one machine for each pool whose turn comes first."""
+    allowed: tuple[tuple[Pool, Removal], ...] = ()
+    """The removals that the same plan has already allowed."""
 
 
 Hold = Callable[[Request], Iterator[Finding]]
@@ -39,7 +44,9 @@ def _not_ours_to_permit(request: Request) -> Iterator[Finding]:
     if pool.ungated:
         yield Finding("gate", pool.ungated)
     if is_open(look.snapshot, pool):
-        yield Finding("override", "the pool is open and rolls without permits")
+        yield Finding("override", f"the pool is {'exempt' if pool.exempt else 'open'} and rolls without permits")
+    if pool.wrong_strategy:
+        yield Finding("strategy", pool.wrong_strategy)
     if overridden(look, request.removal.permit):
         yield Finding("override", "an operator has permitted it")
     if not look.parameters.covers(pool.scope):
@@ -77,12 +84,12 @@ def _quorum(request: Request) -> Iterator[Finding]:
     (target,), machines = request.removal.machines, look.snapshot.machines_of(pool.scope)
     if waiting := [m for m in machines if m is not target and not is_stable(m, look)]:
         yield Finding("quorum", f"waiting for {names(waiting)}")
-    if is_in_update(target, look) and not is_broken(target, look):
+    if is_in_update(target, look) and not request.removal.is_repair:
         yield Finding("quorum", f"waiting for the in-place update of {target.name} to finish and settle")
     if len(machines) < pool.replicas:
         yield Finding("quorum", f"waiting for a replacement ({len(machines)} of {pool.replicas} machines exist)")
     # The health of the whole etcd cluster says nothing while the target itself is down.
-    excused = target.name in (pool.expendable or ()) and is_broken(target, look) and not is_ready(target)
+    excused = target.name in (pool.expendable or ()) and request.removal.is_repair and not is_ready(target)
     if not target.node and not excused:
         yield Finding("quorum", f"{target.name} has no Node")
     if not excused and (not pool.etcd_healthy or (pool.held_up and is_ready(target))):
@@ -114,8 +121,7 @@ def _control_plane_first(request: Request) -> Iterator[Finding]:
         yield Finding("order", f"waiting for the control plane ({names(moving)})")
     if updating := [m for m in machines if is_in_update(m, look)]:
         yield Finding("order", f"waiting for the in-place update of {names(updating)}")
-    if len({m.version for m in machines}) > 1:
-        yield Finding("order", "the control-plane machines have different versions")
+    yield from unfinished_control_plane(look)
 
 
 def needs_control_plane_run(look: Look) -> Iterator[Finding]:
@@ -137,18 +143,8 @@ def _template_changed(request: Request) -> Iterator[Finding]:
         yield Finding("new-run", f"its template changed during this run; unless the trigger has queued a run: {submit}")
 
 
-def _no_replacement(request: Request) -> Iterator[Finding]:
-    snapshot, pool = request.look.snapshot, request.pool
-    if pool.scope is not Scope.WORKERS:
-        return
-    if awaits_version(snapshot, pool):
-        yield Finding("order", pool.pending)
-    versions = [each.version for each in snapshot.pools_of(Scope.CONTROL_PLANE) or snapshot.machines_of(SCOPES[0])]
-    if why := skew(pool, min(versions, key=numbers, default=""), "the control plane"):
-        yield Finding("version-skew", f"{why}, or Cluster API creates no replacement; correct it in git")
-    if all(each.outdated for each in pool.sets):
-        describe = commands.kubectl(request.look, f"describe machinedeployment {pool.name}")
-        yield Finding("order", f"no MachineSet has the new template yet; if that lasts: {describe}")
+def _no_successor(request: Request) -> Iterator[Finding]:
+    return no_successor(request.look, request.pool, request.removal)
 
 
 def _one_machine_per_pool(request: Request) -> Iterator[Finding]:
@@ -156,10 +152,11 @@ def _one_machine_per_pool(request: Request) -> Iterator[Finding]:
     if pool.scope is not Scope.WORKERS:
         return
     machines = look.snapshot.machines_in(pool)
-    if remaining(look, pool) < pool.replicas or len(living(machines)) < len(machines):
-        waiting = [m for m in machines if not is_stable(m, look)]
+    going = request.removal.machines if request.removal.is_repair else ()
+    if remaining(look, pool) + len(going) < pool.replicas or len(living(machines)) < len(machines):
+        waiting = [m for m in machines if not is_stable(m, look) and m not in going]
         yield Finding("budget", f"waiting for {names(waiting) if waiting else 'a replacement'}")
-    if updating := [m for m in machines if is_in_update(m, look)]:  # also while a scale-down leaves a surplus
+    if updating := [m for m in machines if is_in_update(m, look) and m not in going]:  # also beside a surplus
         yield Finding("budget", f"waiting for the in-place update of {names(updating)}")
     if unavailable(look, pool, [request.removal.permit]) > 1:
         yield Finding("budget", "an earlier permit of this pool may still be used")
@@ -174,7 +171,7 @@ def _budget(request: Request) -> Iterator[Finding]:
     ]
     if sum(request.claimed[peer.uid] for peer in peers) + len(orphans) < limit:
         return
-    if sum(blocked_replicas(look, peer) for peer in peers) >= limit:
+    if sum(stranded_replicas(look, peer) for peer in peers) >= limit:
         yield Finding(
             "cycle",
             f"{few(map(str, peers))} lacks a machine that Cluster API creates only after the control plane's upgrade, "
@@ -187,28 +184,61 @@ def _budget(request: Request) -> Iterator[Finding]:
     yield Finding("budget", f"waiting for {few([*map(str, peers), *(m.name for m in orphans)])} (budget {limit})")
 
 
+def _repairs_first(request: Request) -> Iterator[Finding]:
+    """An unavailable machine is first in line, so that its unused permit is not revoked for another pool's."""
+    if repairs := [each for pool, each in request.allowed if pool is not request.pool and each.is_repair]:
+        yield Finding("order", f"{repairs[0]} is unavailable and goes first")
+
+
+def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
+    """Under a shared budget the control plane cannot go before an unavailable worker."""
+    look = request.look
+    if look.parameters.budget_scope is not BudgetScope.CLUSTER:
+        yield from _control_plane_first(request)
+        return
+    down = [m for m in look.snapshot.machines_of(Scope.CONTROL_PLANE) if not is_ready(m) or m.leaving]
+    if down and request.pool.scope is Scope.WORKERS:
+        yield Finding("order", f"waiting for the control plane ({names(down)})")
+
+
+def _open_replacement(request: Request) -> Iterator[Finding]:
+    """A replacement whose successor is available holds through deliberate waits instead: its soak time and checks."""
+    look, pool, removal = request.look, request.pool, request.removal
+    limit, guarded = look.parameters.max_concurrent_unavailable, is_guarded(look, key_of(pool))
+    if guarded and len(going := with_data(removal)) > limit:
+        yield Finding(
+            "scale-down",
+            f"Cluster API would remove {len(going)} machines in one write, and the soak time and checks allow "
+            f"{limit} at a time. Restore the replicas in git, submit, and scale down after the rollout; to remove "
+            f"them together: {commands.override(look, going[0])}",
+        )
+    for record in holding(look, pool, removal):
+        if record.available_at is None:
+            yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
+    others = {each.name for each in counted_against(look, pool, removal)}
+    earlier = [m for p, each in request.allowed if guarded or is_guarded(look, key_of(p)) for m in with_data(each)]
+    if (opening := [m for m in earlier if m.name not in others]) and len(others) + len(opening) >= limit:
+        yield Finding("replacement", f"the replacement of {names(opening)} comes first")
+
+
 def _no_usable_window(request: Request) -> Iterator[Finding]:
-    if not request.removal.is_repair:
-        yield from no_window(request.look, request.pool)
-
-
-def blocked_replicas(look: Look, pool: Pool) -> int:
-    """Count the workers that Cluster API does not create until the control plane has its new version."""
-    missing = pool.replicas - len(look.snapshot.machines_in(pool))
-    return missing if missing > 0 and waits_for_control_plane(look.snapshot, pool) else 0
+    return no_window(request.look, request.pool)
 
 
 ALWAYS: tuple[Hold, ...] = (_not_ours_to_permit, _stopped_by_operator, _health_unknown, _quorum, _no_longer_free)
-UNLESS_FREE: tuple[Hold, ...] = (
-    _control_plane_first,
-    _template_changed,
-    _no_replacement,
-    _one_machine_per_pool,
-    _budget,
-)
+_IN_TURN: tuple[Hold, ...] = (_template_changed, _no_successor, _one_machine_per_pool, _budget, _open_replacement)
+BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
+    Loss.NOTHING: (_no_successor,),
+    Loss.BROKEN: (_template_changed, _no_successor, _open_replacement),
+    Loss.DEGRADED: (_control_plane_first_unless_blocked, *_IN_TURN, _no_usable_window),
+    Loss.SURPLUS: (_no_successor, _open_replacement, _no_usable_window),
+    Loss.HEALTHY: (_control_plane_first, *_IN_TURN, _repairs_first, _no_usable_window),
+}
 
 
 def first_hold(request: Request) -> Finding | None:
     """Return the first reason to withhold the permit; None if it may be granted."""
-    holds = ALWAYS if request.removal.free else (*ALWAYS, *UNLESS_FREE)
-    return next((finding for hold in (*holds, _no_usable_window) for finding in hold(request)), None)
+    loss = request.removal.loss
+    if loss is Loss.BROKEN and not skips_the_queue(request.look, request.removal):
+        loss = Loss.DEGRADED
+    return next((finding for hold in (*ALWAYS, *BY_LOSS[loss]) for finding in hold(request)), None)

@@ -1,10 +1,14 @@
 """Which removals are permitted now, and when a run can do no more."""
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
+from guards.core.gate import commands
 from guards.core.gate.accounting import is_open, unavailable
-from guards.core.gate.holds import Request, blocked_replicas, first_hold, needs_control_plane_run
+from guards.core.gate.data_safety import blocked_replicas
+from guards.core.gate.holds import Request, first_hold, needs_control_plane_run
 from guards.core.gate.order import living, pools_in_order
+from guards.core.gate.records import open_replacements
 from guards.core.gate.removals import Removal, removals
 from guards.core.gate.versions import awaits_version
 from guards.core.gate.waits import waits
@@ -12,9 +16,10 @@ from guards.core.look import Look, is_ready
 from guards.core.model import Pool
 from guards.core.permits import Permit
 from guards.core.verdict import Finding, Wait
+from guards.core.wording import names
 from guards.parameters import Scope
 
-FINAL = frozenset({"hold", "new-run", "version-skew", "cycle", "no-window"})
+FINAL = frozenset({"hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"})
 """Holds that waiting cannot lift. The run ends, so that the next one gets the mutex."""
 
 
@@ -32,7 +37,7 @@ class Turn:
 
     @property
     def final(self) -> bool:
-        return self.hold is not None and self.hold.rule in FINAL
+        return self.hold is not None and self.hold.rule in FINAL and not self.waits
 
 
 def plan(look: Look) -> tuple[Turn, ...]:
@@ -44,18 +49,36 @@ def _plan(look: Look) -> tuple[Turn, ...]:
     pending = [(pool, found) for pool in pools_in_order(look) if (found := removals(look, pool))]
     claimed = {pool.uid: unavailable(look, pool) for pool in look.snapshot.pools}
     claimed |= {pool.uid: max(1, claimed[pool.uid]) for pool, _ in pending if is_open(look.snapshot, pool)}
-    turns = []
-    for pool, found in pending:
-        holds = [first_hold(Request(look, pool, removal, claimed)) for removal in found]
-        safe = [(each, waits(look, pool, each)) for each, hold in zip(found, holds, strict=True) if hold is None]
-        allowed = tuple(removal for removal, its_waits in safe if not its_waits)
-        deliberate = tuple(wait for _, its_waits in safe for wait in its_waits)
-        holds += [Finding(each.rule, each.text) for each in deliberate]
-        turns.append(Turn(pool, found, allowed, next(filter(None, holds), None), deliberate))
+    turns: dict[str, Turn] = {}
+    # Unavailable machines are first in line.
+    for pool, found in sorted(pending, key=lambda each: not any(removal.is_repair for removal in each[1])):
+        earlier = tuple((turn.pool, removal) for turn in turns.values() for removal in turn.allowed)
+        turns[pool.uid] = _turn(look, pool, found, claimed, earlier)
         # A later pool must not overtake this one while it is between two machines.
         if pool not in look.parked and not awaits_version(look.snapshot, pool):
             claimed[pool.uid] = max(1, claimed[pool.uid])
-    return tuple(turns)
+    return tuple(turns[pool.uid] for pool, _ in pending)
+
+
+def _turn(
+    look: Look,
+    pool: Pool,
+    found: tuple[Removal, ...],
+    claimed: dict[str, int],
+    earlier: tuple[tuple[Pool, Removal], ...],
+) -> Turn:
+    allowed: list[Removal] = []
+    holds: list[Finding] = []
+    deliberate: list[Wait] = []
+    for removal in found:
+        if hold := first_hold(Request(look, pool, removal, claimed, (*earlier, *((pool, each) for each in allowed)))):
+            holds.append(hold)
+        elif its_waits := waits(look, pool, removal):
+            deliberate += its_waits
+        else:
+            allowed.append(removal)
+    holds += [Finding(each.rule, each.text) for each in deliberate]
+    return Turn(pool, found, tuple(allowed), next(iter(holds), None), tuple(deliberate))
 
 
 def wanted(look: Look, step: Scope) -> tuple[Permit, ...]:
@@ -66,6 +89,13 @@ def wanted(look: Look, step: Scope) -> tuple[Permit, ...]:
         for removal in turn.allowed
         if removal.free or turn.pool.scope in look.up_to(step)
     )
+
+
+def current_sets(look: Look, permits: Iterable[Permit]) -> dict[str, str]:
+    """Return the MachineSet that must stay current for each MachineDeployment with one of these permits."""
+    uids = {permit.uid for permit in permits}
+    pools = (pool for pool in look.snapshot.pools if any(each.uid in uids for each in pool.sets))
+    return {pool.name: each.name for pool in pools for each in pool.sets if not each.outdated}
 
 
 def has_repairs(look: Look) -> bool:
@@ -90,7 +120,17 @@ def dead_end(look: Look, step: Scope = Scope.WORKERS) -> Finding | None:
         return replace(first.hold, subject=str(first.pool))
     if any(blocked_replicas(look, pool) for pool in look.pools):
         return next(needs_control_plane_run(look), None)
-    return None
+    return None if first else next(_repairs_of_another_run(look), None)
+
+
+def _repairs_of_another_run(look: Look) -> Iterator[Finding]:
+    """An open replacement outside the run's scope cannot close while its successor waits for a permit."""
+    successors = {each.successor for each in open_replacements(look)}
+    for turn in plan(look):
+        stuck = [m for removal in turn.removals if removal.is_repair for m in removal.machines if m.name in successors]
+        if stuck and not look.parameters.covers(turn.pool.scope):
+            submit = commands.cli(look, "submit", "--scope all")
+            yield Finding("new-run", f"{names(stuck)} must be replaced again; next: {submit}", str(turn.pool))
 
 
 def _is_replacing(look: Look) -> bool:

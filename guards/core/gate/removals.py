@@ -1,16 +1,30 @@
 """The removals that a pool's controller attempts next, and the permits that they need."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from enum import IntEnum
 
 from guards.core.gate.accounting import members, remaining
-from guards.core.gate.health import is_broken
+from guards.core.gate.health import is_broken, is_degraded, is_down, never_had_a_node
 from guards.core.gate.order import by_priority, certainly_first, living
-from guards.core.look import Look, is_available
+from guards.core.gate.tracking import never_ready
+from guards.core.look import Look
 from guards.core.model import Machine, MachineSet, Pool
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.core.wording import names
 from guards.parameters import Scope
+
+
+class Loss(IntEnum):
+    """What a removal takes away, from the least to the most."""
+
+    NOTHING = 0
+    """An unfilled replica, a worker that never had a Node, or a new successor that has never been Ready."""
+    BROKEN = 1
+    DEGRADED = 2
+    SURPLUS = 3
+    """A healthy machine beyond the pool's replicas."""
+    HEALTHY = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,13 +34,17 @@ class Removal:
     permit: Permit
     machines: tuple[Machine, ...]
     """The machines expected to go; none if the write only drops an unfilled replica."""
-    free: bool
-    """Only broken machines, surplus machines or unfilled replicas go."""
+    loss: Loss
+
+    @property
+    def free(self) -> bool:
+        """It leaves the pool with as many available replicas as before. It can still destroy data."""
+        return self.loss is not Loss.HEALTHY
 
     @property
     def is_repair(self) -> bool:
-        """Removing a healthy surplus machine is free too, but it holds data and workloads like any other."""
-        return self.free and not (self.machines and all(map(is_available, self.machines)))
+        """Only machines go that are unavailable already."""
+        return self.loss <= Loss.DEGRADED
 
     def __str__(self) -> str:
         return names(self.machines) if self.machines else f"an unfilled replica of MachineSet {self.permit.name}"
@@ -37,12 +55,26 @@ def removals(look: Look, pool: Pool) -> tuple[Removal, ...]:
     return tuple(_control_plane(look, pool) if pool.scope is Scope.CONTROL_PLANE else _workers(look, pool))
 
 
+def loss_of(look: Look, machine: Machine) -> Loss:
+    """Classify one machine. One that may only be rebooting is HEALTHY: it holds its data, and is waited for."""
+    if not is_down(machine, look):
+        return Loss.HEALTHY
+    if never_had_a_node(machine) or machine.name in never_ready(look):
+        return Loss.NOTHING
+    return Loss.BROKEN if is_broken(machine, look) else Loss.DEGRADED if is_degraded(machine, look) else Loss.HEALTHY
+
+
+def _greatest(look: Look, machines: Iterable[Machine]) -> Loss:
+    return max((loss_of(look, machine) for machine in machines), default=Loss.NOTHING)
+
+
 def _control_plane(look: Look, pool: Pool) -> Iterator[Removal]:
     machines = [m for m in living(look.snapshot.machines_in(pool)) if not m.leaving]
     surplus = len(machines) > pool.replicas
     if surplus or any(m.outdated for m in machines):
         first = by_priority(look.snapshot, pool, machines)[0]
-        yield Removal(Permit(MACHINE, first.name, first.uid), (first,), surplus or is_broken(first, look))
+        loss = min(loss_of(look, first), Loss.SURPLUS if surplus else Loss.HEALTHY)
+        yield Removal(Permit(MACHINE, first.name, first.uid), (first,), loss)
 
 
 def _workers(look: Look, pool: Pool) -> Iterator[Removal]:
@@ -53,20 +85,30 @@ def _workers(look: Look, pool: Pool) -> Iterator[Removal]:
     # The controller removes the surplus and the rollout's one machine in a single write.
     spare = max(0, remaining(look, pool) - pool.replicas + 1)
     found = [removal for each in old if (removal := _shrink(look, pool, each, spare if each is old[0] else 0))]
-    yield from found or [_removal(look, pool, old[0], old[0].replicas - 1, free=False)]
+    yield from found or [_removal(look, pool, old[0], old[0].replicas - 1, Loss.HEALTHY)]
 
 
 def _shrink(look: Look, pool: Pool, machine_set: MachineSet, spare: int) -> Removal | None:
     machines = living(members(look.snapshot, pool, machine_set))
-    broken = {m.uid for m in machines if is_broken(m, look)}
-    kept = len(machines) - certainly_first(look.snapshot, pool, machines, broken)
-    floor = max(0, kept - spare)
+    down = {m.uid for m in machines if loss_of(look, m) is not Loss.HEALTHY}
+    first = certainly_first(look.snapshot, pool, machines, down)
+    kept = len(machines) - first
+    most = 1 + max(0, sum(each.replicas for each in pool.sets) - pool.replicas)  # what one write of it can remove
+    floor = max(0, kept - spare, machine_set.replicas - most)
     if floor >= machine_set.replicas:
         return None
-    return _removal(look, pool, machine_set, floor, free=spare == 0 or kept < spare)
+    if spare and kept >= spare:
+        return _removal(look, pool, machine_set, floor, Loss.HEALTHY)
+    # Unavailable machines can tie in the deletion order, so any of them may be the one that goes.
+    at_risk = by_priority(look.snapshot, pool, machines)[: max(first, len(machines) - floor)]
+    loss = _greatest(look, at_risk) if len(machines) > floor else Loss.NOTHING
+    return _removal(look, pool, machine_set, floor, min(loss, Loss.SURPLUS))
 
 
-def _removal(look: Look, pool: Pool, machine_set: MachineSet, floor: int, *, free: bool) -> Removal:
+def _removal(look: Look, pool: Pool, machine_set: MachineSet, floor: int, loss: Loss) -> Removal:
     machines = by_priority(look.snapshot, pool, living(members(look.snapshot, pool, machine_set)))
     going = machines[max(0, len(machines) - machine_set.replicas) : max(0, len(machines) - floor)]
-    return Removal(Permit(MACHINE_SET, machine_set.name, machine_set.uid, machine_set.generation, floor), going, free)
+    permit = Permit(
+        MACHINE_SET, machine_set.name, machine_set.uid, machine_set.generation, floor, ready=machine_set.ready
+    )
+    return Removal(permit, going, loss)

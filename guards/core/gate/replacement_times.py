@@ -6,11 +6,13 @@ from datetime import datetime, timedelta
 from statistics import median
 
 from guards.core.gate.accounting import is_open, remaining
-from guards.core.gate.availability import last_available_at
+from guards.core.gate.health import available_since, changed_at
+from guards.core.gate.order import living
 from guards.core.gate.versions import waits_for_control_plane
 from guards.core.look import Look, is_ready
 from guards.core.memory import Memory
 from guards.core.model import Pool
+from guards.parameters import required_of
 
 KEPT = 3
 """Measurements for each pool."""
@@ -54,7 +56,7 @@ def note_replacement_times(look: Look) -> Memory:
             continue
         if remaining(look, pool) < pool.replicas:
             running[pool.uid] = since
-        elif (ended := last_available_at(look, pool)) and ended > since:
+        elif (ended := _arrival(look, pool, since)) and ended > since:
             took = timedelta(seconds=round((ended - since).total_seconds()))
             times[str(pool)] = (*times.get(str(pool), ()), took)[-KEPT:]
     return replace(memory, replacing_since=running, replacement_times=times)
@@ -63,3 +65,10 @@ def note_replacement_times(look: Look) -> Memory:
 def _departure(look: Look, pool: Pool) -> datetime | None:
     going = (m for m in look.snapshot.machines_in(pool) if m.deleting_since or m.leaving or m.updating)
     return min((m.deleting_since or look.snapshot.server_time for m in going), default=None)
+
+
+def _arrival(look: Look, pool: Pool, since: datetime) -> datetime | None:
+    successors = [m for m in living(look.snapshot.machines_in(pool)) if changed_at(m) >= since.replace(microsecond=0)]
+    if successors and required_of(look.parameters.required_conditions, pool.scope):
+        return look.snapshot.server_time  # nothing tells when the last condition was met
+    return max((available_since(machine, pool) for machine in successors), default=None)

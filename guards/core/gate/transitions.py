@@ -1,14 +1,17 @@
-"""The next content of `status.permits`."""
+"""The next content of the RolloutPermit's status."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate.accounting import GRACE, accounts_for, counted, gate_of, outstanding
 from guards.core.gate.health import next_change
+from guards.core.gate.tracking import tracked
 from guards.core.gate.windows import until_revocation
+from guards.core.history import ReplacementChanged
 from guards.core.look import Look, age
 from guards.core.permits import Permit
+from guards.core.replacements import Records
 
 
 def revoked(permits: Iterable[Permit], now: datetime, keep: Collection[Permit] = ()) -> tuple[Permit, ...]:
@@ -32,6 +35,15 @@ def granted(look: Look, wanted: Collection[Permit]) -> tuple[Permit, ...]:
 
 def _matters(permit: Permit, look: Look) -> bool:
     return permit in counted(look) or any(accounts_for(permit, m, look.snapshot) for m in look.snapshot.machines)
+
+
+def replacement_events(look: Look, before: Records, after: Records) -> Iterator[ReplacementChanged]:
+    """Yield an event for each replacement that has started or closed. An unused permit has events of its own."""
+    old, new = ({r.name: r for r in each.replacements if r.departed_at} for each in (before, after))
+    latest = {record.name: record for record in tracked(look).replacements}
+    for name in sorted(old.keys() ^ new.keys()):
+        record = new.get(name) or latest.get(name) or old[name]
+        yield ReplacementChanged(look.now, name in new, name, record.pool, str(record.cause), record.successor)
 
 
 def next_deadline(look: Look) -> timedelta:

@@ -1,33 +1,50 @@
-"""Deliberate waits: holds that the config file asks for. To add one, write a function and list it in `WAITS`."""
+"""Deliberate waits: holds that a person or the config file asks for. To add one, list its function below."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from guards.core.gate.canary import approval, soak
-from guards.core.gate.checks import health_checks
-from guards.core.gate.removals import Removal
+from guards.core.gate import commands
+from guards.core.gate.canary import approval
+from guards.core.gate.checks import is_failing
+from guards.core.gate.data_safety import health_checks, skips_the_queue, soak
+from guards.core.gate.records import closing_waits_of, pool_of
+from guards.core.gate.removals import Loss, Removal
 from guards.core.gate.windows import window
 from guards.core.look import Look
 from guards.core.model import Pool
+from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 
-Feature = Callable[[Look, Pool, Removal | None], Iterator[Wait]]
-"""Yields what a removal has to wait for. None instead of a removal: the pool is finished, and the step wants to end."""
+Feature = Callable[[Look, Pool, Removal], Iterator[Wait]]
+"""Yields what a removal has to wait for."""
 
-WAITS: tuple[Feature, ...] = (
-    soak,
-    health_checks,
-    approval,
-    window,
-)
+
+def suspended_in_argo(look: Look, _pool: Pool, _removal: Removal) -> Iterator[Wait]:
+    """Argo's Suspend leaves a running pod alone, so the pod itself has to stop granting."""
+    if look.memory.workflow.suspended:
+        yield Wait("suspended", "the Workflow is suspended in Argo", key="argo", command=commands.resume(look))
+
+
+ALWAYS: tuple[Feature, ...] = (suspended_in_argo,)
+FOR_DATA: tuple[Feature, ...] = (soak, health_checks)
+SCHEDULED: tuple[Feature, ...] = (approval, window)
 """In the order in which they are waited for. Nobody is asked for an approval before the waits above it have ended."""
 
 
-def waits(look: Look, pool: Pool, removal: Removal | None) -> tuple[Wait, ...]:
-    """Return the waits before a removal or after a pool's last one. A repair never waits."""
-    if removal is not None and removal.is_repair:
-        return ()
-    subject, before = str(pool), str(removal or "")
+def waits(look: Look, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
+    """Return the waits before a removal."""
+    subject, before = str(pool), str(removal)
     if look.memory.observes:
-        return tuple(each for each in look.memory.waits if (each.pool, bool(each.before)) == (subject, bool(before)))
-    return tuple(replace(each, pool=subject, before=before) for find in WAITS for each in find(look, pool, removal))
+        return tuple(each for each in look.memory.waits if each.pool == subject and each.before)
+    features = ALWAYS + (() if removal.loss is Loss.NOTHING else FOR_DATA)
+    features += () if skips_the_queue(look, removal) else SCHEDULED
+    return tuple(replace(each, pool=subject, before=before) for find in features for each in find(look, pool, removal))
+
+
+def waits_to_close(look: Look, record: Replacement) -> list[Wait]:
+    """Return the waits of a replacement that no further removal follows."""
+    subject = str(pool_of(look, record) or record.pool)
+    if look.memory.observes:
+        return [each for each in look.memory.waits if each.pool == subject and not each.before]
+    found = sorted(closing_waits_of(look, record), key=lambda wait: wait.rule == "check" and not is_failing(wait))
+    return [replace(each, pool=subject) for each in found]

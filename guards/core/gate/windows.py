@@ -66,10 +66,10 @@ def _described(look: Look, pool: Pool) -> str:
     return f"{text}, after {format_duration(checking)} to resume and pass `stableFor`" if checking else text
 
 
-def window(look: Look, pool: Pool, removal: Removal | None) -> Iterator[Wait]:
+def window(look: Look, pool: Pool, _removal: Removal) -> Iterator[Wait]:
     """Wait for the next window that fits a replacement."""
     now = look.snapshot.server_time
-    if removal is None or (usable := _next_usable(look, pool)) is None or usable[0] <= now:
+    if (usable := _next_usable(look, pool)) is None or usable[0] <= now:
         return
     seen = f"windows: {look.parameters.windows}; {_described(look, pool)}"
     yield Wait("window", "waiting for a maintenance window", seen, usable[0], suspends=True, key=f"{usable[0]:%FT%R}")

@@ -4,11 +4,15 @@ Monotone: taking evidence away can only add findings (S-10). What a look does no
 """
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import cached_property
 
 from guards.core.evidence import Answer, Round, Unanswered, same_host
+from guards.core.gate.data_safety import check_waits
+from guards.core.gate.records import other_replacements
+from guards.core.gate.removals import Loss, loss_of
+from guards.core.gate.successors import not_created
 from guards.core.ledger import REFUSED_AGAIN_AFTER, Action, Ledger, refusals
 from guards.core.look import Look, has_settled, is_available, is_settling
 from guards.core.model import Machine, Ready
@@ -242,6 +246,22 @@ def _etcd_hook(case: Case) -> Iterator[Finding]:
         yield Finding("R-hook", case.deletion.unsafe)
 
 
+def _data(case: Case) -> Iterator[Finding]:
+    """In enforce mode a delete must be as safe as a repair permit. A successor that was never Ready holds no data."""
+    look, machine = case.look, case.machine
+    pool = next((each for each in look.snapshot.pools_of(machine.scope) if each.name == machine.pool), None)
+    if case.rung.action is not Action.DELETE or not look.parameters.enforce or pool is None:
+        return
+    if pool.scope is Scope.WORKERS:
+        yield from (Finding("R-successor", each.text) for each in not_created(look, pool))
+    if loss_of(look, machine) is Loss.NOTHING:
+        return
+    for record in other_replacements(look, [machine], broken=True):
+        yield Finding("R-data", f"{record} is open, and waits for {record.waiting_for}")
+    for wait in check_waits(look, pool, [machine], broken=True):
+        yield Finding("R-data", replace(wait, command="").text)
+
+
 OBJECTIONS: tuple[Callable[[Case], Iterator[Finding]], ...] = (
     _marks,
     _memory,
@@ -253,4 +273,5 @@ OBJECTIONS: tuple[Callable[[Case], Iterator[Finding]], ...] = (
     _refused,
     _etcd,
     _etcd_hook,
+    _data,
 )

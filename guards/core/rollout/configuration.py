@@ -4,12 +4,16 @@ Each check yields findings that name the object, what was seen, what was expecte
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import datetime
 
+from guards.core.gate.accounting import is_open
+from guards.core.gate.health import unchanged_for
 from guards.core.gate.plan import has_repairs
 from guards.core.look import Look, age, allowed, is_paused, is_settling, is_young, updated_at
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.rollout import Rule
+from guards.core.rollout.counts import spare
 from guards.core.rollout.done import is_outdated
 from guards.core.rollout.pins import is_replacing
 from guards.core.rollout.sight import counts_as_down
@@ -20,18 +24,24 @@ from guards.durations import format_duration
 from guards.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION
 from guards.parameters import BudgetScope, Scope
 
+EXEMPT = ", or list the pool under `exempt` in rollout.yaml"
+
 
 def strategy(look: Look) -> Iterator[Finding]:
     """Only a strategy that deletes first, one by one, can finish without a spare machine."""
     for pool in look.pools:
-        if is_replacing(look, pool) or pool.pending:
-            yield from strategy_of(pool)
+        waits_its_turn = pool.wrong_strategy and pool in look.parked
+        by_hand = look.parameters.enforce and pool.scope is Scope.WORKERS and pool.strategy.type == "OnDelete"
+        if (is_replacing(look, pool) or pool.pending) and not (
+            waits_its_turn or by_hand or is_open(look.snapshot, pool)
+        ):
+            yield from (replace(each, text=f"{each.text}{EXEMPT}") for each in strategy_of(pool))
 
 
 def control_plane_size(look: Look) -> Iterator[Finding]:
     """One machine can never be replaced in place, two have no quorum to spare."""
     for pool in look.pools:
-        if pool.scope is Scope.CONTROL_PLANE and is_replacing(look, pool):
+        if pool.scope is Scope.CONTROL_PLANE and is_replacing(look, pool) and not pool.exempt:
             yield from size_of(pool, allow_two=look.parameters.allow_two_control_planes)
 
 
@@ -197,10 +207,16 @@ def down_by_itself(machine: Machine, look: Look) -> bool:
     """
     if machine.deleting_since is not None or not counts_as_down(machine, look):
         return False
-    if machine.updating or _may_be_rebooting(machine, look):
+    if machine.updating or _may_be_rebooting(machine, look) or may_come_back(machine, look):
         return False
     latest = not machine.outdated or machine.created_at == look.snapshot.once(_newest)[machine.scope, machine.pool]
     return not (latest and is_young(machine, look))
+
+
+def may_come_back(machine: Machine, look: Look) -> bool:
+    """Return whether the closed gate makes it safe to wait for the machine: it failed recently, or nobody needs it."""
+    recent = bool(machine.node) and unchanged_for(machine, look) < look.parameters.repair_after
+    return look.parameters.enforce and (recent or machine.uid in spare(look))
 
 
 def _may_be_rebooting(machine: Machine, look: Look) -> bool:

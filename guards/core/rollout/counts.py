@@ -3,7 +3,8 @@
 from dataclasses import dataclass
 from datetime import timedelta
 
-from guards.core.look import Look, allowed, others, seen_available
+from guards.core.gate.health import never_had_a_node
+from guards.core.look import Look, allowed, is_ready, is_young, others, seen_available
 from guards.core.model import Machine, Pool
 from guards.core.rollout.handover import ends_in, handed_over
 from guards.core.rollout.pins import filled
@@ -90,7 +91,7 @@ def _count(label: str, scopes: tuple[Scope, ...], look: Look) -> Counts:
     machines = [m for scope in scopes for m in snapshot.machines_of(scope)]
     available = tuple(m for m in machines if m.uid in well or counts_as_available(m, look))
     rest = [m for scope in scopes for m in others(snapshot) if m.scope is scope and not counts_as_available(m, look)]
-    not_ready = tuple(m for m in rest if not counts_as_ready(m, look))
+    not_ready = tuple(m for m in rest if not counts_as_ready(m, look) and m.uid not in spare(look))
     return Counts(
         label=label,
         slots=sum(pool.replicas for pool in snapshot.pools if pool.scope in scopes),
@@ -104,6 +105,27 @@ def _count(label: str, scopes: tuple[Scope, ...], look: Look) -> Counts:
         scaling=tuple(m for scope in scopes for pool in snapshot.pools_of(scope) for m in _scaling(pool, look)),
         uncreated=sum(_uncreated(pool, look) for scope in scopes for pool in snapshot.pools_of(scope)),
     )
+
+
+def spare(look: Look) -> frozenset[str]:
+    """Enforce mode: return the UIDs of workers beyond their pool's replicas that have no host or are still starting."""
+    return look.once(_spare) if look.parameters.enforce else frozenset()
+
+
+def _spare(look: Look) -> frozenset[str]:
+    found: list[Machine] = []
+    for pool in look.snapshot.pools_of(Scope.WORKERS):
+        machines = look.snapshot.machines_in(pool)
+        if (surplus := len(machines) - pool.replicas) > 0:
+            new = (m for m in machines if not m.outdated and not m.deleting_since and not is_ready(m))
+            starting = [m for m in new if is_young(m, look) and not (m.node and _was_ready(m, look))]
+            found += list({m.uid: m for m in (*filter(never_had_a_node, machines), *starting)}.values())[:surplus]
+    return frozenset(machine.uid for machine in found)
+
+
+def _was_ready(machine: Machine, look: Look) -> bool:
+    milestone = look.memory.milestones.get(machine.uid)
+    return milestone is None or milestone.was_ready
 
 
 def _scaling(pool: Pool, look: Look) -> tuple[Machine, ...]:

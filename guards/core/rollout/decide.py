@@ -3,18 +3,22 @@
 from dataclasses import replace
 from datetime import timedelta
 
+from guards.core.gate.accounting import counted
 from guards.core.gate.commands import cli
 from guards.core.gate.findings import findings as gate_findings
 from guards.core.gate.findings import is_backing_off, ways_out
 from guards.core.gate.plan import dead_end, plan
+from guards.core.gate.records import open_replacements
 from guards.core.gate.transitions import next_deadline
 from guards.core.look import AFTER_UPDATE, Look
+from guards.core.rollout.attention import next_reminder
 from guards.core.rollout.brake import pause_commands
 from guards.core.rollout.breach import SUSTAINED_BREACHES, breaches, workers_breaches
 from guards.core.rollout.clocks import JUMPING_LIMIT, jumps_for_too_long
 from guards.core.rollout.counts import budgets, handover_ends_in, other_budget
 from guards.core.rollout.deletions import deletion_findings
 from guards.core.rollout.done import ROLLED, done_since, unfinished
+from guards.core.rollout.exemptions import left_to_delete
 from guards.core.rollout.midrun import changed, refusal
 from guards.core.rollout.pins import is_replacing
 from guards.core.rollout.remarks import remarks
@@ -22,7 +26,7 @@ from guards.core.rollout.retries import RETRIES, lost
 from guards.core.rollout.sight import OUTAGE_LIMIT, is_unreachable
 from guards.core.rollout.stall import awaited, timeout
 from guards.core.rollout.updates import update_findings
-from guards.core.rollout.waiting import active_time, closing_waits, suspension
+from guards.core.rollout.waiting import active_time, blocks_the_fleet, closing_waits, suspension, unclosed
 from guards.core.verdict import Finding, Verdict
 from guards.core.wording import few
 from guards.durations import format_duration
@@ -55,12 +59,16 @@ def _judge(look: Look, scope: Scope) -> Verdict:
         return Verdict(Exit.TIMED_OUT, why, findings)
     if end := dead_end(look, scope):
         return Verdict(Exit.REFUSED, str(end)) if look.snapshot.whole else _look_at_everything(str(end), findings)
-    if all(done_since(look, each) for each in look.up_to(scope)) and not closing_waits(look, scope):
+    if all(done_since(look, each) for each in look.up_to(scope)) and not unclosed(look, scope):
         return _done(look, scope, findings)
     if wait := suspension(look, scope):
         queue = "" if wait.until else "; newer runs stay queued until this one is resumed or stopped"
         suspended = Verdict(Exit.DONE, f"suspended: {wait.finding}{queue}", findings, suspension=wait)
         return suspended if look.snapshot.whole else _look_at_everything(f"{scope}: suspending", findings)
+    if not look.memory.workflow.suspended and not counted(look) and (wait := blocks_the_fleet(look, scope)):
+        # It cannot be suspended any more, and must not keep the slot.
+        text = f"{replace(wait, until=None).finding}; next: {cli(look, 'submit', '--acknowledge')}"
+        return Verdict(Exit.TIMED_OUT, text, findings)
     still = unfinished(look.snapshot, look.up_to(scope))
     if late := _late(look, scope, still):
         return Verdict(Exit.TIMED_OUT, late, findings, commands=pause_commands(look.snapshot))
@@ -72,8 +80,8 @@ def _may_be_scaling(look: Look) -> bool:
     """Machines are listed at every poll, so they can show a change of replicas before the cached pool does."""
     idle = (pool for pool in look.snapshot.pools if not is_replacing(look, pool))
     shrinking = any(m.deleting_since is not None for pool in idle for m in look.snapshot.machines_in(pool))
-    counted = filter(None, (*budgets(look), other_budget(look)))
-    return shrinking or any(counts.living > counts.slots for counts in counted)
+    both = filter(None, (*budgets(look), other_budget(look)))
+    return shrinking or any(counts.living > counts.slots for counts in both)
 
 
 def _breach(findings: list[Finding], look: Look) -> Verdict:
@@ -118,13 +126,17 @@ def _done(look: Look, scope: Scope, findings: tuple[Finding, ...]) -> Verdict:
         check = f"kubectl -n {snapshot.cluster.namespace} get machines"
         text = f"{scope} is done, but the workers exceeded their budget meanwhile: {violation}; check: {check}."
         return Verdict(Exit.REFUSED, text, findings, commands=pause_commands(snapshot))
-    count = sum(pool.replicas for pool in snapshot.pools_of(scope))
-    return Verdict(Exit.DONE, f"{scope}: all {count} machines are up to date, available and stable", findings)
+    count = sum(pool.replicas - pool.left_to_delete for pool in snapshot.pools_of(scope))
+    left = "".join(f"; {each}" for each in left_to_delete(snapshot)) if scope is Scope.WORKERS else ""
+    which = f"{count} machines" if left else f"all {count} machines"
+    return Verdict(Exit.DONE, f"{scope}: {which} are up to date, available and stable{left}", findings)
 
 
 def _stays(look: Look, scope: Scope) -> str:
     if closing := closing_waits(look, scope):
         return f"{scope}: done, waiting for {few(dict.fromkeys(each.rule for each in closing))}"
+    if records := unclosed(look, scope):
+        return f"{scope}: done, waiting for {few(map(str, records))}"
     if look.memory.updated.intersection(look.up_to(scope)):
         return f"{scope}: updated in place, must stay stable for {format_duration(AFTER_UPDATE)}"
     return f"{scope}: done, must stay stable for {format_duration(ROLLED.period)}"
@@ -167,10 +179,10 @@ def _causes(look: Look, scopes: tuple[Scope, ...]) -> list[Finding | str]:
 
 def _look_within(look: Look, scope: Scope) -> timedelta:
     """`pollInterval`, or less when a deadline of a guard falls before that."""
-    candidates = [look.parameters.poll_interval]
+    candidates = [look.parameters.poll_interval, max(next_reminder(look), timedelta(seconds=1))]
     if look.parameters.max_remediations:
         candidates.append(OFTEN)
-    if plan(look):
+    if plan(look) or open_replacements(look):
         candidates.append(next_deadline(look))
     ends = (each.until - look.snapshot.server_time for each in look.memory.waits if each.until)
     candidates += [max(left, timedelta(seconds=1)) for left in ends]

@@ -4,7 +4,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.availability import note_conditions_met
+from guards.core.gate.checks import note_passes
+from guards.core.gate.order import living
 from guards.core.gate.replacement_times import note_replacement_times
 from guards.core.look import Look, is_hidden, is_ready, others
 from guards.core.memory import Memory, longer
@@ -14,6 +15,7 @@ from guards.core.rollout.clocks import note_clock
 from guards.core.rollout.configuration import may_be_starting
 from guards.core.rollout.counts import budgets
 from guards.core.rollout.decide import SUSTAINED
+from guards.core.rollout.exemptions import with_exemptions
 from guards.core.rollout.handover import note_handover
 from guards.core.rollout.milestones import note_milestones
 from guards.core.rollout.pins import note_pins
@@ -21,7 +23,7 @@ from guards.core.rollout.replacements import note_replacements
 from guards.core.rollout.retries import note_attempts
 from guards.core.rollout.sight import is_unreachable, note_outage, note_seen, note_stale
 from guards.core.rollout.updates import note_updates
-from guards.parameters import Parameters
+from guards.parameters import Parameters, Scope
 
 GAP = timedelta(minutes=2)
 """Two looks further apart: one of the API servers was away in between."""
@@ -29,7 +31,7 @@ GAP = timedelta(minutes=2)
 
 def advance(memory: Memory, snapshot: Snapshot, parameters: Parameters) -> Look:
     """The look, with what it has taught in its memory: what the rules go by."""
-    look = Look(snapshot, memory, parameters)
+    look = Look(with_exemptions(snapshot, parameters), memory, parameters)
     for note in NOTES:
         look = replace(look, memory=note(look))
     return _with_workers_violation(_with_streaks(look))
@@ -46,6 +48,7 @@ def _note_down_before(look: Look) -> Memory:
 def _note_facts(look: Look) -> Memory:
     memory, snapshot = look.memory, look.snapshot
     rest = others(snapshot)
+    unread = snapshot.machines_of(Scope.CONTROL_PLANE) if snapshot.unsupported_control_plane else ()
     down = {m.uid: memory.down_since.get(m.uid, look.now) for m in rest if not (is_ready(m) or is_hidden(m))}
     hidden = {m.uid: memory.down_since[m.uid] for m in rest if is_hidden(m) and m.uid in memory.down_since}
     return replace(
@@ -53,6 +56,7 @@ def _note_facts(look: Look) -> Memory:
         cluster_uid=memory.cluster_uid or snapshot.cluster.uid,
         restored=memory.restored or snapshot.restored,
         down_since=down | hidden,
+        control_plane_size=max(memory.control_plane_size, len(living(unread))),
         silent_since={uid: at for uid, at in memory.silent_since.items() if uid in down},
     )
 
@@ -66,7 +70,7 @@ NOTES: tuple[Callable[[Look], Memory], ...] = (
     note_attempts,
     note_milestones,
     note_pins,
-    note_conditions_met,
+    note_passes,
     note_replacement_times,
     note_handover,
     _note_facts,

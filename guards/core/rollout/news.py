@@ -6,11 +6,15 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 
+from guards.core.gate import commands as gate_commands
+from guards.core.gate.plan import plan
+from guards.core.gate.records import open_replacements
 from guards.core.ledger import Act, State
 from guards.core.look import Look
+from guards.core.rollout.attention import REMINDER, held_for, overdue
 from guards.core.rollout.brake import moving, pause_commands
 from guards.core.rollout.stall import stalled_since
-from guards.core.verdict import Result, Verdict
+from guards.core.verdict import Result, Verdict, Wait
 from guards.core.wording import few
 from guards.durations import format_duration
 from guards.exits import Exit
@@ -78,7 +82,7 @@ def _held(look: Look, verdict: Verdict) -> Iterator[Message]:
     """Once for each deliberate wait. A person is asked to resume the run only when it is suspended."""
     for wait in look.memory.waits:
         manual = wait.suspends and wait.until is None
-        if manual and wait != verdict.suspension:
+        if wait.urgent or (manual and wait != verdict.suspension):
             continue
         text = str(replace(wait, command="").finding)
         text += ". Newer runs of this cluster stay queued until this one is resumed or stopped." if manual else ""
@@ -93,6 +97,7 @@ def waiting(look: Look, verdict: Verdict, scope: Scope) -> Iterator[Message]:
         text = f"Outside this run's scope: {violation}. The run keeps supervising the control plane."
         typed = pause_commands(replace(look.snapshot, pools=look.snapshot.pools_of(Scope.WORKERS)))
         yield _message(look.parameters, look.now, Event.WAITING, "workers violation", text, *typed)
+    yield from _overdue(look)
     if look.blocking_pauses:
         text = f"Paused: {few(look.blocking_pauses)}. No machine is replaced until it is resumed."
         yield _message(look.parameters, look.now, Event.WAITING, f"paused {last.what}", text)
@@ -103,6 +108,25 @@ def waiting(look: Look, verdict: Verdict, scope: Scope) -> Iterator[Message]:
             look.parameters, look.now, Event.WAITING, f"stuck {stalled.what}",
             f"{since} {verdict.sentence} {reasons}".strip(), f"kubectl -n {namespace} get machines",
         )  # fmt: skip
+
+
+def _overdue(look: Look) -> Iterator[Message]:
+    """Once a day for each wait that needs a person."""
+    since, days = look.memory.held_since, held_for(look) // REMINDER
+    for wait in overdue(look):
+        text = f"Held since {since:%Y-%m-%d %H:%M} UTC. {replace(wait, command='').finding}"
+        key = f"{wait.rule} {wait.key} {since} {days}"
+        yield _message(look.parameters, look.now, Event.WAITING, key, text, wait.command or _way_out(look, wait))
+
+
+def _way_out(look: Look, wait: Wait) -> str:
+    """Return the override for the held machine, or the command that closes the last replacement."""
+    held = (m for turn in plan(look) if wait in turn.waits for removal in turn.removals for m in removal.machines)
+    if machine := next(held, None):
+        return gate_commands.override(look, machine)
+    return next(
+        (gate_commands.close(look, each.name) for each in open_replacements(look)), gate_commands.cli(look, "explain")
+    )
 
 
 def last_message(parameters: Parameters, result: Result, now: datetime) -> Message:

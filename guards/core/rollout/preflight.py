@@ -7,10 +7,12 @@ from datetime import timedelta
 from guards.canary import pool_key
 from guards.check_specs import decode
 from guards.core.gate import commands
+from guards.core.gate.accounting import counted, is_open
 from guards.core.gate.findings import summary, ways_out
 from guards.core.gate.plan import dead_end, has_work
+from guards.core.gate.records import is_guarded
 from guards.core.ledger import LastRun, Ledger, with_history
-from guards.core.look import Look, age, is_hidden, is_settling
+from guards.core.look import Look, age, allowed, is_hidden, is_paused, is_settling
 from guards.core.model import Machine, Pool
 from guards.core.rollout.brake import pause_commands
 from guards.core.rollout.breach import breaches, control_plane_breaches
@@ -19,16 +21,18 @@ from guards.core.rollout.configuration import (
     configuration,
     down_by_itself,
     may_be_starting,
+    may_come_back,
     provider_fits,
     remediation_is_supported,
 )
 from guards.core.rollout.counts import Counts, budgets
 from guards.core.rollout.done import awaits_topology, is_outdated, newest_transition, unfinished
+from guards.core.rollout.exemptions import left_to_delete
 from guards.core.rollout.pins import is_replacing
 from guards.core.rollout.scaling import is_scaling, may_be_scaling
 from guards.core.rollout.sight import KEPT_LIMIT, counts_as_down, is_unreachable
 from guards.core.rollout.updates import update_warnings
-from guards.core.rollout.waiting import closing_waits
+from guards.core.rollout.waiting import unclosed
 from guards.core.verdict import Decision, Finding, Result
 from guards.core.wording import names, with_causes
 from guards.exits import Exit
@@ -149,7 +153,17 @@ def refused_too_soon(look: Look, ledger: Ledger) -> str | None:
     growing = growing and in_time and not any(control_plane_breaches(look))
     if any(breaches(look)) and growing and not any(budget_left(look)):
         return "more machines are starting after a scale-up"
+    if in_time and any(breaches(look)) and all(_may_recover(counts, look) for counts in budgets(look)):
+        return "machines have just become unavailable, and the gate is closed"
     return None
+
+
+def _may_recover(counts: Counts, look: Look) -> bool:
+    """No permit is outstanding, etcd is within its budget, and the machines over the budget may be rebooting."""
+    lasting = [m for m in counts.not_ready if m.deleting_since is not None or not may_come_back(m, look)]
+    members = [m for m in look.snapshot.machines_of(Scope.CONTROL_PLANE) if counts_as_down(m, look)]
+    closed = look.parameters.enforce and not counted(look) and not any(is_open(look.snapshot, p) for p in look.pools)
+    return closed and len(lasting) <= counts.allowed and len(members) <= allowed(look, Scope.CONTROL_PLANE)
 
 
 def _is_growing(counts: Counts, look: Look, ledger: Ledger) -> bool:
@@ -180,11 +194,13 @@ def _at_rest(look: Look, where: str, ledger: Ledger) -> Result | None:
         return _down_at_rest(look, f"{where}: nothing is outdated but {'; '.join(down)}", ledger)
     if any(is_settling(machine, look) for machine in look.machines):
         return None
-    if any(closing_waits(look, scope) for scope in scopes):
-        return None  # an earlier run ended during the last soak time or checks
+    if unclosed(look, scopes[-1]):
+        return None  # an earlier run has left a replacement open
     newest = newest_transition(snapshot, scopes)
     if newest is None or age(newest, look) < SETTLED or is_unreachable(snapshot):
         return None  # Cluster API keeps a Machine's last word for minutes after it has lost sight
+    if left := left_to_delete(replace(snapshot, pools=look.pools)):
+        return _end(Decision.CONVERGED, f"{where}: nothing to do; {'; '.join(left)}")
     total = sum(pool.replicas for pool in look.pools)
     without = "".join(f" ({remark})" for remark in _no_workers(look))
     return _end(
@@ -199,6 +215,8 @@ def _down_at_rest(look: Look, seen: str, ledger: Ledger) -> Result | None:
     sizes = [len(look.snapshot.machines_in(pool)) - pool.replicas for pool in look.pools]
     if max(sizes) <= 0 and all(_is_on_the_way(counts) for counts in budgets(look)):
         return None  # the last machine of a roll or of a scaling: watched until it is stable
+    if any(is_guarded(look, each.pool) for each in unclosed(look, look.scopes_with_pools[-1])):
+        return None
     if is_scaling(look, ledger):
         return _end(Decision.SCALING, f"{seen} (scaling is not supervised)")
     if all(_is_on_the_way(counts) for counts in budgets(look)) and not any(breaches(look)):
@@ -237,7 +255,7 @@ def _plan(look: Look) -> str:
     unseen = "the workload API to be reachable" if is_unreachable(look.snapshot) else "stability"
     still = "; ".join(unfinished(look.snapshot, look.scopes_with_pools)) or unseen
     parts = parts or [f"nothing is outdated, waiting for {still}"]
-    parts += [f"{pool} stays paused" for pool in look.parked]
+    parts += [f"{pool} stays paused" for pool in look.parked if is_paused(pool)]
     parts += [f"enforced: {summary(look)}"] if look.parameters.enforce else []
     return " · ".join([*parts, *_no_workers(look), *_ungated(look), *map(str, update_warnings(look))])
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.gate.findings import is_backing_off
+from guards.core.gate.records import open_replacements
 from guards.core.look import AFTER_UPDATE, Look, age, is_ready
 from guards.core.memory import Progress
 from guards.core.model import Pool
@@ -40,10 +41,11 @@ def _last_progress(look: Look, scope: Scope) -> Progress:
 def awaited(look: Look, scope: Scope) -> tuple[Scope, ...]:
     """Return the scope and those it may wait for, whether or not the run covers them.
 
-    Workers wait for the control plane. Behind a gate with a shared budget, the reverse happens too.
+    Workers wait for the control plane. Behind a gate, a shared budget or an open replacement reverses that.
     """
     shared = look.parameters.enforce and look.parameters.budget_scope is BudgetScope.CLUSTER
-    return SCOPES if shared else SCOPES[: SCOPES.index(scope) + 1]
+    replacing = any(each.scope is Scope.WORKERS and each.departed_at for each in open_replacements(look))
+    return SCOPES if shared or replacing else SCOPES[: SCOPES.index(scope) + 1]
 
 
 def _settling(look: Look, scopes: tuple[Scope, ...]) -> Iterator[timedelta]:

@@ -1,55 +1,72 @@
 """What deliberate waits mean for a step: its timeouts rest, it may end later, and it may suspend the run."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.accounting import counted, remaining
+from guards.core.gate.checks import is_failing
+from guards.core.gate.data_safety import blocked_replicas
 from guards.core.gate.health import is_stable
-from guards.core.gate.holds import blocked_replicas
-from guards.core.gate.plan import plan, wanted
+from guards.core.gate.plan import Turn, plan, wanted
+from guards.core.gate.records import open_replacements
 from guards.core.gate.versions import awaits_version
-from guards.core.gate.waits import waits
-from guards.core.look import Look
+from guards.core.gate.waits import waits_to_close
+from guards.core.look import Look, is_available
 from guards.core.memory import Progress
 from guards.core.model import Pool
+from guards.core.replacements import Replacement
+from guards.core.rollout.attention import held_for, held_since
+from guards.core.rollout.counts import spare
 from guards.core.rollout.done import unfinished
 from guards.core.rollout.stall import awaited
 from guards.core.verdict import Wait
+from guards.naming import PATIENCE
 from guards.parameters import SCOPES, Scope
 
 SHORTEST_SUSPENSION = timedelta(minutes=1)
 """A shorter wait is not worth new pods."""
 MOST_SUSPENSIONS = 50
 """After so many, timed waits keep their pod: Argo fails a Workflow whose templates are nested 100 deep."""
+LONGEST_RECHECK = timedelta(hours=12)
+"""A run that has given up its slot evaluates its checks again after a quarter of the time waited, or after this."""
+
+
+def unclosed(look: Look, step: Scope) -> list[Replacement]:
+    """Return the replacements that keep the step from ending. The last step of a run waits for those of all pools."""
+    scopes = SCOPES if look.scopes_with_pools[-1:] == (step,) else look.up_to(step)
+    return [each for each in open_replacements(look) if each.departed_at and each.scope in scopes]
 
 
 def closing_waits(look: Look, step: Scope) -> tuple[Wait, ...]:
     """Return the waits that follow the last machine of the step's pools."""
-    if not look.parameters.enforce or unfinished(look.snapshot, look.up_to(step)):
+    if unfinished(look.snapshot, look.up_to(step)):
         return ()
-    return tuple(each for pool in _unconfirmed(look, step) for each in waits(look, pool, None))
-
-
-def _unconfirmed(look: Look, step: Scope) -> list[Pool]:
-    return [p for p in look.snapshot.pools if p.scope in look.up_to(step) and p.uid in look.memory.unconfirmed]
-
-
-def confirmed(look: Look, step: Scope) -> Look:
-    """Record that the step has succeeded. Neither a resumed run nor the next one repeats its closing waits."""
-    return look.remembering(unconfirmed=look.memory.unconfirmed - {pool.uid for pool in _unconfirmed(look, step)})
+    return tuple(dict.fromkeys(wait for each in unclosed(look, step) for wait in waits_to_close(look, each)))
 
 
 def only_waits(look: Look, step: Scope) -> tuple[Wait, ...]:
     """Return the deliberate waits of the step if it waits for nothing else."""
-    turns = (turn for turn in plan(look) if turn.pool.scope in look.up_to(step) and turn.pool not in look.parked)
-    first = next((turn for turn in turns if not awaits_version(look.snapshot, turn.pool)), None)
+    first = _first_in_line(look, step)
     found = first.waits if first else closing_waits(look, step)
+    if not found or wanted(look, step):
+        return ()
+    held = {m.uid for removal in first.removals if removal.is_repair for m in removal.machines} if first else set()
     pools = (pool for scope in awaited(look, step) for pool in look.snapshot.pools_of(scope))
-    return found if found and not wanted(look, step) and all(_is_at_rest(look, pool) for pool in pools) else ()
+    return found if all(_is_at_rest(look, pool, held) for pool in pools) else ()
 
 
-def _is_at_rest(look: Look, pool: Pool) -> bool:
-    complete = remaining(look, pool) + blocked_replicas(look, pool) >= pool.replicas
-    return complete and all(is_stable(machine, look) for machine in look.snapshot.machines_in(pool))
+def _first_in_line(look: Look, step: Scope) -> Turn | None:
+    turns = [turn for turn in plan(look) if turn.pool not in look.parked]
+    repairs = [turn for turn in turns if turn.waits and any(removal.is_repair for removal in turn.removals)]
+    own = [t for t in turns if t.pool.scope in look.up_to(step) and not awaits_version(look.snapshot, t.pool)]
+    return next((turn for turn in (*own[:1], *repairs) if turn.waits), own[0] if own else None)
+
+
+def _is_at_rest(look: Look, pool: Pool, held: set[str]) -> bool:
+    """`held`: the UIDs of unavailable machines whose own removal is what waits."""
+    down = {m.uid for m in look.snapshot.machines_in(pool) if not is_stable(m, look)}
+    complete = remaining(look, pool) + blocked_replicas(look, pool) + len(down & held) >= pool.replicas
+    return complete and down <= held | spare(look)
 
 
 def suspension(look: Look, step: Scope) -> Wait | None:
@@ -57,28 +74,44 @@ def suspension(look: Look, step: Scope) -> Wait | None:
     found, memory = only_waits(look, step), look.memory
     if not found or counted(look) or not (look.parameters.workflow_uid and memory.workflow.can_suspend):
         return None
+    if memory.workflow.suspended:  # Argo would start the Suspend node only after Resume
+        return None
     if manual := next((each for each in found if each.suspends and each.until is None), None):
-        return manual if manual is found[0] else None
+        if manual is found[0]:
+            return manual
+        found = ()
     soon = look.snapshot.server_time + SHORTEST_SUSPENSION
     timed = (each for each in found if each.suspends and each.until and each.until >= soon)
-    return next(timed, None) if memory.suspensions < MOST_SUSPENSIONS else None
+    return next(timed, None) or blocks_the_fleet(look, step) if memory.suspensions < MOST_SUSPENSIONS else None
+
+
+def blocks_the_fleet(look: Look, step: Scope) -> Wait | None:
+    """Return a check that has failed for long, as a wait that gives the run's slot to another cluster."""
+    failing = next(filter(is_failing, only_waits(look, step)), None)
+    if failing is None or not look.memory.workflow.has_slot or held_for(look) < PATIENCE:
+        return None
+    down = any(not is_available(m) and m.uid not in spare(look) for m in look.snapshot.machines)
+    if down or any(blocked_replicas(look, pool) for pool in look.snapshot.pools):
+        return None
+    until = look.snapshot.server_time + min(held_for(look) / 4, LONGEST_RECHECK)
+    return replace(failing, reason=f"{failing.reason}; the run gives up its slot", until=until, suspends=True)
 
 
 def with_waits(look: Look, step: Scope) -> Look:
     """Record the current waits. When the step stops waiting on purpose, its timeouts start again."""
     if not look.parameters.enforce:
         return look
-    rolling = {pool.uid for pool in look.pools if any(m.outdated for m in look.snapshot.machines_in(pool))}
-    look = look.remembering(unconfirmed=look.memory.unconfirmed | rolling)
     memory, since = look.memory, look.memory.waiting_since
     current = (*(each for turn in plan(look) for each in turn.waits), *closing_waits(look, step))
+    moving = bool(wanted(look, step)) or not (plan(look) or open_replacements(look))
+    look = look.remembering(waits=current, held_since=held_since(look, current, moving=moving))
     if only_waits(look, step):
-        return look.remembering(waits=current, waiting_since=since or look.now)
+        return look.remembering(waiting_since=since or look.now)
     if since is None:
-        return look.remembering(waits=current)
+        return look
     progress = dict.fromkeys(SCOPES, Progress(look.now, f"the wait since {since:%H:%M:%S} UTC ended"))
     waited = memory.waited + max(look.now - since, timedelta(0))
-    return look.remembering(waits=current, waiting_since=None, waited=waited, progress=progress)
+    return look.remembering(waiting_since=None, waited=waited, progress=progress)
 
 
 def active_time(look: Look) -> timedelta:

@@ -16,7 +16,7 @@ from guards.kube import legacy
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.event_output import end_of, output
 from guards.kube.errors import KubeError, Malformed, NotFound
-from guards.kube.fields import describe, instant, items, mapping, text
+from guards.kube.fields import describe, flag, instant, items, mapping, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.semaphore import QUEUE
@@ -192,10 +192,17 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
     phase, shutdown = text(workflow, "status", "phase"), text(workflow, "spec", "shutdown")
     if phase != "Running" or shutdown:
         return f"{where} is {shutdown or phase or 'without a phase'}, must be Running"
+    if is_suspended(workflow):
+        return f"{where} is suspended"
     ours = next((each for each in read_steps(workflow) if each.name == step), None)
     if ours is None or ours.phase not in ("Running", "Pending"):
         return f"{where}: step {step} is {ours.phase if ours else 'not among its nodes'}, must be Running"
     return None
+
+
+def is_suspended(workflow: Object) -> bool:
+    """Return whether somebody has used Argo's Suspend, which leaves running pods alone. Raises Malformed."""
+    return flag(workflow, "spec", "suspend")
 
 
 def _step(name: str, nodes: list[Object]) -> Step:

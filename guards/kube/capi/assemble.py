@@ -154,7 +154,7 @@ def _deployment(row: PoolRow, owners: _Owners, wanted: Topology | None) -> Pool:
     return replace(
         pool,
         sets=tuple(
-            MachineSet(s.name, s.uid, s.generation, s.replicas, bool(owners.why[s.uid]), s.name in moving)
+            MachineSet(s.name, s.uid, s.generation, s.replicas, bool(owners.why[s.uid]), s.name in moving, s.ready)
             for s in oldest_first
         ),
         from_topology=wanted is not None and bool(row.topology_name),

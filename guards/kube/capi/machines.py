@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from datetime import timedelta
 
 from guards.core.evidence import is_ip
 from guards.core.model import MachineFacts, Ready
@@ -42,6 +43,9 @@ UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 """Reasons of NodeHealthy=Unknown that say "Cluster API cannot see", not "the Node is unwell"."""
 
 _DELETION_HEALTH = ("NodeHealthy", "HealthCheckSucceeded")
+
+FIRST_RECONCILE = timedelta(minutes=1)
+"""A condition that changed later than this after the Machine's creation may have had another value before."""
 
 LONGEST_DELETION = 600
 """Characters of a deletion's message that a fact keeps: the message of a drain lists pods and budgets."""
@@ -92,7 +96,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
     control_plane = label(item, CONTROL_PLANE_LABEL) is not None
     needed = required_of(required_conditions, Scope.CONTROL_PLANE if control_plane else Scope.WORKERS)
     awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(item, version)
-    update = read_update(item, where)
+    update, node_ready = read_update(item, where), _node_ready(item, version)
     return MachineRow(
         name=required(item, "metadata", "name"),
         uid=required(item, "metadata", "uid"),
@@ -122,7 +126,12 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         paused=annotation(item, PAUSED_ANNOTATION) is not None,
         addresses=tuple(_addresses(item)),
         hostnames=tuple(name for name in _of_type(item, "Hostname") if _HOST_NAME.fullmatch(name)),
-        kubelet_silent=_is_silent(_node_ready(item, version)),
+        kubelet_silent=_is_silent(node_ready),
+        node_ready=node_ready.status,
+        node_ready_since=node_ready.since,
+        has_host=bool(text(item, "spec", "providerID") or items(item, "status", "addresses"))
+        or flag(item, "status", *provisioned),
+        never_available=_was_never_available(item, where),
         remediation_blocked_by=tuple(_remediation_blockers(item, version)),
         goes_first=annotation(item, DELETE_MACHINE) is not None,
         leaving=annotation(item, ETCD_LEAVING) == "true",
@@ -226,6 +235,17 @@ def _node_ready(item: Object, version: str) -> Condition:
     """What the Node itself says; before Cluster API 1.9 only together with its pressures."""
     where = NEW[version]
     return condition(item, where, "NodeReady") if items(item, *where) else condition(item, OLD[version], "NodeHealthy")
+
+
+def _was_never_available(item: Object, where: tuple[str, ...]) -> bool:
+    """Available is False from the first reconcile until the Machine is Ready, whatever Ready does in between."""
+    available, bootstrap = condition(item, where, "Available"), condition(item, where, "BootstrapConfigReady")
+    if available.status is not Ready.FALSE or bootstrap.status is not Ready.TRUE:
+        return False
+    early = created(item) + FIRST_RECONCILE
+    return (
+        available.since is not None and bootstrap.since is not None and available.since <= min(bootstrap.since, early)
+    )
 
 
 def _is_silent(node: Condition) -> bool:

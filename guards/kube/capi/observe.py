@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from guards.check_specs import Check
 from guards.core.model import ClusterFacts, Ready, Reference, Snapshot
 from guards.core.readings import Reading
+from guards.core.rollout.exemptions import with_exemptions
 from guards.kube.access import (
     CLUSTER,
     MACHINE,
@@ -85,6 +86,7 @@ class Observer:
         namespace, name = self.parameters.cluster_namespace, self.parameters.cluster_name
         gate = read_gate(self.cluster, namespace, name) if self.parameters.enforce else None
         snapshot = with_provider(assemble(self._rows(), now, self.clock.server_ahead()), self.parameters)
+        snapshot = with_exemptions(snapshot, self.parameters)
         if self._denied:
             snapshot = replace(snapshot, notes=(*snapshot.notes, self._denied))
         return replace(snapshot, whole=whole, restored=self.cluster.went_back(), gate=gate, readings=self.readings())

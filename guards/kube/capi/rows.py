@@ -63,6 +63,8 @@ class PoolRow:
     """MachineDeployment and MachineSet."""
     move_sources: tuple[str, ...] = ()
     """MachineSet: the sets that it knows to give up Machines for an in-place update."""
+    ready: int | None = None
+    """MachineSet: its Ready machines, as the admission policy reads them."""
     rollout_after: datetime | None = None
     min_ready: timedelta = timedelta(0)
     """MachineDeployment: minReadySeconds."""
@@ -89,6 +91,7 @@ def cluster_row(item: Object, version: str) -> ClusterFacts:
         condition(item, where, "ControlPlaneInitialized").status is Ready.TRUE for where in (NEW[version], OLD[version])
     )
     named = reference(item, "spec", "controlPlaneRef")
+    counters = (*NEW[version][:-1], "controlPlane")
     return ClusterFacts(
         name=required(item, "metadata", "name"),
         namespace=required(item, "metadata", "namespace"),
@@ -102,6 +105,9 @@ def cluster_row(item: Object, version: str) -> ClusterFacts:
         remote_connection_message=one_line(remote.message),
         failure_domains=_control_plane_domains(item, version),
         topology=read_topology(item, version),
+        remote_connection_since=remote.since,
+        control_plane_replicas=whole(item, *counters, "desiredReplicas"),
+        control_plane_up_to_date=whole(item, *counters, "upToDateReplicas"),
     )
 
 
@@ -152,7 +158,11 @@ def min_ready_path(version: str) -> tuple[str, ...]:
 def machine_set_row(item: Object, version: str) -> PoolRow:
     row = _pool_row(item, Strategy("", None, None))
     return replace(
-        row, template=machine_template(item), blocked=scaling_cause(item, version), move_sources=sources(item)
+        row,
+        template=machine_template(item),
+        blocked=scaling_cause(item, version),
+        move_sources=sources(item),
+        ready=whole(item, *NEW[version][:-1], "readyReplicas") or 0,
     )
 
 

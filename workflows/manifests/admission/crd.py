@@ -9,6 +9,7 @@ NAME = f"{ROLLOUT_PERMIT.plural}.{ROLLOUT_PERMIT.group}"
 _TARGETS = "|".join((MACHINE.name, MACHINE_SET.name, *POOL_KINDS, CLUSTER.name))
 _TEXT = {"type": "string"}
 _NOT_EMPTY = {"type": "string", "minLength": 1}
+_FLAG = {"type": "boolean"}
 _TIME = {"type": "string", "format": "date-time"}
 _COUNT = {"type": "integer", "format": "int64", "minimum": 0}
 _ONE_WRITE = {
@@ -50,6 +51,7 @@ def _status() -> Manifest:
         name=_TEXT,
         uid=_TEXT,
         **_ONE_WRITE,
+        ready=_COUNT | {"description": "The MachineSet's status.readyReplicas before the permitted write."},
         grantedAt=_TIME,
         revokedAt=_TIME,
     )
@@ -67,10 +69,40 @@ def _status() -> Manifest:
         run=_TEXT | {"description": "The Workflow that wrote last, as namespace/name."},
         message=_TEXT | {"description": "What is held and what goes next, or the result of the last step."},
         permits={"type": "array", "items": permit},
+        currentSets=_map(
+            "By MachineDeployment, the only MachineSet that may be current while a permit is pending.", _TEXT
+        ),
+        replacements=_map("The open replacements. Remove an entry to close it.", _replacement()),
+        roster=_map("By pool, the Machines at the last poll. One that leaves opens a replacement.", _TEXT),
+        clusterUID=_TEXT | {"description": "The Cluster that the roster belongs to."},
         overrides=_overrides(),
         overrideHistory={"type": "array", "items": change},
         probe={"type": "boolean", "description": "Only sent in a dry run. A live gate rejects it."},
     )
+
+
+def _replacement() -> Manifest:
+    return _object(
+        "One replica, from its permit until its successor has passed the soak time and the checks.",
+        ("pool", "openedAt"),
+        pool=_NOT_EMPTY | {"description": "control-plane, or workers/NAME."},
+        cause=_TEXT | {"description": "permit, unpermitted or inferred."},
+        openedAt=_TIME,
+        departed=_TEXT | {"description": "The Machine that left last."},
+        departedAt=_TIME,
+        goneAt=_TIME,
+        successor=_TEXT,
+        inPlace=_FLAG,
+        scaleDown=_FLAG | {"description": "The replica was removed, so no successor comes."},
+        wasReady=_FLAG | {"description": "The successor has been Ready, or that cannot be ruled out."},
+        nodeChangedAt=_TIME,
+        availableAt=_TIME | {"description": "The start of the soak time and of stableFor."},
+        waitingFor=_TEXT,
+    )
+
+
+def _map(description: str, values: object) -> Manifest:
+    return {"type": "object", "description": description, "additionalProperties": values}
 
 
 def _overrides() -> Manifest:

@@ -52,7 +52,9 @@ def _policy(site: Site, namespace: str) -> Manifest:
     adapters = {cluster.name: site.adapter_of(cluster) for cluster in clusters}
     control_planes = {name: adapter.kind.name for name, adapter in adapters.items() if adapter and adapter.gate}
     deletes = [_gated_delete(site, cluster) for cluster in clusters]
-    spec = policy.spec(site.argo.namespace, namespace, list(adapters), control_planes, list(filter(None, deletes)))
+    exempt = [f"{cluster.name}/{pool}" for cluster in clusters for pool in cluster.exempt.keys]
+    gated = list(filter(None, deletes))
+    spec = policy.spec(site.argo.namespace, namespace, list(adapters), control_planes, gated, exempt)
     return manifest(_ADMISSION, "ValidatingAdmissionPolicy", _metadata(policy_name(namespace), -4), spec=spec)
 
 

@@ -12,6 +12,7 @@ from guards.naming import (
     GATE_LABEL,
     GATE_LIVE,
     GATES_DELETE,
+    GATES_SPEC,
     UPDATE_IN_PROGRESS,
     permit_name,
     policy_name,
@@ -27,12 +28,16 @@ SPELLED_OUT = 20
 
 _DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 """Plain scaling never takes a MachineSet below this annotation; a rollout does."""
+_REVISION = "machinedeployment.clusters.x-k8s.io/revision"
+"""The controller raises it on an old MachineSet whose template is current again."""
 _ON_DELETE = "cluster.x-k8s.io/disable-machine-create"
 """Marks the old MachineSets of an OnDelete deployment, which shrink only after a person deleted a Machine."""
 
 _VARIABLES = {
     "cluster": f"params.metadata.name.substring({len(permit_name(''))})",
-    "pools": "oldObject.metadata.?ownerReferences.orValue([]).map(o, o.kind + '/' + o.name)",
+    "pools": """\
+(request.operation == 'CREATE' ? object : oldObject).metadata.?ownerReferences.orValue([])
+  .map(o, o.kind + '/' + o.name)""",
     "leavesEtcd": f"""\
 request.kind.kind == 'Machine'
 && object.metadata.?annotations[?'{ETCD_LEAVING}'].orValue('') == 'true'
@@ -44,6 +49,12 @@ variables.pools.exists(pool, pool.startsWith('MachineDeployment/'))
 && variables.replicas < oldObject.spec.?replicas.orValue(0)
 && (!variables.desired.matches('^[0-9]{{1,10}}$') || variables.replicas < int(variables.desired))
 && object.metadata.?annotations[?'{_ON_DELETE}'].orValue('') != 'true'""",
+    "becomesCurrent": f"""\
+request.kind.kind == 'MachineSet' && (request.operation == 'CREATE'
+  || object.metadata.?annotations[?'{_REVISION}'].orValue('')
+    != oldObject.metadata.?annotations[?'{_REVISION}'].orValue(''))""",
+    "ready": """\
+oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))""",
     "overrides": "params.?status.?overrides.orValue({})",
     "open": """\
 ('Cluster/' + variables.cluster) in variables.overrides
@@ -66,13 +77,20 @@ A Machine outlives its in-place update, so a change of its Updating condition sp
 _CONTROL_PLANE = "!variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0"
 _WORKERS = """\
 !variables.removesWorker || variables.open
-|| variables.permits.exists(p, p.generation == oldObject.metadata.generation && variables.replicas >= p.floor)"""
+|| variables.permits.exists(p, p.generation == oldObject.metadata.generation && variables.replicas >= p.floor
+  && (!has(p.ready) || p.ready == variables.ready))"""
+_SAME_SPEC = """\
+!variables.becomesCurrent || variables.open
+|| params.?status.?currentSets.orValue({}).all(name,
+  !(('MachineDeployment/' + name) in variables.pools) || params.status.currentSets[name] == object.metadata.name)"""
+"""The controller writes the current MachineSet first and stops at a rejection, so a permit stays with its spec."""
 _PROBE = {
     "expression": "!object.?status.?probe.hasValue()",
-    "messageExpression": f"'{GATE_LIVE}' + params.metadata.resourceVersion + '.'",
+    "messageExpression": f"'{GATE_LIVE}' + params.metadata.resourceVersion + '.{GATES_SPEC}'",
     "reason": "Invalid",
 }
 
+_NOT_DELETING = "request.operation == 'CREATE' || !has(oldObject.metadata.deletionTimestamp)"
 _DELETE = "request.operation == 'DELETE'"
 _REMEDIATING = """\
 ['HealthCheckSucceeded', 'OwnerRemediated'].all(name,
@@ -117,6 +135,15 @@ def _is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
     return "variables.cluster in [{}]".format(", ".join(f"'{name}'" for name in names))
 
 
+def _is_exempt(pools: Sequence[str]) -> str:
+    """CEL. Workers are held at their MachineSet, so a write to a Machine concerns the control plane."""
+    listed = "[{}]".format(", ".join(f"'{each}'" for each in pools))
+    return f"""\
+(request.kind.kind == 'Machine' ? ['control-plane']
+  : variables.pools.map(pool, pool.replace('MachineDeployment/', 'workers/')))
+  .exists(pool, (variables.cluster + '/' + pool) in {listed})"""
+
+
 def submit_command(run_namespace: str, namespace: str, cluster: str, scope: Scope) -> str:
     """Return the command that starts a run for a held rollout."""
     target = f"--cluster {cluster} --cluster-namespace {namespace} --namespace {run_namespace}"
@@ -135,12 +162,13 @@ variables.pools.exists(pool, pool.startsWith({owner}))
 && !oldObject.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()"""
 
 
-def spec(
+def spec(  # noqa: PLR0913 - each exception to the policy is one argument
     run_namespace: str,
     namespace: str,
     clusters: Iterable[str],
     control_planes: Mapping[str, str] | None = None,
     deletes: Sequence[GatedDelete] = (),
+    exempt: Sequence[str] = (),
 ) -> Manifest:
     """Return the policy for the enforced clusters of a namespace.
 
@@ -148,9 +176,12 @@ def spec(
     those of a binding. So they name the clusters and honour the Namespace label themselves.
 
     `control_planes` maps a cluster to the kind of its control plane, if runs grant permits for that.
+    `exempt` lists the pools that are always open, as CLUSTER/control-plane or CLUSTER/workers/NAME.
     """
     clusters = list(clusters)
     variables = _VARIABLES | {"startsUpdate": _starts_update(control_planes, clusters) if control_planes else "false"}
+    if exempt:
+        variables["open"] += f"\n|| {_is_exempt(exempt)}"
 
     def held(expression: str, step: str, scope: Scope) -> Manifest:
         command = submit_command(run_namespace, namespace, "' + variables.cluster + '", scope)
@@ -159,27 +190,33 @@ def spec(
 
     rules = [
         _rule("UPDATE", CAPI, MACHINE.plural, MACHINE_SET.plural),
+        _rule("CREATE", CAPI, MACHINE_SET.plural),
         _rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
     ]
-    validations = [
-        held(_CONTROL_PLANE, "removing or updating this control-plane machine", Scope.ALL),
-        held(_WORKERS, "removing or updating the next worker", Scope.WORKERS),
-        dict(_PROBE),
-    ]
+    probe = dict(_PROBE)
     if deletes:
         gated = _is_one_of([each.cluster for each in deletes], clusters)
-        validations[-1]["messageExpression"] += f" + ({gated} ? '{GATES_DELETE}' : '')"
+        probe["messageExpression"] += f" + ({gated} ? '{GATES_DELETE}' : '')"
+    of_updates = [
+        held(_CONTROL_PLANE, "removing or updating this control-plane machine", Scope.ALL),
+        held(_WORKERS, "removing or updating the next worker", Scope.WORKERS),
+        probe,
+    ]
+    # Only an UPDATE has both `object` and `oldObject`.
+    validations = [
+        each | {"expression": f"request.operation != 'UPDATE' || {each['expression']}"} for each in of_updates
+    ]
+    validations.append(held(_SAME_SPEC, "the new spec: a permit for the previous one is still pending", Scope.ALL))
+    if deletes:
         rules.append(_rule("DELETE", CAPI, MACHINE.plural))
         variables |= {"remediating": _REMEDIATING, "providerDeletes": _provider_deletes(deletes, clusters)}
-        # A DELETE has no `object`, which the rules for updates read.
-        validations = [each | {"expression": f"{_DELETE} || {each['expression']}"} for each in validations]
         permitted = f"!({_DELETE}) || !variables.providerDeletes || variables.open || size(variables.permits) > 0"
         validations.append(held(permitted, "removing this control-plane machine", Scope.ALL))
     return {
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": PERMIT_API, "kind": ROLLOUT_PERMIT.name},
         "matchConstraints": _match(namespace, clusters) | {"resourceRules": rules},
-        "matchConditions": [{"name": "not-deleting", "expression": "!has(oldObject.metadata.deletionTimestamp)"}],
+        "matchConditions": [{"name": "not-deleting", "expression": _NOT_DELETING}],
         "variables": [{"name": name, "expression": expression} for name, expression in variables.items()],
         "validations": validations,
     }

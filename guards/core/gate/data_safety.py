@@ -1,0 +1,104 @@
+"""What must be true of the stored data before a machine goes: no other replacement is open, and the checks pass."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+from datetime import datetime
+
+from guards.core.gate import commands
+from guards.core.gate.checks import check_wait, checks_of, is_failing, why_not_skipped
+from guards.core.gate.order import living
+from guards.core.gate.records import is_guarded, open_replacements, other_replacements, soak_of
+from guards.core.gate.removals import Loss, Removal, loss_of
+from guards.core.gate.roster import key_of
+from guards.core.gate.versions import waits_for_control_plane
+from guards.core.look import Look, is_young
+from guards.core.model import Machine, Pool
+from guards.core.replacements import Replacement
+from guards.core.verdict import Wait
+from guards.core.wording import few
+from guards.parameters import Scope
+
+
+def skips_the_queue(look: Look, removal: Removal) -> bool:
+    """Return whether the removal is exempt from the rollout order, maintenance windows and approvals."""
+    alone = removal.loss is Loss.BROKEN and not other_replacements(look, removal.machines, broken=True)
+    return alone or removal.loss is Loss.NOTHING
+
+
+def counted_against(look: Look, pool: Pool, removal: Removal) -> list[Replacement]:
+    """Return the other open replacements where a soak time or a check applies to either pool."""
+    others = other_replacements(look, removal.machines, broken=removal.loss is Loss.BROKEN)
+    guarded = is_guarded(look, key_of(pool))
+    return [each for each in others if guarded or is_guarded(look, each.pool)]
+
+
+def holding(look: Look, pool: Pool, removal: Removal) -> list[Replacement]:
+    """Return the open replacements if they leave no room for this removal."""
+    others = counted_against(look, pool, removal)
+    return others if len(others) + len(with_data(removal)) > look.parameters.max_concurrent_unavailable else []
+
+
+def with_data(removal: Removal) -> list[Machine]:
+    """Return the machines of a removal that each open a record."""
+    return [m for m in removal.machines if m.node or m.has_host] if removal.loss is not Loss.NOTHING else []
+
+
+def soak(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Yield the soak times of the replacements that hold this removal."""
+    for record in holding(look, pool, removal):
+        yield from soak_of(look, record)
+
+
+def health_checks(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Yield a wait for each check that has not passed for long enough, the failing ones first."""
+    found = list(check_waits(look, pool, removal.machines, broken=removal.loss is Loss.BROKEN))
+    if pool.scope is Scope.CONTROL_PLANE and any(map(is_failing, found)):
+        yield from _cycle(look, removal)
+    yield from sorted(found, key=lambda wait: not is_failing(wait))
+
+
+def check_waits(look: Look, pool: Pool, machines: Collection[Machine], *, broken: bool) -> Iterator[Wait]:
+    """The checks of the pool apply, and those of every open replacement."""
+    started = [each for each in open_replacements(look) if each.departed_at]
+    after, occasion = _last_disturbance(look, pool, started), f"{pool} {few(m.name for m in machines)}"
+    for check in checks_of(look, [key_of(pool), *(each.pool for each in started)]):
+        wait = check_wait(look, check, after, occasion)
+        if wait and broken and is_failing(wait):
+            reasons = [why for machine in machines for why in why_not_skipped(look, check, machine)]
+            reason = f"it is broken, but {wait.reason}, and {'; '.join(dict.fromkeys(reasons))}"
+            override = commands.override(look, next(iter(machines)))
+            wait = replace(wait, reason=reason, command=override, urgent=True) if reasons else None
+        if wait:
+            yield wait
+
+
+def _last_disturbance(look: Look, pool: Pool, started: list[Replacement]) -> datetime | None:
+    """A check's source needs `stableFor` to notice a machine that has left, arrived, failed or come back."""
+    times = [each.available_at or each.gone_at or each.departed_at for each in started]
+    # New machines of other pools do not count: an autoscaler could hold the rollout for ever.
+    times += [m.ready_since for m in look.snapshot.machines if m.node and not is_young(m, look)]
+    times += [m.ready_since for m in look.snapshot.machines_in(pool) if m.node]
+    return max(filter(None, times), default=None)
+
+
+def _cycle(look: Look, removal: Removal) -> Iterator[Wait]:
+    """The control plane waits for the check, the check for a worker, and the worker for the control plane."""
+    short = [pool for pool in look.snapshot.pools if stranded_replicas(look, pool)]
+    if short:
+        reason = (
+            f"a check fails while {few(map(str, short))} lacks a machine, which Cluster API creates only after the "
+            "control plane's upgrade. Revert the control plane's version, or permit its machines one by one"
+        )
+        yield Wait("cycle", reason, key=str(removal), command=commands.override(look, removal.machines[0]), urgent=True)
+
+
+def blocked_replicas(look: Look, pool: Pool) -> int:
+    """Count the workers that Cluster API does not create until the control plane has its new version."""
+    missing = pool.replicas - len(look.snapshot.machines_in(pool))
+    return missing if missing > 0 and waits_for_control_plane(look.snapshot, pool) else 0
+
+
+def stranded_replicas(look: Look, pool: Pool) -> int:
+    """Count the blocked replicas, and the broken workers that cannot be replaced for the same reason."""
+    lost = sum(loss_of(look, m) <= Loss.BROKEN for m in living(look.snapshot.machines_in(pool)) if m.outdated)
+    return blocked_replicas(look, pool) + (lost if lost and waits_for_control_plane(look.snapshot, pool) else 0)

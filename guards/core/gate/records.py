@@ -1,0 +1,110 @@
+"""Which replacements are open, what each one waits for, and whom it holds."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.canary import parse_canary
+from guards.core.gate.checks import check_wait, checks_of, is_failing
+from guards.core.gate.roster import key_of
+from guards.core.gate.tracking import tracked
+from guards.core.gate.versions import waits_for_control_plane
+from guards.core.look import Look, age
+from guards.core.model import Machine, Pool
+from guards.core.replacements import Records, Replacement
+from guards.core.verdict import Wait
+from guards.durations import format_duration
+from guards.parameters import Scope
+
+
+def records(look: Look) -> Records:
+    """Return what the RolloutPermit should store: the roster, and the replacements that are still open."""
+    return look.once(_records)
+
+
+def open_replacements(look: Look) -> tuple[Replacement, ...]:
+    """Return the open replacements, oldest first; none in watch mode."""
+    return records(look).replacements
+
+
+def _records(look: Look) -> Records:
+    found = ((each, _waiting_for(look, each)) for each in tracked(look).replacements)
+    still_open = (replace(each, waiting_for=what) for each, what in found if what)
+    return replace(tracked(look), replacements=tuple(sorted(still_open, key=lambda r: (r.opened_at, r.name))))
+
+
+def _waiting_for(look: Look, record: Replacement) -> str:
+    """Return what keeps the record open; empty if nothing does."""
+    if record.departed_at is None:
+        return f"the controller to start removing {record.name}"
+    if record.gone_at is None:
+        return f"the deletion of {record.departed}"
+    if awaits_control_plane(look, record):
+        return "the control plane's new version, before which Cluster API creates no worker"
+    if record.available_at is None:
+        return f"{record.successor} to become available" if record.successor else "a new Machine"
+    return ", ".join(map(_subject, closing_waits_of(look, record)))
+
+
+def _subject(wait: Wait) -> str:
+    if wait.rule == "soak":
+        return f"the soak time until {wait.until:%Y-%m-%d %H:%M:%S} UTC"
+    name = " ".join(wait.reason.split()[:2])
+    return f"{name} (failing)" if is_failing(wait) else name
+
+
+def closing_waits_of(look: Look, record: Replacement) -> Iterator[Wait]:
+    """Yield the soak time and the checks that a replacement with an available successor has yet to pass."""
+    if record.available_at is not None:
+        yield from soak_of(look, record)
+        checks = checks_of(look, [record.pool])
+        yield from filter(None, (check_wait(look, check, record.available_at, record.name) for check in checks))
+
+
+def soak_of(look: Look, record: Replacement) -> Iterator[Wait]:
+    """Yield the rest of the successor's soak time."""
+    time, since = _soak_time(look, record.pool), record.available_at
+    if since and not record.scale_down and (soaked := age(since, look)) < time:
+        seen = f"{record.successor} became available at {since:%H:%M:%S} UTC"
+        until = look.snapshot.server_time + time - soaked
+        yield Wait("soak", f"{pool_of(look, record) or record.pool} soaks for {format_duration(time)}", seen, until)
+
+
+def _soak_time(look: Look, key: str) -> timedelta:
+    known = parse_canary(look.parameters.canary)
+    settings = known.get(key) or known.get("")
+    return settings.soak if settings else timedelta(0)
+
+
+def is_guarded(look: Look, key: str) -> bool:
+    """Return whether a soak time or a check applies to the pool with this key."""
+    return bool(_soak_time(look, key) or checks_of(look, [key]))
+
+
+def pool_of(look: Look, record: Replacement) -> Pool | None:
+    """Return the record's pool; None if it was deleted or is of an unsupported kind."""
+    return next((pool for pool in look.snapshot.pools if key_of(pool) == record.pool), None)
+
+
+def awaits_control_plane(look: Look, record: Replacement) -> bool:
+    """Return whether the replica stays vacant until the control plane has its new version."""
+    vacant = record.gone_at is not None and not (record.successor or record.scale_down)
+    return vacant and (pool := pool_of(look, record)) is not None and waits_for_control_plane(look.snapshot, pool)
+
+
+def other_replacements(look: Look, machines: Collection[Machine], *, broken: bool = False) -> list[Replacement]:
+    """Return the open replacements that count against the removal of these machines, which belong to one pool.
+
+    A record does not hold its own permit, nor the removal of its own unavailable successor.
+    """
+    going = {machine.name for machine in machines}
+    control_plane = any(machine.scope is Scope.CONTROL_PLANE for machine in machines)
+
+    def counts(record: Replacement) -> bool:
+        if control_plane and record.scope is Scope.WORKERS and (broken or awaits_control_plane(look, record)):
+            return False
+        if record.departed_at is None:
+            return record.name not in going
+        return record.successor not in going or record.available_at is not None
+
+    return list(filter(counts, open_replacements(look)))

@@ -1,0 +1,101 @@
+"""The machines that each pool had at the last poll. Comparing with it reveals departures, also between runs."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from guards.canary import pool_key
+from guards.core.gate.accounting import gate_of
+from guards.core.gate.health import changed_at, is_stable, never_had_a_node
+from guards.core.look import Look, is_in_update, is_ready
+from guards.core.model import Machine, Pool
+from guards.core.replacements import Cause, Replacement
+from guards.parameters import Scope
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """The machines of one pool. `pool` is None for a deleted pool, and for a control plane of an unsupported kind."""
+
+    key: str
+    pool: Pool | None = None
+    machines: tuple[Machine, ...] = ()
+    replicas: int = 0
+
+    @property
+    def staying(self) -> list[Machine]:
+        return [machine for machine in self.machines if not is_departing(machine)]
+
+    @property
+    def roster(self) -> frozenset[str]:
+        return frozenset(entry_of(machine) for machine in self.staying if not never_had_a_node(machine))
+
+
+def key_of(pool: Pool) -> str:
+    """Return the name of a pool in records, checks and soak settings."""
+    return pool_key(pool.scope, pool.name)
+
+
+def groups(look: Look) -> Iterator[Group]:
+    """Yield the live pools, and the deleted ones that still have machines on record."""
+    snapshot, stored = look.snapshot, gate_of(look.snapshot).records
+    live = [Group(key_of(p), p, snapshot.machines_in(p), 0 if p.deleting else p.replicas) for p in snapshot.pools]
+    if not snapshot.pools_of(Scope.CONTROL_PLANE):
+        machines, desired = snapshot.machines_of(Scope.CONTROL_PLANE), snapshot.cluster.control_plane_replicas
+        live.append(Group(Scope.CONTROL_PLANE, None, machines, desired or look.memory.control_plane_size))
+    yield from live
+    known = {*stored.roster, *(each.pool for each in stored.replacements)}
+    yield from map(Group, sorted(known.difference(look.parameters.exempt, (each.key for each in live))))
+
+
+def is_departing(machine: Machine) -> bool:
+    """Return whether the machine is being deleted or is leaving etcd."""
+    return machine.deleting_since is not None or machine.leaving
+
+
+def entry_of(machine: Machine) -> str:
+    """Return the machine's roster entry: its name, and a suffix that changes with each in-place update."""
+    if machine.updating:
+        return f"{machine.name}@updating"
+    return f"{machine.name}@{machine.update_changed_at:%Y%m%dT%H%M%S}" if machine.update_changed_at else machine.name
+
+
+def name_in(entry: str) -> str:
+    """Return the Machine name of a roster entry."""
+    return entry.partition("@")[0]
+
+
+def inferred(look: Look, group: Group) -> Iterator[Replacement]:
+    """Yield the replacements that may be in progress in a pool without a roster.
+
+    Only a pool with signs of a rollout can have a successor or a vacancy. Otherwise it is new, or it is scaling up.
+    """
+    now = look.snapshot.server_time
+
+    def record(name: str, *, departed: str = "", successor: Machine | None = None) -> Replacement:
+        in_place = successor is not None and entry_of(successor) != successor.name
+        # Earlier releases kept their last permit, which proves that a newer machine is a successor.
+        new = successor is not None and not in_place and _follows_a_permit(look, successor)
+        return Replacement(
+            name=name, pool=group.key, cause=Cause.INFERRED, opened_at=now, departed=departed, departed_at=now,
+            successor=successor.name if successor else "", in_place=in_place, was_ready=bool(successor) and not new,
+        )  # fmt: skip
+
+    departing = [m for m in group.machines if is_departing(m) and not never_had_a_node(m)]
+    yield from (record(m.name, departed=m.name) for m in departing)
+    hosted = sorted((m for m in group.staying if not never_had_a_node(m)), key=changed_at)
+    unconfirmed = group.pool is not None and group.pool.uid in look.memory.unconfirmed
+    rolling = unconfirmed or any(m.outdated for m in group.machines)
+    new = [m for m in hosted if is_in_update(m, look) or _follows_a_permit(look, m) or (rolling and not m.outdated)]
+    yield from (record(m.name, successor=m) for m in new if m is new[-1] or not is_back(m, look))
+    vacant = group.replicas - len(hosted) - len(departing) if rolling else 0
+    yield from (record(f"{group.key.rpartition('/')[2]}-replica-{number + 1}") for number in range(vacant))
+
+
+def is_back(machine: Machine, look: Look) -> bool:
+    """Return whether a successor is available. Of an unsupported control plane only Ready is known."""
+    return is_ready(machine) and not machine.updating if machine.foreign else is_stable(machine, look)
+
+
+def _follows_a_permit(look: Look, machine: Machine) -> bool:
+    last = max((p.granted_at for p in gate_of(look.snapshot).permits if p.granted_at), default=None)
+    return last is not None and changed_at(machine) >= last

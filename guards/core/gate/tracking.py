@@ -1,0 +1,119 @@
+"""Bring the stored records up to date with a poll: open new ones, and follow each to its successor."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.core.gate.accounting import expected_to_go, gate_of, has_permit
+from guards.core.gate.health import available_since, never_had_a_node
+from guards.core.gate.roster import Group, entry_of, groups, inferred, is_back, is_departing, name_in
+from guards.core.look import Look, is_hidden, is_ready
+from guards.core.model import Machine, Ready
+from guards.core.replacements import Cause, Records, Replacement
+from guards.parameters import required_of
+
+
+def tracked(look: Look) -> Records:
+    """Return the records as of this poll, including those that can be closed."""
+    return look.once(_tracked) if look.parameters.enforce else Records()
+
+
+def never_ready(look: Look) -> frozenset[str]:
+    """Return the names of the newly created successors whose Node has certainly never been Ready."""
+    return frozenset(each.successor for each in tracked(look).replacements if each.successor and not each.was_ready)
+
+
+def _tracked(look: Look) -> Records:
+    found = list(groups(look))
+    replacements = tuple(each for group in found for each in _of_pool(look, group))
+    roster = {group.key: group.roster for group in found if group.pool or group.machines}
+    return Records(replacements, roster, look.snapshot.cluster.uid)
+
+
+def _of_pool(look: Look, group: Group) -> Iterator[Replacement]:
+    stored = gate_of(look.snapshot).records
+    own = {each.name: each for each in stored.replacements if each.pool == group.key}
+    records = {name: each for name, each in own.items() if each.departed_at}
+    roster = stored.roster.get(group.key)
+    if stored.cluster_uid != look.snapshot.cluster.uid:  # a restore loses the status that proves a successor new
+        records = {name: replace(each, was_ready=True) for name, each in records.items()}
+        roster = None
+    if roster is None:
+        roster = group.roster
+        records = records or {each.name: each for each in inferred(look, group)}
+    machines = {machine.name: machine for machine in group.machines}
+    for name in sorted(map(name_in, roster - group.roster)):
+        record = next((each for each in records.values() if each.successor == name), None)
+        record = record or _opened(look, group, name, machines.get(name), own.get(name))
+        records[record.name] = _departed(look, record, name, machines.get(name))
+    started = list(_with_successors(look, group, list(records.values()), set(map(name_in, roster))))
+    yield from (_followed(look, group, each, machines.get(each.successor)) for each in started)
+    taken = {*records, *(each.successor for each in started)}
+    for machine in expected_to_go(look, group.pool) if group.pool else ():
+        if machine.name not in taken and not never_had_a_node(machine):
+            yield _opened(look, group, machine.name, machine, own.get(machine.name))
+
+
+def _opened(look: Look, group: Group, name: str, machine: Machine | None, known: Replacement | None) -> Replacement:
+    """`known`: the record that was stored with this machine's permit."""
+    if known and not known.departed_at:
+        return known
+    cause = Cause.INFERRED if machine is None else Cause.PERMIT if has_permit(look, machine) else Cause.UNPERMITTED
+    return Replacement(name=name, pool=group.key, cause=cause, opened_at=look.snapshot.server_time)
+
+
+def _departed(look: Look, record: Replacement, name: str, machine: Machine | None) -> Replacement:
+    """The Machine has left the roster: it is being deleted, it is gone, or it has been updated in place."""
+    at = machine and machine.deleting_since
+    fresh = Replacement(
+        name=record.name, pool=record.pool, cause=record.cause, opened_at=record.opened_at,
+        departed_at=at or look.snapshot.server_time,
+    )  # fmt: skip
+    if machine is None or is_departing(machine):
+        return replace(fresh, departed=name)
+    return replace(fresh, successor=name, in_place=entry_of(machine) != name, was_ready=True)
+
+
+def _with_successors(look: Look, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
+    """Give each vacancy the newest unknown Machine. That choice is provisional until the Machine has a host."""
+    staying, names = group.staying, {machine.name for machine in group.machines}
+    new = sorted((m for m in staying if m.name not in known), key=lambda m: (m.created_at, m.name))
+    vacancies = group.replicas - len(staying)
+    for record in sorted(records, key=lambda each: (each.departed_at, each.name), reverse=True):
+        gone = record.departed not in names
+        gone_at = (record.gone_at or look.snapshot.server_time) if gone else None
+        if record.successor in known:
+            yield replace(record, gone_at=gone_at)
+        elif new and (gone or len(staying) >= group.replicas):
+            yield replace(record, gone_at=gone_at, successor=new.pop().name, scale_down=False)
+        else:
+            yield replace(record, gone_at=gone_at, successor="", scale_down=vacancies <= 0)
+            vacancies -= 1
+
+
+def _followed(look: Look, group: Group, record: Replacement, successor: Machine | None) -> Replacement:
+    if successor is None:
+        return replace(record, available_at=record.gone_at if record.scale_down else None)
+    if record.was_ready or _may_have_been_ready(look, group, record, successor):
+        record = replace(record, was_ready=True, node_changed_at=None)
+    elif not is_hidden(successor):
+        record = replace(record, node_changed_at=successor.node_ready_since)
+    if record.gone_at is None or not is_back(successor, look):
+        return replace(record, available_at=None)
+    since = available_since(successor, group.pool)
+    # Nothing tells when the last of `requiredConditions` was met, so that counts from the poll that first sees it.
+    required = required_of(look.parameters.required_conditions, record.scope)
+    first_seen = record.available_at or (look.snapshot.server_time if required else since)
+    return replace(record, available_at=max(since, first_seen))
+
+
+def _may_have_been_ready(look: Look, group: Group, record: Replacement, successor: Machine) -> bool:
+    """A Node that has changed while no pod was watching may have been Ready in between."""
+    milestone, steady = look.memory.milestones.get(successor.uid), look.memory.steady
+    if is_ready(successor) or successor.node_ready is Ready.TRUE or (milestone and milestone.was_ready):
+        return True
+    if not successor.node or is_hidden(successor):
+        return False
+    unchanged = successor.node_ready_since is not None and successor.node_ready_since == record.node_changed_at
+    watched = steady is not None and steady.looks > 1
+    proven = successor.never_available and group.pool is not None and not group.pool.gated
+    return not (unchanged or watched or proven)

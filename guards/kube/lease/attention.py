@@ -1,0 +1,24 @@
+"""The Lease behind the alert CapiRolloutNeedsAttention. kube-state-metrics exports Leases without configuration."""
+
+from datetime import datetime
+
+from guards.kube.access import LEASE
+from guards.kube.errors import NotFound
+from guards.kube.ports import ManagementCluster, Object
+from guards.naming import attention_lease_name
+from guards.parameters import Parameters
+
+
+def publish_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> None:
+    """Set `renewTime` to the start of a wait that may need a person, or remove it. Raises KubeError."""
+    namespace, name = parameters.cluster_namespace, attention_lease_name(parameters.cluster_name)
+    spec: Object = {"renewTime": f"{since:%Y-%m-%dT%H:%M:%S.%fZ}"} if since else {}
+    try:
+        stored = cluster.get(LEASE, namespace, name)
+    except NotFound:
+        if since:
+            head = {"apiVersion": f"{LEASE.group}/{LEASE.versions[0]}", "kind": LEASE.name}
+            cluster.create(LEASE, namespace, head | {"metadata": {"name": name, "namespace": namespace}, "spec": spec})
+        return
+    if (stored.get("spec") or {}) != spec:
+        cluster.update(LEASE, namespace, stored | {"spec": spec})

@@ -1,0 +1,66 @@
+"""The replacement records in the status of a RolloutPermit."""
+
+from dataclasses import fields
+from datetime import datetime
+
+from pydantic.alias_generators import to_camel
+
+from guards.core.replacements import Cause, Records, Replacement
+from guards.kube.errors import Malformed
+from guards.kube.fields import describe, flag, instant, mapping, required, text
+from guards.kube.ports import Object
+
+
+def parse_records(item: Object) -> Records:
+    """Parse the records of a RolloutPermit. Raises Malformed."""
+    entries, roster = (mapping(item, "status", name) for name in ("replacements", "roster"))
+    return Records(
+        replacements=tuple(_replacement(item, name, mapping(entries, name)) for name in entries),
+        roster={pool: frozenset(text(roster, pool).split()) for pool in roster},
+        cluster_uid=text(item, "status", "clusterUID"),
+    )
+
+
+def _replacement(item: Object, name: str, entry: Object) -> Replacement:
+    opened_at, cause = instant(entry, "openedAt"), text(entry, "cause")
+    if opened_at is None:
+        raise Malformed(f"{describe(item)}: status.replacements.{name} has no openedAt")
+    return Replacement(
+        name=name,
+        pool=required(entry, "pool"),
+        cause=Cause(cause) if cause in set(Cause) else Cause.INFERRED,
+        opened_at=opened_at,
+        departed=text(entry, "departed"),
+        departed_at=instant(entry, "departedAt"),
+        gone_at=instant(entry, "goneAt"),
+        successor=text(entry, "successor"),
+        in_place=flag(entry, "inPlace"),
+        scale_down=flag(entry, "scaleDown"),
+        was_ready=flag(entry, "wasReady"),
+        node_changed_at=instant(entry, "nodeChangedAt"),
+        available_at=instant(entry, "availableAt"),
+        waiting_for=text(entry, "waitingFor"),
+    )
+
+
+def record_fields(records: Records) -> Object:
+    """Return the status fields that store the records. A map lets a merge patch remove one replacement."""
+    return {
+        "replacements": {each.name: _entry(each) for each in records.replacements},
+        "roster": {str(pool): " ".join(sorted(machines)) for pool, machines in records.roster.items()},
+        "clusterUID": records.cluster_uid,
+    }
+
+
+def _entry(record: Replacement) -> Object:
+    values = {to_camel(each.name): getattr(record, each.name) for each in fields(record) if each.name != "name"}
+    return {key: _plain(value) for key, value in values.items() if value}
+
+
+def _plain(value: object) -> object:
+    return timestamp(value) if isinstance(value, datetime) else str(value) if isinstance(value, str) else value
+
+
+def timestamp(at: datetime | None) -> str | None:
+    """Format an instant as the API server does."""
+    return f"{at:%Y-%m-%dT%H:%M:%SZ}" if at else None
