@@ -10,7 +10,7 @@ from guards.core.gate.accounting import gate_of, outstanding, unpermitted
 from guards.core.gate.findings import summary
 from guards.core.gate.plan import current_sets, plan, wanted
 from guards.core.gate.records import records
-from guards.core.gate.transitions import granted, narrowed, replacement_events, revoked
+from guards.core.gate.transitions import granted, narrowed, replacement_events
 from guards.core.history import PermitChanged
 from guards.core.look import Look
 from guards.core.permits import Gate, Permit
@@ -24,23 +24,18 @@ from guards.kube.access import WORKFLOW
 from guards.kube.argo.workflow import is_suspended, why_not_running
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import DeleteGate
-from guards.kube.errors import Conflict, Forbidden, KubeError
-from guards.kube.lease.attention import publish_attention
-from guards.kube.lease.fence import Fence, Lost, Unreadable
+from guards.kube.errors import Forbidden, KubeError
+from guards.kube.lease.fence import Lost
 from guards.kube.permits import is_stored, probe, read_gate, write_gate
 from guards.kube.ports import Clock, ManagementCluster
-from guards.lease_session import OUTCOME_RETRY, OUTCOME_TIMEOUT, LeaseSession
+from guards.lease_session import OUTCOME_RETRY, LeaseSession
 from guards.parameters import Parameters
+from guards.revocation import LAST_RESULT, Withheld, revoke, run_name, try_attention
 
 FRESH = timedelta(seconds=10)
 """Older lists grant nothing."""
-LAST_RESULT = "last result: "
 RETRY_FIRST, RETRY_LONGEST = timedelta(seconds=1), timedelta(minutes=1)
 """After a failed write or probe the delay doubles from the first to the second."""
-
-
-class Withheld(Exception):
-    """The planned permit cannot be granted now. The text is the reason."""
 
 
 @dataclass
@@ -61,7 +56,8 @@ class Gatekeeper:
     def with_workflow(self, look: Look) -> Look:
         """Note whether the Workflow is suspended in Argo. If it cannot be read, the last answer stands."""
         known, parameters = look.memory.workflow, look.parameters
-        if not (known.suspended or plan(look)):
+        could_move = any(turn.allowed or turn.waits for turn in plan(look)) and not self._problem
+        if not (known.suspended or could_move or outstanding(look.snapshot)):
             return look
         with suppress(KubeError):
             now = is_suspended(self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))
@@ -115,7 +111,7 @@ class Gatekeeper:
         return False
 
     def _publish_attention(self, since: datetime | None) -> None:
-        if self._attention != [since] and _attend(self.cluster, self.session.parameters, since):
+        if self._attention != [since] and try_attention(self.cluster, self.session.parameters, since):
             self._attention = [since]
 
     @contextmanager
@@ -136,7 +132,7 @@ class Gatekeeper:
 
     def _write(self, look: Look, permits: tuple[Permit, ...], sets: Mapping[str, str]) -> None:
         gate = gate_of(look.snapshot)
-        new = replace(gate, permits=permits, current_sets=sets, run=_run(look.parameters), message=summary(look))
+        new = replace(gate, permits=permits, current_sets=sets, run=run_name(look.parameters), message=summary(look))
         # A permit's record is stored in the same write.
         then = look if permits == gate.permits else replace(look, snapshot=replace(look.snapshot, gate=new))
         new = replace(new, records=records(then))
@@ -173,7 +169,7 @@ class Gatekeeper:
         sentence = "; ".join([verdict.sentence.rstrip("."), *map(str, notes)]) if notes else verdict.sentence
         ended = not verdict.suspension
         message = f"{LAST_RESULT}{sentence}" if ended else sentence
-        not_revoked = _revoke(self.cluster, self.clock, look.parameters, message, look)
+        not_revoked = revoke(self.cluster, self.clock, look.parameters, message, look)
         if self.session.fence.held and not not_revoked:
             self._record_replacements(look, records(look))
             self._publish_attention(None if ended else look.memory.held_since)
@@ -187,19 +183,6 @@ class Gatekeeper:
 
 def _waiting(verdict: Verdict, finding: Finding, at_most: timedelta) -> Verdict:
     return replace(verdict, findings=(*verdict.findings, finding), look_within=min(verdict.look_within, at_most))
-
-
-def _run(parameters: Parameters) -> str:
-    return f"{parameters.workflow_namespace}/{parameters.workflow_name}"
-
-
-def _attend(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> bool:
-    """Return False if it is worth another try. An alert that cannot be raised must not hold the rollout."""
-    try:
-        publish_attention(cluster, parameters, since)
-    except KubeError as error:
-        return isinstance(error, Forbidden)
-    return True
 
 
 def _probe(cluster: ManagementCluster, gate: Gate, parameters: Parameters) -> str | None:
@@ -220,42 +203,3 @@ def why_not_live(cluster: ManagementCluster, clock: Clock, parameters: Parameter
         if why is None:
             break
     return why
-
-
-def revoke_all(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: str) -> str:
-    """Close the gate at the end of a run. Return a suffix for the status message if that failed."""
-    return _revoke(cluster, clock, parameters, f"{LAST_RESULT}{result}", None)
-
-
-def _revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, message: str, last: Look | None) -> str:
-    """Revoke this run's permits, or a dead run's.
-
-    `last`: the step's last poll. Its records are stored too, unless somebody has changed them since.
-    """
-    until, fence = clock.now() + OUTCOME_TIMEOUT, Fence(cluster, clock, parameters)
-    while True:
-        try:
-            gate = read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name)
-            if not gate.missing and (fence.is_ours() or _inherits(fence, gate)):
-                if last and gate.records.roster and gate.records == gate_of(last.snapshot).records:
-                    gate = replace(gate, records=records(last))
-                permits = revoked(gate.permits, clock.now() + clock.server_ahead())
-                write_gate(cluster, replace(gate, permits=permits, current_sets={}, run=_run(parameters), message=message))
-                if last is None:
-                    _attend(cluster, parameters, None)
-        except (KubeError, Unreadable, Withheld) as error:
-            if clock.now() >= until or isinstance(error, Forbidden | Unreadable):
-                return f"; permits could not be revoked, so one more machine may go: {error}"
-            clock.wait(0.1 if isinstance(error, Conflict) else OUTCOME_RETRY)
-        else:
-            return ""
-
-
-def _inherits(fence: Fence, gate: Gate) -> bool:
-    """Take the Lease over if a dead run has left permits. Raises Withheld while the Lease has not expired."""
-    if (all(permit.revoked_at for permit in gate.permits) and not gate.current_sets) or fence.peek()[1]:
-        return False
-    why = fence.acquire(first_pod=False)
-    if why and not fence.lost:
-        raise Withheld(why)
-    return fence.held

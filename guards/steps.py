@@ -19,7 +19,7 @@ from guards.core.rollout.preflight import preflight, refused_too_soon, step_may_
 from guards.core.verdict import Decision, Result
 from guards.durations import format_duration
 from guards.exits import Exit
-from guards.gatekeeper import revoke_all, why_not_live
+from guards.gatekeeper import why_not_live
 from guards.journal import Journal
 from guards.kube.access import CLUSTER, MACHINE, READ, WORKFLOW, Kind
 from guards.kube.api.permissions import (
@@ -42,6 +42,7 @@ from guards.lease_session import LeaseSession, NoLease, release
 from guards.naming import triggered_workflow
 from guards.notify import Notifier, Receiver, tell_end
 from guards.parameters import Parameters, Remediate, Scope
+from guards.revocation import revoke_all
 from guards.run import Poller, supervise
 from guards.semaphore import ENFORCED
 from guards.talos.ports import BadCredential, NoCredential, TalosMachines

@@ -141,7 +141,7 @@ def test_a_pod_killed_while_it_suspends_or_after_the_approval_changes_nothing() 
 def test_a_repair_does_not_wait() -> None:
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-2")
-    cluster.advance(120)
+    cluster.advance(620)
     run = cluster.run(canary=WORKERS)
     assert cluster.removed == ["w-2"]
     assert_suspended(run, 1)

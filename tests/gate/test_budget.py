@@ -38,6 +38,7 @@ def test_a_used_permit_is_not_valid_again_after_a_revert():
     cluster.on_removal("w-1", cluster.change, "w", config="w-1")
     cluster.run(0.1, scope="workers")
     assert cluster.unrevoked
+    permits.patch(cluster, currentSets={})  # only the generation is left to reject the write
     cluster.advance(100)
     assert cluster.converged
     cluster.commit("w")

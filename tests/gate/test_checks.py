@@ -127,12 +127,13 @@ def test_an_unused_permit_is_revoked(how: str) -> None:
 
 
 @pytest.mark.thorough
-def test_a_broken_machine_is_replaced_while_the_check_fails() -> None:
+def test_a_broken_machine_is_kept_while_the_check_fails() -> None:
     cluster = Checked("w", workers={"w": 3})
     cluster.healthy = lambda: False
     faults.not_ready(cluster, "w-3")
     cluster.checked(1200)
-    assert cluster.removed == ["w-3"]
+    assert cluster.removed == []
+    assert pages(cluster)
 
 
 @pytest.mark.thorough

@@ -11,7 +11,7 @@ from guards.core.gate.plan import wanted
 from guards.core.gate.transitions import granted, next_deadline
 from guards.core.look import Look
 from guards.core.memory import Memory
-from guards.core.model import Machine, MachineSet
+from guards.core.model import Machine, MachineSet, Ready
 from guards.core.permits import Gate, Override, Permit
 from guards.core.rollout.fold import advance
 from guards.core.rollout.remarks import remarks
@@ -87,6 +87,7 @@ def test_the_run_polls_when_the_settle_time_ends() -> None:
 @pytest.mark.parametrize(("ended", "free"), [(-60, False), (-90, True)])
 def test_a_machine_that_reboots_after_its_update_is_not_broken_at_once(ended: int, free: bool) -> None:
     rebooting = down("w-1", update_changed_at=after(ended), ready_since=after(-45), failing=True, **OUTDATED)
+    rebooting = replace(rebooting, node_ready=Ready.FALSE, node_ready_since=after(-900))
     assert len(permitted(poll(rebooting, old("w-2"), old("w-3")))) == free
 
 
@@ -129,7 +130,9 @@ def test_the_second_permit_of_a_machine_is_fenced_and_logged_like_the_first(
     look = poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
     write, journal, session = Mock(), Mock(), Mock(step=CP, why_not="")
     session.fence = Mock(lost="", confirm=lambda: alone)
-    monkeypatch.setattr(gatekeeper, "write_permits", write)
+    monkeypatch.setattr(gatekeeper, "write_gate", write)
+    monkeypatch.setattr(gatekeeper, "is_stored", Mock(return_value=False))
+    monkeypatch.setattr(gatekeeper, "try_attention", Mock())
     for check in ("probe", "why_not_running"):
         monkeypatch.setattr(gatekeeper, check, Mock(return_value=None))
     gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON), journal, session).after_look(look, Verdict(None, ""))

@@ -10,14 +10,13 @@ from tests.gate.harness import CP, NEW, Cluster, W
 
 
 @pytest.mark.thorough
-def test_an_unavailable_worker_is_free_after_30_seconds_and_ignores_the_order():
+def test_a_broken_worker_ignores_the_order_while_no_other_replacement_is_open():
     cluster = Cluster("cp", "w")
     cluster.plan("cp-4", ready=120)
     faults.not_ready(cluster, "w-3")
-    failed = cluster.seconds
-    cluster.run().succeeded()
+    cluster.run(repairAfter="1m").succeeded()
     assert cluster.removed.index("w-3") < cluster.removed.index("cp-2")
-    assert next(grant.at for grant in cluster.grants if grant.machines == ["w-3"]) >= failed + 30
+    assert next(grant.at for grant in cluster.grants if grant.machines == ["w-3"]) >= 120
 
 
 @pytest.mark.thorough
@@ -51,7 +50,7 @@ def test_an_exceeded_budget_is_refused_with_an_override_that_repairs_it(down):
 def test_free_removals_finish_before_the_run_yields():
     cluster = Cluster("cp", "w")
     faults.not_ready(cluster, "w-3")
-    cluster.advance(60)
+    cluster.advance(610)
     cluster.run(scope="workers").refused("new-run")
     assert cluster.removed == ["w-3"]
 
@@ -125,7 +124,7 @@ def test_a_cycle_under_a_shared_budget_is_reported_with_an_override():
 def test_a_powered_off_worker_needs_the_delete_machine_annotation():
     cluster = Cluster("w")
     faults.power_loss(cluster, "w-3")
-    cluster.advance(120)
+    cluster.advance(720)
     run = cluster.run()
     assert (run.exit, cluster.grants) == (4, [])
     assert f"w-3 {DELETE_MACHINE}" in run.logged("delete-machine").splitlines()[0]
@@ -138,7 +137,7 @@ def test_a_powered_off_worker_needs_the_delete_machine_annotation():
 def test_winning_a_tie_by_name_does_not_make_a_removal_free():
     cluster = Cluster("w")
     faults.power_loss(cluster, "w-1")
-    cluster.advance(120)
+    cluster.advance(720)
     assert "w-1" in cluster.run(100).logged("delete-machine")
     assert cluster.grants == []
 
@@ -147,7 +146,7 @@ def test_an_annotated_healthy_worker_outranks_a_broken_one():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-1")
     faults.annotate(cluster, "w-2", DELETE_MACHINE)
-    cluster.advance(60)
+    cluster.advance(660)
     cluster.run(100)
     assert cluster.grants == []
 
@@ -288,19 +287,20 @@ def test_a_broken_worker_in_a_later_deployment_goes_first():
 
 
 @pytest.mark.thorough
-def test_a_cycle_that_a_free_removal_creates_is_reported():
+def test_a_broken_worker_without_a_successor_is_kept_and_the_cycle_is_reported():
     cluster = Cluster()
     for pool in ("cp", "w"):
         cluster.change(pool, version=NEW)
     faults.not_ready(cluster, "w-3")
-    cluster.advance(60)
+    cluster.advance(610)
     cluster.run(budgetScope="cluster").refused("cycle")
+    assert cluster.removed == []
 
 
 def test_a_powered_off_control_plane_machine_needs_a_manual_delete():
     cluster = Cluster("cp")
     faults.power_loss(cluster, "cp-2")
-    cluster.advance(120)
+    cluster.advance(720)
     cluster.after(100, faults.delete, cluster, "cp-2")
     run = cluster.run()
     run.succeeded()
@@ -313,6 +313,6 @@ def test_a_broken_surplus_control_plane_machine_needs_the_annotation():
     faults.not_ready(cluster, "cp-4")
     cluster.scale("cp", 3)
     cluster.after(100, faults.annotate, cluster, "cp-4", DELETE_MACHINE)
-    run = cluster.run()
+    run = cluster.run(repairAfter="1m")
     run.succeeded()
     assert (cluster.removed, "cp-4" in run.logged("delete-machine")) == (["cp-4"], True)

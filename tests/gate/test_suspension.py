@@ -20,11 +20,11 @@ def closed(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, period: timedelta,
     """Hold every removal from `since` seconds on, until `period` has passed."""
     until = cluster.now() + period
 
-    def feature(look: Look, _: Pool, removal: Removal | None) -> Iterator[Wait]:
-        if removal and cluster.seconds >= since and look.snapshot.server_time < until:
+    def feature(look: Look, _: Pool, _removal: Removal) -> Iterator[Wait]:
+        if cluster.seconds >= since and look.snapshot.server_time < until:
             yield Wait("window", "closed", until=until, suspends=True)
 
-    monkeypatch.setattr("guards.core.gate.waits.WAITS", (feature,))
+    monkeypatch.setattr("guards.core.gate.waits.SCHEDULED", (feature,))
 
 
 def test_an_early_resume_grants_nothing_and_a_week_is_no_timeout(monkeypatch: pytest.MonkeyPatch) -> None:

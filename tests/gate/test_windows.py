@@ -94,7 +94,7 @@ def test_adjacent_windows_do_not_interrupt_a_rollout() -> None:
 def test_a_broken_machine_is_replaced_outside_a_window() -> None:
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-3")
-    cluster.advance(60)
+    cluster.advance(610)
     cluster.run(windows="02:00 1h", scope="workers").succeeded()
     assert [(grant.machines, grant.at < HOUR) for grant in cluster.grants[:1]] == [(["w-3"], True)]
     assert all(grant.at >= 2 * HOUR for grant in cluster.grants[1:])

@@ -4,10 +4,12 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.gate.findings import is_backing_off
+from guards.core.gate.health import DOWN_AFTER, unchanged_for
+from guards.core.gate.order import living
 from guards.core.gate.records import open_replacements
 from guards.core.look import AFTER_UPDATE, Look, age, is_ready
 from guards.core.memory import Progress
-from guards.core.model import Pool
+from guards.core.model import Pool, Ready
 from guards.parameters import SCOPES, BudgetScope, Scope
 
 
@@ -27,7 +29,15 @@ def timeout(look: Look, scope: Scope) -> tuple[Progress, timedelta]:
     """Return the last progress that counts for a step, and how long after it the step times out."""
     pools = (pool for each in awaited(look, scope) for pool in look.snapshot.pools_of(each))
     settles = max((_settle_time(look, pool) for pool in pools), default=timedelta(0))
-    return _last_progress(look, scope), look.progress_timeout(scope) + settles
+    return _last_progress(look, scope), look.progress_timeout(scope) + settles + _time_to_repair(look)
+
+
+def _time_to_repair(look: Look) -> timedelta:
+    """The run must not time out before an outdated machine that has just failed can get its permit."""
+    limit = look.parameters.repair_after
+    failed = (m for m in look.machines if m.outdated and m.node and m.node_ready is not Ready.TRUE)
+    soon = look.parameters.enforce and any(unchanged_for(m, look) < limit + DOWN_AFTER for m in living(failed))
+    return limit if soon else timedelta(0)
 
 
 def _settle_time(look: Look, pool: Pool) -> timedelta:

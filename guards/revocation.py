@@ -1,0 +1,77 @@
+"""Close the gate when a step or a run ends, also on behalf of a run that has died."""
+
+from dataclasses import replace
+from datetime import datetime
+
+from guards.core.gate.accounting import gate_of
+from guards.core.gate.records import records
+from guards.core.gate.transitions import revoked
+from guards.core.look import Look
+from guards.core.permits import Gate
+from guards.kube.errors import Conflict, Forbidden, KubeError
+from guards.kube.lease.attention import publish_attention
+from guards.kube.lease.fence import Fence, Unreadable
+from guards.kube.permits import read_gate, write_gate
+from guards.kube.ports import Clock, ManagementCluster
+from guards.lease_session import OUTCOME_RETRY, OUTCOME_TIMEOUT
+from guards.parameters import Parameters
+
+LAST_RESULT = "last result: "
+
+
+class Withheld(Exception):
+    """The planned permit cannot be granted now. The text is the reason."""
+
+
+def run_name(parameters: Parameters) -> str:
+    """Return the run as `status.run` names it."""
+    return f"{parameters.workflow_namespace}/{parameters.workflow_name}"
+
+
+def try_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> bool:
+    """Return False if it is worth another try. An alert that cannot be raised must not hold the rollout."""
+    try:
+        publish_attention(cluster, parameters, since)
+    except KubeError as error:
+        return isinstance(error, Forbidden)
+    return True
+
+
+def revoke_all(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: str) -> str:
+    """Close the gate at the end of a run. Return a suffix for the status message if that failed."""
+    return revoke(cluster, clock, parameters, f"{LAST_RESULT}{result}", None)
+
+
+def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, message: str, last: Look | None) -> str:
+    """Revoke this run's permits, or a dead run's.
+
+    `last`: the step's last poll. Its records are stored too, unless somebody has changed them since.
+    """
+    until, fence = clock.now() + OUTCOME_TIMEOUT, Fence(cluster, clock, parameters)
+    while True:
+        try:
+            gate = read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name)
+            if not gate.missing and (fence.is_ours() or _inherits(fence, gate)):
+                if last and gate.records.roster and gate.records == gate_of(last.snapshot).records:
+                    gate = replace(gate, records=records(last))
+                permits = revoked(gate.permits, clock.now() + clock.server_ahead())
+                closed = replace(gate, permits=permits, current_sets={}, run=run_name(parameters), message=message)
+                write_gate(cluster, closed)
+                if last is None:
+                    try_attention(cluster, parameters, None)
+        except (KubeError, Unreadable, Withheld) as error:
+            if clock.now() >= until or isinstance(error, Forbidden | Unreadable):
+                return f"; permits could not be revoked, so one more machine may go: {error}"
+            clock.wait(0.1 if isinstance(error, Conflict) else OUTCOME_RETRY)
+        else:
+            return ""
+
+
+def _inherits(fence: Fence, gate: Gate) -> bool:
+    """Take the Lease over if a dead run has left permits. Raises Withheld while the Lease has not expired."""
+    if (all(permit.revoked_at for permit in gate.permits) and not gate.current_sets) or fence.peek()[1]:
+        return False
+    why = fence.acquire(first_pod=False)
+    if why and not fence.lost:
+        raise Withheld(why)
+    return fence.held
