@@ -84,8 +84,10 @@ def inferred(look: Look, group: Group) -> Iterator[Replacement]:
     yield from (record(m.name, departed=m.name) for m in departing)
     hosted = sorted((m for m in group.staying if not never_had_a_node(m)), key=changed_at)
     unconfirmed = group.pool is not None and group.pool.uid in look.memory.unconfirmed
-    rolling = unconfirmed or any(m.outdated for m in group.machines)
-    new = [m for m in hosted if is_in_update(m, look) or _follows_a_permit(look, m) or (rolling and not m.outdated)]
+    oldest = min((changed_at(m) for m in group.machines if m.outdated), default=None)
+    rolling = unconfirmed or oldest is not None
+    updated = {m.uid for m in hosted if not m.outdated and (changed_at(m) > oldest if oldest else unconfirmed)}
+    new = [m for m in hosted if m.uid in updated or is_in_update(m, look) or _follows_a_permit(look, m)]
     yield from (record(m.name, successor=m) for m in new if m is new[-1] or not is_back(m, look))
     vacant = group.replicas - len(hosted) - len(departing) if rolling else 0
     yield from (record(f"{group.key.rpartition('/')[2]}-replica-{number + 1}") for number in range(vacant))

@@ -30,7 +30,7 @@ EXEMPT = ", or list the pool under `exempt` in rollout.yaml"
 def strategy(look: Look) -> Iterator[Finding]:
     """Only a strategy that deletes first, one by one, can finish without a spare machine."""
     for pool in look.pools:
-        waits_its_turn = pool.wrong_strategy and pool in look.parked
+        waits_its_turn = pool.wrong_strategy and pool in look.parked and not pool.pending
         by_hand = look.parameters.enforce and pool.scope is Scope.WORKERS and pool.strategy.type == "OnDelete"
         if (is_replacing(look, pool) or pool.pending) and not (
             waits_its_turn or by_hand or is_open(look.snapshot, pool)

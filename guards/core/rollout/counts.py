@@ -7,7 +7,7 @@ from guards.core.gate.health import never_had_a_node
 from guards.core.look import Look, allowed, is_ready, is_young, others, seen_available
 from guards.core.model import Machine, Pool
 from guards.core.rollout.handover import ends_in, handed_over
-from guards.core.rollout.pins import filled
+from guards.core.rollout.pins import filled, is_replacing
 from guards.core.rollout.sight import counts_as_available, counts_as_ready, explained_by_outage
 from guards.core.wording import names
 from guards.parameters import SCOPES, BudgetScope, Scope
@@ -108,7 +108,7 @@ def _count(label: str, scopes: tuple[Scope, ...], look: Look) -> Counts:
 
 
 def spare(look: Look) -> frozenset[str]:
-    """Enforce mode: return the UIDs of workers beyond their pool's replicas that have no host or are still starting."""
+    """Enforce mode: return the UIDs of a rolling pool's surplus workers that have no host or are still starting."""
     return look.once(_spare) if look.parameters.enforce else frozenset()
 
 
@@ -116,7 +116,7 @@ def _spare(look: Look) -> frozenset[str]:
     found: list[Machine] = []
     for pool in look.snapshot.pools_of(Scope.WORKERS):
         machines = look.snapshot.machines_in(pool)
-        if (surplus := len(machines) - pool.replicas) > 0:
+        if (surplus := len(machines) - pool.replicas) > 0 and is_replacing(look, pool):
             new = (m for m in machines if not m.outdated and not m.deleting_since and not is_ready(m))
             starting = [m for m in new if is_young(m, look) and not (m.node and _was_ready(m, look))]
             found += list({m.uid: m for m in (*filter(never_had_a_node, machines), *starting)}.values())[:surplus]

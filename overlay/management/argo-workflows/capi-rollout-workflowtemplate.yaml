@@ -84,6 +84,9 @@ spec:
     - name: allowTalosAdmin
       description: Accept an os:admin Talos credential.
       value: "false"
+    - name: repairAfter
+      description: "Enforce mode: how long a Node must not be Ready before its machine counts as broken. Choose more than a reboot takes."
+      value: "10m"
   activeDeadlineSeconds: 172800
   hooks:
     exit:
@@ -191,6 +194,8 @@ spec:
         value: "{{workflow.parameters.allowTwoControlPlanes}}"
       - name: allowTalosAdmin
         value: "{{workflow.parameters.allowTalosAdmin}}"
+      - name: repairAfter
+        value: "{{workflow.parameters.repairAfter}}"
       - name: siteValues
         value: "{\"\": {}, \"default/homelab\": {\"enforce\": \"true\", \"workerOrder\": \"homelab-workers\"}}"
       - name: contract
@@ -308,6 +313,8 @@ spec:
         value: "{{workflow.parameters.allowTwoControlPlanes}}"
       - name: allowTalosAdmin
         value: "{{workflow.parameters.allowTalosAdmin}}"
+      - name: repairAfter
+        value: "{{workflow.parameters.repairAfter}}"
       - name: siteValues
         value: "{\"\": {}, \"default/homelab\": {\"enforce\": \"true\", \"workerOrder\": \"homelab-workers\"}}"
       - name: contract
@@ -421,6 +428,8 @@ spec:
         value: "{{workflow.parameters.allowTwoControlPlanes}}"
       - name: allowTalosAdmin
         value: "{{workflow.parameters.allowTalosAdmin}}"
+      - name: repairAfter
+        value: "{{workflow.parameters.repairAfter}}"
       - name: siteValues
         value: "{\"\": {}, \"default/homelab\": {\"enforce\": \"true\", \"workerOrder\": \"homelab-workers\"}}"
       - name: contract
@@ -537,6 +546,8 @@ spec:
         value: "{{workflow.parameters.allowTwoControlPlanes}}"
       - name: allowTalosAdmin
         value: "{{workflow.parameters.allowTalosAdmin}}"
+      - name: repairAfter
+        value: "{{workflow.parameters.repairAfter}}"
       - name: siteValues
         value: "{\"\": {}, \"default/homelab\": {\"enforce\": \"true\", \"workerOrder\": \"homelab-workers\"}}"
       - name: contract

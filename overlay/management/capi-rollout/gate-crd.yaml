@@ -80,12 +80,78 @@ spec:
                       format: int64
                       minimum: 0
                       description: The lowest spec.replicas that the write may set.
+                    ready:
+                      type: integer
+                      format: int64
+                      minimum: 0
+                      description: "The MachineSet's status.readyReplicas before the permitted write."
                     grantedAt:
                       type: string
                       format: date-time
                     revokedAt:
                       type: string
                       format: date-time
+              currentSets:
+                type: object
+                description: By MachineDeployment, the only MachineSet that may be current while a permit is pending.
+                additionalProperties:
+                  type: string
+              replacements:
+                type: object
+                description: The open replacements. Remove an entry to close it.
+                additionalProperties:
+                  type: object
+                  description: One replica, from its permit until its successor has passed the soak time and the checks.
+                  required:
+                  - pool
+                  - openedAt
+                  properties:
+                    pool:
+                      type: string
+                      minLength: 1
+                      description: control-plane, or workers/NAME.
+                    cause:
+                      type: string
+                      description: permit, unpermitted or inferred.
+                    openedAt:
+                      type: string
+                      format: date-time
+                    departed:
+                      type: string
+                      description: The Machine that left last.
+                    departedAt:
+                      type: string
+                      format: date-time
+                    goneAt:
+                      type: string
+                      format: date-time
+                    successor:
+                      type: string
+                    inPlace:
+                      type: boolean
+                    scaleDown:
+                      type: boolean
+                      description: The replica was removed, so no successor comes.
+                    wasReady:
+                      type: boolean
+                      description: The successor has been Ready, or that cannot be ruled out.
+                    nodeChangedAt:
+                      type: string
+                      format: date-time
+                    availableAt:
+                      type: string
+                      format: date-time
+                      description: The start of the soak time and of stableFor.
+                    waitingFor:
+                      type: string
+              roster:
+                type: object
+                description: By pool, the Machines at the last poll. One that leaves opens a replacement.
+                additionalProperties:
+                  type: string
+              clusterUID:
+                type: string
+                description: The Cluster that the roster belongs to.
               overrides:
                 type: object
                 description: Operator overrides, keyed by KIND/NAME.

@@ -40,6 +40,15 @@ spec:
       - machinesets
       scope: Namespaced
     - apiGroups:
+      - cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      resources:
+      - machinesets
+      scope: Namespaced
+    - apiGroups:
       - capi-rollout.github.io
       apiVersions:
       - "*"
@@ -50,12 +59,14 @@ spec:
       scope: Namespaced
   matchConditions:
   - name: not-deleting
-    expression: "!has(oldObject.metadata.deletionTimestamp)"
+    expression: "request.operation == 'CREATE' || !has(oldObject.metadata.deletionTimestamp)"
   variables:
   - name: cluster
     expression: params.metadata.name.substring(13)
   - name: pools
-    expression: "oldObject.metadata.?ownerReferences.orValue([]).map(o, o.kind + '/' + o.name)"
+    expression: |-
+      (request.operation == 'CREATE' ? object : oldObject).metadata.?ownerReferences.orValue([])
+        .map(o, o.kind + '/' + o.name)
   - name: leavesEtcd
     expression: |-
       request.kind.kind == 'Machine'
@@ -71,6 +82,13 @@ spec:
       && variables.replicas < oldObject.spec.?replicas.orValue(0)
       && (!variables.desired.matches('^[0-9]{1,10}$') || variables.replicas < int(variables.desired))
       && object.metadata.?annotations[?'cluster.x-k8s.io/disable-machine-create'].orValue('') != 'true'
+  - name: becomesCurrent
+    expression: |-
+      request.kind.kind == 'MachineSet' && (request.operation == 'CREATE'
+        || object.metadata.?annotations[?'machinedeployment.clusters.x-k8s.io/revision'].orValue('')
+          != oldObject.metadata.?annotations[?'machinedeployment.clusters.x-k8s.io/revision'].orValue(''))
+  - name: ready
+    expression: "oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))"
   - name: overrides
     expression: "params.?status.?overrides.orValue({})"
   - name: open
@@ -94,17 +112,24 @@ spec:
       && object.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
       && !oldObject.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
   validations:
-  - expression: "!variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0"
+  - expression: "request.operation != 'UPDATE' || !variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0"
     messageExpression: "'held by capi-rollout until a run permits removing or updating this control-plane machine. If no run is active: python -m workflows submit --scope all --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
     reason: Forbidden
   - expression: |-
-      !variables.removesWorker || variables.open
-      || variables.permits.exists(p, p.generation == oldObject.metadata.generation && variables.replicas >= p.floor)
+      request.operation != 'UPDATE' || !variables.removesWorker || variables.open
+      || variables.permits.exists(p, p.generation == oldObject.metadata.generation && variables.replicas >= p.floor
+        && (!has(p.ready) || p.ready == variables.ready))
     messageExpression: "'held by capi-rollout until a run permits removing or updating the next worker. If no run is active: python -m workflows submit --scope workers --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
     reason: Forbidden
-  - expression: "!object.?status.?probe.hasValue()"
-    messageExpression: "'capi-rollout gate is live at resourceVersion ' + params.metadata.resourceVersion + '.'"
+  - expression: "request.operation != 'UPDATE' || !object.?status.?probe.hasValue()"
+    messageExpression: "'capi-rollout gate is live at resourceVersion ' + params.metadata.resourceVersion + '. It ties each permit to a spec.'"
     reason: Invalid
+  - expression: |-
+      !variables.becomesCurrent || variables.open
+      || params.?status.?currentSets.orValue({}).all(name,
+        !(('MachineDeployment/' + name) in variables.pools) || params.status.currentSets[name] == object.metadata.name)
+    messageExpression: "'held by capi-rollout until a run permits the new spec: a permit for the previous one is still pending. If no run is active: python -m workflows submit --scope all --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

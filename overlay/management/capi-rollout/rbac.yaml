@@ -118,6 +118,7 @@ rules:
   - leases
   resourceNames:
   - capi-rollout-homelab
+  - capi-rollout.attention.homelab
   verbs:
   - get
   - update

@@ -46,6 +46,8 @@ def test_a_healthy_control_plane_machine(version: str) -> None:
         addresses=(),
         hostnames=(),
         kubelet_silent=False,
+        node_ready=Ready.TRUE,
+        node_ready_since=CREATED,
         remediation_blocked_by=(),
         goes_first=False,
         labels={f"{LABEL}cluster-name": "homelab", f"{LABEL}control-plane": ""},

@@ -53,8 +53,11 @@ SET = PoolRow(
 @BOTH
 def test_a_machine_set(version: str) -> None:
     wire = machine_set(version, replicas=2)
-    whole = replace(SET, template=machine_template(wire))
+    whole = replace(SET, template=machine_template(wire), ready=0)
     assert machine_set_row(wire, version) == whole
+    counters = wire["status"] if version == "v1beta2" else wire["status"].setdefault("v1beta2", {})
+    counters["readyReplicas"] = 2
+    assert machine_set_row(wire, version).ready == 2
     del wire["metadata"]["generation"], wire["status"]
     assert machine_set_row(wire, version) == replace(whole, generation=0, status_replicas=0), "none is made yet"
 

@@ -93,6 +93,7 @@ def test_a_machine(version: str) -> None:
             addresses=("10.0.0.1", "203.0.113.1"),
             hostnames=("w-1",),
             kubelet_silent=True,
+            node_ready_since=CREATED,
             remediation_blocked_by=(
                 "it carries the annotation cluster.x-k8s.io/delete-machine",
                 "its condition OwnerRemediated is False: a MachineHealthCheck is remediating it",
@@ -153,7 +154,7 @@ def test_the_pools(version: str) -> None:
             paused=("MachineDeployment homelab-workers",),
             deletion_order="Oldest",
             skipped_checks=("One", "Two"),
-            sets=(MachineSet("set-1", "uid-set-1", generation=1, replicas=3, outdated=False),),
+            sets=(MachineSet("set-1", "uid-set-1", generation=1, replicas=3, outdated=False, ready=0),),
             template=template_fingerprint(deployment_row(deployment("v1beta2"), "v1beta2").template, None),
             **common,
         ),
@@ -166,6 +167,7 @@ def test_the_cluster(version: str) -> None:
     wire["metadata"] |= {"deletionTimestamp": LATER, "annotations": {**PAUSED, "capi-rollout/hold": "x"}}
     where = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
     where["conditions"][0]["message"] = "probed"
+    where["controlPlane"] = {"desiredReplicas": 3, "upToDateReplicas": 1}
     assert cluster_row(wire, version) == ClusterFacts(
         name="homelab",
         namespace="default",
@@ -177,6 +179,9 @@ def test_the_cluster(version: str) -> None:
         control_plane_initialized=True,
         remote_connection=Ready.TRUE,
         remote_connection_message="probed",
+        remote_connection_since=CREATED,
+        control_plane_replicas=3,
+        control_plane_up_to_date=1,
     )
 
 
