@@ -20,7 +20,7 @@ def test_every_invariant_holds(seed: int) -> None:
 
 SMALL = Scenario(changed=("a",))
 SINGLE = Scenario(changed=("b",))
-BROKEN = Scenario(changed=("cp", "a"), soak=300, events=(Event("node breaks", 1, 100),))
+BROKEN = Scenario(changed=("a",), soak=150, events=(Event("node breaks", 1, 100),))
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ def test_a_weaker_setting_violates_its_invariant(invariant: str, scenario: Scena
     ("invariant", "scenario", "parameters"),
     [
         ("success", SINGLE, {"scope": "control-plane"}),
-        ("repair", BROKEN, {"scope": "control-plane"}),
+        ("repair", BROKEN, {"repairAfter": "1h"}),
         ("page", SINGLE, {"stuckAfter": "5s", "pollInterval": "5s"}),
         ("timeout", SINGLE, {"workersTimeout": "5s", "pollInterval": "5s"}),
     ],
@@ -85,4 +85,4 @@ def test_a_resumed_run_does_not_repeat_the_checks_of_a_finished_step() -> None:
     run = rollout.run(**rollout.parameters)
     resumed = rollout.seconds
     run.resume().succeeded()
-    assert 200 <= rollout.grants[-1].at - resumed < 2 * 200
+    assert rollout.grants[-1].at - resumed < 200

@@ -81,7 +81,7 @@ class Scenario:
             "controlPlaneProvider": self.provider, "workerOrder": "a,b", "maxConcurrentUnavailable": str(self.budget),
             "stuckAfter": f"{STUCK_AFTER}s", "deadline": "90m", "canary": json.dumps({"": canary}),
             "checks": encode(self.checks()) if self.stable_for else "",
-            "windows": "; ".join(windows),
+            "windows": "; ".join(windows), "repairAfter": "30s",
         }  # fmt: skip
 
     def window_left(self, at: float) -> float:
@@ -185,6 +185,8 @@ class Rollout(Cluster):
         self.node_trouble = self.incomplete = -math.inf
         self._away: set[str] = set()
         self._known = {machine.name for machine in self.machines()}
+        self._confirmed = 0
+        """The number of departures when the check last had a stable pass with every machine in service."""
         self._seen = self._judged = self._paged = 0
         self._monitor = Monitor({}, self)
         self.receiver = SimpleNamespace(send=self._notified)
@@ -302,6 +304,8 @@ class Rollout(Cluster):
         if self.pod_since < math.inf:
             for check in self._monitor.evaluators if self._fault() != "check hangs" else ():
                 self._monitor.evaluate(check)
+            if not self._away.difference(self.removed) and "check" not in dict(self._unfinished_waits(checked=True)):
+                self._confirmed = len(self.arrivals)
             self._judge_repair()
             self._judge_pages()
         self.after(5, self._tick)
@@ -358,8 +362,9 @@ class Rollout(Cluster):
 
     def _objections(self, pool: Pool) -> Iterator[tuple[str, str]]:
         scenario = self.scenario
-        previous = [name for _, name in self.departures[-1:]]
-        yield from self._unfinished_waits(checked=scenario.check_pool in ("", pool.name, *previous))
+        previous = [name for _, name in self.departures[-1:] if self._confirmed < len(self.departures)]
+        waits = self._unfinished_waits(checked=scenario.check_pool in ("", pool.name, *previous))
+        yield from (each for each in waits if scenario.budget == 1 or each[0] != "soak")  # else two may be open
         if (left := scenario.window_left(self.seconds)) < REVOCATION_GRACE:
             yield "window", f"{left:.0f}s are left"
         approvals = [each for each in self.approvals if each.specs == self.specs()]
@@ -382,9 +387,9 @@ class Rollout(Cluster):
             yield "check", f"it has passed for {passed:.0f}s"
 
     def _judge_repair(self) -> None:
-        """A pod must permit a broken, outdated machine that is the only one down, whatever else it waits for."""
+        """A pod must permit a broken, outdated machine that is the only one down, once soak time and check allow it."""
         down = sum(pool.replicas for pool in self.pools()) - sum(map(in_service, self.machines()))
-        if down > 1 or self.specs() != self.run_specs:
+        if down > 1 or self.specs() != self.run_specs or any(self._unfinished_waits(checked=True)):
             self.incomplete = self.seconds
         for name, since in self.failed.items():
             machine = self.machine(name)
@@ -412,7 +417,7 @@ class Rollout(Cluster):
             if not self.converged:
                 self.violate("success", f"not converged: {run.sentence}")
             rolled = [name for at, name in self.departures if at > self.run_since]
-            checked = self.scenario.check_pool in ("", *rolled[-1:])
+            checked = self.scenario.check_pool in ("", *rolled[-1:]) and self._confirmed < len(self.departures)
             for invariant, why in self._unfinished_waits(checked=checked) if self.departures else ():
                 self.violate("success", f"{invariant}: {why}: {run.sentence}")
         elif not (self._is_troubled() or ("[new-run]" in run.sentence and self.specs() != self.run_specs)):
