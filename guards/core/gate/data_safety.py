@@ -65,6 +65,7 @@ def check_waits(look: Look, pool: Pool, machines: Collection[Machine], *, broken
         wait = check_wait(look, check, after, occasion)
         if wait and broken and is_failing(wait):
             reasons = [why for machine in machines for why in why_not_skipped(look, check, machine)]
+            reasons += [f"{each} is open" for each in other_replacements(look, machines) if each.departed_at]
             reason = f"it is broken, but {wait.reason}, and {'; '.join(dict.fromkeys(reasons))}"
             override = commands.override(look, next(iter(machines)))
             wait = replace(wait, reason=reason, command=override, urgent=True) if reasons else None
