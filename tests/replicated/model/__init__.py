@@ -1,0 +1,18 @@
+"""The safety model: judges the recorded history of one cluster. It imports nothing from `guards`."""
+
+from tests.replicated.model.facts import Finding, History
+from tests.replicated.model.progress import judge_progress
+from tests.replicated.model.replacements import replacements_of
+from tests.replicated.model.safety import judge_safety
+
+
+def judge(history: History) -> list[Finding]:
+    """Return all findings in order of time, including the excused ones."""
+    replacements = replacements_of(history)
+    findings = [*judge_safety(history, replacements), *judge_progress(history, replacements)]
+    return sorted(findings, key=lambda finding: finding.at)
+
+
+def violations(history: History) -> list[Finding]:
+    """Return the findings that have no excuse."""
+    return [finding for finding in judge(history) if not finding.excuse]

@@ -1,0 +1,181 @@
+"""The input and output of the model, as plain data. Times are simulated seconds."""
+
+from dataclasses import dataclass, field
+
+EVIDENCE_AGE = 10.0
+"""The documented maximum age of the lists that a decision is based on."""
+CHECK_INTERVAL = 5.0
+"""The documented pause between two evaluations of a check."""
+ROUNDING = 2.0
+"""API timestamps have whole seconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    soak: float = 0
+    repair_after: float = 600
+    skip_for_repair: bool = False
+    shared_budget: bool = False
+    poll_interval: float = 30
+    source_lag: float = 0
+    """How long the source of the check takes to report a change."""
+    admission_lag: float = 0
+    """How long the admission policy takes to see a write to the RolloutPermit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Machine:
+    """A Machine that is not being deleted."""
+
+    name: str
+    pool: str
+    owner: str = ""
+    """Its MachineSet or control plane."""
+    created: float = -1
+    outdated: bool = True
+    first_in_line: bool = False
+    """Its owner would delete it before any other."""
+    had_node: bool = True
+    was_ready: bool = True
+    """Its Node has been Ready at some time."""
+    available: bool = True
+    """As Cluster API reports it, so False under pressure."""
+    down_since: float | None = None
+    """When it really stopped serving."""
+    not_ready_since: float | None = None
+    """When the API stopped reporting its Node as Ready."""
+    bad_spec: bool = False
+    """Its spec never yields a Ready Node."""
+    dead: bool = False
+    """Its outage is permanent."""
+    watched: bool = True
+    """A pod was running when its Node registered."""
+
+
+@dataclass(frozen=True, slots=True)
+class Pool:
+    name: str
+    replicas: int
+    control_plane: bool = False
+    spec: str = ""
+    bad_spec: bool = False
+    can_create: bool = True
+    """False while Cluster API creates no worker because a control-plane upgrade is pending."""
+    deleting: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    host: str | None
+    """None until a rebuild has a target."""
+    lost_with: str | None = None
+    """The machine whose deletion wiped it. None once it is complete again."""
+
+    @property
+    def complete(self) -> bool:
+        return self.lost_with is None
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """The cluster from `at` until the next state."""
+
+    at: float = field(compare=False)
+    machines: dict[str, Machine]
+    pools: dict[str, Pool]
+    volumes: tuple[tuple[Copy, ...], ...] = ()
+    source_broken: bool = False
+    """The check fails from now on, whatever the storage does."""
+
+    def members(self, pool: str) -> list[Machine]:
+        return [machine for machine in self.machines.values() if machine.pool == pool]
+
+    def shortfall(self, pool: str) -> int:
+        """Return the number of replicas without an available machine."""
+        return max(self.pools[pool].replicas - sum(machine.available for machine in self.members(pool)), 0)
+
+    def serves(self, copy: Copy) -> bool:
+        return copy.complete and self.machines[copy.host].down_since is None
+
+    @property
+    def storage_healthy(self) -> bool:
+        return all(self.serves(copy) for volume in self.volumes for copy in volume)
+
+    @property
+    def converged(self) -> bool:
+        complete = all(len(self.members(name)) == pool.replicas for name, pool in self.pools.items())
+        return complete and not any(machine.outdated for machine in self.machines.values())
+
+
+@dataclass(frozen=True, slots=True)
+class Grant:
+    at: float
+    before: State
+    machines: tuple[str, ...]
+    """What the controller would delete if it used the permit now."""
+    spec: str = ""
+    """The pool's spec as the run last read it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Departure:
+    """The machines of one pool that are deleted in one write."""
+
+    at: float
+    before: State
+    machines: tuple[str, ...]
+    permit: Grant | None = None
+    """None for a manual delete, and for a scale-down that needs no permit."""
+
+
+@dataclass(slots=True)
+class Interval:
+    start: float
+    end: float = float("inf")
+
+
+@dataclass(slots=True)
+class Run:
+    name: str
+    started: float
+    ended: float | None = None
+    outcome: str = "running"
+    """running, approval (unanswered), completed, skipped (exit 0 without a rollout), refused (by its first
+    preflight), failed or stopped."""
+    message: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    at: float
+    urgent: bool = False
+    asks_approval: bool = False
+
+
+@dataclass(slots=True)
+class History:
+    settings: Settings
+    states: list[State] = field(default_factory=list)
+    grants: list[Grant] = field(default_factory=list)
+    departures: list[Departure] = field(default_factory=list)
+    runs: list[Run] = field(default_factory=list)
+    notices: list[Notice] = field(default_factory=list)
+    halts: list[Interval] = field(default_factory=list)
+    """From Argo's Suspend to Resume, or from `argo stop` to the next run."""
+    pod_gaps: list[Interval] = field(default_factory=list)
+    """From the death of a pod to the start of the next."""
+    ended: float = 0
+
+    def between(self, start: float, end: float) -> list[State]:
+        """Return the states that were current at some time in this range."""
+        earlier = [state for state in self.states if state.at < start]
+        return earlier[-1:] + [state for state in self.states if start <= state.at <= end]
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    at: float
+    kind: str
+    text: str
+    excuse: str = ""
+    """Why the rules tolerate it. Empty for a violation."""

@@ -1,0 +1,178 @@
+"""Judge each permit twice: when it is granted, and when the controller uses it.
+
+| Kind | The permit removes |
+|---|---|
+| last-copy | the only complete copy of a volume |
+| during-rebuild | a complete copy while another copy of that volume is missing or being rebuilt |
+| failing-check | any other machine while the check fails |
+| several-at-once | two hosts of one volume in one write |
+| overlap | a machine while another replacement is open (rule 2) |
+| no-successor | a machine whose successor cannot be created (rule 6) |
+| other-spec | a worker for a spec that was committed while the permit was in effect (rule 7) |
+| spec-race | a worker for a spec that was committed after the run's last read, before the permit took effect (rule 7) |
+| halted | a machine after Suspend or `argo stop` (rule 9) |
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from tests.replicated.model.exceptions import SKIP_FOR_REPAIR, exception_for, is_broken
+from tests.replicated.model.facts import (
+    CHECK_INTERVAL,
+    EVIDENCE_AGE,
+    Copy,
+    Departure,
+    Finding,
+    Grant,
+    History,
+    Machine,
+    State,
+)
+from tests.replicated.model.replacements import Replacement
+
+TOO_RECENT = "too recent to be known"
+ORDER_CHANGED = "the deletion order had just changed"
+BROKEN_MEMBER = "rule 5: a worker's record does not hold a broken control-plane member"
+WAITS_FOR_VERSION = "rule 6: the worker's slot waits for the control-plane version"
+
+
+def judge_safety(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
+    for grant in history.grants:
+        yield from Review(history, replacements, grant, grant.at - EVIDENCE_AGE).findings()
+    for departure in history.departures:
+        if departure.permit:
+            yield from Review(history, replacements, departure, _revocation_cutoff(history, departure.at)).findings()
+            yield from _spec_findings(history, departure, departure.permit)
+
+
+def _revocation_cutoff(history: History, at: float) -> float:
+    """Return the latest time at which news still gets a permit revoked before `at`. That takes one running pod."""
+    delay = history.settings.poll_interval + EVIDENCE_AGE + history.settings.admission_lag
+    cutoff = at - delay
+    for gap in reversed(history.pod_gaps):
+        if gap.start < at and gap.end > cutoff:
+            cutoff = min(cutoff, gap.start - delay)
+    return cutoff
+
+
+def _spec_findings(history: History, departure: Departure, permit: Grant) -> Iterator[Finding]:
+    pool = departure.before.pools[departure.before.machines[departure.machines[0]].pool]
+    if not pool.control_plane and pool.spec != permit.spec:
+        in_effect = min(permit.at + history.settings.admission_lag, departure.at)
+        raced = history.between(in_effect, in_effect)[-1].pools[pool.name].spec == pool.spec
+        text = f"removal of {', '.join(departure.machines)}: granted for {permit.spec}, used for {pool.spec}"
+        yield Finding(departure.at, "spec-race" if raced else "other-spec", text)
+
+
+@dataclass
+class Review:
+    """One grant or removal. The run must have acted on everything that was visible by `cutoff`."""
+
+    history: History
+    replacements: list[Replacement]
+    event: Grant | Departure
+    cutoff: float
+
+    def findings(self) -> Iterator[Finding]:
+        """Yield at most one finding per machine and rule. A violation takes precedence over an excused one."""
+        action = "grant for" if isinstance(self.event, Grant) else "removal of"
+        for name in self.event.machines:
+            machine = self.event.before.machines[name]
+            for rule in (self._storage, self._together, self._overlap, self._successor, self._halt):
+                if found := min(rule(machine), key=lambda each: bool(each[2]), default=None):
+                    yield Finding(self.event.at, found[0], f"{action} {name}: {found[1]}", found[2])
+
+    def _storage(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        state, exception = self.event.before, self._exception(machine)
+        faults = [
+            (_harm(machine, volume), number, copy)
+            for number, volume in enumerate(state.volumes)
+            for copy in volume
+            if not state.serves(copy)
+        ]
+        for kind, number, copy in sorted(faults, key=lambda fault: _SEVERITY.index(fault[0])):
+            problem = f"is offline on {copy.host}" if copy.complete else f"of {copy.lost_with} is not rebuilt"
+            yield kind, f"volume {number}: the copy {problem}", exception or self._unless_known(copy)
+        if state.source_broken and self._state_at(self.cutoff - CHECK_INTERVAL).source_broken:
+            yield "failing-check", "the source of the check is broken", exception
+
+    def _together(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        for number, volume in enumerate(self.event.before.volumes):
+            hosts = [copy.host for copy in volume if copy.complete and copy.host in self.event.machines]
+            if machine.name in hosts[1:]:
+                yield "several-at-once", f"volume {number} loses {len(hosts)} of {len(volume)} copies", ""
+
+    def _overlap(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        at, pools = self.event.at, self.event.before.pools
+        exception = self._exception(machine)
+        for other in self.replacements:
+            own = machine.name == other.successor or (machine.name in other.candidates and at < other.filled)
+            if own or other.machine in self.event.before.machines or not other.is_open(at):
+                continue
+            excuse = "" if exception.endswith(SKIP_FOR_REPAIR) else exception
+            if pools[machine.pool].control_plane and not pools[other.pool].control_plane:
+                if any(is_broken(seen, at, self.history) for seen, _ in self._recent(machine)):
+                    excuse = BROKEN_MEMBER
+                elif any(not state.pools[other.pool].can_create for state in self._recent_states()):
+                    excuse = WAITS_FOR_VERSION
+            yield "overlap", other.describe(at), excuse or self._unless_seen(other.departure)
+
+    def _successor(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        def is_stranded(state: State) -> bool:
+            pool = state.pools[machine.pool]
+            staying = [each for each in state.members(pool.name) if each.name not in self.event.machines]
+            return not pool.can_create and len(staying) < pool.replicas
+
+        if is_stranded(self.event.before):
+            excuse = "" if all(map(is_stranded, self._recent_states())) else TOO_RECENT
+            yield "no-successor", "a control-plane upgrade is pending", excuse
+
+    def _halt(self, _: Machine) -> Iterator[tuple[str, str, str]]:
+        for halt in self.history.halts:
+            if halt.start <= self.event.at < halt.end:
+                yield "halted", "the Workflow is suspended or stopped", TOO_RECENT if halt.start > self.cutoff else ""
+
+    def _exception(self, machine: Machine) -> str:
+        """Return an exception that held since the cutoff, for this machine or for the one that was first in line."""
+        context = self.event.at, self.history, self.replacements
+        for seen, state in self._recent(machine):
+            if found := exception_for(seen, state, *context):
+                return found
+        spared = self.event.before.machines.keys() - set(self.event.machines)
+        for state in self._recent_states():
+            for first in state.machines.values():
+                expected = first.first_in_line and first.owner == machine.owner and first.name in spared
+                if expected and (found := exception_for(first, state, *context)):
+                    return f"{ORDER_CHANGED}; {found}"
+        return ""
+
+    def _unless_known(self, copy: Copy) -> str:
+        """Only the check is certain to reveal an outage. A deletion is visible in the API at once."""
+        if not copy.complete:
+            return self._unless_seen(next(each for each in self.history.departures if copy.lost_with in each.machines))
+        down_since = self.event.before.machines[copy.host].down_since
+        return TOO_RECENT if down_since + self.history.settings.source_lag + CHECK_INTERVAL > self.cutoff else ""
+
+    def _unless_seen(self, departure: Departure) -> str:
+        """The gate always knows what its own permits remove."""
+        return TOO_RECENT if departure.permit is None and departure.at > self.cutoff else ""
+
+    def _state_at(self, at: float) -> State:
+        return (self.history.between(at, at) or self.history.states)[0]
+
+    def _recent_states(self) -> list[State]:
+        return self.history.between(self.cutoff, self.event.at)
+
+    def _recent(self, machine: Machine) -> list[tuple[Machine, State]]:
+        states = self._recent_states()
+        return [(state.machines[machine.name], state) for state in states if machine.name in state.machines]
+
+
+_SEVERITY = ("last-copy", "during-rebuild", "failing-check")
+
+
+def _harm(machine: Machine, volume: tuple[Copy, ...]) -> str:
+    complete = [copy.host for copy in volume if copy.complete]
+    if complete == [machine.name]:
+        return "last-copy"
+    return "during-rebuild" if machine.name in complete and len(complete) < len(volume) else "failing-check"

@@ -1,0 +1,110 @@
+"""The model's verdict on how hand-built histories end."""
+
+import ast
+from pathlib import Path
+
+import pytest
+
+from tests.replicated.histories import Script
+from tests.replicated.model.facts import Notice
+from tests.replicated.model.progress import DAY, HOUR
+
+
+def test_model_is_independent_of_the_product() -> None:
+    files = (Path(__file__).parent / "model").glob("*.py")
+    nodes = [node for file in files for node in ast.walk(ast.parse(file.read_text()))]
+    imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
+    imported |= {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
+    foreign = {name for name in imported if not name.startswith("tests.replicated.model")}
+    assert foreign == {"collections.abc", "dataclasses", "itertools", "math"}
+
+
+def test_correct_rollout() -> None:
+    script = Script(soak=100)
+    for number in (1, 2, 3):
+        script.replace(f"w-{number}", f"w-{number + 3}")
+    script.end_run("completed")
+    assert script.kinds() == set()
+
+
+@pytest.mark.parametrize("pending", ["successor", "rebuild", "soak"])
+def test_success_before_the_last_replacement_closes(pending: str) -> None:
+    script = Script(soak=600 if pending == "soak" else 0)
+    script.permit("w-1")
+    script.create("w-4") if pending == "successor" else script.start("w-4")
+    if pending == "soak":
+        script.rebuild()
+    script.end_run("completed")
+    assert script.unsafe() == {"early-success"}
+
+
+def test_scale_down_closes_without_a_soak() -> None:
+    script = Script(soak=600)
+    script.pool("w", replicas=2)
+    script.permit("w-3")
+    script.end_run("completed")
+    assert script.unsafe() == set()
+
+
+@pytest.mark.parametrize("cause", [None, "commit", "budget"])
+def test_failure_needs_a_cause(cause: str | None) -> None:
+    script = Script()
+    script.fail("w-1")
+    if cause == "commit":
+        script.pool("w", spec="B")
+    if cause == "budget":
+        script.fail("w-2")
+    script.end_run("failed")
+    assert script.unsafe() == (set() if cause else {"needless-failure"})
+
+
+def test_healthy_rollout_must_finish_even_if_a_person_is_told() -> None:
+    script = Script()
+    script.history.notices.append(Notice(script.now, urgent=True))
+    script.wait(2 * HOUR)
+    assert script.kinds() == {"unfinished"}
+
+
+def test_revert_must_get_out() -> None:
+    script = Script()
+    script.permit("w-1")
+    script.create("w-4", had_node=True, bad_spec=True, outdated=True)
+    script.wait(2 * HOUR)
+    assert script.kinds() == {"unfinished"}
+
+
+@pytest.mark.parametrize(
+    ("notices", "kinds"),
+    [
+        ([], {"silent"}),
+        ([Notice(100)], {"silent"}),
+        ([Notice(10, urgent=True)], {"silent"}),
+        ([Notice(2 * HOUR, urgent=True)], {"silent"}),
+        ([Notice(HOUR, urgent=True)], {"no-reminder"}),
+        ([Notice(HOUR, urgent=True), Notice(HOUR + DAY)], set()),
+    ],
+    ids=["nothing", "not urgent", "before the hold", "late", "once", "daily"],
+)
+def test_hold_that_needs_a_person(notices: list[Notice], kinds: set[str]) -> None:
+    script = Script()
+    script.change(source_broken=True)
+    script.history.notices += notices
+    script.wait(DAY + 2 * HOUR)
+    assert script.kinds() == kinds
+
+
+def test_failed_run_tells_a_person() -> None:
+    script = Script()
+    script.pool("w", bad_spec=True)
+    script.end_run("failed")
+    script.wait(2 * DAY)
+    assert script.kinds() == set()
+
+
+@pytest.mark.parametrize("asked", [True, False])
+def test_unanswered_approval(asked: bool) -> None:
+    script = Script()
+    script.history.runs[-1].outcome = "approval"
+    script.history.notices.append(Notice(script.now, asks_approval=asked))
+    script.wait(2 * HOUR)
+    assert script.kinds() == (set() if asked else {"silent"})

@@ -1,0 +1,158 @@
+"""The model's verdict on the permits in hand-built histories."""
+
+import pytest
+
+from tests.replicated.histories import LAG, Script
+from tests.replicated.model.facts import Interval
+
+
+@pytest.mark.parametrize(("copies", "kind"), [(2, "last-copy"), (3, "during-rebuild")])
+def test_permit_during_rebuild(copies: int, kind: str) -> None:
+    script = Script(copies)
+    script.permit("w-1")
+    script.start("w-4")
+    script.grant("w-2")
+    assert script.unsafe() == {kind, "overlap"}
+
+
+def test_source_lag_does_not_excuse_the_effect_of_a_permit() -> None:
+    script = Script()
+    script.permit("w-1")
+    script.permit("cp-1")
+    assert script.unsafe() == {"failing-check", "overlap"}
+
+
+def test_removals_without_a_permit_are_not_judged() -> None:
+    script = Script()
+    script.remove("w-1")
+    script.remove("w-2")
+    assert script.unsafe() == set()
+
+
+def test_one_permit_for_two_hosts_of_a_volume() -> None:
+    script = Script()
+    script.pool("w", replicas=2)
+    script.permit("w-1", "w-2")
+    assert script.unsafe() == {"several-at-once"}
+
+
+@pytest.mark.parametrize(("age", "kinds"), [(LAG + 14, set()), (LAG + 16, {"failing-check"})])
+def test_outage_before_a_grant(age: float, kinds: set[str]) -> None:
+    script = Script()
+    script.fail("w-2")
+    script.wait(age)
+    script.grant("w-1")
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(
+    ("age", "pod_lost", "kinds"),
+    [(35, False, set()), (45, False, {"last-copy", "overlap"}), (45, True, set())],
+)
+def test_manual_delete_while_a_permit_is_unused(age: float, pod_lost: bool, kinds: set[str]) -> None:
+    script = Script()
+    permit = script.grant("w-1")
+    script.remove("w-2")
+    if pod_lost:
+        script.history.pod_gaps.append(Interval(script.now + 10, script.now + 20))
+    script.wait(age)
+    script.remove("w-1", permit=permit)
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(("wait", "kinds"), [(0, {"overlap"}), (600, set())])
+def test_soak(wait: float, kinds: set[str]) -> None:
+    script = Script(soak=600)
+    script.replace("w-1", "w-4")
+    script.wait(wait)
+    script.grant("w-2")
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(
+    ("successor", "kinds"),
+    [
+        ({}, set()),
+        ({"had_node": True, "outdated": True}, set()),
+        ({"had_node": True}, {"failing-check"}),
+        ({"had_node": True, "outdated": True, "was_ready": True}, {"failing-check"}),
+    ],
+    ids=["no Node", "never Ready", "up to date", "was Ready"],
+)
+def test_removal_of_a_successor_while_the_check_fails(successor: dict, kinds: set[str]) -> None:
+    script = Script()
+    script.permit("w-1")
+    script.create("w-4", **successor)
+    script.permit("w-4")
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(("age", "kinds"), [(5, set()), (100, {"last-copy", "overlap"})])
+def test_permit_takes_another_machine_than_predicted(age: float, kinds: set[str]) -> None:
+    script = Script()
+    script.remove("w-1")
+    script.create("w-4")
+    script.machine("w-4", owner="old", first_in_line=True)
+    permit = script.grant("w-4")
+    script.wait(1)
+    script.machine("w-4", first_in_line=False)
+    script.wait(age)
+    script.remove("w-2", permit=permit)
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize("unmet", [None, "option", "duration", "Node is Ready", "failed before", "other machine"])
+def test_skip_for_repair_needs_every_condition(unmet: str | None) -> None:
+    script = Script(skip_for_repair=unmet != "option")
+    if unmet == "failed before":
+        script.change(source_broken=True)
+        script.wait(300)
+    script.fail("w-1")
+    if unmet == "Node is Ready":
+        script.machine("w-1", not_ready_since=None)
+    if unmet == "other machine":
+        script.machine("cp-3", available=False)
+    script.wait(500 if unmet == "duration" else 600)
+    script.permit("w-1")
+    assert script.unsafe() == ({"failing-check"} if unmet else set())
+
+
+@pytest.mark.parametrize("reason", [None, "broken", "upgrade"])
+def test_control_plane_permit_while_a_worker_is_missing(reason: str | None) -> None:
+    script = Script()
+    script.permit("w-3")
+    if reason == "broken":
+        script.fail("cp-1")
+    script.pool("w", can_create=reason != "upgrade")
+    script.wait(600)
+    script.grant("cp-1")
+    assert script.unsafe() == (set() if reason else {"overlap"})
+
+
+@pytest.mark.parametrize(("replicas", "kinds"), [(3, {"no-successor"}), (2, set())])
+def test_worker_permit_during_a_control_plane_upgrade(replicas: int, kinds: set[str]) -> None:
+    script = Script()
+    script.pool("w", can_create=False, replicas=replicas)
+    script.wait(60)
+    script.grant("w-1")
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(("delay", "kind"), [(0.5, "spec-race"), (200, "other-spec")])
+def test_commit_spends_a_permit(delay: float, kind: str) -> None:
+    script = Script(admission_lag=1)
+    permit = script.grant("w-1")
+    script.wait(delay)
+    script.pool("w", spec="B")
+    script.remove("w-1", permit=permit)
+    assert script.unsafe() == {kind}
+
+
+@pytest.mark.parametrize(("age", "kinds"), [(30, set()), (50, {"halted"})])
+def test_permit_is_used_after_suspend(age: float, kinds: set[str]) -> None:
+    script = Script()
+    permit = script.grant("w-1")
+    script.history.halts.append(Interval(script.now + 1))
+    script.wait(age)
+    script.remove("w-1", permit=permit)
+    assert script.unsafe() == kinds
