@@ -12,8 +12,18 @@ from tests.replicated.trace import clock, describe, timeline
 
 SMALL = replace(
     draw(0).undisturbed(), settings=Settings(source_lag=20), control_planes=3, workers={"a": 2}, changed=("a",),
-    upgrade=False, storage_pools=("a",), copies=2, rebuild=2000, stable_for=30, approval="", back_off=False,
+    upgrade=False, storage_pools=("a",), copies=2, rebuild=200, stable_for=30, approval="", approve_after=60,
+    back_off=False, fast_controllers=True, request_time=(0.1, 0.4),
 )  # fmt: skip
+REPAIRING = replace(SMALL, settings=Settings(source_lag=20, repair_after=240, skip_for_repair=True))
+RARE = {
+    "bad commit": (SMALL, Disturbance("bad-commit", "start", 1, 0)),
+    "commit during a grant": (replace(SMALL, fast_controllers=False), Disturbance("config", "decision", 1, 0)),
+    "blip at an approval": (replace(SMALL, approval="beforeWorkers"), Disturbance("blip", "approval", 1, 0)),
+    "dead machine with skipForRepair": (REPAIRING, Disturbance("dead-machine", "start", 1, 5)),
+    "dead machine during a rebuild": (REPAIRING, Disturbance("dead-machine", "ready", 1, 5)),
+}
+"""Situations that few seeds reach."""
 
 
 def seeds(quick: int, thorough: int, deep: int) -> list:
@@ -45,6 +55,13 @@ def test_undisturbed_rollout_needs_one_run(seed: int) -> None:
     assert all(departure.permit for departure in history.departures)
 
 
+@pytest.mark.parametrize("seed", seeds(0, 3, 8))
+@pytest.mark.parametrize("situation", RARE)
+def test_rare_situation(situation: str, seed: int) -> None:
+    scenario, disturbance = RARE[situation]
+    assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=seed),)))
+
+
 @pytest.mark.deep
 def test_check_that_never_passes_is_reported_daily() -> None:
     broken = Disturbance("broken-source", "start", 1, 0)
@@ -57,6 +74,6 @@ def test_model_detects_a_run_without_its_check() -> None:
         def parameters(self) -> dict[str, str]:
             return super().parameters() | {"checks": ""}
 
-    operator = Careless(SMALL)
+    operator = Careless(replace(SMALL, rebuild=2000))
     operator.roll_out()
     assert {finding.kind for finding in violations(operator.history)} == {"last-copy", "overlap", "early-success"}
