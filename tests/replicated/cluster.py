@@ -10,7 +10,6 @@ from guards.simulator import LAB, Simulation
 from guards.simulator.records import Template
 from tests.gate.harness import Abandoned, Killed, Run
 from tests.gate.test_checks import CHECK, Checked
-from tests.replicated import features
 from tests.replicated.scenario import Scenario
 
 SLOW = replace(LAB, provision=(30, 60), boot=(20, 40), ready=(10, 40), drain=(5, 40), shutdown=(10, 30))
@@ -25,9 +24,8 @@ class Stopped(BaseException):
 class SlowCluster(Checked):
     def __init__(self, scenario: Scenario) -> None:
         timings = SLOW if scenario.slow_hardware else LAB
-        options = features.check_options(scenario.settings.skip_for_repair)
         super().__init__(
-            check=replace(CHECK, stable_seconds=scenario.stable_for, **options),
+            check=replace(CHECK, stable_seconds=scenario.stable_for, skip_for_repair=scenario.settings.skip_for_repair),
             seed=scenario.seed,
             control_planes=scenario.control_planes,
             workers=scenario.workers,

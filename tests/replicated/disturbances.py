@@ -8,7 +8,6 @@ from guards.simulator import faults, lifecycle
 from guards.simulator.records import MachineRecord, Pool
 from tests.gate.harness import Killed
 from tests.replicated.cluster import Stopped, Workflow
-from tests.replicated.features import pressure
 from tests.replicated.model.facts import Interval
 from tests.replicated.recorder import BAD_SPECS, Recorder, stuck_step
 from tests.replicated.scenario import Disturbance
@@ -62,8 +61,8 @@ class Disturber:
 
     def pressure(self, random: Random) -> str | None:
         if machine := self._machine(random):
-            pressure(self.cluster, machine.name, True)
-            return self._impair(machine, random.uniform(20, 900), "pressure", lambda *at: pressure(*at, False))
+            faults.pressure(self.cluster, machine.name, True)
+            return self._impair(machine, random.uniform(20, 900), "pressure", lambda *at: faults.pressure(*at, False))
         return None
 
     def reboot(self, random: Random) -> str | None:

@@ -7,7 +7,6 @@ from random import Random
 
 from guards.check_specs import encode
 from tests.gate.harness import NEW
-from tests.replicated import features
 from tests.replicated.cluster import SlowCluster, Workflow
 from tests.replicated.disturbances import Disturber
 from tests.replicated.model import facts
@@ -60,7 +59,8 @@ class Operator:
             "controlPlaneTimeout": "45m",
             "workersTimeout": "60m",
             "pollInterval": f"{settings.poll_interval}s",
-        } | features.repair_parameters(settings.repair_after)
+            "repairAfter": f"{settings.repair_after:.0f}s",
+        }
 
     def _on_event(self, event: str) -> None:
         if event == "pod-started":
