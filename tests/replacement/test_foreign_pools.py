@@ -1,0 +1,126 @@
+"""Exempt pools are neither gated nor a reason to refuse a run. A control plane of another kind is waited for."""
+
+import pytest
+
+from guards.simulator import faults, permits
+from guards.simulator.timing import NEVER
+from tests.replacement.lab import LONG_SOAK, Lab, OtherControlPlane
+
+EXEMPT = {"exempt": "workers/cloud"}
+MINOR = "v1.36.0"
+
+
+def with_cloud_pool(*changed: str, exempt: bool = True) -> Lab:
+    lab = Lab(workers={"cloud": 2, "metal": 2})
+    if exempt:
+        lab.admission.exempt.add("cloud")
+    lab.change("cloud", max_surge=1, max_unavailable=0)
+    lab.servers.add("cloud")
+    lab.commit(*changed)
+    lab.advance(3)
+    return lab
+
+
+@pytest.mark.thorough
+def test_exempt_pool_that_surges_rolls_without_permits_or_records():
+    lab = with_cloud_pool("cloud", "metal")
+    lab.check()
+    run = lab.run(**EXEMPT)
+    run.succeeded()
+    assert (lab.permitted, lab.most_records, run.logged("unpermitted")) == (["metal-1", "metal-2"], 1, "")
+
+
+def test_replacement_in_an_exempt_pool_does_not_hold_the_others():
+    lab = with_cloud_pool("metal")
+    lab.at(10, lambda: lab.commit("cloud"))
+    lab.check(lambda: lab.seconds >= 100)
+    lab.run(200, until=lambda: lab.grants, **EXEMPT, **LONG_SOAK)
+    assert (lab.removed[:2], lab.permitted) == (["cloud-1", "cloud-2"], ["metal-1"])
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("trouble", ["two deletions", "two NotReady", "paused", "stuck rollout"])
+def test_trouble_in_an_exempt_pool_does_not_end_the_run(trouble):
+    lab = with_cloud_pool("metal")
+    lab.judge_ignores("cloud")
+    if trouble == "paused":
+        faults.pause(lab, "MachineDeployment", "cloud")
+        lab.commit("cloud")
+    elif trouble == "stuck rollout":
+        lab.plan("cloud-3", ready=NEVER)
+        lab.commit("cloud")
+    else:
+        for name in ("cloud-1", "cloud-2"):
+            lab.on_removal("metal-1", faults.delete if trouble == "two deletions" else faults.not_ready, lab, name)
+    run = lab.run(**EXEMPT)
+    assert (run.exit, lab.permitted) == (0, ["metal-1", "metal-2"])
+
+
+def test_exemption_does_not_extend_to_other_pools():
+    lab = with_cloud_pool("cloud", "metal")
+    lab.check_fails_after_a_removal()
+    lab.run(200, **EXEMPT)
+    assert (lab.grants, sorted(lab.removed)) == ([], ["cloud-1", "cloud-2"])
+
+
+def test_refusal_of_a_pool_that_surges_names_the_exemption():
+    run = with_cloud_pool("cloud", exempt=False).run()
+    run.refused("max-surge")
+    assert "exempt" in run.sentence
+
+
+@pytest.mark.thorough
+def test_pool_that_surges_behind_an_override_does_not_keep_the_others_from_rolling():
+    lab = with_cloud_pool(exempt=False)
+    permits.override(lab, "MachineDeployment/cloud")
+    lab.commit("cloud", "metal")
+    lab.advance(10)
+    lab.run(scope="workers").succeeded()
+
+
+def with_exempt_control_plane(**change: str) -> Lab:
+    lab = Lab(workers={"w": 1})
+    lab.admission.exempt.add("cp")
+    lab.servers.add("cp")
+    lab.change("cp", max_surge=1, **change)
+    lab.change("w", **change)
+    lab.advance(3)
+    return lab
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("change", [{"config": "2"}, {"version": MINOR}], ids=["config", "version"])
+def test_workers_follow_an_exempt_control_plane_that_surges(change):
+    lab = with_exempt_control_plane(**change)
+    lab.run(exempt="control-plane").succeeded()
+    assert (lab.permitted, lab.removed) == (["w-1"], ["cp-1", "cp-2", "cp-3", "w-1"])
+
+
+def test_missing_replica_of_another_control_plane_holds_the_workers():
+    lab = OtherControlPlane("cp", "w", workers={"w": 1})
+    lab.on_removal("cp-1", faults.pause, lab, "TalosControlPlane", "cp")
+    lab.at(200, lambda: faults.resume(lab, "TalosControlPlane", "cp"))
+    lab.advance(30)
+    assert len(lab.machines(lab.control_plane)) == 2
+    lab.run().succeeded()
+    assert (lab.removed, len(lab.grants)) == (["cp-1", "cp-2", "cp-3", "w-1"], 1)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("delay", [0, 3, 10])
+@pytest.mark.parametrize("change", [{"config": "2"}, {"version": MINOR}], ids=["config", "version"])
+def test_workers_wait_for_the_rollout_of_another_control_plane(change, delay):
+    lab = OtherControlPlane(workers={"w": 1})
+    for pool in ("cp", "w"):
+        lab.change(pool, **change)
+    lab.advance(1 + delay)
+    lab.run().succeeded()
+    assert (lab.removed, len(lab.grants), lab.urgent) == (["cp-1", "cp-2", "cp-3", "w-1"], 1, [])
+
+
+def test_version_skew_with_another_control_plane_at_rest_is_refused():
+    lab = OtherControlPlane(workers={"w": 1})
+    lab.change("w", version=MINOR)
+    lab.advance(3)
+    lab.run().refused("version-skew")
+    assert lab.grants == []

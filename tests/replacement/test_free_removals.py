@@ -1,0 +1,119 @@
+"""Rule 3: only a worker that never had a Node is removed without regard to checks, soak, window and approval."""
+
+import pytest
+
+from guards.naming import DELETE_MACHINE
+from guards.simulator import faults, gaps
+from guards.simulator.timing import NEVER
+from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, Lab
+
+HOLDS = {"check": {}, "window": {"windows": CLOSED_WINDOW}, "approval": APPROVAL}
+each_hold = pytest.mark.parametrize("hold", HOLDS)
+
+
+def held(lab: Lab, hold: str) -> dict[str, str]:
+    if hold == "check":
+        lab.check(lambda: False, skip_for_repair=True)
+    return HOLDS[hold]
+
+
+def with_hostless_worker(*changed: str) -> Lab:
+    """w-4 is outdated, and there has never been a server for it."""
+    lab = Lab()
+    lab.change("w", replicas=4)
+    lab.advance(60)
+    lab.commit("w", *changed)
+    lab.advance(3)
+    return lab
+
+
+def with_unregistered_worker(*changed: str) -> Lab:
+    """w-4 is outdated and has a host, but no nodeRef. It replaces no machine."""
+    lab = Lab()
+    lab.plan("w-4", boot=NEVER)
+    lab.scale("w", 4)
+    lab.advance(15)
+    lab.commit("w", *changed)
+    lab.advance(3)
+    return lab
+
+
+@each_hold
+def test_worker_without_a_host_goes_for_free(hold):
+    lab = with_hostless_worker()
+    lab.run(100, **held(lab, hold))
+    assert (lab.permitted, lab.removed) == (["w-4"], ["w-4"])
+
+
+def test_worker_without_a_host_goes_while_another_replacement_is_open():
+    lab = with_hostless_worker("cp")
+    lab.nudges = False
+    lab.check(lambda: False)
+    faults.delete(lab, "cp-1")
+    lab.run(100, until=lambda: lab.grants, **LONG_SOAK)
+    assert lab.permitted == ["w-4"]
+
+
+def test_free_removal_is_not_permitted_if_the_controller_would_take_a_healthy_worker():
+    lab = with_hostless_worker()
+    faults.annotate(lab, "w-2", DELETE_MACHINE)
+    lab.run(100, **held(lab, "check"))
+    assert lab.grants == []
+
+
+@each_hold
+def test_worker_with_a_host_and_no_node_is_neither_free_nor_broken(hold):
+    lab = with_unregistered_worker()
+    lab.advance(2 * REPAIR)
+    lab.run(100, **held(lab, hold))
+    assert lab.grants == []
+
+
+def test_worker_with_a_host_and_no_node_goes_first_after_repair_after():
+    lab = with_unregistered_worker()
+    lab.check()
+    lab.run(280, until=lambda: lab.grants)
+    assert (lab.permitted, lab.grants[0].at >= REPAIR) == (["w-4"], True)
+
+
+@each_hold
+@pytest.mark.parametrize("status", [(), (gaps.CONDITIONS, gaps.ADDRESSES)], ids=["providerID mismatch", "restore"])
+def test_worker_that_lost_its_node_reference_is_not_free(status, hold):
+    lab = Lab("w")
+    lab.lose_node_reference("w-3")
+    gaps.lose(lab, lab.machine("w-3"), *status)
+    lab.advance(2 * REPAIR)
+    lab.run(100, **held(lab, hold))
+    assert lab.grants == []
+
+
+def test_restored_worker_whose_status_is_empty_is_not_free():
+    """Only spec.providerID shows that it has a host."""
+    lab = Lab("w")
+    machine = lab.machine("w-1")
+    machine.conditions, machine.lag_until = {}, NEVER
+    lab.touch(machine)
+    lab.restore_with_new_uids()
+    faults.annotate(lab, "w-1", DELETE_MACHINE)
+    lab.run(200, **held(lab, "check"))
+    assert lab.grants == []
+
+
+@pytest.mark.parametrize("hold", ["check", "window"])
+def test_control_plane_machine_without_a_node_is_not_free(hold):
+    """The community provider would delete it. It is a voting etcd member."""
+    lab = Lab("cp", provider="talos-community")
+    lab.lose_node_reference("cp-1")
+    lab.advance(2 * REPAIR)
+    lab.run(100, controlPlaneProvider="talos-community", **held(lab, hold))
+    assert lab.grants == []
+
+
+def test_control_plane_machine_without_a_host_is_not_free():
+    lab = Lab(control_planes=4, provider="talos-community")
+    lab.change("cp", replicas=5)
+    lab.advance(60)
+    lab.commit("cp")
+    faults.annotate(lab, "cp-5", DELETE_MACHINE)
+    lab.run(100, controlPlaneProvider="talos-community", **held(lab, "check"))
+    assert lab.grants == []

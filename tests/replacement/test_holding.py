@@ -1,0 +1,181 @@
+"""Rule 2: with a soak time or a check, an open replacement holds every pool and the end of the run."""
+
+import pytest
+
+from guards.naming import triggered_workflow
+from guards.simulator import faults, permits
+from tests.replacement.lab import LONG_SOAK, SOAK, SOAKING, Lab, canary
+
+both_waits = pytest.mark.parametrize("wait", ["soak", "check"])
+
+
+def waiting(lab: Lab, wait: str, pool: str = "") -> dict[str, str]:
+    """Let each replacement wait for SOAK seconds. The check always passes, as one does that is slow to notice."""
+    if wait == "soak":
+        return canary(pool, soak=f"{SOAK}s")
+    lab.check(stable_seconds=SOAK, pool=pool)
+    return {}
+
+
+@both_waits
+@pytest.mark.parametrize("budget_scope", ["scope", "cluster"])
+def test_draining_worker_holds_a_control_plane_commit(wait, budget_scope):
+    lab = Lab("w")
+    lab.plan("w-1", drain=60)
+    lab.on_removal("w-1", lab.after, 10, lab.commit, "cp")
+    lab.run(900, until=lambda: len(lab.grants) > 1, budgetScope=budget_scope, **waiting(lab, wait))
+    assert lab.permitted == ["w-1", "cp-1"]
+    assert 0 <= lab.grants[1].at - lab.available_at("w-4") - SOAK < 40
+
+
+@both_waits
+def test_pool_specific_wait_of_a_worker_holds_the_control_plane(wait):
+    lab = Lab("w")
+    lab.on_removal("w-1", lab.commit, "cp")
+    lab.run(900, until=lambda: len(lab.grants) > 1, **waiting(lab, wait, "workers/w"))
+    assert lab.permitted == ["w-1", "cp-1"]
+    assert lab.grants[1].at >= lab.available_at("w-4") + SOAK
+
+
+@both_waits
+def test_last_machine_of_a_deployment_holds_the_next_deployment(wait):
+    lab = Lab("a", "b", workers={"a": 1, "b": 1})
+    lab.run(900, until=lambda: len(lab.grants) > 1, **waiting(lab, wait, "workers/a"))
+    assert 0 <= lab.granted_at("b-1") - lab.available_at("a-2") - SOAK < 40
+
+
+@both_waits
+def test_control_plane_replacement_holds_the_workers(wait):
+    lab = Lab("w")
+    lab.check(lambda: bool(lab.removed), name="start", stable_seconds=0, pool="workers/w")
+    lab.at(50, lambda: faults.delete(lab, "cp-1"))
+    lab.run(900, until=lambda: lab.grants, **waiting(lab, wait, "control-plane"))
+    assert 0 <= lab.granted_at("w-1") - lab.available_at("cp-4") - SOAK < 40
+
+
+@pytest.mark.parametrize(("budget_scope", "overlaps"), [("scope", True), ("cluster", False)])
+def test_budget_scope_decides_without_a_soak_or_check(budget_scope, overlaps):
+    lab = Lab("w")
+    lab.plan("w-1", drain=100)
+    lab.on_removal("w-1", lab.after, 10, lab.commit, "cp")
+    lab.run(300, until=lambda: len(lab.grants) > 1, budgetScope=budget_scope)
+    assert lab.permitted == ["w-1", "cp-1"]
+    assert (lab.machine("w-1") is not None) is overlaps
+
+
+def test_soak_of_an_uninvolved_pool_leaves_the_budget_per_scope():
+    lab = Lab("a", workers={"a": 2, "b": 1})
+    lab.plan("a-1", drain=100)
+    lab.on_removal("a-1", lab.after, 10, lab.commit, "cp")
+    lab.run(300, until=lambda: len(lab.grants) > 1, **canary("workers/b", soak="10h"))
+    assert lab.granted_at("cp-1") < lab.removed_at("a-1") + 30
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("changed", "wait"),
+    [(("cp",), "soak"), (("w",), "soak"), (("a", "b", "c"), "soak"), (("a", "b", "c"), "check")],
+    ids=["cp-soak", "w-soak", "three pools-soak", "three pools-check"],
+)
+def test_budget_of_two_allows_two_open_replacements(changed, wait):
+    lab = Lab(*changed, workers={"w": 3} if len(changed) == 1 else dict.fromkeys(changed, 1))
+    lab.run(900, until=lambda: len(lab.grants) > 2, maxConcurrentUnavailable="2", **waiting(lab, wait))
+    first, second, third = (grant.at for grant in lab.grants[:3])
+    assert second - first < SOAK < third - first
+    assert lab.most_records == 2
+
+
+def test_budget_of_two_is_shared_by_both_scopes():
+    lab = Lab("w")
+    lab.on_removal("w-1", lab.commit, "cp")
+    lab.run(250, maxConcurrentUnavailable="2", **LONG_SOAK)
+    assert lab.permitted == ["w-1", "cp-1"]
+
+
+def test_budget_of_two_does_not_skip_a_failing_check():
+    lab = Lab("w")
+    lab.check_fails_after_a_removal()
+    lab.run(250, maxConcurrentUnavailable="2")
+    assert lab.permitted == ["w-1"]
+
+
+def test_revoked_worker_permit_holds_the_control_plane_for_the_grace_period():
+    lab = Lab("w")
+    lab.stall("w")
+    lab.on_grant(lab.commit, "cp", delay=10)
+    lab.run(200, until=lambda: len(lab.grants) > 1, **SOAKING)
+    assert (lab.permitted, lab.removed) == (["w-1", "cp-1"], [])
+    assert lab.grants[1].at >= lab.grants[0].ended + 39
+
+
+def test_unused_worker_override_holds_the_control_plane():
+    lab = Lab("cp", "w")
+    lab.stall("w")
+    permits.override(lab, f"MachineSet/{lab.machine('w-1').owner.name}", generation=1, floor=2)
+    lab.run(100, **SOAKING)
+    assert (lab.grants, lab.removed) == ([], [])
+
+
+@both_waits
+def test_run_ends_only_after_the_last_record_has_closed(wait):
+    lab = Lab("w", workers={"w": 1})
+    lab.run(**waiting(lab, wait)).succeeded()
+    assert (lab.seconds >= lab.available_at("w-2") + SOAK, lab.records) == (True, [])
+
+
+@pytest.mark.parametrize("scope", ["all", "workers", "control-plane"])
+@both_waits
+def test_run_without_outdated_machines_does_not_succeed_while_a_record_is_open(wait, scope):
+    lab = Lab("w", workers={"w": 1})
+    parameters = waiting(lab, wait)
+    lab.replace_first("w-2", **parameters)
+    run = lab.rerun(120, scope=scope, **parameters)
+    assert (run.exit, len(lab.records)) == (None, 1)
+
+
+def test_run_without_outdated_machines_closes_the_record_and_succeeds():
+    lab = Lab("w", workers={"w": 1})
+    lab.replace_first("w-2", **SOAKING)
+    lab.rerun(**SOAKING).succeeded()
+    assert lab.records == []
+
+
+def test_superseded_run_hands_its_records_on():
+    lab = Lab("cp")
+    lab.replace_first("cp-4", **SOAKING)
+    lab.commit("cp")
+    lab.advance(3)
+    lab.stop_run()
+    lab.put_workflow(triggered_workflow("cp", lab.control_plane.uid, 3), "queued", "Pending")
+    superseded = lab.rerun(60, tcpGeneration="2", **SOAKING)
+    assert (superseded.exit, len(lab.records)) == (0, 1)
+    assert superseded.nodes["0"]["outputs"]["parameters"][1] == {"name": "decision", "value": "superseded"}
+    lab.rerun(600, until=lambda: len(lab.grants) > 1, tcpGeneration="3", **SOAKING)
+    assert lab.grants[1].at >= lab.available_at("cp-4") + SOAK
+
+
+@pytest.mark.thorough
+def test_run_that_yields_to_a_worker_commit_hands_its_records_on():
+    lab = Lab("w")
+    lab.on_ready("w-4", lab.commit, "w", delay=20)
+    lab.run(600, **SOAKING).refused("new-run")
+    lab.run(600, until=lambda: len(lab.grants) > 1, **SOAKING)
+    assert lab.grants[1].at >= lab.available_at("w-4") + SOAK
+
+
+@both_waits
+@pytest.mark.parametrize(("replicas", "budget"), [(4, "1"), (3, "2")])
+def test_write_that_removes_more_machines_than_may_be_open_ends_the_run(wait, replicas, budget):
+    """The controller lowers the old MachineSet for the scale-down and the rollout in one write."""
+    lab = Lab("w", workers={"w": 5})
+    lab.scale("w", replicas)
+    lab.run(600, maxConcurrentUnavailable=budget, **waiting(lab, wait)).refused("scale-down")
+    assert (lab.grants, lab.removed) == ([], [])
+
+
+@pytest.mark.parametrize("parameters", [{}, {"maxConcurrentUnavailable": "2"} | SOAKING], ids=["no wait", "budget 2"])
+def test_write_that_removes_two_machines_is_permitted_if_both_may_be_open(parameters):
+    lab = Lab("w", workers={"w": 5})
+    lab.scale("w", 4)
+    lab.run(100, until=lambda: lab.removed, **parameters)
+    assert (lab.removed, len(lab.records)) == (["w-1", "w-2"], 2)

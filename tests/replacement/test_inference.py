@@ -1,0 +1,173 @@
+"""Rule 1: missing records are inferred after an upgrade of this tool, a restore or a departure between runs."""
+
+import pytest
+
+from guards.simulator import faults, permits
+from guards.simulator.timing import NEVER
+from tests.gate.harness import LEASE
+from tests.replacement.lab import IN_PLACE, LONG_SOAK, SOAK, SOAKING, STABLE, Lab, in_place
+
+both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
+
+
+def upgrade(lab: Lab) -> None:
+    """Leave only what commit de0afab stored in the RolloutPermit."""
+    lab.drop_status("replacements", "roster", "clusterUID", "currentSets")
+    entries = permits.status(lab).get("permits") or []
+    permits.patch(lab, permits=[{key: value for key, value in each.items() if key != "ready"} for each in entries])
+
+
+def restore_everything(lab: Lab) -> None:
+    lab.restore_with_new_uids()
+    lab.drop_status()
+    faults.drop_lease(lab, LEASE)
+
+
+LOSSES = {
+    "upgrade": upgrade,
+    "lost status": Lab.drop_status,
+    "new UIDs": Lab.restore_with_new_uids,
+    "new UIDs and lost status": restore_everything,
+}
+
+
+def idle_run(lab: Lab, **parameters: str) -> None:
+    """A run stores the roster, grants nothing and is stopped."""
+    lab.check(lambda: False)
+    lab.run(40, **parameters)
+    lab.stop_run()
+    assert (bool(permits.status(lab)["roster"]), lab.grants) == (True, [])
+    lab.checks.clear()
+
+
+@both_pools
+@pytest.mark.parametrize("loss", LOSSES)
+def test_soak_is_neither_skipped_nor_restarted_after_a_loss_of_state(pool, loss):
+    lab = Lab(pool)
+    lab.replace_first(f"{pool}-4", **SOAKING)
+    lab.stop_run()
+    LOSSES[loss](lab)
+    lab.advance(60)
+    lab.rerun(600, until=lambda: len(lab.grants) > 1, **SOAKING)
+    assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-4") - SOAK < 10
+
+
+@both_pools
+def test_status_lost_during_the_run_does_not_skip_the_soak(pool):
+    lab = Lab(pool)
+    lab.on_ready(f"{pool}-4", lab.drop_status, delay=30)
+    lab.run(600, until=lambda: len(lab.grants) > 1, **SOAKING)
+    assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-4") - SOAK < 10
+
+
+@pytest.mark.parametrize("loss", ["upgrade", "lost status"])
+@pytest.mark.parametrize("stage", [{"w-1": {"drain": 100}}, {"w-4": {"ready": 100}}], ids=["draining", "starting"])
+def test_unfinished_worker_replacement_is_inferred_and_holds_the_control_plane(stage, loss):
+    lab = Lab("w")
+    for name, durations in stage.items():
+        lab.plan(name, **durations)
+    lab.on_removal("w-1", lab.after, 20, lab.lose_pod)
+    lab.run(pollInterval="10s", **SOAKING)
+    lab.stop_run()
+    LOSSES[loss](lab)
+    lab.commit("cp")
+    lab.rerun(900, until=lambda: len(lab.grants) > 1, **SOAKING)
+    assert lab.permitted == ["w-1", "cp-1"]
+    assert lab.grants[1].at >= lab.available_at("w-4") + SOAK
+
+
+NOT_INFERRED = pytest.mark.xfail(strict=True, reason="without a status, nothing is inferred for an up-to-date pool")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("pool", "last"), [("cp", "cp-6"), ("a", "a-4")])
+@pytest.mark.parametrize("loss", ["upgrade", pytest.param("lost status", marks=NOT_INFERRED)])
+def test_last_replacement_of_a_pool_is_inferred_and_holds_the_next_pool(loss, pool, last):
+    lab = Lab(pool, "b", workers={"a": 2, "b": 1})
+    lab.run(until=lambda: lab.is_ready(last))
+    lab.stop_run()
+    LOSSES[loss](lab)
+    lab.rerun(600, until=lambda: "b-1" in lab.permitted, **SOAKING)
+    assert 0 <= lab.granted_at("b-1") - lab.available_at(last) - SOAK < 40
+
+
+def test_in_place_update_is_inferred_after_an_upgrade():
+    lab = in_place()
+    lab.run(150, **IN_PLACE, **SOAKING)
+    lab.stop_run()
+    upgrade(lab)
+    lab.rerun(600, until=lambda: len(lab.grants) > 1, **IN_PLACE, **SOAKING)
+    assert lab.grants[1].at >= lab.available_at("cp-1") + SOAK
+
+
+def test_unused_permit_from_before_the_upgrade_leads_to_a_record():
+    lab = Lab("w")
+    lab.stall("w")
+    lab.drop_workflow(lab.run(10, scope="workers").name)
+    upgrade(lab)
+    lab.after(150, lab.nudge, "w")
+    lab.run(300, scope="workers", acknowledge="true", **LONG_SOAK)
+    assert (lab.removed, lab.only_record["successor"], set(lab.permitted)) == (["w-1"], "w-4", {"w-1"})
+
+
+@both_pools
+def test_first_run_does_not_soak_machines_that_have_long_been_in_service(pool):
+    lab = Lab(pool)
+    lab.run(60, until=lambda: lab.grants, **LONG_SOAK)
+    assert lab.permitted == [f"{pool}-1"]
+
+
+def test_new_uids_alone_are_no_departure():
+    lab = Lab("w")
+    idle_run(lab)
+    lab.restore_with_new_uids()
+    lab.rerun(60, until=lambda: lab.grants, **LONG_SOAK)
+    assert (lab.permitted, len(lab.records)) == (["w-1"], 1)
+
+
+@both_pools
+@pytest.mark.parametrize("departure", [Lab.override, faults.delete], ids=["override", "manual delete"])
+def test_departure_between_runs_is_inferred_and_soaks(pool, departure):
+    lab, seen = Lab(pool), []
+    idle_run(lab)
+    departure(lab, f"{pool}-1")
+    lab.advance(80)
+    lab.after(50, lambda: seen.extend(lab.records))
+    lab.rerun(600, until=lambda: lab.grants, **SOAKING)
+    assert [each["successor"] for each in seen] == [f"{pool}-4"]
+    assert 0 <= lab.grants[0].at - lab.available_at(f"{pool}-4") - SOAK < 10
+
+
+def test_departure_between_runs_from_an_up_to_date_pool_holds_another_pool():
+    lab = Lab("cp")
+    idle_run(lab)
+    faults.delete(lab, "w-2")
+    lab.advance(60)
+    lab.rerun(600, until=lambda: lab.grants, **SOAKING)
+    assert 0 <= lab.grants[0].at - lab.available_at("w-4") - SOAK < 10
+
+
+def test_one_stable_pass_closes_all_inferred_records():
+    lab, seen = Lab("cp"), []
+    idle_run(lab)
+    for name in ("w-1", "w-2", "w-3"):
+        faults.delete(lab, name)
+        lab.advance(60)
+    passes_from = lab.seconds + 60
+    lab.check(lambda: lab.seconds >= passes_from)
+    lab.at(passes_from, lambda: seen.extend(lab.records))
+    lab.rerun(400, until=lambda: lab.grants, pollInterval="5s")
+    assert sorted(each["successor"] for each in seen) == ["w-4", "w-5", "w-6"]
+    assert STABLE <= lab.grants[0].at - passes_from < 2 * STABLE
+    assert [each["pool"] for each in lab.records] == ["control-plane"]
+
+
+def test_stable_pass_does_not_close_the_inferred_record_of_an_unavailable_machine():
+    lab = Lab("cp")
+    idle_run(lab)
+    lab.plan("w-4", ready=NEVER)
+    faults.delete(lab, "w-1")
+    lab.advance(30)
+    lab.check()
+    lab.rerun(200)
+    assert (lab.grants, lab.only_record["successor"]) == ([], "w-4")

@@ -1,0 +1,154 @@
+"""Rule 9: a hold that needs a person notifies, sets the alert and gives up its fleet slot."""
+
+import pytest
+
+from guards.simulator import faults
+from guards.simulator.timing import NEVER
+from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR, LONG_SOAK, Lab
+
+RARE_POLLS = {"pollInterval": "10m", "scope": "workers", "workersTimeout": "3h"}
+
+
+def failing_check(**options) -> Lab:
+    lab = Lab("w", **{"workers": {"w": 1}} | options)
+    lab.check(lambda: False)
+    lab.check_interval = 20
+    return lab
+
+
+def queued(lab: Lab, **parameters: str):
+    """Create a run that holds a fleet slot."""
+    run = lab.start(**RARE_POLLS | parameters)
+    run.nodes["0"] = {"name": f"{run.name}[1].queue", "templateName": "queue", "type": "Steps", "phase": "Running"}
+    run.nodes["0"] |= {"startedAt": f"{lab.now():%FT%TZ}", "children": ["1"]}
+    return run
+
+
+@pytest.mark.thorough
+def test_check_that_never_passes_notifies_within_an_hour_and_again_daily(monkeypatch):
+    monkeypatch.setattr("tests.gate.harness.DEADLOCK", NEVER)
+    lab = failing_check()
+    lab.at(5 * HOUR, lab.kill_pod)
+    lab.at(20 * HOUR, lab.kill_pod)
+    lab.check_interval = 600
+    run = lab.run(DAY + 2 * HOUR, **RARE_POLLS | {"pollInterval": "30m"})
+    times = [message.at for message in lab.messages if "[check]" in message.text]
+    assert (run.exit, lab.grants, lab.alerting) == (None, [], True)
+    assert times[0] <= HOUR
+    assert times[-1] >= DAY - HOUR
+    assert len(times) <= 4
+
+
+def test_check_that_fails_for_an_hour_is_reported_with_the_override():
+    lab = failing_check()
+    lab.run(HOUR + 60, **RARE_POLLS)
+    assert any("[check]" in message.text and "gate open" in message.text for message in lab.messages)
+    assert lab.alerting
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("last", [False, True], ids=["before the next machine", "after the last machine"])
+def test_record_that_waits_for_a_check_notifies_and_sets_the_alert(last):
+    lab = Lab("w", workers={"w": 1 if last else 2})
+    lab.check_fails_after_a_removal()
+    lab.run(200, scope="workers")
+    lab.check_interval, lab.messages = 20, []
+    lab.rerun(HOUR, **RARE_POLLS)
+    assert (any("[check]" in message.text for message in lab.messages), lab.alerting) == (True, True)
+
+
+@pytest.mark.parametrize("ending", ["check passes", "run stopped"])
+def test_alert_is_cleared_when_the_wait_ends(ending):
+    lab, seen = Lab("w", workers={"w": 1}), []
+    lab.check(lambda: lab.seconds >= 200)
+    lab.at(150, lambda: seen.append(lab.alerting))
+    lab.run(600 if ending == "check passes" else 160, until=lambda: lab.removed)
+    if ending == "run stopped":
+        lab.stop_run()
+    assert (seen, lab.alerting) == ([True], False)
+
+
+def test_alert_keeps_the_start_of_the_wait_across_pods():
+    lab, seen = failing_check(), []
+    lab.at(300, lab.kill_pod)
+    for second in (200, 500):
+        lab.at(second, lambda: seen.append(lab.attention_since))
+    lab.run(510, scope="workers")
+    assert seen[0] == seen[1] is not None
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("wait", [LONG_SOAK, {"windows": CLOSED_WINDOW}], ids=["soak", "window"])
+def test_wait_with_a_known_end_needs_no_person(wait):
+    lab = Lab("w", workers={"w": 2})
+    run = lab.run(2 * HOUR, **RARE_POLLS | wait)
+    assert (run.exit, lab.urgent, lab.alerting) == (None, [], False)
+
+
+def test_approval_notifies_and_sets_the_alert_until_it_is_given():
+    lab = Lab("w", workers={"w": 1})
+    run = lab.run(**APPROVAL)
+    assert (any("[approval]" in message.text for message in lab.messages), lab.alerting) == (True, True)
+    run.resume().succeeded()
+    assert not lab.alerting
+
+
+def powered_off_worker() -> Lab:
+    """A run has waited an hour for somebody to set the delete-machine annotation."""
+    lab = Lab("w")
+    faults.power_loss(lab, "w-3")
+    lab.advance(60)
+    assert lab.run(HOUR, **RARE_POLLS).exit is None
+    return lab
+
+
+def test_hold_for_the_delete_machine_annotation_notifies_within_an_hour():
+    assert any("delete-machine" in message.text for message in powered_off_worker().messages)
+
+
+@pytest.mark.xfail(strict=True, reason="this hold notifies, but does not set the attention Lease")
+def test_hold_for_the_delete_machine_annotation_sets_the_alert():
+    assert powered_off_worker().alerting
+
+
+@pytest.mark.thorough
+def test_run_that_waits_for_a_check_gives_up_its_fleet_slot_and_finishes_later():
+    lab = failing_check()
+    lab.check(lambda: lab.seconds >= 1.5 * HOUR)
+    suspended_at = []
+    run = queued(lab)
+    lab.once(lambda: run.suspensions, lambda: suspended_at.append(lab.seconds))
+    run.execute(DAY).succeeded()
+    assert suspended_at[0] <= HOUR + 60
+    assert lab.grants[0].at >= 1.5 * HOUR
+
+
+@pytest.mark.thorough
+def test_run_that_gave_up_its_fleet_slot_keeps_the_alert_and_the_record():
+    lab = Lab("w", workers={"w": 2})
+    lab.check_fails_after_a_removal()
+    lab.check_interval = 20
+    run = queued(lab)
+    lab.once(lambda: run.suspensions, lab.lose_pod)
+    run.execute(2 * HOUR)
+    assert (bool(run.suspensions), lab.alerting, lab.only_record["successor"]) == (True, True, "w-3")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("down", ["successor", "bystander"])
+def test_run_keeps_its_fleet_slot_while_one_of_its_machines_is_down(down):
+    lab = Lab("w", workers={"w": 2})
+    lab.check_fails_after_a_removal()
+    lab.check_interval = 20
+    if down == "successor":
+        lab.plan("w-3", ready=NEVER)
+    else:
+        lab.on_ready("w-3", faults.not_ready, lab, "w-2", delay=30)
+    run = queued(lab).execute(2 * HOUR)
+    assert (run.exit, run.suspensions, lab.permitted) == (None, [], ["w-1"])
+
+
+@pytest.mark.thorough
+def test_run_without_a_fleet_slot_keeps_watching():
+    lab = failing_check()
+    assert lab.run(2 * HOUR, **RARE_POLLS).suspensions == []

@@ -1,0 +1,228 @@
+"""Rule 7: a permit is for one spec and one state of its machines, also where the controller is faster than the run."""
+
+from dataclasses import replace
+from functools import cache
+
+import pytest
+
+from guards.simulator import LAB, faults, permits
+from guards.simulator.deployments import sets_of
+from tests.gate.harness import NEW
+from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, Lab, canary
+
+FAST_CONTROLLERS = replace(LAB, latency=(0.02, 0.05))
+
+
+def racing(*changed: str, **options) -> Lab:
+    """The controllers react within 50 ms, and each request of the run takes 300 ms."""
+    lab = Lab(*changed, timings=FAST_CONTROLLERS, **options)
+    lab.request_seconds = 0.3
+    return lab
+
+
+def upgrade_in_two_waves(lab: Lab) -> None:
+    lab.change("w", version=NEW)
+    lab.after(2, lab.change, "cp", version=NEW)
+
+
+def approved_worker_rollout() -> Lab:
+    """Spec w-3 is approved. The MachineSet of the earlier spec w-2 exists, and the controller is backing off."""
+    lab = racing("w")
+    lab.commit("w")
+    lab.advance(3)
+    assert lab.run(scope="workers", **APPROVAL).suspension
+    lab.stall("w")
+    return lab
+
+
+COMMITS = {
+    "new template": lambda lab: lab.commit("w"),
+    "upgrade in two waves": upgrade_in_two_waves,
+    "existing MachineSet": lambda lab: lab.change("w", config="w-2"),
+}
+each_commit = pytest.mark.parametrize("commit", COMMITS)
+
+
+@each_commit
+def test_commit_does_not_spend_an_unused_worker_permit(commit):
+    lab = approved_worker_rollout()
+    lab.on_grant(COMMITS[commit], lab, delay=20)
+    lab.runs[0].resume(200)
+    lab.advance(700)
+    assert (len(lab.grants), lab.removed) == (1, [])
+
+
+@each_commit
+@pytest.mark.parametrize("lead", [0, 0.3], ids=["controller acts after the write", "controller acts before it"])
+def test_commit_between_the_lists_and_the_write_removes_no_worker(commit, lead):
+    lab = approved_worker_rollout()
+    lab.request_seconds = 0
+
+    def race():
+        COMMITS[commit](lab)
+        lab.advance(lead)
+        lab.once(lambda: lab.grants, lambda: setattr(lab, "request_seconds", 0.3))
+
+    lab.before_first_grant(race)
+    lab.runs[0].resume(200)
+    lab.advance(700)
+    assert lab.pool("w").generation == 4
+    assert lab.removed == []
+
+
+@cache
+def time_of_the_grant() -> float:
+    lab = approved_worker_rollout()
+    lab.runs[0].resume(60)
+    return lab.grants[0].at
+
+
+@pytest.mark.parametrize("requests", range(8))
+def test_commit_during_any_of_the_last_requests_before_a_grant_removes_no_worker(requests):
+    lab = approved_worker_rollout()
+    lab.at(time_of_the_grant() - 0.15 - 0.3 * requests, lambda: lab.commit("w"))
+    lab.runs[0].resume(100)
+    assert lab.removed == []
+
+
+@each_commit
+def test_commit_does_not_spend_the_permit_of_a_lost_pod(commit):
+    lab = approved_worker_rollout()
+    lab.on_grant(lab.lose_pod)
+    lab.runs[0].resume(200)
+    assert lab.unrevoked
+    COMMITS[commit](lab)
+    lab.advance(700)
+    assert lab.removed == []
+
+
+def test_commit_does_not_spend_a_revoked_permit_through_a_lagging_cache():
+    lab = approved_worker_rollout()
+    lab.on_grant(setattr, lab.admission, "lag", 20, delay=25)
+    lab.on_grant(lab.commit, "w", delay=30)
+    lab.runs[0].resume(200)
+    lab.advance(700)
+    assert (len(lab.grants), lab.removed) == (1, [])
+
+
+def test_only_the_permitted_pool_is_tied_to_its_machine_set():
+    lab = Lab("a", "b", workers={"a": 1, "b": 1})
+    lab.stall("a")
+    lab.run(30, scope="workers")
+    assert permits.status(lab)["currentSets"] == {"a": sets_of(lab, lab.pool("a"))[-1].name}
+
+
+@pytest.mark.parametrize("ending", ["spent", "revoked", "run stopped"])
+def test_new_machine_set_can_be_created_after_the_permit_has_ended(ending):
+    lab = Lab("w")
+    if ending != "spent":
+        lab.stall("w")
+    if ending == "revoked":
+        lab.check(lambda: not lab.grants)
+    lab.run(150, scope="workers", **LONG_SOAK)
+    if ending == "run stopped":
+        lab.stop_run()
+    assert len(lab.grants) == 1
+    lab.commit("w")
+    lab.advance(60)
+    assert len(sets_of(lab, lab.pool("w"))) == 3
+
+
+TIMES_OUT = pytest.mark.xfail(strict=True, reason="back-off after a rejected MachineSet counts as lack of progress")
+
+
+@pytest.mark.parametrize("timeout", ["60m", pytest.param("5m", marks=TIMES_OUT)])
+def test_next_run_rolls_out_the_commit_that_arrived_during_an_unused_permit(timeout):
+    lab = racing("w", workers={"w": 1})
+    lab.stall("w")
+    lab.on_grant(lab.commit, "w", delay=20)
+    lab.run(scope="workers").refused("new-run")
+    lab.nudges = True
+    lab.run(scope="workers", workersTimeout=timeout).succeeded()
+    assert lab.removed == ["w-1"]
+
+
+def test_control_plane_commit_revokes_an_unused_worker_permit():
+    lab = racing("w")
+    lab.stall("w")
+    lab.on_grant(lab.change, "cp", version=NEW, delay=20)
+    lab.run(100, scope="workers")
+    lab.advance(700)
+    assert (lab.removed, lab.grants[0].ended < lab.grants[0].at + 30) == ([], True)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("moment", ["while it is unused", "between the lists and the write"])
+def test_control_plane_permit_is_revoked_within_seconds_of_an_unapproved_commit(moment):
+    """Admission cannot close this race. Two specs have had their first machine, and only the second is approved."""
+    lab, committed = Lab("cp"), []
+    run = lab.run(**canary(afterFirstMachine=True))
+    unapproved = lab.control_plane.template.config
+    lab.commit("cp")
+    lab.advance(3)
+    assert run.resume().suspension
+    lab.stall("cp")
+    lab.request_seconds = 0.3
+
+    def commit():
+        committed.append(lab.seconds)
+        lab.change("cp", config=unapproved)
+
+    if moment == "while it is unused":
+        lab.once(lambda: len(lab.grants) > 2, lambda: lab.after(20, commit))
+    else:
+        lab.before_first_grant(commit)
+    run.resume(150)
+    assert (len(lab.grants), run.suspension.rule) == (3, "approval")
+    assert lab.grants[2].ended < committed[0] + 10
+
+
+def test_recovery_of_a_broken_worker_does_not_pass_its_permit_to_a_healthy_one():
+    lab = racing("w")
+    lab.break_node("w-3")
+    lab.stall("w")
+    lab.on_grant(faults.recover, lab, "w-3", delay=20)
+    lab.run(200, scope="workers", windows=CLOSED_WINDOW)
+    lab.advance(700)
+    assert (lab.permitted, lab.removed) == (["w-3"], [])
+
+
+def test_recovery_between_the_lists_and_the_write_removes_no_healthy_worker():
+    lab = racing("w")
+    lab.break_node("w-3")
+    lab.before_first_grant(lambda: faults.recover(lab, "w-3"))
+    lab.run(200, scope="workers", windows=CLOSED_WINDOW)
+    lab.advance(700)
+    assert (len(lab.grants), lab.removed) == (1, [])
+
+
+def test_node_that_fails_while_a_permit_is_unused_is_not_removed_with_it():
+    lab = racing("w")
+    lab.stall("w")
+    lab.on_grant(faults.not_ready, lab, "w-3", delay=20)
+    lab.run(100, scope="workers")
+    assert (lab.permitted, lab.removed, lab.unrevoked) == (["w-1"], [], [])
+
+
+def test_short_outage_while_a_permit_is_unused_does_not_stall_the_rollout():
+    lab = racing("w", workers={"w": 2})
+    lab.stall("w")
+    lab.on_grant(faults.not_ready, lab, "w-2", delay=20)
+    lab.on_grant(faults.recover, lab, "w-2", delay=35)
+    lab.on_grant(setattr, lab, "nudges", True, delay=35)
+    lab.run(scope="workers").succeeded()
+    assert lab.removed == ["w-1", "w-2"]
+
+
+VALID_AGAIN = pytest.mark.xfail(strict=True, reason="the successor restores the Ready count that the permit names")
+
+
+@pytest.mark.parametrize("pod", ["running", pytest.param("lost", marks=VALID_AGAIN)])
+def test_permit_for_an_empty_replica_removes_no_worker_after_the_replica_is_filled(pod):
+    lab = Lab("w")
+    lab.nudges = False
+    lab.check(lambda: bool(lab.removed), stable_seconds=0)
+    lab.after(20, faults.delete, lab, "w-1")
+    lab.run(200, until=lambda: pod == "lost" and lab.grants, scope="workers", **LONG_SOAK)
+    lab.advance(700)
+    assert lab.removed == ["w-1"]

@@ -1,0 +1,150 @@
+"""Rule 5: an unavailable machine whose Node is Ready uses up the budget and goes first, but is no repair."""
+
+import pytest
+
+from guards.naming import DELETE_MACHINE
+from guards.simulator import faults, gaps, lifecycle
+from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, Lab, canary
+
+both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
+REQUIRED = {"requiredConditions": "BootstrapConfigReady"}
+
+
+@pytest.fixture(params=["pressure", "infrastructure", "readiness gate", "required condition"])
+def degrade(request, monkeypatch):
+    """Make a machine unavailable while its Node stays Ready, and mark it as its controller's next choice."""
+    gated, usual = set(), lifecycle.machine_conditions
+
+    def conditions(machine, *arguments):
+        closed = {"Ready": ("False", "NotReady", "* StorageReady: syncing"), "Available": ("False", "NotReady", "")}
+        return usual(machine, *arguments) | (closed if machine.name in gated else {})
+
+    def close_readiness_gate(lab, name):
+        gated.add(name)
+        lab.look_again()
+
+    def apply(lab: Lab, name: str) -> None:
+        {
+            "pressure": faults.pressure,
+            "infrastructure": faults.break_infrastructure,
+            "readiness gate": close_readiness_gate,
+            "required condition": lambda lab, name: gaps.lose(lab, lab.machine(name), "BootstrapConfigReady"),
+        }[request.param](lab, name)
+        faults.annotate(lab, name, DELETE_MACHINE)
+        lab.advance(2 * REPAIR)
+
+    monkeypatch.setattr(lifecycle, "machine_conditions", conditions)
+    return apply
+
+
+@both_pools
+def test_degraded_machine_does_not_skip_a_failing_check(pool, degrade):
+    lab = Lab(pool)
+    lab.check(lambda: False)
+    degrade(lab, f"{pool}-3")
+    run = lab.run(100, **REQUIRED)
+    assert (lab.grants, run.exit) == ([], None)
+
+
+@both_pools
+def test_degraded_machine_does_not_skip_the_window(pool, degrade):
+    lab = Lab(pool)
+    degrade(lab, f"{pool}-3")
+    run = lab.run(100, windows=CLOSED_WINDOW, **REQUIRED)
+    assert (lab.grants, run.exit) == ([], None)
+
+
+@both_pools
+def test_own_unavailability_does_not_count_against_the_permit(pool, degrade):
+    lab = Lab(pool)
+    lab.check()
+    degrade(lab, f"{pool}-3")
+    lab.run(100, until=lambda: lab.removed, **REQUIRED)
+    assert lab.permitted == lab.removed == [f"{pool}-3"]
+
+
+@pytest.mark.thorough
+def test_pressure_does_not_skip_the_approval_before_the_workers():
+    lab = Lab("w")
+    faults.pressure(lab, "w-3")
+    lab.advance(2 * REPAIR)
+    run = lab.run(100, **APPROVAL)
+    assert (lab.grants, run.suspension.rule) == ([], "approval")
+    run.resume(60)
+    assert lab.removed[0] == "w-3"
+
+
+@both_pools
+@pytest.mark.parametrize("hold", ["check", "soak", "approval"])
+def test_pressure_after_the_first_replacement_skips_nothing(pool, hold):
+    lab = Lab(pool)
+    if hold == "check":
+        lab.check_fails_after_a_removal(skip_for_repair=True)
+    parameters = {"check": {}, "soak": LONG_SOAK, "approval": canary(afterFirstMachine=True)}[hold]
+    lab.on_ready(f"{pool}-4", faults.pressure, lab, f"{pool}-2", delay=2)
+    run = lab.run(REPAIR + 120, **parameters)
+    assert (lab.permitted, run.exit) == ([f"{pool}-1"], None)
+
+
+@both_pools
+def test_pressure_does_not_skip_a_check_that_it_made_fail(pool):
+    lab = Lab(pool)
+    lab.check(lambda: lab.seconds < 110, skip_for_repair=True, stable_seconds=150)
+    lab.at(100, lambda: faults.pressure(lab, f"{pool}-1"))
+    lab.run(100 + REPAIR + 60)
+    assert lab.grants == []
+
+
+def test_pressure_puts_a_worker_before_an_earlier_deployment():
+    lab = Lab("a", "b", workers={"a": 1, "b": 2})
+    faults.pressure(lab, "b-2")
+    lab.run(200, until=lambda: len(lab.removed) > 1)
+    assert lab.removed == ["b-2", "a-1"]
+
+
+def test_pressure_puts_a_worker_before_the_control_plane_that_it_blocks():
+    lab = Lab("cp", "w")
+    faults.pressure(lab, "w-3")
+    lab.run(200, until=lambda: len(lab.removed) > 1, budgetScope="cluster")
+    assert lab.removed == ["w-3", "cp-1"]
+
+
+def test_pressure_on_a_later_control_plane_machine_holds_the_providers_choice():
+    lab = Lab("cp")
+    faults.pressure(lab, "cp-3")
+    run = lab.run(100)
+    assert lab.grants == []
+    assert f"cp-3 {DELETE_MACHINE}" in run.log
+
+
+@pytest.mark.parametrize(("budget", "permitted"), [("1", []), ("2", ["a-1"])])
+def test_pressure_on_an_up_to_date_machine_uses_up_the_budget(budget, permitted):
+    lab = Lab("a", workers={"a": 1, "b": 1})
+    faults.pressure(lab, "b-1")
+    lab.run(100, until=lambda: lab.grants, maxConcurrentUnavailable=budget)
+    assert lab.permitted == permitted
+
+
+@pytest.mark.parametrize(("budget_scope", "permitted"), [("scope", ["cp-1"]), ("cluster", [])])
+def test_pressure_on_an_up_to_date_worker_holds_the_control_plane_under_a_shared_budget(budget_scope, permitted):
+    lab = Lab("cp")
+    faults.pressure(lab, "w-1")
+    lab.run(100, until=lambda: lab.grants, budgetScope=budget_scope)
+    assert lab.permitted == permitted
+
+
+@both_pools
+def test_pressure_on_a_second_machine_counts_against_the_first(pool):
+    lab = Lab(pool)
+    for name in (f"{pool}-1", f"{pool}-2"):
+        faults.pressure(lab, name)
+    lab.run(100)
+    assert lab.grants == []
+
+
+def test_pressure_does_not_put_a_worker_before_an_unavailable_control_plane():
+    lab = Lab("w")
+    faults.pressure(lab, "w-3")
+    faults.not_ready(lab, "cp-2")
+    lab.run(100)
+    assert lab.grants == []

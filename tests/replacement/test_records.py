@@ -1,0 +1,240 @@
+"""Rule 1: a replacement is a stored record, from its permit or departure until its successor has proved itself."""
+
+import pytest
+
+from guards.simulator import faults, permits
+from guards.simulator.timing import NEVER
+from tests.gate.harness import LEASE
+from tests.replacement.lab import IN_PLACE, LONG_SOAK, SOAK, SOAKING, STABLE, Lab, in_place
+
+both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
+KEYS = {"cp": "control-plane", "w": "workers/w"}
+
+
+def second_permit(lab: Lab):
+    return lambda: len(lab.grants) > 1
+
+
+@both_pools
+def test_record_is_stored_no_later_than_the_permit(pool):
+    lab = Lab(pool)
+    lab.run(until=lambda: lab.grants)
+    first = next(each.status for each in lab.admission.revisions if each.status.get("permits"))
+    assert [(each["pool"], each["cause"]) for each in first["replacements"].values()] == [(KEYS[pool], "permit")]
+
+
+@both_pools
+@pytest.mark.parametrize("same_node_name", [False, True])
+def test_record_names_the_departed_machine_and_its_successor(pool, same_node_name):
+    lab = Lab(pool)
+    lab.servers.named = same_node_name
+    lab.replace_first(f"{pool}-4", **SOAKING)
+    record = lab.only_record
+    assert (record["departed"], record["successor"], record["wasReady"]) == (f"{pool}-1", f"{pool}-4", True)
+    assert record["openedAt"] <= record["departedAt"] <= record["goneAt"] <= record["availableAt"]
+    assert "soak" in record["waitingFor"]
+
+
+@both_pools
+@pytest.mark.parametrize("departure", [Lab.override, faults.delete], ids=["override", "manual delete"])
+def test_departure_without_a_permit_opens_a_record_and_soaks(pool, departure):
+    lab, seen = Lab(pool), []
+    lab.check(lambda: bool(lab.removed))
+    lab.at(60, lambda: departure(lab, f"{pool}-1"))
+    lab.on_ready(f"{pool}-4", lambda: seen.extend(lab.records))
+    lab.run(600, until=lambda: f"{pool}-2" in lab.permitted, **SOAKING)
+    assert [(each["cause"], each["departed"]) for each in seen] == [("unpermitted", f"{pool}-1")]
+    assert 0 <= lab.granted_at(f"{pool}-2") - lab.available_at(f"{pool}-4") - SOAK < 40
+
+
+@both_pools
+def test_record_outlives_the_pod(pool):
+    lab = Lab(pool)
+    lab.on_removal(f"{pool}-1", lab.kill_pod)
+    lab.on_ready(f"{pool}-4", lab.kill_pod, delay=100)
+    lab.run(600, until=second_permit(lab), **SOAKING)
+    assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-4") - SOAK < 10
+
+
+@both_pools
+@pytest.mark.parametrize("ending", ["stopped", "deleted with its Lease"])
+def test_record_outlives_the_run(pool, ending):
+    lab = Lab(pool)
+    first = lab.replace_first(f"{pool}-4", **SOAKING)
+    if ending == "stopped":
+        lab.stop_run()
+    else:
+        lab.drop_workflow(first.name)
+        faults.drop_lease(lab, LEASE)
+    assert lab.only_record["cause"] == "permit"
+    lab.advance(60)
+    lab.run(600, until=second_permit(lab), acknowledge="true", **SOAKING)
+    assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-4") - SOAK < 10
+
+
+@both_pools
+def test_record_without_soak_or_check_closes_when_the_successor_is_available(pool):
+    lab, seen = Lab(pool), []
+    lab.plan(f"{pool}-4", ready=60)
+    lab.on_ready(f"{pool}-4", lambda: seen.extend(lab.records))
+    lab.run(600, until=second_permit(lab))
+    assert [each["successor"] for each in seen] == [f"{pool}-4"]
+    assert f"{pool}-4" not in [each.get("successor") for each in lab.records]
+    assert lab.grants[1].at - lab.available_at(f"{pool}-4") < 10
+
+
+def test_soak_starts_when_the_successor_is_available_and_not_when_it_is_ready():
+    lab = Lab("w")
+    lab.change("w", min_ready=100)
+    lab.run(900, until=second_permit(lab), **SOAKING)
+    assert -1 <= lab.grants[1].at - lab.available_at("w-4") - SOAK < 10  # the condition follows a second late
+
+
+@both_pools
+def test_stable_for_starts_when_the_successor_is_available(pool):
+    lab = Lab(pool)
+    lab.check()
+    lab.plan(f"{pool}-4", ready=60)
+    lab.run(600, until=second_permit(lab))
+    assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-4") - STABLE < 40
+
+
+@both_pools
+def test_record_stays_open_after_the_soak_until_the_check_is_stable(pool):
+    lab, seen = Lab(pool), []
+    lab.check(lambda: not lab.removed or lab.seconds >= 400)
+    lab.at(399, lambda: seen.extend(lab.records))
+    lab.run(600, until=second_permit(lab), **SOAKING)
+    assert ["check" in each["waitingFor"] for each in seen] == [True]
+    assert 400 + STABLE <= lab.grants[1].at < 460
+
+
+@both_pools
+def test_successor_that_fails_during_its_soak_starts_the_soak_again(pool):
+    lab, name = Lab(pool), f"{pool}-4"
+    lab.on_ready(name, faults.not_ready, lab, name, delay=100)
+    lab.on_ready(name, faults.recover, lab, name, delay=130)
+    lab.run(900, until=second_permit(lab), **SOAKING)
+    assert lab.grants[1].at >= lab.available_at(name) + SOAK
+
+
+@both_pools
+def test_unused_permit_closes_its_record_after_the_grace_period(pool):
+    lab, seen = Lab(pool), []
+    lab.stall(pool)
+    lab.check(lambda: not lab.grants)
+    lab.once(lambda: lab.grants and not lab.unrevoked, lambda: lab.after(30, lambda: seen.extend(lab.records)))
+    lab.run(200, **SOAKING)
+    assert (len(lab.grants), lab.removed, len(seen), lab.records) == (1, [], 1, [])
+
+
+def test_revoked_permit_that_is_used_through_a_lagging_cache_keeps_its_record():
+    lab = Lab("w")
+    lab.stall("w")
+    lab.check(lambda: not lab.grants or bool(lab.removed))
+    lab.on_grant(setattr, lab.admission, "lag", 20, delay=1)
+    lab.once(lambda: lab.grants and not lab.unrevoked, lambda: lab.after(10, lab.nudge, "w"))
+    lab.run(300, **LONG_SOAK)
+    assert lab.removed_at("w-1") > lab.grants[0].ended
+    assert (len(lab.grants), lab.only_record["successor"]) == (1, "w-4")
+
+
+@both_pools
+@pytest.mark.parametrize("when", ["during the run", "between runs"])
+def test_removing_the_entry_closes_a_record(pool, when):
+    lab = Lab(pool)
+    if when == "between runs":
+        lab.replace_first(f"{pool}-4", **LONG_SOAK)
+        lab.stop_run()
+        lab.close_records()
+    else:
+        lab.on_ready(f"{pool}-4", lab.close_records, delay=30)
+    lab.run(300, until=second_permit(lab), acknowledge="true", **LONG_SOAK)
+    assert lab.permitted == [f"{pool}-1", f"{pool}-2"]
+
+
+@pytest.mark.parametrize("obstacle", ["failing check", "unavailable successor"])
+def test_closing_a_record_skips_neither_a_check_nor_the_budget(obstacle):
+    lab = Lab("w")
+    if obstacle == "failing check":
+        lab.check_fails_after_a_removal()
+    else:
+        lab.plan("w-4", ready=NEVER)
+    lab.on_removal("w-1", lab.after, 40, lab.close_records)
+    lab.run(250, **LONG_SOAK)
+    assert lab.permitted == ["w-1"]
+
+
+@both_pools
+@pytest.mark.parametrize("ready", [4, NEVER], ids=["Ready", "never Ready"])
+def test_removed_successor_continues_the_same_record(pool, ready):
+    lab, seen = Lab(pool), []
+    lab.plan(f"{pool}-4", ready=ready)
+    lab.on_removal(f"{pool}-1", lab.after, 90, faults.delete, lab, f"{pool}-4")
+    for moment in (lambda: lab.machine(f"{pool}-4"), lambda: lab.is_ready(f"{pool}-5")):
+        lab.once(moment, lambda: seen.append(permits.status(lab)["replacements"]))
+    lab.run(900, until=second_permit(lab), **SOAKING)
+    (before,), (after,) = (each.values() for each in seen)
+    assert (seen[0].keys(), before["openedAt"]) == (seen[1].keys(), after["openedAt"])
+    assert (after["departed"], after["successor"], lab.most_records) == (f"{pool}-4", f"{pool}-5", 1)
+    assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-5") - SOAK < 10
+
+
+def test_removed_replica_turns_the_record_into_a_scale_down_that_closes_on_its_checks():
+    lab, seen = Lab("w"), []
+    lab.check(lambda: not lab.removed or lab.seconds >= 200)
+    lab.on_removal("w-1", lab.scale, "w", 2)
+    lab.at(199, lambda: seen.extend(lab.records))
+    lab.run(400, until=second_permit(lab), **LONG_SOAK)
+    assert [(each.get("scaleDown"), each.get("successor")) for each in seen] == [(True, None)]
+    assert 200 + STABLE <= lab.grants[1].at < 260
+
+
+def test_control_plane_scale_down_waits_for_stable_checks_after_each_machine():
+    lab = Lab(control_planes=5)
+    lab.check(stable_seconds=60)
+    lab.scale("cp", 3)
+    lab.run().succeeded()
+    assert lab.grants[1].at >= lab.removed_at("cp-1") + 60
+    assert lab.seconds >= lab.removed_at("cp-2") + 60
+    assert lab.records == []
+
+
+def test_scale_down_that_needs_no_permit_holds_the_control_plane():
+    lab = Lab("cp")
+    lab.check(stable_seconds=100)
+    lab.at(80, lambda: lab.scale("w", 2))
+    lab.run(400, until=lambda: lab.grants)
+    assert 100 <= lab.grants[0].at - lab.removed_at("w-1") < 150
+
+
+def test_in_place_update_is_its_own_successor():
+    lab, seen = in_place(), []
+    lab.at(200, lambda: seen.extend(lab.records))
+    lab.run(900, until=second_permit(lab), **IN_PLACE, **SOAKING)
+    assert [(each["successor"], each["inPlace"]) for each in seen] == [("cp-1", True)]
+    assert (lab.permitted, lab.removed) == (["cp-1", "cp-2"], [])
+    assert lab.grants[1].at >= lab.available_at("cp-1") + SOAK
+
+
+@pytest.mark.parametrize(("pool", "replicas"), [("cp", 5), ("w", 4)])
+@pytest.mark.parametrize("when", ["during the run", "between runs"])
+def test_scale_up_opens_no_record(pool, replicas, when):
+    lab = Lab("w")
+    lab.check(lambda: lab.seconds >= 150)
+    if when == "between runs":
+        lab.run(50, **LONG_SOAK)
+        lab.stop_run()
+    lab.at(70, lambda: lab.scale(pool, replicas))
+    lab.advance(100 if when == "between runs" else 0)
+    lab.run(300, until=lambda: lab.grants, acknowledge="true", **LONG_SOAK)
+    assert (lab.permitted, lab.most_records) == (["w-1"], 1)
+
+
+def test_bootstrap_opens_no_record():
+    lab = Lab(control_planes=1, workers={"w": 0})
+    lab.scale("cp", 3)
+    lab.scale("w", 2)
+    lab.advance(2)
+    lab.run(300, **LONG_SOAK).succeeded()
+    assert lab.most_records == 0

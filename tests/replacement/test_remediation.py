@@ -1,0 +1,94 @@
+"""Rules 4 to 6 and 9 as they apply to remediation's delete, which needs no permit."""
+
+import pytest
+
+from guards.simulator import faults
+from guards.simulator.fault import hang_at_birth
+from tests.gate.harness import NEW
+from tests.replacement.lab import LONG_SOAK, Lab
+
+REMEDIATING = {
+    "maxRemediations": "2", "stuckAfter": "2m", "controlPlaneTimeout": "30m", "workersTimeout": "30m",
+    "pollInterval": "60s",
+}  # fmt: skip
+
+
+def deleted(lab: Lab, **parameters: str) -> list[str]:
+    """Run until remediation has deleted a machine, or has had time for it after its reboot."""
+    names = {}
+    lab.each_event.append(lambda: names.update({machine.uid: machine.name for machine in lab.machines()}))
+    lab.check_interval = 10
+    lab.run(900, until=lambda: lab.deletes_by_api, acknowledge="true", **REMEDIATING | parameters)
+    return [names[uid] for uid in lab.deletes_by_api]
+
+
+def hung_successor(pool: str) -> Lab:
+    lab = Lab(pool, remediator=True)
+    hang_at_birth(lab, f"{pool}-4", heals=False)
+    return lab
+
+
+@pytest.mark.parametrize("pool", ["cp", "w"])
+@pytest.mark.parametrize("wait", ["soak", "failing check"])
+def test_own_record_does_not_block_the_remediation_of_a_successor(pool, wait):
+    lab = hung_successor(pool)
+    if wait == "failing check":
+        lab.check_fails_after_a_removal()
+    assert deleted(lab, **LONG_SOAK) == [f"{pool}-4"]
+    assert lab.most_records == 1
+
+
+def served_then_failed() -> Lab:
+    """The successor w-4 was Ready, and broke down between two runs."""
+    lab = Lab("w", remediator=True)
+    lab.replace_first("w-4", **LONG_SOAK)
+    lab.stop_run()
+    faults.break_down(lab, "w-4")
+    return lab
+
+
+def test_successor_that_has_been_ready_is_not_deleted_while_a_check_fails():
+    lab = served_then_failed()
+    lab.check(lambda: False, skip_for_repair=True)
+    assert deleted(lab, **LONG_SOAK) == []
+    assert lab.urgent
+
+
+def test_successor_that_has_been_ready_is_deleted_while_the_checks_pass():
+    lab = served_then_failed()
+    lab.check()
+    assert deleted(lab, **LONG_SOAK) == ["w-4"]
+
+
+@pytest.mark.parametrize("passes", [True, False])
+def test_stuck_machine_without_a_record_is_deleted_only_while_the_checks_pass(passes):
+    lab = Lab(remediator=True)
+    lab.check(lambda: passes)
+    hang_at_birth(lab, "w-4", heals=False)
+    lab.scale("w", 4)
+    lab.advance(3)
+    assert deleted(lab) == ["w-4"] * passes
+
+
+def test_stuck_machine_is_not_deleted_while_another_replacement_is_open():
+    lab = Lab("w", workers={"w": 1}, remediator=True)
+    hang_at_birth(lab, "w-3", heals=False)
+    lab.on_ready("w-2", lab.scale, "w", 2, delay=10)
+    assert deleted(lab, **LONG_SOAK) == []
+    assert lab.reboots
+
+
+@pytest.mark.thorough
+def test_worker_is_not_deleted_while_no_successor_can_be_created():
+    lab = hung_successor("w")
+    lab.stall("cp")
+    lab.once(lambda: lab.machine("w-4"), lambda: lab.change("cp", version=NEW))
+    assert deleted(lab) == []
+
+
+@pytest.mark.thorough
+def test_suspend_withholds_the_delete():
+    lab = hung_successor("w")
+    lab.once(lambda: lab.reboots, lambda: lab.set_suspend(True))
+    assert deleted(lab) == []
+    assert lab.reboots

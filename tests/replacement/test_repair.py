@@ -1,0 +1,183 @@
+"""Rule 5: when a machine is broken, and which order, window and approval it skips."""
+
+import pytest
+
+from guards.naming import DELETE_MACHINE
+from guards.simulator import etcd_faults, faults
+from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, SOAK, SOAKING, Lab, canary
+
+both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
+
+
+def repairs(lab: Lab, **parameters) -> list[str]:
+    """Return what a run permits outside the window."""
+    lab.run(20, until=lambda: lab.grants, windows=CLOSED_WINDOW, **parameters)
+    return lab.permitted
+
+
+@both_pools
+@pytest.mark.parametrize(("seconds", "broken"), [(560, False), (605, True)])
+def test_machine_is_broken_after_ten_minutes_by_default(pool, seconds, broken):
+    lab = Lab(pool)
+    faults.not_ready(lab, f"{pool}-1")
+    lab.advance(seconds)
+    assert repairs(lab, repairAfter=None) == [f"{pool}-1"] * broken
+
+
+def test_worker_that_is_not_ready_goes_out_of_turn_at_repair_after():
+    lab = Lab("w")
+    faults.not_ready(lab, "w-3")
+    failed = lab.seconds
+    lab.run(250, until=lambda: lab.grants)
+    assert lab.permitted == ["w-3"]
+    assert REPAIR <= lab.grants[0].at - failed <= REPAIR + 31
+
+
+def test_reboot_is_no_repair():
+    lab = Lab("w")
+    faults.not_ready(lab, "w-3")
+    lab.after(REPAIR - 20, faults.recover, lab, "w-3")
+    lab.run(250, until=lambda: lab.grants)
+    assert lab.permitted == ["w-1"]
+
+
+@pytest.mark.parametrize("earlier", ["outage", "pressure"])
+def test_repair_after_counts_from_the_last_time_that_the_node_was_ready(earlier):
+    lab = Lab("w")
+    if earlier == "outage":
+        lab.break_node("w-3")
+        faults.recover(lab, "w-3")
+    else:
+        faults.pressure(lab, "w-3")
+        lab.advance(2 * REPAIR)
+    faults.not_ready(lab, "w-3")
+    lab.advance(30)
+    assert repairs(lab) == []
+
+
+@pytest.mark.parametrize("annotated", [False, True])
+def test_powered_off_worker_is_repaired_only_if_the_controller_would_choose_it(annotated):
+    lab = Lab("w")
+    faults.power_loss(lab, "w-3")
+    if annotated:
+        faults.annotate(lab, "w-3", DELETE_MACHINE)
+    lab.advance(2 * REPAIR)
+    assert repairs(lab) == ["w-3"] * annotated
+
+
+def test_up_to_date_machine_is_not_repaired():
+    lab = Lab("a", workers={"a": 1, "b": 1})
+    lab.break_node("b-1")
+    assert repairs(lab) == []
+
+
+@both_pools
+@pytest.mark.parametrize("seconds", [200, 1200], ids=["conditions are kept", "conditions are Unknown"])
+@pytest.mark.parametrize("node", ["Ready", "NotReady"])
+def test_workload_api_outage_makes_no_machine_broken(pool, seconds, node):
+    lab = Lab(pool, workers={"w": 1})
+    faults.annotate(lab, f"{pool}-1", DELETE_MACHINE)
+    if node == "NotReady":
+        faults.not_ready(lab, f"{pool}-1")
+    faults.cut_workload(lab)
+    lab.advance(seconds)
+    lab.run(60)
+    assert lab.grants == []
+
+
+def test_machine_that_is_reported_late_after_a_workload_api_outage_is_not_broken():
+    lab = Lab("w")
+    faults.annotate(lab, "w-3", DELETE_MACHINE)
+    faults.cut_workload(lab)
+    lab.advance(1200)
+    lab.machine("w-3").lag_until = lab.seconds + 600
+    faults.restore_workload(lab)
+    lab.advance(2 * REPAIR)
+    assert repairs(lab) == []
+
+
+def test_broken_worker_goes_before_the_control_plane():
+    lab = Lab("cp", "w")
+    lab.break_node("w-3")
+    lab.run(100, until=lambda: "w-3" in lab.removed)
+    assert lab.granted_at("w-3") < lab.granted_at("cp-2")
+
+
+def test_broken_worker_goes_before_an_earlier_deployment():
+    lab = Lab("a", "b", workers={"a": 1, "b": 2})
+    lab.break_node("b-2")
+    lab.run(100, until=lambda: lab.removed)
+    assert lab.permitted == ["b-2"]
+
+
+@pytest.mark.parametrize(
+    ("pool", "hold"),
+    [("cp", {"windows": CLOSED_WINDOW}), ("w", {"windows": CLOSED_WINDOW}), ("w", APPROVAL)],
+    ids=["cp-window", "w-window", "w-approval"],
+)
+def test_only_the_broken_machine_skips_window_and_approval(pool, hold):
+    lab = Lab(pool)
+    lab.break_node(f"{pool}-1")
+    run = lab.run(300, **hold)
+    assert lab.permitted == lab.removed == [f"{pool}-1"]
+    assert run.suspension is not None
+
+
+def test_broken_control_plane_machine_skips_the_approval_after_the_first_machine():
+    lab = Lab("cp")
+    run = lab.run(**canary(afterFirstMachine=True))
+    assert run.suspension.rule == "approval"
+    lab.stop_run()
+    lab.break_node("cp-2")
+    lab.rerun(100, until=lambda: len(lab.grants) > 1, **canary(afterFirstMachine=True))
+    assert lab.permitted == ["cp-1", "cp-2"]
+
+
+@pytest.mark.parametrize(("first", "broken"), [("w", "w-3"), ("cp", "cp-2"), ("cp", "w-3")])
+def test_broken_machine_waits_for_another_open_replacement(first, broken):
+    lab = Lab(*{first, broken.split("-")[0]})
+    lab.on_ready(f"{first}-4", faults.not_ready, lab, broken, delay=2)
+    lab.run(400, until=lambda: broken in lab.permitted, **SOAKING)
+    assert 0 <= lab.granted_at(broken) - lab.available_at(f"{first}-4") - SOAK < 10
+
+
+@pytest.mark.parametrize("hold", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
+def test_broken_machine_skips_nothing_while_another_replacement_is_open_under_a_budget_of_two(hold):
+    lab = Lab("w")
+    lab.replace_first("w-4", **LONG_SOAK)
+    lab.stop_run()
+    lab.break_node("w-3")
+    settings = canary(soak="10h", beforeWorkers=hold is APPROVAL)
+    lab.rerun(100, maxConcurrentUnavailable="2", **hold | settings)
+    assert lab.permitted == ["w-1"]
+
+
+@pytest.mark.parametrize(("fault", "permitted"), [(faults.not_ready, ["cp-1"]), (faults.pressure, [])])
+def test_worker_record_does_not_hold_a_broken_control_plane_machine(fault, permitted):
+    lab = Lab("w")
+    lab.replace_first("w-4", **LONG_SOAK)
+    lab.stop_run()
+    lab.commit("cp")
+    fault(lab, "cp-1")
+    lab.advance(2 * REPAIR)
+    lab.rerun(100, **LONG_SOAK)
+    assert lab.permitted == ["w-1", *permitted]
+
+
+@pytest.mark.parametrize("fault", [faults.not_ready, faults.pressure, etcd_faults.stop_etcd])
+def test_broken_control_plane_machine_obeys_the_quorum_rules(fault):
+    lab = Lab("cp", control_planes=5)
+    fault(lab, "cp-3")
+    lab.break_node("cp-1")
+    lab.run(100, maxConcurrentUnavailable="2")
+    assert lab.grants == []
+
+
+def test_repair_permit_is_revoked_when_the_node_recovers():
+    lab = Lab("cp")
+    lab.stall("cp")
+    lab.break_node("cp-1")
+    lab.on_grant(faults.recover, lab, "cp-1", delay=10)
+    lab.run(100, windows=CLOSED_WINDOW)
+    assert (lab.permitted, lab.unrevoked) == (["cp-1"], [])
+    assert lab.grants[0].ended < lab.grants[0].at + 15

@@ -1,0 +1,137 @@
+"""Rule 5: a broken machine skips a failing check only under all three conditions of `skipForRepair`."""
+
+import pytest
+
+from guards.naming import DELETE_MACHINE
+from guards.simulator import faults
+from tests.replacement.lab import REPAIR, STABLE, Lab
+
+both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
+FAILURE = 150
+"""The second at which the Node fails."""
+
+
+def failing_machine(pool: str, check_fails_at: float = FAILURE + 10, **fields) -> Lab:
+    """Machine 1 of the pool fails under a watching run. Until then a second check holds the rollout."""
+    lab = Lab(pool, workers={"w": 2, "x": 1})
+    lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
+    lab.check(lambda: lab.seconds < check_fails_at, **{"skip_for_repair": True} | fields)
+    lab.at(FAILURE, lambda: faults.not_ready(lab, f"{pool}-1"))
+    return lab
+
+
+def assert_held_and_paged(lab: Lab, name: str, **parameters: str) -> None:
+    run = lab.run(FAILURE + REPAIR + 70, **parameters)
+    assert (lab.grants, run.exit, lab.alerting) == ([], None, True)
+    assert any(name in message.text and "gate open" in message.text for message in lab.urgent)
+
+
+@both_pools
+def test_broken_machine_skips_a_check_that_passed_until_it_failed(pool):
+    lab = failing_machine(pool)
+    lab.run(FAILURE + REPAIR + 120)
+    assert lab.permitted == lab.removed == [f"{pool}-1"]
+    assert lab.grants[0].at >= FAILURE + REPAIR
+
+
+@both_pools
+def test_check_without_skip_for_repair_holds_a_broken_machine(pool):
+    assert_held_and_paged(failing_machine(pool, skip_for_repair=False), f"{pool}-1")
+
+
+@both_pools
+def test_check_that_failed_before_the_machine_holds_it(pool):
+    assert_held_and_paged(failing_machine(pool, check_fails_at=FAILURE - 90), f"{pool}-1")
+
+
+def test_check_that_noticed_a_power_loss_before_kubernetes_did_is_skipped():
+    lab = Lab("w")
+    lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
+    lab.check(lambda: lab.seconds < FAILURE, skip_for_repair=True)
+    faults.annotate(lab, "w-1", DELETE_MACHINE)
+    lab.at(FAILURE, lambda: faults.power_loss(lab, "w-1"))
+    lab.run(FAILURE + REPAIR + 100, until=lambda: lab.grants, pollInterval="10s", workersTimeout="20m")
+    assert lab.permitted == ["w-1"]
+
+
+@pytest.mark.xfail(strict=True, reason="a check that failed 25 s before the kubelet reported NotReady is skipped")
+def test_check_that_failed_shortly_before_the_machine_holds_it():
+    """The run has polled twice in between."""
+    assert_held_and_paged(failing_machine("w", check_fails_at=FAILURE - 25), "w-1", pollInterval="10s")
+
+
+def test_check_that_never_passed_holds_a_broken_machine():
+    assert_held_and_paged(failing_machine("w", check_fails_at=0), "w-1")
+
+
+def test_pass_before_an_earlier_outage_of_the_machine_is_no_evidence():
+    lab = Lab("w")
+    lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
+    lab.check(lambda: lab.seconds < 50, skip_for_repair=True)
+    lab.at(45, lambda: faults.not_ready(lab, "w-1"))
+    lab.at(80, lambda: faults.recover(lab, "w-1"))
+    lab.at(FAILURE, lambda: faults.not_ready(lab, "w-1"))
+    assert_held_and_paged(lab, "w-1")
+
+
+@both_pools
+def test_check_that_no_run_saw_before_the_failure_holds_a_broken_machine(pool):
+    lab = Lab(pool)
+    lab.check(lambda: False, skip_for_repair=True)
+    lab.break_node(f"{pool}-1")
+    lab.run(100)
+    assert (lab.grants, bool(lab.urgent)) == ([], True)
+
+
+def test_pass_that_a_run_saw_long_before_the_failure_is_no_evidence():
+    lab = Lab("w")
+    lab.check(lambda: lab.seconds >= 1000, name="freeze")
+    lab.check(lambda: lab.seconds < 1000, skip_for_repair=True)
+    lab.run(100)
+    lab.stop_run()
+    lab.advance(3600)
+    lab.break_node("w-1")
+    lab.rerun(100)
+    assert (lab.grants, bool(lab.urgent)) == ([], True)
+
+
+@pytest.mark.parametrize(("pool", "other", "budget"), [("cp", "w-2", "1"), ("w", "cp-2", "1"), ("w", "x-1", "2")])
+def test_another_unavailable_machine_keeps_a_broken_machine_from_skipping_the_check(pool, other, budget):
+    lab = failing_machine(pool)
+    lab.at(FAILURE + 60, lambda: faults.pressure(lab, other))
+    lab.run(FAILURE + REPAIR + 70, maxConcurrentUnavailable=budget)
+    assert (lab.grants, bool(lab.urgent)) == ([], True)
+
+
+def test_missing_replica_keeps_a_broken_machine_from_skipping_the_check():
+    lab = failing_machine("cp")
+    lab.plan("w-3", provision=1000)
+    lab.at(FAILURE + 60, lambda: lab.scale("w", 3))
+    lab.run(FAILURE + REPAIR + 70)
+    assert lab.grants == []
+
+
+def test_every_failing_check_must_allow_the_skip():
+    lab = failing_machine("w")
+    lab.check(lambda: lab.seconds < FAILURE + 10, name="database")
+    assert_held_and_paged(lab, "w-1")
+
+
+@both_pools
+def test_broken_machine_goes_once_the_check_passes(pool):
+    lab = Lab(pool)
+    lab.break_node(f"{pool}-1")
+    passes_from = lab.seconds + 60
+    lab.check(lambda: lab.seconds >= passes_from)
+    lab.run(200, until=lambda: lab.grants)
+    assert lab.permitted == [f"{pool}-1"]
+    assert lab.grants[0].at >= passes_from + STABLE
+
+
+def test_broken_control_plane_machine_beside_a_worker_record_still_obeys_the_check():
+    lab = Lab("w")
+    lab.check_fails_after_a_removal(skip_for_repair=True)
+    lab.on_ready("w-4", lab.commit, "cp", delay=40)
+    lab.on_ready("w-4", faults.not_ready, lab, "cp-1", delay=80)
+    lab.run(400)
+    assert (lab.permitted, bool(lab.urgent)) == (["w-1"], True)

@@ -1,0 +1,196 @@
+"""Rule 4: an outdated successor that has never been Ready may go although checks fail. No other machine may."""
+
+import pytest
+
+from guards.naming import DELETE_MACHINE
+from guards.simulator import etcd_faults, faults
+from guards.simulator.timing import NEVER
+from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, IN_PLACE, LONG_SOAK, REPAIR, Lab, in_place
+
+both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
+
+
+def bad_commit(pool: str, stage: str = "ready") -> Lab:
+    """The first successor will never pass this stage of its start, and the check fails once a machine has gone."""
+    lab = Lab(pool)
+    lab.plan(f"{pool}-4", **{stage: NEVER})
+    lab.check_fails_after_a_removal()
+    return lab
+
+
+def stuck(pool: str, stage: str = "ready") -> Lab:
+    """The same after a run that saw the successor get stuck."""
+    lab = bad_commit(pool, stage)
+    lab.run(120)
+    lab.stop_run()
+    assert lab.only_record["successor"] == f"{pool}-4"
+    return lab
+
+
+def revert_and_run(lab: Lab, pool: str, seconds: float = 100, **parameters):
+    lab.revert(pool)
+    lab.advance(3)
+    return lab.rerun(seconds, **parameters)
+
+
+@pytest.mark.parametrize(("pool", "stage"), [("cp", "ready"), ("w", "ready"), ("w", "boot"), ("w", "provision")])
+def test_revert_during_the_run_removes_a_never_ready_successor(pool, stage):
+    lab = bad_commit(pool, stage)
+    lab.on_removal(f"{pool}-1", lab.after, 40, lab.revert, pool)
+    lab.run(250, until=lambda: len(lab.removed) > 1, repairAfter="1h")
+    assert lab.permitted == lab.removed == [f"{pool}-1", f"{pool}-4"]
+
+
+@both_pools
+def test_revert_between_runs_restores_the_cluster_in_one_record(pool):
+    lab = stuck(pool)
+    lab.check(lambda: lab.converged)
+    revert_and_run(lab, pool, 600, repairAfter="1h").succeeded()
+    assert (lab.removed, lab.most_records, lab.records) == ([f"{pool}-1", f"{pool}-4"], 1, [])
+
+
+@pytest.mark.parametrize(
+    ("pool", "hold"),
+    [("cp", {"windows": CLOSED_WINDOW}), ("w", {"windows": CLOSED_WINDOW}), ("w", APPROVAL), ("w", LONG_SOAK)],
+    ids=["cp-window", "w-window", "w-approval", "w-soak"],
+)
+def test_never_ready_successor_skips_window_approval_and_its_own_soak(pool, hold):
+    lab = stuck(pool)
+    revert_and_run(lab, pool, until=lambda: len(lab.removed) > 1, repairAfter="1h", **hold)
+    assert lab.removed == [f"{pool}-1", f"{pool}-4"]
+
+
+@both_pools
+def test_corrected_commit_removes_only_the_never_ready_successor(pool):
+    lab = stuck(pool)
+    lab.commit(pool)
+    if pool == "cp":
+        faults.annotate(lab, "cp-4", DELETE_MACHINE)
+    lab.advance(3)
+    lab.rerun(200)
+    assert (lab.permitted, lab.only_record["successor"]) == ([f"{pool}-1", f"{pool}-4"], f"{pool}-5")
+
+
+@both_pools
+def test_never_ready_successor_stays_while_it_is_up_to_date(pool):
+    lab = bad_commit(pool)
+    lab.run(300)
+    assert lab.permitted == [f"{pool}-1"]
+
+
+def test_never_ready_successor_stays_while_another_etcd_member_is_down():
+    lab = stuck("cp")
+    etcd_faults.stop_etcd(lab, "cp-3")
+    revert_and_run(lab, "cp")
+    assert lab.permitted == ["cp-1"]
+
+
+def test_permit_for_a_never_ready_successor_is_revoked_when_it_becomes_ready():
+    lab = stuck("cp")
+    lab.stall("cp")
+    lab.once(lambda: len(lab.grants) > 1, lambda: lab.after(10, faults.recover, lab, "cp-4"))
+    revert_and_run(lab, "cp")
+    assert (lab.permitted, lab.unrevoked) == (["cp-1", "cp-4"], [])
+    assert lab.grants[1].ended < lab.grants[1].at + 15
+
+
+@both_pools
+@pytest.mark.parametrize("fails_later", [False, True], ids=["still Ready", "NotReady again"])
+def test_successor_that_has_been_ready_waits_for_the_check(pool, fails_later):
+    lab = Lab(pool)
+    lab.check_fails_after_a_removal(skip_for_repair=True)
+    if fails_later:
+        lab.on_ready(f"{pool}-4", faults.not_ready, lab, f"{pool}-4", delay=3)
+    lab.on_ready(f"{pool}-4", lab.lose_pod, delay=20)
+    lab.run()
+    lab.stop_run()
+    revert_and_run(lab, pool, REPAIR + 60)
+    assert lab.permitted == [f"{pool}-1"]
+
+
+@both_pools
+@pytest.mark.parametrize("seen", ["NotReady", "without a Node", "not at all"])
+def test_successor_that_was_ready_while_no_run_watched_waits_for_the_check(pool, seen):
+    lab, name = Lab(pool), f"{pool}-4"
+    lab.check_fails_after_a_removal()
+    lab.plan(name, boot=40, ready=60)
+    moments = {
+        "NotReady": lambda: (machine := lab.machine(name)) and machine.node,
+        "without a Node": lambda: lab.machine(name),
+        "not at all": lambda: lab.removed,
+    }
+    lab.run(until=moments[seen])
+    lab.stop_run()
+    lab.advance(200)
+    assert lab.is_ready(name)
+    faults.not_ready(lab, name)
+    revert_and_run(lab, pool, REPAIR + 60)
+    assert lab.permitted == [f"{pool}-1"]
+
+
+@pytest.mark.xfail(strict=True, reason="an outage that the run has seen leaves the successor recorded as never Ready")
+def test_successor_that_was_ready_during_a_workload_api_outage_waits_for_the_check():
+    """Cluster API keeps the last Node conditions for five minutes, so they show no transition."""
+    lab = bad_commit("w")
+    lab.at(100, lambda: faults.cut_workload(lab))
+    lab.at(110, lambda: faults.recover(lab, "w-4"))
+    lab.at(280, lambda: faults.not_ready(lab, "w-4"))
+    lab.at(290, lambda: faults.restore_workload(lab))
+    lab.run(320, workersTimeout="20m")
+    lab.stop_run()
+    revert_and_run(lab, "w")
+    assert lab.permitted == ["w-1"]
+
+
+@both_pools
+def test_successor_whose_node_was_ready_under_pressure_waits_for_the_check(pool):
+    """The Machine has never been Ready, but its Node has served."""
+    lab, name = Lab(pool), f"{pool}-4"
+    lab.check_fails_after_a_removal()
+    lab.once(lambda: (machine := lab.machine(name)) and machine.node, lambda: faults.pressure(lab, name))
+    lab.run(120)
+    lab.stop_run()
+    assert (lab.machine(name).serving, lab.is_ready(name)) == (True, False)
+    revert_and_run(lab, pool)
+    assert lab.permitted == [f"{pool}-1"]
+
+
+@both_pools
+def test_successor_without_a_record_waits_for_the_check(pool):
+    lab = stuck(pool)
+    lab.drop_status()
+    revert_and_run(lab, pool)
+    assert lab.permitted == [f"{pool}-1"]
+
+
+def test_never_ready_machine_of_a_scale_up_waits_for_the_check():
+    lab = Lab()
+    lab.check(lambda: False)
+    lab.plan("w-4", ready=NEVER)
+    lab.scale("w", 4)
+    lab.run(60)
+    lab.commit("w")
+    lab.rerun(REPAIR + 60)
+    assert lab.grants == []
+
+
+def test_machine_updated_in_place_waits_for_the_check_although_it_never_came_back():
+    lab = in_place()
+    lab.broken.add("cp-1")
+    lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 5)
+    lab.run(150, **IN_PLACE)
+    lab.stop_run()
+    assert (lab.only_record["inPlace"], lab.is_ready("cp-1")) == (True, False)
+    revert_and_run(lab, "cp", REPAIR + 100, **IN_PLACE)
+    assert len(lab.grants) == 1
+
+
+@pytest.mark.thorough
+@both_pools
+def test_own_record_does_not_hold_an_outdated_successor_that_is_broken(pool):
+    lab = Lab(pool)
+    lab.replace_first(f"{pool}-4", **LONG_SOAK)
+    lab.stop_run()
+    lab.break_node(f"{pool}-4")
+    revert_and_run(lab, pool, **LONG_SOAK)
+    assert (lab.removed, lab.most_records) == ([f"{pool}-1", f"{pool}-4"], 1)

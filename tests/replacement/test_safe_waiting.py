@@ -1,0 +1,151 @@
+"""Rule 8: behind a closed gate a harmless obstacle holds only what it must, and ends no run."""
+
+import pytest
+
+from guards.simulator import faults
+from tests.replacement.lab import APPROVAL, HOUR, LONG_SOAK, Lab
+
+
+def blip(lab: Lab, start: float, *names: str) -> float:
+    """These Nodes are NotReady for 45 s. Return the second of their recovery."""
+    for name in names:
+        lab.at(start, lambda name=name: faults.not_ready(lab, name))
+        lab.at(start + 45, lambda name=name: faults.recover(lab, name))
+    return start + 45
+
+
+@pytest.mark.parametrize(
+    ("pool", "names"),
+    [("w", ["cp-2"]), ("w", ["w-2"]), ("w", ["x-1"]), ("w", ["w-2", "x-1"]), ("cp", ["cp-2"])],
+    ids=lambda value: value if isinstance(value, str) else "+".join(value),
+)
+def test_short_outage_when_the_window_opens_delays_the_first_permit(pool, names):
+    lab = Lab(pool, workers={"w": 2, "x": 1})
+    recovered = blip(lab, 2 * HOUR - 5, *names)
+    run = lab.run(3 * HOUR, until=lambda: lab.grants, windows="mon 02:00 6h")
+    assert (run.exit, lab.permitted, lab.urgent) == (None, [f"{pool}-1"], [])
+    assert lab.grants[0].at >= recovered
+
+
+@pytest.mark.parametrize("name", ["cp-2", "x-1"])
+def test_short_outage_at_an_approval_does_not_end_the_run(name):
+    lab = Lab("w", workers={"w": 1, "x": 1})
+    run = lab.run(**APPROVAL)
+    recovered = blip(lab, lab.seconds + 600, name)
+    lab.advance(605)
+    run.resume().succeeded()
+    assert (lab.grants[0].at >= recovered, len(run.suspensions)) == (True, 1)
+
+
+@pytest.mark.parametrize("budget_scope", ["scope", "cluster"])
+def test_short_outage_of_a_worker_holds_the_control_plane_only_under_a_shared_budget(budget_scope):
+    lab = Lab("cp")
+    recovered = blip(lab, 2 * HOUR - 5, "w-2")
+    lab.run(3 * HOUR, until=lambda: lab.grants, windows="mon 02:00 6h", budgetScope=budget_scope)
+    assert (lab.grants[0].at >= recovered) is (budget_scope == "cluster")
+
+
+def test_lasting_outage_at_a_resume_is_reported():
+    lab = Lab("w")
+    run = lab.run(**APPROVAL)
+    faults.not_ready(lab, "cp-2")
+    run.resume(HOUR)
+    assert (lab.grants, bool(lab.urgent)) == ([], True)
+
+
+def corrected_strategy(lab: Lab) -> None:
+    lab.change("w", config="w-2", max_surge=1, max_unavailable=0)
+    lab.advance(HOUR)
+    lab.change("w", max_surge=0, max_unavailable=1)
+
+
+def corrected_replicas(lab: Lab) -> None:
+    lab.change("w", config="w-2", replicas=3)
+    lab.advance(HOUR)
+    lab.change("w", replicas=2)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("history", [corrected_strategy, corrected_replicas])
+@pytest.mark.parametrize("check", [False, True], ids=["no check", "check"])
+def test_surplus_machine_without_a_host_does_not_end_the_run(history, check):
+    lab = Lab(workers={"w": 2})
+    history(lab)
+    lab.advance(30)
+    assert [machine.serving for machine in lab.machines(lab.pool("w"))] == [True, True, False]
+    if check:
+        lab.check()
+    lab.run().succeeded()
+    assert lab.judge.peak == 1
+
+
+def test_machine_that_takes_over_the_host_is_the_successor_and_soaks():
+    lab = Lab(workers={"w": 2})
+    corrected_strategy(lab)
+    lab.run(250, **LONG_SOAK)
+    assert (lab.permitted, lab.only_record["successor"]) == (["w-1"], "w-3")
+
+
+def test_surplus_machine_without_a_host_does_not_hold_the_control_plane():
+    lab = Lab(workers={"w": 2})
+    corrected_strategy(lab)
+    lab.commit("cp")
+    lab.run(100, until=lambda: lab.grants, budgetScope="cluster")
+    assert lab.permitted == ["cp-1"]
+
+
+@pytest.mark.parametrize("paused", [False, True])
+@pytest.mark.parametrize("manual", ["a", "b"])
+def test_on_delete_pool_is_left_alone(manual, paused):
+    lab, (rolling,) = Lab(workers={"a": 1, "b": 1}), {"a", "b"} - {manual}
+    lab.change(manual, strategy="OnDelete")
+    lab.commit("a", "b")
+    lab.advance(10)
+    if paused:
+        faults.pause(lab, "MachineDeployment", manual)
+    run = lab.run()
+    assert (run.exit, lab.permitted, lab.removed) == (0, [f"{rolling}-1"], [f"{rolling}-1"])
+
+
+def test_manual_replacement_in_an_on_delete_pool_holds_the_others():
+    lab = Lab(workers={"a": 1, "b": 1})
+    lab.change("a", strategy="OnDelete")
+    lab.commit("b")
+    lab.check(lambda: bool(lab.removed))
+    lab.at(60, lambda: faults.delete(lab, "a-1"))
+    lab.run(250, **LONG_SOAK)
+    assert (lab.grants, lab.only_record["successor"]) == ([], "a-2")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("surging", ["a", "b"])
+def test_pool_that_surges_is_held_while_the_others_roll_and_then_ends_the_run(surging):
+    lab, (rolling,) = Lab(workers={"a": 1, "b": 1}), {"a", "b"} - {surging}
+    lab.change(surging, max_surge=1, max_unavailable=0)
+    lab.commit("cp", "a", "b")
+    lab.advance(10)
+    lab.run().refused("max-surge")
+    assert lab.permitted == lab.removed == ["cp-1", "cp-2", "cp-3", f"{rolling}-1"]
+    assert lab.is_ready(f"{rolling}-2")
+
+
+def test_up_to_date_pool_with_another_strategy_holds_nothing():
+    lab = Lab("b", workers={"a": 1, "b": 1})
+    lab.change("a", max_surge=1, max_unavailable=0)
+    lab.run().succeeded()
+
+
+def test_two_deletions_still_fail_a_run_in_progress():
+    lab = Lab("cp")
+    for name in ("w-1", "w-2"):
+        lab.on_removal("cp-1", faults.delete, lab, name)
+    lab.run().refused("G1")
+
+
+@pytest.mark.parametrize("pool", ["cp", "w"])
+def test_second_unavailable_machine_still_fails_a_run_in_progress(pool):
+    lab = Lab(pool)
+    lab.plan(f"{pool}-4", ready=200)
+    lab.on_removal(f"{pool}-1", lab.after, 30, faults.not_ready, lab, f"{pool}-3")
+    lab.run().refused("G2")
+    assert lab.permitted == [f"{pool}-1"]

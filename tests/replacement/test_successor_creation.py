@@ -1,0 +1,156 @@
+"""Rule 6: no machine goes if its successor cannot be created, and the cycle with the control plane is reported."""
+
+import pytest
+
+from guards.simulator import faults
+from guards.simulator.deployments import sets_of
+from guards.simulator.timing import NEVER
+from tests.gate.harness import NEW
+from tests.replacement.lab import LONG_SOAK, REPAIR, SOAKING, Lab
+
+TOO_NEW = "v1.36.0"
+
+
+def upgrade_pending(lab: Lab) -> None:
+    """Cluster API creates no worker until the control plane, which does not move, has its new version."""
+    lab.stall("cp")
+    lab.change("cp", version=NEW)
+
+
+def paused_machine_set(lab: Lab) -> None:
+    faults.pause(lab, "MachineSet", sets_of(lab, lab.pool("w"))[-1].name)
+
+
+OBSTACLES = {
+    "control-plane upgrade": upgrade_pending,
+    "version skew": lambda lab: lab.change("w", version=TOO_NEW),
+    "paused MachineSet": paused_machine_set,
+}
+
+
+def worker_permits(lab: Lab) -> list[str]:
+    return [name for name in lab.permitted if name.startswith("w-")]
+
+
+@pytest.mark.parametrize("obstacle", OBSTACLES)
+@pytest.mark.parametrize("fault", [None, faults.pressure, faults.not_ready], ids=["healthy", "pressure", "broken"])
+def test_worker_stays_if_its_successor_cannot_be_created(fault, obstacle):
+    lab = Lab("w")
+    OBSTACLES[obstacle](lab)
+    if fault:
+        fault(lab, "w-3")
+    lab.advance(2 * REPAIR)
+    lab.run(70, budgetScope="cluster" if fault is faults.pressure else "scope")
+    assert worker_permits(lab) == []
+
+
+def test_never_ready_successor_stays_if_its_own_successor_cannot_be_created():
+    lab = Lab("w")
+    lab.plan("w-4", ready=NEVER)
+    lab.run(100)
+    lab.stop_run()
+    lab.revert("w")
+    upgrade_pending(lab)
+    lab.advance(2 * REPAIR)
+    lab.rerun(70)
+    assert worker_permits(lab) == ["w-1"]
+
+
+@pytest.mark.thorough
+def test_broken_worker_goes_once_the_control_plane_has_its_version():
+    lab = Lab(workers={"w": 2})
+    for pool in ("cp", "w"):
+        lab.change(pool, version=NEW)
+    lab.break_node("w-2")
+    lab.run().succeeded()
+    assert lab.removed == ["cp-1", "cp-2", "cp-3", "w-2", "w-1"]
+
+
+def test_broken_surplus_worker_needs_no_successor():
+    lab = Lab("w", workers={"w": 2})
+    lab.replace_first("w-3", **LONG_SOAK)
+    lab.stop_run()
+    lab.close_records()
+    lab.scale("w", 1)
+    upgrade_pending(lab)
+    lab.break_node("w-2")
+    lab.rerun(100, until=lambda: "w-2" in lab.removed)
+    assert worker_permits(lab) == ["w-1", "w-2"]
+
+
+@pytest.mark.thorough
+def test_short_outage_during_an_upgrade_of_both_pools_leads_to_no_cycle():
+    lab = Lab(workers={"w": 2})
+    lab.check(lambda: sum(machine.serving for machine in lab.machines()) == 5)
+    for pool in ("w", "cp"):
+        lab.change(pool, version=NEW)
+    lab.after(10, faults.not_ready, lab, "w-2")
+    lab.after(130, faults.recover, lab, "w-2")
+    lab.run(repairAfter=None).succeeded()
+    assert (lab.removed, lab.urgent) == (["cp-1", "cp-2", "cp-3", "w-1", "w-2"], [])
+
+
+def waiting_slot() -> Lab:
+    """A version for the control plane is committed while w-1 drains, so its successor cannot be created."""
+    lab = Lab("w", workers={"w": 2})
+    lab.on_removal("w-1", lab.change, "cp", version=NEW)
+    return lab
+
+
+def cycle() -> Lab:
+    """The same, with a check that needs both workers."""
+    lab = waiting_slot()
+    lab.check(lambda: sum(machine.serving for machine in lab.machines(lab.pool("w"))) == 2)
+    return lab
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("wait", ["none", "soak", "passing check"])
+def test_waiting_worker_slot_does_not_hold_the_control_plane(wait):
+    lab = waiting_slot()
+    if wait == "passing check":
+        lab.check()
+    lab.run(until=lambda: "w-2" in lab.removed, **SOAKING if wait == "soak" else {})
+    assert (lab.removed, lab.urgent) == (["w-1", "cp-1", "cp-2", "cp-3", "w-2"], [])
+
+
+def test_control_plane_records_still_hold_beside_a_waiting_worker_slot():
+    lab = waiting_slot()
+    lab.run(250, **LONG_SOAK)
+    assert lab.permitted == ["w-1", "cp-1"]
+
+
+@pytest.mark.parametrize("check_pool", ["", "workers/w"])
+def test_cycle_is_reported_at_once_with_both_ways_out_and_the_run_keeps_waiting(check_pool):
+    lab = cycle()
+    lab.check(*lab.checks.values(), pool=check_pool)
+    run = lab.run(700)
+    assert (run.exit, lab.permitted, lab.alerting) == (None, ["w-1"], True)
+    page = lab.urgent[0]
+    assert page.at < lab.removed_at("w-1") + 70
+    assert [part in page.text.lower() for part in ("[cycle]", "revert", "gate open", "--machine cp-1")] == [True] * 4
+
+
+@pytest.mark.thorough
+def test_revert_ends_the_cycle():
+    lab = cycle()
+    lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.change, "cp", version="v1.35.0"))
+    lab.run().succeeded()
+    assert (lab.removed, lab.alerting) == (["w-1", "w-2"], False)
+
+
+@pytest.mark.thorough
+def test_overrides_end_the_cycle():
+    lab = cycle()
+    lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.override, "cp-1"))
+    lab.on_ready("cp-4", lab.override, "cp-2", delay=40)
+    lab.on_ready("cp-5", lab.override, "cp-3", delay=40)
+    lab.run().succeeded()
+    assert lab.permitted == ["w-1", "w-2"]
+
+
+def test_cycle_under_a_shared_budget_is_reported_with_an_override():
+    lab = waiting_slot()
+    run = lab.run(250, budgetScope="cluster")
+    assert lab.permitted == ["w-1"]
+    assert any("[cycle]" in message.text and "--machine cp-1" in message.text for message in lab.urgent), run.sentence

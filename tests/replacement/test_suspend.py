@@ -1,0 +1,82 @@
+"""Rule 9: Argo's Suspend withholds and revokes permits, and the Resume that lifts it approves nothing."""
+
+import pytest
+
+from tests.replacement.lab import APPROVAL, HOUR, Lab, canary
+
+both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
+
+
+@both_pools
+def test_suspend_withholds_the_next_permit_until_it_is_lifted(pool):
+    """The suspension outlasts the harness's timeouts."""
+    lab = Lab(pool)
+    lab.on_removal(f"{pool}-1", lab.set_suspend, True)
+    lab.at(500, lambda: lab.set_suspend(False))
+    lab.run(700, until=lambda: len(lab.grants) > 1)
+    assert 500 <= lab.grants[1].at < 540
+
+
+@both_pools
+def test_suspend_revokes_an_unused_permit(pool):
+    lab = Lab(pool)
+    lab.stall(pool)
+    lab.on_grant(lab.set_suspend, True, delay=10)
+    lab.run(200)
+    assert (len(lab.grants), lab.unrevoked, lab.records) == (1, [], [])
+    assert lab.grants[0].ended <= lab.grants[0].at + 10 + 31
+
+
+@both_pools
+def test_suspend_just_before_a_grant_is_noticed(pool):
+    lab = Lab(pool)
+    lab.on_ready(f"{pool}-4", lab.set_suspend, True, delay=3.5)
+    lab.run(150, pollInterval="5m")
+    assert len(lab.grants) == 1
+
+
+@pytest.mark.parametrize("removal", ["repair", "free"])
+def test_suspend_withholds_repairs_and_free_removals(removal):
+    lab = Lab()
+    if removal == "repair":
+        lab.break_node("w-3")
+    else:
+        lab.change("w", replicas=4)
+        lab.advance(60)
+    lab.commit("w")
+    lab.advance(3)
+    lab.workflow_spec = {"suspend": True}
+    lab.run(100)
+    assert lab.grants == []
+
+
+def test_forgotten_suspend_notifies_and_sets_the_alert():
+    lab = Lab("w")
+    lab.on_removal("w-1", lab.set_suspend, True)
+    run = lab.run(HOUR + 60, scope="workers", pollInterval="10m")
+    assert (run.exit, lab.alerting) == (None, True)
+    assert any("suspend" in message.text.lower() for message in lab.messages)
+
+
+@pytest.mark.thorough
+def test_resume_after_a_suspend_during_the_first_machine_approves_nothing():
+    lab = Lab("w")
+    lab.on_removal("w-1", lab.set_suspend, True)
+    lab.at(300, lambda: lab.set_suspend(False))
+    run = lab.run(**canary(afterFirstMachine=True))
+    if lab.workflow_spec:  # the run has asked already, so the same Resume completes its Suspend node
+        lab.set_suspend(False)
+        run.resume(200)
+    assert (lab.permitted, run.suspension.rule) == (["w-1"], "approval")
+    run.resume().succeeded()
+
+
+@pytest.mark.xfail(strict=True, reason="no pod sees the Suspend, so its Resume counts as the approval")
+def test_resume_after_a_suspend_during_the_wait_for_approval_approves_nothing():
+    lab = Lab("w")
+    run = lab.run(**APPROVAL)
+    lab.set_suspend(True)
+    lab.advance(600)
+    lab.set_suspend(False)
+    run.resume(100)
+    assert lab.grants == []
