@@ -9,9 +9,9 @@ import yaml
 from guards.check_specs import SECRETS_FOLDER, Check, decode
 from workflows import template
 from workflows.manifests import rbac
+from workflows.manifests.applied import applied_values
 from workflows.manifests.checks import ROLE
 from workflows.site import Site, SiteError, load
-from workflows.status.applied import applied_values
 
 METAL = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
 POOL = {"replicas": 3, "version": "v1.35.0", "talosVersion": "v1.12", "machineTemplate": "metal"}

@@ -1,7 +1,7 @@
 """What `doctor` and `init` read beside the access table of the guards: as the person who types them, never in a pod."""
 
 from guards.kube.access import ARGO, Kind
-from workflows.status.applied import CONFIG_MAP
+from workflows.manifests.applied import CONFIG_MAP
 from workflows.verify.objects import EVENT_SOURCE, SENSOR
 
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))

@@ -9,8 +9,8 @@ from guards.kube.errors import Malformed
 from guards.kube.ports import Object
 from guards.naming import WORKFLOW_TEMPLATE
 from guards.parameters import Scope
+from workflows.manifests.applied import CONFIG_MAP, applied_values
 from workflows.plan.changes import Place, place_of
-from workflows.status.applied import CONFIG_MAP, applied_values
 from workflows.status.insight import Insight, Level
 from workflows.terminal.program import MODULE
 from workflows.verify.rules.parallel import gated

@@ -14,8 +14,8 @@ from guards.kube.fields import text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
 from guards.parameters import Parameters, Scope
+from workflows.manifests.applied import applied_values, config_maps_in
 from workflows.rehearse.blueprint import Blueprint, Pool, apart, patch_version
-from workflows.status.applied import applied_values, config_maps_in
 from workflows.status.pace import Source, Usual
 
 TELLING = timedelta(minutes=3)

@@ -10,7 +10,7 @@ from guards.kube.permits import probe, read_gate
 from guards.kube.ports import ManagementCluster
 from guards.naming import WORKFLOW_TEMPLATE
 from guards.parameters import Parameters
-from workflows.status.applied import applied_values, config_maps_in
+from workflows.manifests.applied import applied_values, config_maps_in
 
 PROBES = 3
 """A run may write the RolloutPermit during a probe."""

@@ -17,8 +17,8 @@ from workflows.exporter.files import export
 from workflows.exporter.overlay import rendered
 from workflows.manifests import settings
 from workflows.manifests.admission.health import checks
+from workflows.manifests.applied import applied_values
 from workflows.site import Site, SiteError
-from workflows.status.applied import applied_values
 
 ANNOTATIONS, VARIABLE = 256 * 1024, 128 * 1024
 

@@ -10,8 +10,8 @@ from guards.canary import of_pool
 from guards.flags import read_parameters
 from guards.kube.argo.suspensions import can_suspend
 from guards.parameters import Parameters
+from workflows.manifests.applied import applied_values
 from workflows.site import SiteError, load
-from workflows.status.applied import applied_values
 from workflows.template import build
 
 POOL = "replicas: 3, version: v1.35.0, talosVersion: v1.12, machineTemplate: m"

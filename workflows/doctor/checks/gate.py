@@ -27,8 +27,8 @@ from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import BINDING, EVERYWHERE, NAMESPACE, POLICY
 from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.manifests.admission.objects import CRD_FILE
+from workflows.manifests.applied import applied_values
 from workflows.site import Cluster
-from workflows.status.applied import applied_values
 from workflows.status.mode import Liveness
 from workflows.submission.workflow import APPLY
 
