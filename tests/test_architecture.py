@@ -28,8 +28,8 @@ def test_import_contracts() -> None:
 @pytest.mark.thorough
 def test_the_core_imports_only_what_computes() -> None:
     """A list of what is allowed: one of what is forbidden would miss the next way to a file or a socket."""
-    pure = "collections.abc contextlib dataclasses datetime enum functools hashlib ipaddress itertools math operator "
-    pure += "re statistics typing urllib.parse zoneinfo"
+    pure = "collections.abc contextlib dataclasses datetime enum functools hashlib ipaddress itertools json math "
+    pure += "operator re shlex statistics typing urllib.parse zoneinfo"
     nodes = [node for file in (ROOT / "guards/core").rglob("*.py") for node in ast.walk(ast.parse(file.read_text()))]
     imported = {str(node.module) for node in nodes if isinstance(node, ast.ImportFrom)}
     imported |= {each.name for node in nodes if isinstance(node, ast.Import) for each in node.names}

@@ -87,10 +87,10 @@ def test_the_backstop_is_told_the_kinds_unless_all_are_talos() -> None:
 
 
 def test_a_delete_is_gated_only_where_the_provider_leaves_etcd_afterwards() -> None:
-    assert operations(site(enforce=True)) == {"UPDATE"}
-    assert operations(site(enforce=True, controlPlaneProvider="other")) == {"UPDATE"}
-    assert operations(site({"enforce": True}, KUBEADM)) == {"UPDATE"}
-    assert operations(site(enforce=True, **KUBEADM)) == {"UPDATE", "DELETE"}
+    assert operations(site(enforce=True)) == {"CREATE", "UPDATE"}
+    assert operations(site(enforce=True, controlPlaneProvider="other")) == {"CREATE", "UPDATE"}
+    assert operations(site({"enforce": True}, KUBEADM)) == {"CREATE", "UPDATE"}
+    assert operations(site(enforce=True, **KUBEADM)) == {"CREATE", "UPDATE", "DELETE"}
 
 
 def test_the_service_account_of_the_cluster_precedes_that_of_the_site() -> None:

@@ -63,7 +63,8 @@ def test_a_thousand_clusters_with_the_longest_names(spread: bool) -> None:
         for rule in each["rules"]
         for name in rule.get("resourceNames", ())
     )
-    assert granted == {(each.namespace, f"capi-rollout-{each.name}"): 2 * 3 for each in site.clusters}
+    alerts = {(each.namespace, f"capi-rollout.attention.{each.name}"): 2 for each in site.clusters}
+    assert granted == {(each.namespace, f"capi-rollout-{each.name}"): 2 * 3 for each in site.clusters} | alerts
     rules = [rule for each in found["PrometheusRule"] for rule in each["spec"]["groups"][0]["rules"]]
     assert len({rule["labels"].get("cluster_name") for rule in rules if rule["alert"] == "CapiRolloutHeld"}) == 1000
     inputs = [row for step in steps for row in step.get("inputs", {}).get("parameters", ())]

@@ -18,6 +18,8 @@ from workflows.site import Site
 METAL = (("infrastructure.cluster.x-k8s.io", "metalmachines"),)
 DEV = (("infrastructure.cluster.x-k8s.io", "devmachines"),)
 HOMELAB, LAB = ("capi-rollout-homelab",), ("capi-rollout-lab",)
+LEASES = (*HOMELAB, "capi-rollout.attention.homelab")
+"""Those of an enforced cluster."""
 
 Access = set[tuple[str, str, str, str]]
 """(group, resource, verb, name of the object; "" = all)."""
@@ -56,7 +58,7 @@ def read(rule: dict[str, Any]) -> Access:
 def test_the_example_site_grants_exactly_the_table(files: Any) -> None:
     assert granted(files["capi-rollout/rbac.yaml"]) == {
         ("capi-rollout-runner", "argo"): table(*RUN_RULES),
-        ("capi-rollout-runner", "default"): table(*cluster_rules(METAL, HOMELAB, permits=HOMELAB)),
+        ("capi-rollout-runner", "default"): table(*cluster_rules(METAL, LEASES, permits=HOMELAB)),
         ("capi-rollout-event-source", "default"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
     }
@@ -66,8 +68,8 @@ def test_remediation_and_a_second_namespace_add_no_more_than_they_need(rich_file
     assert granted(rich_files["capi-rollout/rbac.yaml"]) == {
         ("capi-rollout-runner", "argo"): table(*RUN_RULES),
         ("capi-rollout-remediator", "argo"): table(*RUN_RULES),
-        ("capi-rollout-runner", "default"): table(*cluster_rules(METAL, HOMELAB, permits=HOMELAB)),
-        ("capi-rollout-remediator", "default"): table(*cluster_rules(METAL, HOMELAB, remediator=True, permits=HOMELAB)),
+        ("capi-rollout-runner", "default"): table(*cluster_rules(METAL, LEASES, permits=HOMELAB)),
+        ("capi-rollout-remediator", "default"): table(*cluster_rules(METAL, LEASES, remediator=True, permits=HOMELAB)),
         ("capi-rollout-runner", "lab"): table(*cluster_rules(DEV, LAB)),
         ("capi-rollout-remediator", "lab"): table(*cluster_rules(DEV, LAB, remediator=True)),
         ("capi-rollout-event-source", "default"): table(*EVENT_SOURCE_RULES),
@@ -156,6 +158,7 @@ def test_a_lease_is_read_and_written_by_the_names_of_the_sites_clusters(site: Si
         ("get", "capi-rollout-second"),
         ("update", "capi-rollout-homelab"),
         ("update", "capi-rollout-second"),
+        *((verb, f"capi-rollout.attention.{name}") for verb in ("get", "update") for name in ("homelab", "second")),
     }
 
 

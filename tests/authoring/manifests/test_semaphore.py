@@ -21,9 +21,14 @@ def calls(found: dict[str, Any]) -> list[str]:
     return [step["template"] for group in found["steps"] for step in group]
 
 
-@pytest.mark.parametrize("more", [{}, {"approval": {"beforeWorkers": True}}])
+CLUSTERS = fleet(2, spread=False)["clusters"]
+UNCHECKED = [each | {"checks": []} for each in CLUSTERS]
+
+
+@pytest.mark.parametrize("more", [{}, {"approval": {"beforeWorkers": True}}, {"clusters": CLUSTERS}])
 def test_one_slot_covers_a_fresh_preflight_and_both_scopes(more: dict[str, Any]) -> None:
-    limited = site(maxConcurrentClusters=3, **more)
+    """A run with checks can be suspended too, to give up its slot."""
+    limited = site(maxConcurrentClusters=3, **{"clusters": UNCHECKED} | more)
     spec = template.build(limited)["spec"]
     templates = {each["name"]: each for each in spec["templates"]}
     (holder,) = (each for each in templates.values() if "synchronization" in each)
