@@ -99,6 +99,7 @@ def test_a_path_stands_for_its_site(site: Site) -> None:
     ("arguments", "named"),
     [
         ({"parameters": {"workersTimeout": "soon"}}, "workersTimeout"),
+        ({"parameters": {"repairAfter": "soon"}}, "repairAfter.*soon"),
         ({"kubeconfig": "none"}, "kubeconfig none"),
         ({"site": "none.yaml"}, "none.yaml"),
         ({"cluster": "a/homelab", "parameters": {"clusterNamespace": "b"}}, "a/homelab"),

@@ -14,7 +14,7 @@ from workflows.terminal.person import whoami
 
 
 def test_a_workflow_has_only_what_strict_referencing_allows(on: Run, api: FakeApi) -> None:
-    result = on("submit", "--scope", "workers", "--workers-timeout=90m", "--acknowledge")
+    result = on("submit", "--scope", "workers", "--workers-timeout=90m", "--acknowledge", "--repair-after=20m")
     assert (result.exit_code, result.stdout) == (0, "workflow.argoproj.io/capi-homelab-x7k2p created\n")
     (body,) = api.posts()
     assert body == {
@@ -44,6 +44,7 @@ def test_a_workflow_has_only_what_strict_referencing_allows(on: Run, api: FakeAp
                     {"name": "scope", "value": "workers"},
                     {"name": "workersTimeout", "value": "90m"},
                     {"name": "acknowledge", "value": "true"},
+                    {"name": "repairAfter", "value": "20m"},
                 ]
             },
         },

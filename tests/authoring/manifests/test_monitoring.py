@@ -20,6 +20,7 @@ LEASE = 'kube_lease_renew_time{namespace="%s",lease="capi-rollout-homelab"}'
 RUNS = 'argo_workflows_capi_rollout_runs_total{cluster="homelab",cluster_namespace="default",exit_code="%s"}'
 UNWATCHED, STUCK, FAILED = "CapiRolloutUnwatched", "CapiMachineStuck", "CapiRolloutFailed"
 HELD, MISSING = "CapiRolloutHeld", "CapiRolloutMetricsMissing"
+ATTENTION, HELD_SINCE = "CapiRolloutNeedsAttention", LEASE.replace("rollout-", "rollout.attention.") % "default"
 TARGET = 'job="argo",instance="controller"'
 UP, GAUGE, SCRAPED = f"up{{{TARGET}}}", f"argo_workflows_gauge{{{TARGET}}}", (RUNS % 3).replace("{", f"{{{TARGET},")
 REJECTED = (
@@ -65,6 +66,11 @@ SITUATIONS: dict[str, tuple[dict[str, str], dict[str, list[str]]]] = {
         {REJECTED % "homelab": "1x9 2x90", REJECTED % "lab": BACK_OFF, FORBIDDEN: BACK_OFF},
         {f"{minute}m": [] for minute in range(60)},
     ),
+    "a wait needs a person": ({HELD_SINCE: "_x9 600x170"}, {"64m": [], "66m": [ATTENTION], "179m": [ATTENTION]}),
+    "that wait ends": ({HELD_SINCE: "0x70 stale"}, {"60m": [ATTENTION], "72m": []}),
+    "a new wait follows": ({HELD_SINCE: "0x49 3000x130"}, {"60m": [], "104m": [], "106m": [ATTENTION]}),
+    "a run polls for hours": ({LEASE % "default": "0+60x30 1800x150"}, {"170m": []}),
+    "a wait does not count as a run": ({DELETING: "1x180", HELD_SINCE: "0+60x180"}, {"11m": [UNWATCHED]}),
     "a run went well": ({RUNS % 0: "_x10 1x170"}, {"12m": []}),
 }
 """Series, a value a minute -> the alerts that fire at a time."""
@@ -99,6 +105,7 @@ POLLS = RETRIES | {OTHER % "a": "0+60x180"}
 WITH_TWO_SLOTS = {
     "both are in use": (POLLS | {OTHER % "b": "0+60x180"}, {"30m": [], "90m": []}),
     "one is free": (POLLS, {"30m": [HELD]}),
+    "a wait takes no slot": (POLLS | {HELD_SINCE: "0+60x180"}, {"30m": [HELD]}),
     "a suspended run has none": (POLLS | {OTHER % "b": "999999x180"}, {"30m": [HELD]}),
 }
 
