@@ -81,6 +81,8 @@ def test_a_queued_run_and_a_repair_are_not_blocked_silently(lab: Enforced) -> No
     broken = lab.outdated(FIRST)[0]
     faults.not_ready(lab.person, broken)
     lab.person.advance(120)
+    assert not any(broken in each["what"] for each in warnings(lab)), "it may only be rebooting"
+    lab.person.advance(600)
     assert any(broken in each["what"] and " stop " in each["commands"][0] for each in warnings(lab))
 
 

@@ -57,6 +57,12 @@ def test_the_commands_in_a_lease_become_a_field(release: str) -> None:
     assert last.sentence.endswith("[G2]")
 
 
+def test_an_enforced_run_from_before_replacement_records() -> None:
+    found = report(recorded("de0afab", "enforced")["workflow"])
+    assert (found.run.exit, found.replaced, found.replacements, found.missing) == (0, 3, (), ())
+    assert (pairs(found), sum(each.granted for each in found.permits)) == ([("1", "4"), ("2", "5"), ("3", "6")], 3)
+
+
 def test_a_run_without_a_timeline_has_no_count() -> None:
     found = report(recorded("5176d21", "second-failure")["workflow"])
     assert (found.replaced, found.slots) == (None, ())

@@ -10,12 +10,13 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import suspensions
 from guards.kube.argo.suspensions import Suspension
-from guards.kube.argo.workflow import nodes_by_id
+from guards.kube.argo.workflow import is_suspended, nodes_by_id
 from guards.kube.ports import ManagementCluster, Object
 from workflows.status.edit import edit
 from workflows.status.insight import ours
 from workflows.status.next_run import submit_command
 from workflows.status.situation import Situation
+from workflows.status.suspended import resume_command
 from workflows.terminal.problem import Problem
 
 
@@ -23,6 +24,9 @@ def approve(cluster: ManagementCluster, now: Situation, spec: str | None, by: st
     """Resume the active run and return what it was waiting for. Raises Problem unless that is the current spec."""
     snapshot, run = now.look.snapshot, now.live
     explain = ours("explain", snapshot)
+    if run and run.suspended_in_argo:
+        lift = ours("stop", snapshot) if run.shutdown else resume_command(run, now.namespace)
+        raise Problem(Exit.REFUSED, f"{run.name} is suspended in Argo; nothing was approved. Next: {lift}")
     if run is None or (asked := run.suspension) is None or not asked.needs_approval:
         why = "".join(f" (could not read {each})" for each in now.unread)
         why += " yet" if any(wait.rule == "approval" for wait in now.look.memory.waits) else ""
@@ -35,10 +39,10 @@ def approve(cluster: ManagementCluster, now: Situation, spec: str | None, by: st
 
     def resume(workflow: Object) -> Object | None:
         same = workflow["metadata"]["uid"] == run.uid and suspensions.active(workflow) == asked
-        return _resumed(workflow, by, snapshot.server_time) if same else None
+        return _resumed(workflow, by, snapshot.server_time) if same and not is_suspended(workflow) else None
 
     if not edit(cluster, WORKFLOW, now.namespace, run.name, resume):
-        raise Problem(Exit.REFUSED, f"{run.name} was resumed or stopped meanwhile. Next: {explain}")
+        raise Problem(Exit.REFUSED, f"{run.name} was resumed, suspended or stopped meanwhile. Next: {explain}")
     return asked
 
 

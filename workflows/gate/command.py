@@ -78,7 +78,7 @@ def approve(
 ) -> None:
     """Continue a run that waits for approval, as Resume in the Argo UI does.
 
-    Exits with code 3 if no run waits for approval, or if the spec has changed since it asked.
+    Exits with code 3 if no run waits for approval, if Argo's Suspend is in effect, or if the spec has changed.
     """
     from guards.text import printable
     from workflows.gate import approval

@@ -16,8 +16,10 @@ from workflows.plan.concerns import concerns
 from workflows.plan.enforced import how_it_starts
 from workflows.plan.files import ANYWHERE, Files
 from workflows.plan.order import is_settled
-from workflows.status.document import Document, GateStatus, TimeLeft, document, gate_status, in_order_of_age
+from workflows.status.base_document import Document
+from workflows.status.document import TimeLeft, document, in_order_of_age
 from workflows.status.gate import is_gated
+from workflows.status.gate_status import GateStatus, gate_status
 from workflows.status.insight import Insight, Level, worst_first
 from workflows.status.pace import AT_REST, phase
 
@@ -110,7 +112,7 @@ def of_cluster(ahead: Ahead, checks: Iterable[Insight] = ()) -> Plan:
         pools=tuple(_shrunk(_pool(snapshot, p), ahead.removals) for p in pools if is_outdated(snapshot, p)),
         insights=found,
         enforced=is_gated(snapshot),
-        gate=gate_status(ahead.look, ahead.now.proof),
+        gate=gate_status(ahead.now, ahead.look),
         removals=tuple(map(_removal, ahead.removals)),
         unread=ahead.unread,
     )

@@ -4,7 +4,8 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime
 from itertools import groupby
 
-from guards.core.history import Ended, Event, PermitChanged, Reported
+from guards.core.gate.accounting import gate_of
+from guards.core.history import Ended, Event, PermitChanged, ReplacementChanged, Reported
 from guards.kube.argo.history import history
 from guards.kube.argo.queue import stays
 from guards.kube.argo.timelines import log_of
@@ -13,6 +14,7 @@ from guards.kube.fields import created, instant
 from guards.kube.ports import Object
 from workflows.report.record import Line, Mark, Permit, Report, Slot, Step
 from workflows.report.remains import Remains
+from workflows.report.replacements import replacements
 from workflows.report.slots import slots
 from workflows.status.document import run_status
 from workflows.status.run import read_run
@@ -27,6 +29,10 @@ def compose(found: Remains) -> Report:
     places = slots(past.events, ended, snapshot.machines)
     marks = [*_marks(past.events), *_acts(found, run.uid), *_warnings(found, places, run.created_at, ended)]
     marks += [Mark(at=each.since, what=f"the run {each}") for each in stays(found.workflow)]
+    failed = bool(run.result and run.result.exit)
+    records = replacements(past, gate_of(snapshot).records, ended, failed=failed)
+    left_open = (f"left open: replacement of {each.name} [replacement]" for each in records if each.left_open)
+    marks += [Mark(at=ended, what=what, rule="replacement") for what in left_open]
     return Report(
         cluster=snapshot.cluster.name,
         namespace=snapshot.cluster.namespace,
@@ -41,6 +47,7 @@ def compose(found: Remains) -> Report:
         permits=tuple(
             Permit.model_validate(e, from_attributes=True) for e in past.events if isinstance(e, PermitChanged)
         ),
+        replacements=records,
     )
 
 
@@ -54,17 +61,19 @@ def _steps(workflow: Object) -> Iterator[Step]:
 
 
 def _marks(events: Iterable[Event]) -> Iterator[Mark]:
-    """Yield each finding once, every permit change, and the result of each failed attempt."""
+    """Yield each finding once, every change of a permit or a replacement, and the result of each failed attempt."""
     listed = set()
     for event in events:
         mark = _mark(event)
-        if mark and (mark.what not in listed or isinstance(event, PermitChanged)):
+        if mark and (mark.what not in listed or isinstance(event, PermitChanged | ReplacementChanged)):
             listed.add(mark.what)
             yield mark
 
 
 def _mark(event: Event) -> Mark | None:
-    if isinstance(event, Reported | PermitChanged):
+    if isinstance(event, Reported) and event.rule == "replacement":
+        return None  # one for each stage of each replacement
+    if isinstance(event, Reported | PermitChanged | ReplacementChanged):
         return Mark(at=event.at, what=str(event.finding), rule=event.finding.rule)
     if isinstance(event, Ended) and event.exit:
         return Mark(at=event.at, what=f"exit {event.exit}: {event.message.rstrip('.')}", rule=event.rule, grave=True)

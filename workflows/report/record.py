@@ -3,7 +3,8 @@
 from datetime import datetime, timedelta
 
 from guards.core.history import State
-from workflows.status.document import Document, RunStatus
+from workflows.status.base_document import Document
+from workflows.status.document import RunStatus
 
 
 class Span(Document):
@@ -79,6 +80,21 @@ class Permit(Document):
     """MachineSet only: the replicas that it may shrink to."""
 
 
+class Replacement(Document):
+    """A replacement that was open during the run."""
+
+    name: str
+    pool: str
+    cause: str
+    successor: str
+    """Empty if none was recorded."""
+    opened_at: datetime | None
+    """When the run saw its machine depart; None if an earlier run did, or if the event is lost."""
+    closed_at: datetime | None
+    """None if it was left open or closed by hand, or if the event is lost."""
+    left_open: bool = False
+
+
 class Step(Document):
     name: str
     began_at: datetime
@@ -111,6 +127,7 @@ class Report(Document):
     log: tuple[Line, ...]
     """For reading only: nothing else is derived from it."""
     permits: tuple[Permit, ...] = ()
+    replacements: tuple[Replacement, ...] = ()
 
     @property
     def replaced(self) -> int | None:

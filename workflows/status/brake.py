@@ -44,16 +44,20 @@ def brake(which: Which, yes: Yes = False) -> None:
     """
     from guards.core.rollout.brake import is_rolling, unbraked
     from workflows.status import pause
+    from workflows.status.gate import exempt_deployments
     from workflows.status.insight import ours
 
     where = which.target()
     with which.connected() as client:
-        snapshot = reader(client, where).look().look.snapshot
-        pools = unbraked(snapshot)
+        look = reader(client, where).look().look
+        snapshot, pools = look.snapshot, unbraked(look.snapshot)
+        for name in exempt_deployments(look.parameters):
+            say(f"warning: MachineDeployment {name} is exempt, so it is not paused")
         if snapshot.unsupported_control_plane:
             say(f"warning: the control plane is not paused: {snapshot.unsupported_control_plane}")
         if not pools:
             what = "MachineDeployment" if snapshot.unsupported_control_plane else "pool"
+            what = f"other {what}" if exempt_deployments(look.parameters) else what
             return typer.echo(f"{snapshot.cluster.name}: nothing to pause; every {what} is idle or already paused")
         idle = [f"skip {pool}: it is not rolling out" for pool in snapshot.pools if not is_rolling(snapshot, pool)]
         ask("\n".join([*(f"pause {pool}" for pool in pools), *idle, *goes_on(snapshot, pools)]), yes)

@@ -4,35 +4,19 @@ import json
 from collections.abc import Iterable
 from datetime import datetime
 
-from pydantic import BaseModel, ConfigDict
-from pydantic.alias_generators import to_camel
-
 from guards.core.gate.order import in_order, pools_in_order
-from guards.core.gate.plan import plan
 from guards.core.gate.versions import numbers
 from guards.core.look import Look, allowed, is_available
 from guards.core.model import Machine, Pool, Ready
 from guards.core.rollout.done import is_outdated, waits_for
 from guards.parameters import Scope
-from workflows.status.gate import Admission, active_overrides, admission, is_gated
+from workflows.status.base_document import Document
+from workflows.status.gate_status import GateStatus, gate_status
 from workflows.status.insight import Insight
 from workflows.status.insights import insights
-from workflows.status.mode import Liveness, Proof
 from workflows.status.pace import AT_REST, Delay, Phase, Source, delay, phase, since, time_left, usual_time
-from workflows.status.run import Run
+from workflows.status.run import Run, SuspendedFor
 from workflows.status.situation import Situation, Watcher
-
-
-class Document(BaseModel):
-    """What all documents for programs have in common."""
-
-    model_config = ConfigDict(
-        frozen=True,
-        alias_generator=to_camel,
-        populate_by_name=True,
-        use_attribute_docstrings=True,  # the schema has them
-        json_schema_serialization_defaults_required=True,  # they are always printed
-    )
 
 
 class RunStatus(Document):
@@ -65,6 +49,8 @@ class RunStatus(Document):
     """Number of machines updated in place during the run."""
     commands: tuple[str, ...] = ()
     """Shell commands that would have paused the rollout when the run ended."""
+    suspended_for: SuspendedFor | None = None
+    """manual: Argo's Suspend; check: it has given up its slot while a check fails; null if it is not suspended."""
 
 
 class PoolStatus(Document):
@@ -100,40 +86,6 @@ class TimeLeft(Document):
     """Number of replacements that the estimate is based on."""
     source: Source
     """The rollout in which they were measured."""
-
-
-class NextRemoval(Document):
-    """The next removal of one pool."""
-
-    kind: str
-    pool: str
-    machines: tuple[str, ...]
-    """The machines expected to be removed; empty if only an unfilled replica is dropped."""
-    state: Admission
-    rule: str
-    """The rule that withholds the permit; empty if a run grants it."""
-    reason: str
-
-
-class OverrideStatus(Document):
-    """An override that can still admit a removal."""
-
-    kind: str
-    name: str
-    by: str
-    reason: str
-    at: datetime | None
-
-
-class GateStatus(Document):
-    """The admission gate of enforce mode."""
-
-    state: Liveness
-    reason: str
-    """Why the gate is down or unverified."""
-    pending: tuple[NextRemoval, ...]
-    """In rollout order; empty while the gate is down."""
-    overrides: tuple[OverrideStatus, ...]
 
 
 class Status(Document):
@@ -178,7 +130,7 @@ def document(now: Situation) -> Status:
         pools=tuple(_pool(now, pool) for pool in pools),
         machines=tuple(_machine(now, machine) for machine in _machines(now.look)),
         insights=insights(now),
-        gate=gate_status(now.in_run_scope, now.proof),
+        gate=gate_status(now, now.in_run_scope),
     )
 
 
@@ -187,25 +139,6 @@ def _machines(look: Look) -> Iterable[Machine]:
     pools = pools_in_order(look) if look.snapshot.gate else ()
     turn = {m.uid: place for place, m in enumerate(m for pool in pools for m in in_order(look.snapshot, pool))}
     return sorted(look.machines, key=lambda machine: turn.get(machine.uid, -1))
-
-
-def gate_status(look: Look, proof: Proof | None) -> GateStatus | None:
-    if proof is None:
-        return None
-    pending = (
-        NextRemoval(
-            kind=turn.pool.kind,
-            pool=turn.pool.name,
-            machines=tuple(m.name for removal in turn.allowed or turn.removals for m in removal.machines),
-            state=admission(look.snapshot, turn.pool),
-            rule=turn.hold.rule if turn.hold and not turn.allowed else "",
-            reason=turn.hold.text if turn.hold and not turn.allowed else "",
-        )
-        for turn in plan(look)
-        if is_gated(look.snapshot)
-    )
-    overrides = (OverrideStatus.model_validate(each, from_attributes=True) for each in active_overrides(look.snapshot))
-    return GateStatus(state=proof.state, reason=proof.reason, pending=tuple(pending), overrides=tuple(overrides))
 
 
 def in_order_of_age(found: Iterable[str]) -> tuple[str, ...]:
@@ -233,6 +166,7 @@ def run_status(run: Run, namespace: str, watcher: Watcher | None = None) -> RunS
         sentence=run.result.text if run.result else run.waits,
         reason=run.result.reason if run.result else run.waits,
         commands=run.result.commands if run.result else (),
+        suspended_for=run.suspended_for,
     )
 
 
@@ -244,7 +178,8 @@ def _pool(now: Situation, pool: Pool) -> PoolStatus:
         scope=pool.scope,
         replicas=pool.replicas,
         ready=sum(machine.ready is Ready.TRUE for machine in machines),
-        updated=sum(not machine.outdated and machine.deleting_since is None for machine in machines),
+        updated=sum(not machine.outdated and machine.deleting_since is None for machine in machines)
+        - pool.left_to_delete,
         deleting=sum(machine.deleting_since is not None for machine in machines),
         down=max(0, pool.replicas - sum(map(is_available, machines))),
         allowed=allowed(now.look, pool.scope),

@@ -7,21 +7,39 @@ from guards.core.gate.plan import plan
 from guards.core.look import Look
 from guards.core.rollout.decide import decide
 from guards.core.rollout.done import unfinished
+from guards.core.rollout.exemptions import left_to_delete
 from guards.core.rollout.sight import OUTAGE_LIMIT
 from guards.core.rollout.stall import timeout
 from guards.core.verdict import Verdict
 from guards.durations import format_duration
 from guards.parameters import Scope
 from workflows.status.document import estimate
+from workflows.status.gate import exempt_deployments
 from workflows.status.insight import Insight, Level
 from workflows.status.insights import in_the_queue, insights, of_gate
 from workflows.status.pace import AT_REST, phase
+from workflows.status.replacements import describe, left_open, replacements_of
 from workflows.status.screen import about
 from workflows.status.situation import Situation
+from workflows.status.suspended import suspended_in_argo
 
 
 def explanation(now: Situation) -> tuple[str, tuple[str, ...]]:
-    """(the paragraph, the commands that come next)."""
+    """Return the paragraph, and the commands to run next."""
+    paragraph, commands = _of_rollout(now)
+    missing = [each for each in left_open(now) if _reason(each) not in paragraph]
+    sentences = [_reason(each) for each in missing]
+    if now.live:
+        unnamed = (each for each in replacements_of(now) if each.departed_at and f"{each} is open" not in paragraph)
+        sentences += [f"{describe(each)} [replacement]." for each in unnamed]
+    commands += tuple(command for each in missing for command in each.commands)
+    return " ".join(filter(None, (paragraph, *sentences))), tuple(dict.fromkeys(commands))
+
+
+def _of_rollout(now: Situation) -> tuple[str, tuple[str, ...]]:
+    if suspended := list(suspended_in_argo(now)):
+        suspended += [each for each in insights(now) if each.level is Level.ERROR]
+        return " ".join(map(_reason, suspended)), tuple(command for each in suspended for command in each.commands)
     if now.look.memory.waiting_since and (held := [each for each in of_gate(now) if _is_wait(each, now.look)]):
         held += [*in_the_queue(now), *(each for each in insights(now) if each.level is not Level.INFO)]
         return " ".join(map(_reason, dict.fromkeys(held))), tuple(dict.fromkeys(c for i in held for c in i.commands))
@@ -32,8 +50,7 @@ def explanation(now: Situation) -> tuple[str, tuple[str, ...]]:
         commands_of = reason or next(in_the_queue(now))
         return " ".join([*queue, *([_reason(reason)] if reason else [])]), commands_of.commands
     if scope is None and reason is None and not queue:
-        total = sum(pool.replicas for pool in now.look.pools)
-        return f"No rollout is in progress: all {total} machines are up to date and available.", ()
+        return _at_rest(now), ()
     if gated := _at_the_gate(now, reason):
         commands = dict.fromkeys(command for each in gated for command in each.commands)
         return " ".join([*map(_reason, gated), *queue]), tuple(commands)
@@ -47,6 +64,16 @@ def explanation(now: Situation) -> tuple[str, tuple[str, ...]]:
     return " ".join([*sentences, *queue]), reason.commands if reason else _to_look_at(now.look)
 
 
+def _at_rest(now: Situation) -> str:
+    if replacements_of(now):
+        return "No machine is outdated, but the rollout is not complete."
+    if left := left_to_delete(now.look.snapshot):
+        return f"No run has anything to do: {'; '.join(left)}."
+    total = sum(pool.replicas for pool in now.look.pools)
+    exempt = ", not counting exempt pools" if exempt_deployments(now.look.parameters) else ""
+    return f"No rollout is in progress: all {total} machines are up to date and available{exempt}."
+
+
 def _is_wait(insight: Insight, look: Look) -> bool:
     return any(insight.rule == wait.rule for wait in look.memory.waits)
 
@@ -56,7 +83,8 @@ def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
 
     The gate's insight comes first, because it refers to its commands by number.
     """
-    first = next((each for each in of_gate(now) if each.commands), None)
+    actionable = (each for each in of_gate(now) if each.commands)
+    first = min(actionable, key=lambda each: (each.rule != "override", each.level is Level.INFO), default=None)
     if first is None:
         return []
     turns = plan(now.in_run_scope)
@@ -77,8 +105,8 @@ def _is_watched(now: Situation, scope: Scope) -> bool:
 
 def _to_look_at(look: Look) -> tuple[str, ...]:
     """The first machine that is on its way."""
-    describe = f"kubectl -n {look.snapshot.cluster.namespace} describe machine"
-    return tuple(f"{describe} {machine.name}" for machine in look.machines if phase(machine) not in AT_REST)[:1]
+    command = f"kubectl -n {look.snapshot.cluster.namespace} describe machine"
+    return tuple(f"{command} {machine.name}" for machine in look.machines if phase(machine) not in AT_REST)[:1]
 
 
 def _deadline(now: Situation, scope: Scope, verdict: Verdict) -> Iterator[str]:

@@ -5,19 +5,23 @@ from collections.abc import Callable, Iterator, Sequence
 from enum import StrEnum
 from typing import TypeVar, cast
 
+from guards.core.gate.removals import removals
 from guards.core.rollout.done import is_outdated, unfinished
+from guards.core.rollout.exemptions import left_to_delete
 from guards.journal import Journal
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
 from guards.kube.ports import Clock, ManagementCluster
 from guards.run import Poller
 from guards.text import printable
+from workflows.status.base_document import Document
 from workflows.status.batch import Batch
-from workflows.status.document import Document, Status, document
+from workflows.status.document import Status, document
 from workflows.status.gate import is_gated
 from workflows.status.insight import Level
 from workflows.status.layout import table
 from workflows.status.mode import detect
+from workflows.status.screen import activity
 from workflows.status.situation import Reader, Situation
 from workflows.terminal.target import Target
 
@@ -32,7 +36,7 @@ class State(StrEnum):
     """The cluster, its runs or its Lease could not be read."""
     QUEUED = "queued"
     WAITING = "waiting"
-    """For a soak time, a check, an approval or a window."""
+    """For a soak time, a check, an approval, a window, or Resume after Argo's Suspend."""
     ROLLING = "rolling"
     HELD = "held"
     DEGRADED = "degraded"
@@ -85,12 +89,17 @@ def _state(now: Situation, status: Status) -> State:
         return State.UNREADABLE
     if now.live and now.live.in_queue:
         return State.QUEUED
-    if now.live and (now.live.suspension or now.look.memory.waits):
+    if now.live and (now.live.suspended_for or now.look.memory.waits):
         return State.WAITING
     if any(is_outdated(snapshot, pool) for pool in snapshot.pools) or (status.gate and status.gate.pending):
-        return State.HELD if is_gated(snapshot) and now.live is None else State.ROLLING
+        only_exempt = all(
+            pool.exempt for pool in snapshot.pools if is_outdated(snapshot, pool) or removals(now.look, pool)
+        )
+        return State.HELD if is_gated(snapshot) and now.live is None and not only_exempt else State.ROLLING
     if not snapshot.pools or unfinished(snapshot, now.look.scopes_with_pools):
         return State.ROLLING if now.live else State.DEGRADED
+    if (status.gate and status.gate.replacements) or left_to_delete(snapshot):
+        return State.ROLLING if now.live else State.HELD
     return State.DEGRADED if any(each.level is not Level.INFO for each in status.insights) else State.UP_TO_DATE
 
 
@@ -112,9 +121,9 @@ def _cells(row: ClusterRow) -> tuple[str, ...]:
         " → ".join(",".join(each) for each in (status.version_from, status.version_to) if each),
         f"{sum(pool.ready for pool in status.pools)}/{replicas}",
         f"{sum(pool.updated for pool in status.pools)}/{replicas}",
-        "-" if run is None else (run.step or run.phase.lower()) if run.exit is None else f"exit {run.exit}",
+        "-" if run is None else activity(run) if run.exit is None else f"exit {run.exit}",
         printable(row.error or next(shown, ""), 300),
     )
 
 
-_EXPLAINED = (State.QUEUED, State.WAITING)
+_EXPLAINED = (State.QUEUED, State.WAITING, State.HELD)

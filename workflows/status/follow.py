@@ -7,9 +7,11 @@ from guards.core.verdict import Result
 from guards.durations import format_duration
 from guards.exits import Exit
 from guards.kube.errors import NotFound
+from guards.text import printable
 from workflows.status.document import Status, document
 from workflows.status.outcome import unknown
 from workflows.status.pace import Phase
+from workflows.status.screen import activity
 from workflows.status.situation import Reader, Situation
 
 PERIOD = timedelta(seconds=10)
@@ -59,15 +61,24 @@ def changes(before: Status | None, now: Status) -> Iterator[str]:
             yield f"{subject}  {state}".rstrip()
     there = {machine.name for machine in now.machines}
     yield from (f"{machine.name}  gone" for machine in (before.machines if before else ()) if machine.name not in there)
+    was_open = _replacements(before) if before else {}
+    yield from (f"{subject}  closed" for subject in was_open if subject not in _replacements(now))
+
+
+def _replacements(status: Status) -> dict[str, str]:
+    found = status.gate.replacements if status.gate else ()
+    return {printable(f"replacement of {r.name}", 300): printable(f"waits for {r.waiting_for}", 1_000) for r in found}
 
 
 def _states(status: Status) -> Iterator[tuple[str, str]]:
     if status.run:
         run = status.run
-        yield run.name, " ".join(filter(None, (run.phase, run.step, run.sentence)))
+        step = activity(run) if run.suspended_for else run.step
+        yield run.name, " ".join(filter(None, (run.phase, step, run.sentence)))
     for machine in status.machines:
         yield machine.name, f"{machine.phase}: {machine.waits_for}".removesuffix(": ")
     for each in status.gate.pending if status.gate else ():
         yield f"{each.kind} {each.pool}", str(each.state)
+    yield from _replacements(status).items()
     for insight in status.insights:
         yield insight.what, " ".join((insight.impact, *insight.commands))

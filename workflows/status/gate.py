@@ -5,6 +5,7 @@ from enum import StrEnum
 from guards.core.gate.accounting import gate_of, is_open, outstanding, usable_by
 from guards.core.model import Pool, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Override
+from guards.parameters import Parameters, Scope
 
 
 class Admission(StrEnum):
@@ -18,6 +19,11 @@ class Admission(StrEnum):
 def is_gated(snapshot: Snapshot) -> bool:
     """Return whether the Cluster has a gate that is not known to be down."""
     return snapshot.gate is not None and not snapshot.gate.missing
+
+
+def exempt_deployments(parameters: Parameters) -> list[str]:
+    """Return the names of the exempt MachineDeployments. The rules do not see them."""
+    return [key.partition("/")[2] for key in parameters.exempt if key != Scope.CONTROL_PLANE]
 
 
 def admission(snapshot: Snapshot, pool: Pool) -> Admission:

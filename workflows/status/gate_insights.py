@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from guards.core.gate.accounting import gate_of, outstanding, usable_by
 from guards.core.gate.commands import DOCTOR, nudge
 from guards.core.gate.findings import findings, ways_out
-from guards.core.gate.plan import FINAL, plan
+from guards.core.gate.plan import FINAL, Turn, plan
 from guards.core.look import Look
 from guards.core.rollout.brake import pause_commands
 from guards.core.rollout.breach import breaches
@@ -18,10 +18,13 @@ from workflows.status.gate import Admission, active_overrides, admission, is_gat
 from workflows.status.insight import Insight, Level, ours, whole
 from workflows.status.mode import Liveness
 from workflows.status.next_run import submit_command
+from workflows.status.replacements import left_open
 from workflows.status.situation import Situation
-from workflows.status.suspended import behind_a_suspension
+from workflows.status.suspended import behind_a_suspension, without_its_slot
+from workflows.status.waits import check_insight
 
 NEEDS_OPERATOR = FINAL | {"scope", "delete-machine", "manual-delete", "override"}
+_SHOWN_ELSEWHERE = ("override", "replacement", "suspended")
 _COMMAND = re.compile(r"(?:kubectl|talosctl|python -m workflows) [^;'\"]+?(?=(?:(?:;|, or )[^'\"]*)?$)")
 """A command in a finding. None is followed by a quote, so text quoted from an annotation never matches."""
 
@@ -47,17 +50,25 @@ def gate_health(now: Situation) -> Iterator[Insight]:
 def gate_insights(now: Situation, look: Look) -> Iterator[Insight]:
     """Yield what is held, why, and what goes next. `look` has the scope of the run in question."""
     yield from _overrides(look)
-    if not is_gated(look.snapshot):
-        return
+    if is_gated(look.snapshot):
+        yield from _of_live_gate(now, look)
+    yield from left_open(now)
+
+
+def _of_live_gate(now: Situation, look: Look) -> Iterator[Insight]:
     yield from behind_a_suspension(now)
     turns, found = plan(look), list(findings(look))  # the findings begin with one for each turn
     if now.live is None:
         yield from _abandoned_permits(look)
     for turn, finding in zip(turns, found, strict=False):
         held = admission(look.snapshot, turn.pool) is Admission.HELD
-        if now.live if turn.allowed else held:
-            yield _of_finding(finding)
-    yield from (_of_finding(each) for each in found[len(turns) :] if each.rule != "override")
+        if finding.rule == "strategy":
+            yield from _wrong_strategy(look, turn, finding)
+        elif finding.rule != "suspended" and (now.live if turn.allowed else held):
+            yield check_insight(look, finding) or _of_finding(finding)
+    others = (each for each in found[len(turns) :] if each.rule not in _SHOWN_ELSEWHERE)
+    yield from (check_insight(look, each) or _of_finding(each) for each in others)
+    yield from without_its_slot(now)
     if any(breaches(look)):  # a run would refuse
         yield from map(_of_finding, ways_out(look))
     elif now.live is None:
@@ -77,6 +88,13 @@ def _of_finding(finding: Finding) -> Insight:
     what, commands = split_commands(finding)
     level = Level.WARNING if finding.rule in {*NEEDS_OPERATOR, "unpermitted"} else Level.INFO
     return Insight(level=level, rule=finding.rule, what=what, commands=commands)
+
+
+def _wrong_strategy(look: Look, turn: Turn, finding: Finding) -> Iterator[Insight]:
+    """Once no other pool has work, preflight's refusal takes the place of this."""
+    if turn.pool in look.parked:
+        impact = "A run rolls out the other pools, then fails. Correct the strategy, or list the pool under `exempt`."
+        yield Insight(level=Level.WARNING, rule=finding.rule, what=whole(finding), impact=impact)
 
 
 def _overrides(look: Look) -> Iterator[Insight]:

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 
 from guards.core.gate.findings import findings
 from guards.core.ledger import open_act
+from guards.core.look import is_paused
 from guards.core.model import Machine, Pool
 from guards.core.rollout.brake import moving, pause_commands
 from guards.core.rollout.breach import breaches
@@ -27,6 +28,7 @@ from workflows.status.insight import Insight, Level, ours, whole, worst_first
 from workflows.status.next_run import submit_command, unacknowledged
 from workflows.status.pace import AT_REST, Delay, Phase, delay, phase, since, usual_time
 from workflows.status.situation import Situation
+from workflows.status.suspended import suspended_in_argo
 
 UNWATCHED = timedelta(minutes=2)
 """A run renews its Lease every 15 s. Its pod may start anew in between."""
@@ -139,7 +141,7 @@ def _refused(now: Situation) -> Iterator[Insight]:
     """What would keep a run from beginning, or holds up the one that waits."""
     if not any(is_outdated(now.look.snapshot, pool) for pool in now.look.pools):
         return
-    for pool in now.look.parked:
+    for pool in filter(is_paused, now.look.parked):
         yield Insight(
             level=Level.INFO, rule="paused", what=f"{pool} is paused", impact="Other pools can still roll out."
         )
@@ -176,6 +178,8 @@ def _unwatched(now: Situation) -> Iterator[Insight]:
             impact="A second machine failure would go unreported.",
             commands=(submit_command(now),),
         )
+    elif now.live.suspended_in_argo:
+        return  # Argo starts no pod for the next step
     elif now.watcher and now.watcher.looked_at and _age(now, now.watcher.looked_at) > UNWATCHED:
         yield Insight(
             level=Level.WARNING,
@@ -287,6 +291,7 @@ SOURCES: tuple[Callable[[Situation], Iterator[Insight]], ...] = (
     gate_health,
     _breach,
     _unreachable,
+    suspended_in_argo,
     _refused,
     _at_the_hook,
     _unwatched,

@@ -14,6 +14,7 @@ from workflows.manifests.applied import applied_values, config_maps_in
 
 PROBES = 3
 """A run may write the RolloutPermit during a probe."""
+_APPLIED = {"clusterName", "enforce", "workerOrder", "checks", "canary", "exempt", "controlPlaneProvider"}
 
 
 class Liveness(StrEnum):
@@ -42,10 +43,16 @@ class Mode:
     """The run parameter, only ever from the applied WorkflowTemplate."""
     provider: str = ""
     """The `controlPlaneProvider` of its runs; "" to keep the one in the parameters."""
+    from_template: bool = False
+    """The applied WorkflowTemplate was read, so `checks`, `canary` and `exempt` are those of its runs."""
+    canary: str = ""
+    exempt: tuple[str, ...] = ()
 
     def applied_to(self, parameters: Parameters) -> Parameters:
         provider = self.provider or parameters.control_plane_provider
         update = {"enforce": self.enforce, "worker_order": self.worker_order, "control_plane_provider": provider}
+        if self.from_template:
+            update |= {"checks": self.checks, "canary": self.canary, "exempt": self.exempt}
         return parameters.model_copy(update=update)
 
 
@@ -53,7 +60,10 @@ def detect(cluster: ManagementCluster, run_namespace: str, asked: Parameters) ->
     """Go by what is applied. The config file (`asked`) counts only if the WorkflowTemplate cannot be read."""
     applied = _of_template(cluster, run_namespace, asked)
     mode = _mode(cluster, run_namespace, asked, applied)
-    return replace(mode, provider=applied.control_plane_provider) if applied else mode
+    if applied is None:
+        return mode
+    provider = applied.control_plane_provider
+    return replace(mode, provider=provider, from_template=True, canary=applied.canary, exempt=applied.exempt)
 
 
 def _mode(cluster: ManagementCluster, run_namespace: str, asked: Parameters, applied: Parameters | None) -> Mode:
@@ -75,7 +85,7 @@ def _of_template(cluster: ManagementCluster, namespace: str, asked: Parameters) 
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
         settings = config_maps_in(cluster, namespace)
         values = applied_values(template, asked.cluster_namespace, asked.cluster_name, settings)
-        used = values.keys() & {"clusterName", "enforce", "workerOrder", "checks", "controlPlaneProvider"}
+        used = values.keys() & _APPLIED
         return read_parameters({key: values[key] for key in used})
     except (Forbidden, NotFound, NotServed, Malformed, BadInput):
         return None

@@ -15,7 +15,7 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.argo import suspensions
 from guards.kube.argo.queue import Queued, waiting_since
-from guards.kube.argo.workflow import nodes_of, of_message, oldest_first, read_steps, without_slot
+from guards.kube.argo.workflow import is_suspended, nodes_of, of_message, oldest_first, read_steps, without_slot
 from guards.kube.errors import NotFound, Unreachable
 from guards.kube.fields import text
 from guards.kube.ports import Object
@@ -54,6 +54,7 @@ class Follower:
     tell: Callable[[str], object] | None = None
     """Called with the reason of each suspension, and when the run queues."""
     _told: suspensions.Suspension | None = None
+    _suspended: bool = False
     _queued: datetime | None = None
     _unreachable_since: datetime | None = None
 
@@ -84,6 +85,9 @@ class Follower:
         if self.tell and (suspension := suspensions.active(workflow)) and suspension != self._told:
             self._told = suspension
             self.tell(f"{self.name} is suspended: {printable(suspension.reason, 2_000)}")
+        was_suspended, self._suspended = self._suspended, is_suspended(workflow)
+        if self.tell and self._suspended and not was_suspended:
+            self.tell(f"{self.name} is suspended in Argo. Next: python -m workflows explain")
         if self.tell and (since := waiting_since(workflow)) and since != self._queued:
             self._queued = since
             self.tell(f"{self.name} {Queued(since, None)}")

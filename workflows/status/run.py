@@ -3,12 +3,13 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
+from enum import StrEnum
 
 from guards.core.verdict import Result
 from guards.kube.argo import suspensions
 from guards.kube.argo.history import replaced, updated
 from guards.kube.argo.queue import waiting_since
-from guards.kube.argo.workflow import nodes_of, read_steps
+from guards.kube.argo.workflow import is_suspended, nodes_of, read_steps
 from guards.kube.fields import annotation, created, instant, items, label, required, text
 from guards.kube.ports import Object
 from guards.semaphore import QUEUE
@@ -20,6 +21,15 @@ STARTING = ("ContainerCreating", "PodInitializing")
 """What the pod of every step says for a second or two."""
 CREATOR = tuple(f"workflows.argoproj.io/creator{by}" for by in ("-preferred-username", "-email", ""))
 """Labels in which Argo's server says who was logged in, the most readable first."""
+
+
+class SuspendedFor(StrEnum):
+    """Why a run is suspended."""
+
+    MANUAL = "manual"
+    APPROVAL = "approval"
+    WINDOW = "window"
+    CHECK = "check"
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,10 +64,25 @@ class Run:
     suspension: suspensions.Suspension | None = None
     in_queue: datetime | None = None
     """Since when it has been waiting for a slot of maxConcurrentClusters."""
+    suspended_in_argo: bool = False
+    """`spec.suspend` is set. That is independent of `suspension`, which is a Suspend node of the run's own."""
+    shutdown: str = ""
+    """`spec.shutdown`: Stop or Terminate."""
 
     @property
     def live(self) -> bool:
         return self.result is None
+
+    @property
+    def suspended_for(self) -> SuspendedFor | None:
+        """A run that gives up its slot uses the Suspend node of maintenance windows, with the rule `check`."""
+        if self.suspended_in_argo:
+            return SuspendedFor.MANUAL
+        if self.suspension is None:
+            return None
+        if self.suspension.needs_approval:
+            return SuspendedFor.APPROVAL
+        return SuspendedFor.CHECK if self.suspension.reason.endswith("[check]") else SuspendedFor.WINDOW
 
 
 def read_run(workflow: Object) -> Run:
@@ -88,6 +113,8 @@ def read_run(workflow: Object) -> Run:
         updated=updated(workflow),
         suspension=suspension,
         in_queue=in_queue,
+        suspended_in_argo=result is None and is_suspended(workflow),
+        shutdown=text(workflow, "spec", "shutdown"),
     )
 
 

@@ -5,10 +5,11 @@ from datetime import datetime
 
 from guards.core.gate.accounting import outstanding
 from guards.core.gate.plan import plan
+from guards.core.gate.records import is_guarded
 from guards.core.ledger import Ledger
 from guards.core.rollout.brake import pause_commands
 from guards.kube.access import WORKFLOW
-from guards.kube.ports import ManagementCluster
+from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters
 from workflows.status.document import RunStatus, run_status
 from workflows.status.edit import edit
@@ -16,8 +17,9 @@ from workflows.status.gate import active_overrides, is_gated
 from workflows.status.insight import ours
 from workflows.status.layout import table
 from workflows.status.next_run import submit_command
+from workflows.status.replacements import describe, replacements_of
 from workflows.status.run import Run, read_run
-from workflows.status.screen import about, last_word, starter
+from workflows.status.screen import about, activity, last_word, starter
 from workflows.status.situation import Situation, labels_of
 
 
@@ -45,7 +47,7 @@ def _row(run: RunStatus, now: datetime) -> tuple[str, ...]:
         about(took / machines) if machines else "",
         starter(run),
         run.scope,
-        last_word(run.reason or run.step or run.phase.lower()),
+        last_word(activity(run) if run.suspended_for else run.reason or activity(run)),
     )
 
 
@@ -63,15 +65,25 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
 
     One that waits for the lock is terminated: Argo stops it only when its turn has come. So is one whose pod cannot
     start: its report would not start either, and the lock would be kept for days.
+
+    Argo ignores a shutdown while `spec.suspend` is set, so the same write removes it. No Suspend node is resumed.
     """
-    shutdown: dict[str, object] = {"shutdown": "Terminate" if run.waits or run.phase == "Pending" else "Stop"}
+    terminate = run.waits or run.phase == "Pending" or run.shutdown == "Terminate"
+    shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}
     if run.in_queue:
         shutdown["activeDeadlineSeconds"] = 1  # a shutdown alone does not end the wait for a semaphore
-    edit(cluster, WORKFLOW, namespace, run.name, lambda found: {**found, "spec": {**found["spec"], **shutdown}})
+
+    def stopped(workflow: Object) -> Object:
+        spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
+        return workflow | {"spec": spec | shutdown}
+
+    edit(cluster, WORKFLOW, namespace, run.name, stopped)
     if run.phase == "Pending" or run.in_queue:
         return "was removed from the queue"
     if run.waits:
         return "was terminated without a report: its pod could not start"
+    if terminate:
+        return "was terminated earlier, and ends without a report"
     return "is stopping: it reports its result, then releases the lock and the Lease"
 
 
@@ -86,8 +98,11 @@ def after_stop(now: Situation) -> Iterator[str]:
         return
     if active_overrides(snapshot):
         yield from ("An override still admits removals. To close it:", close)
-    elif plan(now.look) and not now.queued:
+    elif any(not turn.pool.exempt for turn in plan(now.look)) and not now.queued:
         yield from ("The rollout is held after the current machine. To continue:", f"  {submit_command(now)}")
+    elif (waiting := [r for r in replacements_of(now) if is_guarded(now.look, r.pool)]) and not now.queued:
+        yield from (f"{describe(waiting[0])}. To close it with a new run:", f"  {submit_command(now)}")
+    yield from (f"{turn.pool} is exempt and keeps rolling out." for turn in plan(now.look) if turn.pool.exempt)
     if now.queued:
         yield from ("A queued run will continue the rollout. Once it starts:", f"  {ours('stop', snapshot)}")
     if permits := outstanding(snapshot):

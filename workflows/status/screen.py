@@ -9,6 +9,7 @@ from workflows.status.document import MachineStatus, PoolStatus, RunStatus, Stat
 from workflows.status.insight import Insight, Level
 from workflows.status.layout import table, wrapped
 from workflows.status.pace import AT_REST, Phase
+from workflows.status.run import SuspendedFor
 from workflows.terminal.program import as_typed
 
 Styled = tuple[str, str]
@@ -26,6 +27,7 @@ def screen(status: Status, width: int, *, wide: bool = False) -> Iterator[Styled
     yield from ((line, style) for text, style in _head(status) for line in wrapped(text, width))
     yield from _pools(status, width)
     yield from _machines(status, width, wide)
+    yield from _replacements(status, width)
     for insight in status.insights:
         yield "", ""
         yield from insight_lines(insight, status.looked_at, width)
@@ -51,8 +53,13 @@ def _run(run: RunStatus, now: datetime) -> str:
         ago = about(now - (run.ended_at or now))
         return f"run {run.name} ended {ago} ago with exit code {run.exit}: {last_word(run.reason)}"
     looked = f"; holds the lock, polled {about(now - run.looked_at)} ago" if run.looked_at else ""
-    doing = run.step or run.phase.lower()
-    return f"run {run.name}: {doing}, started by {starter(run)} {about(now - run.created_at)} ago{looked}"
+    return f"run {run.name}: {activity(run)}, started by {starter(run)} {about(now - run.created_at)} ago{looked}"
+
+
+def activity(run: RunStatus) -> str:
+    """Return the run's step, unless that name would be misleading."""
+    suspended = {SuspendedFor.MANUAL: "suspended in Argo", SuspendedFor.CHECK: "suspended for a check"}
+    return (run.suspended_for and suspended.get(run.suspended_for)) or run.step or run.phase.lower()
 
 
 def starter(run: RunStatus) -> str:
@@ -102,6 +109,16 @@ def _machine(machine: MachineStatus, now: datetime, wide: bool) -> tuple[str, ..
     state = ", ".join(filter(None, (machine.phase, machine.delay)))
     more = (machine.version, machine.pool) if wide else ("", "")
     return machine.name, state, lasted, usual, *more, printable(machine.waits_for, 1_000)
+
+
+def _replacements(status: Status, width: int) -> Iterator[Styled]:
+    rows = [
+        (printable(each.name, 253), printable(each.successor, 253), about(status.looked_at - each.opened_at),
+         printable(each.waiting_for, 1_000))
+        for each in (status.gate.replacements if status.gate else ())
+    ]  # fmt: skip
+    if rows:
+        yield from _table([("OPEN REPLACEMENT", "SUCCESSOR", "FOR", "WAITS FOR"), *rows], [""] * len(rows), width)
 
 
 def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -> Iterator[Styled]:

@@ -12,6 +12,7 @@ from guards.core.memory import Memory
 from guards.core.model import Pool, Snapshot
 from guards.core.rollout.fold import advance
 from guards.core.rollout.pins import pin
+from guards.core.verdict import Wait
 from guards.flags import BadInput, read_parameters
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
@@ -79,6 +80,11 @@ class Situation:
         """The run that is under way, or queued."""
         return self.run if self.run is not None and self.run.live else None
 
+    @property
+    def is_supervised(self) -> bool:
+        """Whether the active run has started a step that stores its progress."""
+        return self.live is not None and is_under_way(self.ledger, self.live.uid)
+
     @cached_property
     def usual(self) -> Paces:
         """How long machines take here."""
@@ -119,7 +125,7 @@ class Reader:
         parameters = _parameters(self.parameters, run).model_copy(update={"workflow_namespace": self.namespace})
         memory = _pinned_anew(memory, snapshot, parameters, first=self._memory is None)
         memory = _with_templates(memory, snapshot, ledger, run)
-        look = advance(_with_waits(memory, ledger, run), snapshot, parameters)
+        look = advance(_with_suspend(_with_waits(memory, ledger, run), snapshot, run), snapshot, parameters)
         self._memory = look.memory
         if look.memory.progress != memory.progress:
             for limit in self.limits:
@@ -219,8 +225,18 @@ def _with_waits(memory: Memory, ledger: Ledger, run: Run | None) -> Memory:
     if run and run.live and (own := ledger.progress) and is_under_way(ledger, run.uid):
         if own.waited != memory.waited:
             memory = replace(memory, waited=own.waited, progress={**memory.progress, **own.progress})
-        return replace(memory, observes=True, waits=own.waits, waiting_since=own.waiting_since)
-    return replace(memory, observes=True, waits=(), waiting_since=None)
+        return replace(
+            memory, observes=True, waits=own.waits, waiting_since=own.waiting_since, held_since=own.held_since
+        )
+    return replace(memory, observes=True, waits=(), waiting_since=None, held_since=None)
+
+
+def _with_suspend(memory: Memory, snapshot: Snapshot, run: Run | None) -> Memory:
+    """Take Argo's Suspend from the Workflow. The stored wait lags, and is missing while the run has no pod."""
+    pools = snapshot.pools if snapshot.gate and run and run.suspended_in_argo else ()
+    wait = Wait("suspended", "the Workflow is suspended in Argo", before="the next machine")
+    others = (each for each in memory.waits if each.rule != wait.rule)
+    return replace(memory, waits=(*(replace(wait, pool=str(pool)) for pool in pools), *others))
 
 
 def _is_whole(pool: Pool, snapshot: Snapshot) -> bool:
@@ -237,6 +253,7 @@ def _parameters(asked: Parameters, run: Run | None) -> Parameters:
         own = {knob.field: getattr(asked, knob.field) for knob in ASKED if knob.name not in given}
         own |= {"enforce": asked.enforce, "worker_order": asked.worker_order}
         own |= {"control_plane_provider": asked.control_plane_provider}
+        own |= {"canary": asked.canary, "checks": asked.checks, "exempt": asked.exempt}
         return read_parameters(given | place).model_copy(update=own)
     except BadInput:  # of another release
         return asked

@@ -1,13 +1,55 @@
-"""What has changed since a run was suspended. It has no pod that could notice."""
+"""Insights about a suspended run: why it is suspended, and what has changed since. It has no pod to notice that."""
 
 from collections.abc import Iterator
 
 from guards.core.gate.canary import spec_id
+from guards.core.gate.data_safety import skips_the_queue
 from guards.core.gate.plan import plan
 from guards.core.wording import few
 from workflows.status.insight import Insight, Level, ours
 from workflows.status.next_run import submit_command
+from workflows.status.run import Run, SuspendedFor
 from workflows.status.situation import Situation
+
+
+def resume_command(run: Run, namespace: str) -> str:
+    """Return the command that lifts Argo's Suspend. `argo resume` would also grant a pending approval."""
+    if run.suspension and run.suspension.needs_approval:
+        return f"""kubectl -n {namespace} patch workflow {run.name} --type merge -p '{{"spec":{{"suspend":null}}}}'"""
+    return f"argo resume -n {namespace} {run.name}"
+
+
+def suspended_in_argo(now: Situation) -> Iterator[Insight]:
+    """Yield the effect of Argo's Suspend, and how to end it."""
+    if (run := now.live) is None or not run.suspended_in_argo:
+        return
+    what, stop = f"Run {run.name} is suspended in Argo", ours("stop", now.look.snapshot)
+    commands: tuple[str, ...] = (resume_command(run, now.namespace), stop)
+    if run.shutdown:
+        impact, commands = "It was stopped, but cannot end or release the lock while it is suspended.", (stop,)
+    elif run.suspension and run.suspension.needs_approval:
+        impact = "Argo's Resume would also grant its pending approval. Lift only the suspension, or stop the run."
+    elif now.look.parameters.enforce:
+        impact = "It grants no permit, and newer runs stay queued. Resume it, or stop it."
+    else:
+        impact = "It starts no further step, but Cluster API keeps replacing machines. Resume it, or stop it."
+    yield Insight(level=Level.WARNING, rule="suspended", what=what, impact=impact, commands=commands)
+
+
+def without_its_slot(now: Situation) -> Iterator[Insight]:
+    """Yield when a run that has given up its slot evaluates its checks again."""
+    if (run := now.live) is None or run.suspension is None or run.suspended_for is not SuspendedFor.CHECK:
+        return
+    until = now.ledger.progress.suspended_until if now.ledger.progress else None
+    when = f"at {until:%Y-%m-%d %H:%M} UTC" if until else "later"
+    yield Insight(
+        level=Level.INFO,
+        rule="check",
+        what=f"Run {run.name} has given up its slot, because a check keeps failing",
+        since=run.suspension.since,
+        impact=f"No check is evaluated until it queues for a slot again, {when} or when you resume it.",
+        commands=(resume_command(run, now.namespace),),
+    )
 
 
 def behind_a_suspension(now: Situation) -> Iterator[Insight]:
@@ -26,6 +68,9 @@ def behind_a_suspension(now: Situation) -> Iterator[Insight]:
     if suspension.needs_approval and now.queued:
         what = f"{few(run.name for run in now.queued)} cannot start while {name} waits for approval"
         yield warning(what, "Approve that run, or stop it.")
-    if repairs := [str(removal) for turn in plan(now.in_run_scope) for removal in turn.allowed if removal.free]:
-        what = f"{few(repairs)} can be removed without waiting, but {name} is suspended"
-        yield warning(what, "A new run does that at once, and then waits again.")
+    look = now.in_run_scope
+    candidates = (each for turn in plan(look) for each in (turn.removals if turn.waits else turn.allowed))
+    repairs = [str(each) for each in candidates if skips_the_queue(look, each)]
+    if repairs and now.live.suspended_for is not SuspendedFor.CHECK:
+        what = f"{few(repairs)} needs no approval or window to be replaced, but {name} is suspended"
+        yield warning(what, "A new run replaces it as soon as the checks allow, and then waits again.")

@@ -1,0 +1,81 @@
+"""Argo's Suspend (`spec.suspend`): it is shown, `stop` lifts it, and neither lifting it nor `stop` approves."""
+
+from datetime import timedelta
+
+import pytest
+
+from guards.kube.argo.suspensions import approved
+from tests.cli.enforced import FIRST, Enforced
+from tests.cli.guarded import set_spec, workflow
+from tests.cli.test_approve import suspend as wait_for_approval
+from tests.status.world import RUN, supervised
+from workflows.status.outcome import Follower
+
+pytestmark = pytest.mark.thorough
+
+STOP = "python -m workflows stop --cluster homelab"
+
+
+def suspend(lab: Enforced, **spec: str) -> None:
+    lab.commit(FIRST)
+    supervised(lab.person, 1, enforce="true")
+    set_spec(lab, suspend=True, **spec)
+    lab.person.advance(600)
+
+
+def warnings(lab: Enforced) -> list[tuple[str, list[str]]]:
+    return [(each["rule"], each["commands"]) for each in lab.document("status")["insights"] if each["level"] != "info"]
+
+
+def test_it_is_shown_although_no_pod_has_stored_it(lab: Enforced) -> None:
+    suspend(lab)
+    found = lab.document("status")
+    assert (found["run"]["suspendedFor"], found["gate"]["pending"][0]["rule"]) == ("manual", "suspended")
+    assert warnings(lab) == [("suspended", [f"argo resume -n argo {RUN}", STOP])]
+    for verb in ("status", "explain", "runs"):
+        text = lab.cli(verb).stdout
+        assert ("suspended in Argo" in text, "goes next" in text) == (True, False)
+
+
+def test_waiting_for_the_run_prints_it_once(lab: Enforced) -> None:
+    suspend(lab)
+    told: list[str] = []
+    follower = Follower(lab.person, lab.person, "argo", RUN, workflow(lab)["metadata"]["uid"], told.append)
+    follower.to_the_end(timedelta(seconds=30))
+    assert ["suspended in Argo" in line for line in told] == [True]
+
+
+@pytest.mark.parametrize(("before", "after"), [("", "Stop"), ("Stop", "Stop"), ("Terminate", "Terminate")])
+def test_stop_removes_it_in_the_same_write(lab: Enforced, before: str, after: str) -> None:
+    suspend(lab, shutdown=before)
+    if before:
+        assert warnings(lab) == [("suspended", [STOP])]
+    assert lab.cli("stop").exit_code == 0
+    spec = workflow(lab)["spec"]
+    assert ("suspend" in spec, spec["shutdown"]) == (False, after)
+    assert sum(each.startswith("PUT") and "/workflows/" in each for each in lab.seen) == 1
+
+
+def test_approve_refuses_until_it_is_lifted_without_resume(lab: Enforced) -> None:
+    key = wait_for_approval(lab)
+    set_spec(lab, suspend=True)
+    refused = lab.cli("approve")
+    ((_, (lift, _)),) = warnings(lab)
+    assert (refused.exit_code, lift in refused.stderr, approved(workflow(lab))) == (3, True, frozenset())
+    assert lift == f"""kubectl -n argo patch workflow {RUN} --type merge -p '{{"spec":{{"suspend":null}}}}'"""
+    set_spec(lab, suspend=None)
+    assert (lab.cli("approve").exit_code, approved(workflow(lab))) == (0, {key})
+
+
+def test_approve_writes_nothing_if_it_is_set_meanwhile(lab: Enforced) -> None:
+    wait_for_approval(lab)
+    lab.before_answer = lambda: set_spec(lab, suspend=True) if "/leases/" in lab.seen[-1] else None
+    assert (lab.cli("approve").exit_code, approved(workflow(lab))) == (3, frozenset())
+
+
+def test_stop_approves_nothing(lab: Enforced) -> None:
+    wait_for_approval(lab)
+    set_spec(lab, suspend=True)
+    nodes = workflow(lab)["status"]
+    assert (lab.cli("stop").exit_code, lab.cli("approve").exit_code) == (0, 3)
+    assert (workflow(lab)["status"], approved(workflow(lab))) == (nodes, frozenset())

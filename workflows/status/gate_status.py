@@ -1,0 +1,99 @@
+"""The `gate` object of `status -o json` and `plan -o json`."""
+
+from datetime import datetime
+
+from guards.core.gate.plan import Turn, plan
+from guards.core.look import Look
+from guards.core.verdict import Finding
+from workflows.status.base_document import Document
+from workflows.status.gate import Admission, active_overrides, admission, is_gated
+from workflows.status.mode import Liveness
+from workflows.status.replacements import holding_back, replacements_of
+from workflows.status.situation import Situation
+
+
+class NextRemoval(Document):
+    """The next removal of one pool."""
+
+    kind: str
+    pool: str
+    machines: tuple[str, ...]
+    """The machines expected to be removed; empty if only an unfilled replica is dropped."""
+    state: Admission
+    rule: str
+    """The rule that withholds the permit; empty if a run grants it."""
+    reason: str
+
+
+class OverrideStatus(Document):
+    """An override that can still admit a removal."""
+
+    kind: str
+    name: str
+    by: str
+    reason: str
+    at: datetime | None
+
+
+class ReplacementStatus(Document):
+    """An open replacement: one replica, from its permit until its successor has passed the soak time and checks."""
+
+    name: str
+    """The key of its record in the RolloutPermit; usually the Machine that is replaced."""
+    pool: str
+    """control-plane, or workers/NAME."""
+    cause: str
+    """permit; unpermitted, such as an override or a manual delete; or inferred, if no run saw the departure."""
+    opened_at: datetime
+    departed_at: datetime | None
+    """Null while the permit is unused."""
+    successor: str
+    """Empty until there is one."""
+    in_place: bool
+    scale_down: bool
+    """The replica was removed, so no successor comes."""
+    available_at: datetime | None
+    """The start of the soak time and of stableFor."""
+    waiting_for: str
+    """For people. A check is marked as failing only while a run evaluates it."""
+
+
+class GateStatus(Document):
+    """The admission gate of enforce mode."""
+
+    state: Liveness
+    reason: str
+    """Why the gate is down or unverified."""
+    pending: tuple[NextRemoval, ...]
+    """In rollout order; empty while the gate is down."""
+    overrides: tuple[OverrideStatus, ...]
+    replacements: tuple[ReplacementStatus, ...] = ()
+    """Oldest first. The rollout is not complete while there is one."""
+
+
+def gate_status(now: Situation, look: Look) -> GateStatus | None:
+    """`look` has the scope of the run in question."""
+    if now.proof is None:
+        return None
+    overrides = active_overrides(look.snapshot)
+    return GateStatus(
+        state=now.proof.state,
+        reason=now.proof.reason,
+        pending=tuple(_next_removal(look, turn) for turn in plan(look) if is_gated(look.snapshot)),
+        overrides=tuple(OverrideStatus.model_validate(each, from_attributes=True) for each in overrides),
+        replacements=tuple(ReplacementStatus.model_validate(r, from_attributes=True) for r in replacements_of(now)),
+    )
+
+
+def _next_removal(look: Look, turn: Turn) -> NextRemoval:
+    hold = None if turn.allowed else turn.hold
+    if record := holding_back(look, turn):
+        hold = Finding("replacement", f"{record} is open")
+    return NextRemoval(
+        kind=turn.pool.kind,
+        pool=turn.pool.name,
+        machines=tuple(m.name for removal in turn.allowed or turn.removals for m in removal.machines),
+        state=admission(look.snapshot, turn.pool),
+        rule=hold.rule if hold else "",
+        reason=hold.text if hold else "",
+    )
