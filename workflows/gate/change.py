@@ -54,13 +54,15 @@ class Change:
         for now in self._attempts():
             snapshot, gate = now.look.snapshot, gate_of(now.look.snapshot)
             abandoned = () if _is_polling(now) else outstanding(snapshot)
-            if not (gate.overrides or abandoned):
+            pinned = () if _is_polling(now) else sorted(gate.current_sets)
+            if not (gate.overrides or abandoned or pinned):
                 _warn_if_down(now)
                 yield f"{snapshot.cluster.name}: no override to close and no abandoned permit to revoke"
                 break
-            if self._write(now, closed(gate, abandoned, self._author(now))):
+            if self._write(now, closed(gate, abandoned, self._author(now), release_sets=bool(pinned))):
                 yield from (f"Gate closed for {each.kind} {each.name}" for each in gate.overrides)
                 yield from (f"{permit}: permit of {gate.run or 'an earlier run'} revoked" for permit in abandoned)
+                yield from (f"MachineDeployment {name} accepts a new spec again" for name in pinned)
                 yield "A removal that has already started continues."
                 break
         if now.live:

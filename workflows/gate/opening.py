@@ -5,8 +5,11 @@ from dataclasses import dataclass
 
 from guards.core.gate import commands
 from guards.core.gate.accounting import counted, is_open, remaining, unavailable
+from guards.core.gate.checks import checks_of
+from guards.core.gate.data_safety import with_data
 from guards.core.gate.plan import plan
 from guards.core.gate.removals import Removal, removals
+from guards.core.gate.roster import key_of
 from guards.core.look import Look
 from guards.core.model import Machine, Pool, Ready
 from guards.core.permits import MACHINE, Permit
@@ -15,7 +18,9 @@ from guards.core.wording import few
 from guards.exits import Exit
 from guards.naming import DELETE_MACHINE
 from guards.parameters import SCOPES, BudgetScope, Scope
+from workflows.status.gate import exempt_deployments
 from workflows.status.insight import ours
+from workflows.status.replacements import holding_back
 from workflows.terminal.console import Problem
 from workflows.yamls.hints import did_you_mean
 
@@ -37,6 +42,7 @@ def for_pool(look: Look, name: str) -> Opening:
     """`name` is NAME or KIND/NAME. Raises Problem."""
     pools = {f"{pool.kind}/{pool.name}": pool for pool in look.snapshot.pools}
     found = [pool for key, pool in pools.items() if name.lower() in (pool.name, key.lower())]
+    _refuse_if_exempt(look, found[0] if len(found) == 1 else None, name.lower().removeprefix("machinedeployment/"))
     if len(found) != 1:
         seen = f"Cluster {look.snapshot.cluster.name} has {'several pools' if found else 'no pool'} named {name}"
         raise Problem(Exit.USAGE, f"{seen}. Next: use --pool with one of {', '.join(pools)}")
@@ -51,6 +57,7 @@ def for_pool(look: Look, name: str) -> Opening:
 def for_machine(look: Look, name: str) -> Opening:
     """Raises Problem if the override would do nothing, or would remove another worker."""
     machine, pool = _find(look, name)
+    _refuse_if_exempt(look, pool, pool.name)
     pending = removals(look, pool)
     if pool.scope is Scope.CONTROL_PLANE and (pending or pool.unknown):
         targets, effect = _control_plane(look, machine, pending)
@@ -63,12 +70,20 @@ def for_machine(look: Look, name: str) -> Opening:
     return Opening(pool, targets, effect, warnings, "; ".join(_quorum(look, pool, targets)))
 
 
+def _refuse_if_exempt(look: Look, pool: Pool | None, name: str) -> None:
+    """An exempt MachineDeployment is not in the snapshot."""
+    if pool.exempt if pool else name in exempt_deployments(look.parameters):
+        what, status = pool or f"MachineDeployment {name}", ours("status", look.snapshot)
+        raise Problem(Exit.REFUSED, f"{what} is exempt from the gate and needs no override. Next: {status}")
+
+
 def _find(look: Look, name: str) -> tuple[Machine, Pool]:
     snapshot = look.snapshot
     machines = {m.name: (m, pool) for pool in snapshot.pools for m in snapshot.machines_in(pool)}
     status = f"Next: {ours('status', snapshot)} -o wide"
     if name not in machines:
-        hint = did_you_mean(name, machines) or "."
+        exempt = few(exempt_deployments(look.parameters))
+        hint = f" (exempt pools need no override: {exempt})" * bool(exempt) + (did_you_mean(name, machines) or ".")
         raise Problem(Exit.USAGE, f"no pool of Cluster {snapshot.cluster.name} has a Machine {name}{hint} {status}")
     machine, pool = machines[name]
     if machine.leaving or machine.deleting_since is not None:
@@ -96,8 +111,13 @@ def _worker(look: Look, machine: Machine, pending: tuple[Removal, ...]) -> tuple
             )
         seen = f"Cluster API would remove {own or pending[0]}, not {machine.name}"
         raise Problem(Exit.REFUSED, f"{seen}. {caveat}. Nothing was changed. Next: {advice}")
-    needed = [each for each in pending if each is own or each.free]  # the controller stops at its first rejected write
-    return tuple(each.permit for each in needed), f"{caveat}. Expected to go, at most: {few(map(str, needed))}."
+    # The controller stops at its first rejected write. A machine that may hold data needs an override of its own.
+    needed = [each for each in pending if each is own or (each.free and not with_data(each))]
+    effect = f"{caveat}. Expected to go, at most: {few(map(str, needed))}."
+    for other in (each for each in pending if each not in needed and each.machines):
+        effect += f"\nCluster API may try to remove {other} first. If nothing moves:"
+        effect += f"\n  {commands.override(look, other.machines[0])}"
+    return tuple(each.permit for each in needed), effect
 
 
 def _mark(look: Look, machine: Machine) -> str:
@@ -108,6 +128,10 @@ def _hold(look: Look, pool: Pool) -> Iterator[str]:
     for turn in plan(look):
         if turn.pool is pool and turn.hold and turn.hold.rule not in ("gate", "override"):
             yield f"a run would not permit this: {turn.hold}"
+        elif turn.pool is pool and (record := holding_back(look, turn)):
+            yield f"a run would not permit this: {record} is open [replacement]"
+        elif turn.pool is pool and (checks := checks_of(look, [key_of(pool)])) and any(map(with_data, turn.allowed)):
+            yield f"an override does not wait for the health checks ({few(map(str, checks))}) [check]"
 
 
 def _budget(look: Look, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:

@@ -35,9 +35,10 @@ def opened(gate: Gate, targets: tuple[Permit, ...], author: Author) -> Object:
     return with_status(gate, {"overrides": overrides, "overrideHistory": _history(gate, "open", targets, author)})
 
 
-def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author) -> Object:
+def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release_sets: bool) -> Object:
     """Return the RolloutPermit without overrides, and with the `abandoned` permits revoked.
 
+    `release_sets` also clears `currentSets`, which rejects the MachineSet of a new spec.
     A one-machine override becomes a revoked permit, so that a run still counts a write it has just admitted.
     """
     overrides = [each.as_permit for each in gate.overrides]
@@ -46,7 +47,7 @@ def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author) -> Object:
     permits = (*revoked(gate.permits, author.at, kept), *revoked(single, author.at))
     history = _history(gate, "close", (*overrides, *abandoned), author)
     fields = {"overrides": {}, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
-    return with_status(gate, fields | ({"currentSets": {}} if abandoned and gate.current_sets else {}))
+    return with_status(gate, fields | ({"currentSets": {}} if release_sets else {}))
 
 
 def _key(target: Permit) -> str:

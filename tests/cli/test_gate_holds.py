@@ -1,0 +1,101 @@
+"""The override that a hold prints removes the held machine, and `gate close` clears what a dead run has left."""
+
+import pytest
+
+from guards.simulator import faults, permits
+from guards.simulator.scenarios import NEW_VERSION
+from tests.cli.enforced import CP, FIRST, SECOND, Enforced
+from tests.cli.guarded import supervise
+from tests.status.world import RUN, supervised
+
+pytestmark = pytest.mark.thorough
+
+HOURS = 3 * 3600
+
+
+def follow_advice(lab: Enforced, rule: str) -> None:
+    """Run the override that `status` prints for this rule, and let the controllers work."""
+    found = (each for each in lab.document("status")["insights"] if each["rule"] == rule and each["level"] == "warning")
+    (command,) = {command for each in found for command in each["commands"] if " gate open " in command}
+    done = lab.cli(*command.split()[3:])
+    assert done.exit_code == 0, done.output
+    lab.person.advance(HOURS)
+
+
+def open_gate(lab: Enforced, machine: str) -> int:
+    return lab.cli("gate", "open", "--reason", "repair", "--machine", machine).exit_code
+
+
+@pytest.mark.parametrize(("fault", "minutes"), [(faults.not_ready, 15), (faults.pressure, 60)])
+def test_an_unavailable_machine_that_a_check_holds(lab: Enforced, fault, minutes: int) -> None:
+    lab.commit(FIRST)
+    *healthy, down = lab.outdated(FIRST)
+    fault(lab.person, down)
+    assert supervise(lab, minutes) is None
+    follow_advice(lab, "check")
+    assert lab.outdated(FIRST) == healthy
+
+
+def test_a_scale_down_of_several_machines(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    lab.person.change(FIRST, replicas=2)
+    lab.person.advance(60)
+    assert "[scale-down]" in supervise(lab, 10, lambda: True).sentence
+    lab.person.drop_workflow(RUN)
+    follow_advice(lab, "scale-down")
+    assert (len(lab.outdated(FIRST)), len(lab.person.machines(lab.person.pool(FIRST)))) == (1, 2)
+
+
+def test_a_control_plane_machine_in_a_cycle(lab: Enforced) -> None:
+    for pool in (CP, FIRST):
+        lab.person.change(pool, version=NEW_VERSION)
+    lab.person.advance(60)
+    faults.delete(lab.person, f"{FIRST}-1")
+    lab.person.advance(1800)
+    assert supervise(lab, 20, step="control-plane") is None
+    assert "Revert" in lab.cli("explain").stdout
+    _, *others = lab.outdated(CP)
+    follow_advice(lab, "cycle")
+    assert lab.outdated(CP) == others
+
+
+def test_each_of_several_broken_workers(lab: Enforced) -> None:
+    lab.commit(FIRST, SECOND)
+    healthy, *broken = lab.outdated(FIRST)
+    broken.append(lab.outdated(SECOND)[1])
+    for name in broken:
+        faults.not_ready(lab.person, name)
+    lab.person.advance(900)
+    for name in broken:
+        assert open_gate(lab, name) == 0
+        lab.person.advance(HOURS)
+        assert lab.person.find("Machine", name) is None
+    assert (lab.outdated(FIRST), len(lab.outdated(SECOND))) == ([healthy], 1)
+
+
+def test_a_broken_worker_of_another_machine_set_needs_its_own_override(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    open_gate(lab, f"{FIRST}-1")
+    lab.person.advance(HOURS)
+    lab.person.change(FIRST, config="3")
+    lab.person.advance(60)
+    older, newer = f"{FIRST}-2", f"{FIRST}-4"
+    for name in (older, newer):
+        faults.not_ready(lab.person, name)
+    lab.person.advance(900)
+    assert f"--machine {newer} " in lab.cli("gate", "open", "--reason", "repair", "--machine", older).stdout
+    lab.person.advance(HOURS)
+    assert newer in lab.outdated(FIRST)
+    assert open_gate(lab, newer) == 0
+    lab.person.advance(HOURS)
+    assert lab.outdated(FIRST) == [f"{FIRST}-3"]
+
+
+@pytest.mark.parametrize("polling", [True, False])
+def test_close_clears_the_current_sets_of_a_dead_run_without_a_permit(lab: Enforced, polling: bool) -> None:
+    lab.commit(FIRST)
+    supervised(lab.person, 1, enforce="true")
+    permits.patch(lab.person, currentSets={FIRST: "current"})
+    lab.person.advance(0 if polling else 120)
+    assert lab.cli("gate", "close").exit_code == 0
+    assert bool(permits.status(lab.person)["currentSets"]) == polling
