@@ -28,6 +28,7 @@ from guards.parameters import Parameters, Scope
 from guards.talos.certificate import from_pem
 from workflows.manifests.pinning import UNLIMITED
 from workflows.plan.commit import Change, Removal, applied
+from workflows.status.gate import exempt_deployments
 from workflows.status.insight import Insight
 from workflows.status.situation import Reader, Situation
 
@@ -68,6 +69,8 @@ class Ahead:
     """What may replace machines of this Cluster and could not be evaluated."""
     deadline: timedelta = _DEFAULT_DEADLINE
     """How long a run may last."""
+    exempt: tuple[Change, ...] = ()
+    """The changes of exempt MachineDeployments, which are not in the poll."""
 
     @property
     def look(self) -> Look:
@@ -82,9 +85,16 @@ def look_ahead(
     `deadline` is used if the applied WorkflowTemplate gives none. Raises KubeError, Unreadable.
     """
     now = reader.look()
-    snapshot, parameters = now.look.snapshot, now.mode.applied_to(parameters)
-    parameters = parameters.model_copy(update={"workflow_namespace": now.namespace})
+    snapshot, of_runs = now.look.snapshot, now.mode.applied_to(parameters)
+    committed = tuple(_here(files.exempt, snapshot.cluster)) if files else ()
+    preview = {"canary": parameters.canary or of_runs.canary, "exempt": (*of_runs.exempt, *committed)}
+    parameters = of_runs.model_copy(update={"workflow_namespace": now.namespace, **preview})
+    exempt: tuple[Change, ...] = ()
     if files:
+        names = exempt_deployments(parameters)
+        changes: Iterator[Change] = _here(files.rolled, snapshot.cluster)
+        exempt = tuple(each for each in changes if each.pool.scope is Scope.WORKERS and each.pool.name in names)
+        files = replace(files, rolled={at: [c for c in each if c not in exempt] for at, each in files.rolled.items()})
         snapshot = applied(snapshot, _here(files.rolled, snapshot.cluster))
     ledger, holder = Fence(reader.cluster, reader.poller.clock, parameters).peek()
     look = advance(with_history(Memory(started_at=snapshot.taken_at), ledger), snapshot, parameters)
@@ -104,6 +114,7 @@ def look_ahead(
         removals=tuple(_removals(snapshot, [*_here(files.removed, snapshot.cluster)] if files else [])),
         unread=tuple(dict.fromkeys((*_unreadable(look), *(_unread(files, snapshot) if files else ())))),
         deadline=_deadline(reader.cluster, now.namespace, deadline),
+        exempt=exempt,
     )
 
 

@@ -17,7 +17,11 @@ from workflows.status.insight import Insight, Level
 
 def soak_and_stops(ahead: Ahead) -> Iterator[Insight]:
     look = ahead.look
-    counts = {pool: len(outdated(look.snapshot, pool)) for pool in pools_in_order(look) if pool in look.pools}
+    counts = {
+        pool: len(outdated(look.snapshot, pool))
+        for pool in pools_in_order(look)
+        if pool in look.pools and not pool.exempt
+    }
     rolling = {pool: count for pool, count in counts.items() if count and is_gated(look.snapshot)}
     if soaks := {pool: time for pool in rolling if (time := settings(look, pool).soak)}:
         total = sum((time * rolling[pool] for pool, time in soaks.items()), timedelta(0))

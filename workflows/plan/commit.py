@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from guards.core.model import Machine, MachineSet, Pool, Snapshot
+from guards.core.rollout.exemptions import left_to_delete
 from guards.parameters import Scope
 
 NEW_SET = MachineSet("new", "new", generation=1, replicas=0, outdated=False)
@@ -50,8 +51,11 @@ def applied(snapshot: Snapshot, changes: Iterable[Change]) -> Snapshot:
     """With every machine of the changed pools outdated."""
     changed = {(change.pool.kind, change.pool.name): change for change in changes}
     found = {(pool.scope, pool.name): changed.get((pool.kind, pool.name)) for pool in snapshot.pools}
+    changed_pools = (pool for pool in snapshot.pools if found[pool.scope, pool.name])
+    outdated_notes = {note for pool in changed_pools for note in left_to_delete(snapshot, pool.uid)}
     return replace(
         snapshot,
+        notes=tuple(note for note in snapshot.notes if note not in outdated_notes),
         pools=tuple(_pool(pool, found[pool.scope, pool.name]) for pool in snapshot.pools),
         machines=tuple(_machine(machine, found.get((machine.scope, machine.pool))) for machine in snapshot.machines),
     )
@@ -66,6 +70,8 @@ def _pool(pool: Pool, change: Change | None) -> Pool:
         generation=pool.generation + 1,  # how the last run ended was about another one
         version=written.version or pool.version,
         strategy=written.strategy,
+        wrong_strategy="",  # both follow from the strategy at the next poll
+        left_to_delete=0,
         skipped_checks=written.skipped_checks,
         sets=(*(replace(each, outdated=True) for each in pool.sets), NEW_SET) if pool.sets else (),
     )

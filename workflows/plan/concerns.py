@@ -88,7 +88,7 @@ def _window(ahead: Ahead) -> Iterator[Insight]:
         return
     (begin, end), gated = openings(windows, now)[0], is_gated(ahead.look.snapshot)
     left, open_for = time_left(ahead.look, ahead.now.usual), end - max(begin, now).astimezone(UTC)
-    delays = sum((back_off(turn.pool) for turn in plan(ahead.look)), timedelta(0))
+    delays = sum((back_off(turn.pool) for turn in plan(ahead.look) if not turn.pool.exempt), timedelta(0))
     which = f"the maintenance window {begin:%a %d %b %H:%M} – {end:%a %H:%M %Z}"
     if left is None:
         yield Insight(level=Level.INFO, what=f"The rollout may not fit in {which}: no estimate yet")
@@ -142,9 +142,11 @@ def _credential(ahead: Ahead) -> Iterator[Insight]:
 def _gate(ahead: Ahead) -> Iterator[Insight]:
     yield from gate_health(ahead.now)
     snapshot, refused = ahead.look.snapshot, {finding.rule for finding in ahead.refusals} - {"override"}
-    found = (each for each in gate_insights(ahead.now, ahead.look) if each.rule not in refused)
+    skipped = refused | {"check"}  # this poll has no readings, and `plan` evaluates the checks separately
+    found = (each for each in gate_insights(ahead.now, ahead.look) if each.rule not in skipped)
     yield from (each for each in found if not ahead.commits or each.rule == "override")
-    if ahead.commits and is_gated(snapshot) and (turns := plan(ahead.look)):
+    turns = [turn for turn in plan(ahead.look) if not turn.pool.exempt]
+    if ahead.commits and is_gated(snapshot) and turns:
         yield how_it_starts(snapshot.cluster.namespace, snapshot.cluster.name, [turn.pool.scope for turn in turns])
 
 

@@ -22,6 +22,7 @@ from workflows.status.gate import is_gated
 from workflows.status.gate_status import GateStatus, gate_status
 from workflows.status.insight import Insight, Level, worst_first
 from workflows.status.pace import AT_REST, phase
+from workflows.status.replacements import replacements_of
 
 
 class Going(Document):
@@ -47,6 +48,8 @@ class PoolPlan(Document):
     """False: which one is next is not settled."""
     under_way: tuple[str, ...]
     """Machines that are being replaced now."""
+    exempt: bool = False
+    """It rolls out without permits, by its own strategy."""
 
 
 class PoolRemoval(Document):
@@ -98,18 +101,24 @@ def of_cluster(ahead: Ahead, checks: Iterable[Insight] = ()) -> Plan:
     seen, found = document(ahead.now), worst_first((*concerns(ahead), *checks))
     pools = [p for p in pools_in_order(ahead.look) if p in ahead.look.pools] if snapshot.gate else ahead.look.pools
     moot = result.decision is Decision.CONVERGED and (ahead.removals or ahead.unread)  # preflight has seen neither
+    # Without the applied soak times and checks, preflight takes a stored replacement for closed.
+    unclosed = result.decision is Decision.CONVERGED and any(each.departed_at for each in replacements_of(ahead.now))
+    sentence = "no machine is outdated, but a replacement is open" if unclosed else result.text
     return Plan(
         cluster=seen.cluster,
         namespace=seen.namespace,
         looked_at=seen.looked_at,
         commits=ahead.commits,
-        decision="" if moot else str(result.decision),
+        decision="" if moot or unclosed else str(result.decision),
         exit=result.exit or exit_of(found),
-        sentence="" if moot else result.text,
+        sentence="" if moot else sentence,
         version_from=seen.version_from,
         version_to=seen.version_to,
         left=seen.left,
-        pools=tuple(_shrunk(_pool(snapshot, p), ahead.removals) for p in pools if is_outdated(snapshot, p)),
+        pools=(
+            *(_shrunk(_pool(snapshot, p), ahead.removals) for p in pools if is_outdated(snapshot, p)),
+            *(_written(each, exempt=True) for each in ahead.exempt),
+        ),
         insights=found,
         enforced=is_gated(snapshot),
         gate=gate_status(ahead.now, ahead.look),
@@ -145,8 +154,9 @@ def of_files(files: Files) -> Commits:
 
 def _held_scopes(place: Place, files: Files) -> list[Scope]:
     """The gate holds rollouts and a control plane that scales down, but not the deletion of a pool."""
-    shrunk = (each.scope for each in files.removed.get(place, ()) if each.remaining)
-    return [*(each.pool.scope for each in files.rolled.get(place, ())), *({Scope.CONTROL_PLANE} & {*shrunk})]
+    shrunk = (each for each in files.removed.get(place, ()) if each.remaining and each.scope is Scope.CONTROL_PLANE)
+    pools: list[Pool | Removal] = [*(each.pool for each in files.rolled.get(place, ())), *shrunk]
+    return [each.scope for each in pools if not files.is_exempt(place, each.scope, each.name)]
 
 
 def _cluster(place: Place, files: Files) -> Plan:
@@ -166,7 +176,7 @@ def _cluster(place: Place, files: Files) -> Plan:
         version_from=in_order_of_age(before),
         version_to=in_order_of_age(change.pool.version for change in changes),
         left=None,
-        pools=tuple(map(_written, changes)),
+        pools=tuple(_written(c, exempt=files.is_exempt(place, c.pool.scope, c.pool.name)) for c in changes),
         insights=(),
         enforced=place in files.enforced,
         removals=tuple(map(_removal, files.removed.get(place, ()))),
@@ -186,7 +196,7 @@ def _shrunk(pool: PoolPlan, removals: Iterable[Removal]) -> PoolPlan:
     return pool.model_copy(update={"replicas": left}) if left else pool
 
 
-def _written(change: Change) -> PoolPlan:
+def _written(change: Change, *, exempt: bool) -> PoolPlan:
     pool = change.pool
     return PoolPlan(
         kind=pool.kind,
@@ -197,6 +207,7 @@ def _written(change: Change) -> PoolPlan:
         machines=(),
         in_order=True,
         under_way=(),
+        exempt=exempt,
     )
 
 
@@ -216,4 +227,5 @@ def _pool(snapshot: Snapshot, pool: Pool) -> PoolPlan:
         machines=tuple(Going(name=machine.name, why=machine.outdated) for machine in going),
         in_order=is_settled(pool, going),
         under_way=tuple(machine.name for machine in snapshot.machines_in(pool) if phase(machine) not in AT_REST),
+        exempt=pool.exempt,
     )

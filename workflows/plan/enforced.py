@@ -2,17 +2,13 @@
 
 from collections.abc import Iterable
 
-from guards.flags import BadInput
-from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
+from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
-from guards.kube.errors import Malformed
-from guards.kube.ports import Object
-from guards.naming import WORKFLOW_TEMPLATE
 from guards.parameters import Scope
-from workflows.manifests.applied import CONFIG_MAP, applied_values
 from workflows.plan.changes import Place, place_of
 from workflows.status.insight import Insight, Level
 from workflows.terminal.program import MODULE
+from workflows.verify.rules.exempt import run_values
 from workflows.verify.rules.parallel import gated
 from workflows.verify.tree import Tree
 
@@ -20,7 +16,7 @@ from workflows.verify.tree import Tree
 def enforced(after: Tree, before: Tree, places: Iterable[Place]) -> dict[Place, tuple[str, ...]]:
     """Return the worker order of each gated cluster. A gate added by the same commit may be applied too late."""
     both = _gated_places(after) & _gated_places(before)
-    return {place: _worker_order(after, place) for place in places if place in both}
+    return {place: names_in(after, place, "workerOrder") for place in places if place in both}
 
 
 def _gated_places(tree: Tree) -> set[Place]:
@@ -31,21 +27,11 @@ def _gated_places(tree: Tree) -> set[Place]:
     }
 
 
-def _worker_order(tree: Tree, place: Place) -> tuple[str, ...]:
-    found = [item for applier, item in tree.judged if applier.realm == place.realm]
-
-    def config_map(name: str) -> Object | None:
-        return next((item.plain for item in found if item.is_a(CONFIG_MAP) and item.name == name), None)
-
-    for item in found:
-        if item.is_a(WORKFLOW_TEMPLATE_KIND) and item.name == WORKFLOW_TEMPLATE:
-            try:
-                values = applied_values(item.plain, place.namespace or "default", place.cluster, config_map)
-            except (BadInput, Malformed):
-                continue
-            if order := values.get("workerOrder"):
-                return tuple(order.split(","))
-    return ()
+def names_in(tree: Tree, place: Place, parameter: str) -> tuple[str, ...]:
+    """Return a comma-separated parameter of the cluster's runs."""
+    applier = next((each for each in tree.subjects if each.realm == place.realm), None)
+    values = run_values(tree, applier, place.namespace, place.cluster) if applier else {}
+    return tuple(filter(None, values.get(parameter, "").split(",")))
 
 
 def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope]) -> Insight:

@@ -5,18 +5,21 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from guards.canary import pool_key
 from guards.core.gate.versions import heeds_control_plane, numbers
-from guards.kube.access import CLUSTER, CONTROL_PLANE
+from guards.core.rollout.strategy import strategy_of
+from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
 from workflows.plan.changes import Place, place_of, rolled, written
 from workflows.plan.commit import Change, Removal
-from workflows.plan.enforced import enforced
+from workflows.plan.enforced import enforced, names_in
 from workflows.plan.removals import removed
 from workflows.plan.trees import two_trees
 from workflows.plan.unread import unread_objects, unread_sources
 from workflows.plan.versions import skipped_minor, versions
 from workflows.status.insight import Insight, Level, worst_first
 from workflows.verify.findings import Finding
+from workflows.verify.findings import Level as Severity
 from workflows.verify.judge import OF_A_CHANGE, Rule, broken
 from workflows.verify.rules import (
     appliers,
@@ -69,6 +72,11 @@ class Files:
     """Cluster -> its pools that lose machines, or are no longer applied."""
     unread: dict[Place, list[str]] = field(default_factory=dict)
     """Cluster, or ANYWHERE -> what may replace machines and could not be evaluated."""
+    exempt: dict[Place, tuple[str, ...]] = field(default_factory=dict)
+    """Cluster -> the keys of its exempt pools."""
+
+    def is_exempt(self, place: Place, scope: Scope, pool: str) -> bool:
+        return pool_key(scope, pool) in self.exempt.get(place, ())
 
 
 def read(folder: str, commits: str) -> Files:
@@ -85,21 +93,44 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
     since = commits.partition("..")[0] or "HEAD"
     changed, removals = rolled(after, before), removed(after, before)
     gated = enforced(after, before, {*changed, *removals})
+    exempt = {place: names_in(after, place, "exempt") for place in {*changed, *removals}}
+    postponed = {name for place in gated for name in _postponed(changed.get(place, []), exempt[place])}
     of_tree, opaque = [found for rule in OF_THE_TREE for found in rule(after)], [*unread_objects(after, before, since)]
     findings: dict[tuple[str, str], Finding] = {}
     for found in (*of_tree, *_findings(after, before, since, changed)):
-        findings.setdefault((found.rule, found.text), found)  # several pools may be told the same
+        findings.setdefault((found.rule, found.text), _lowered(found, postponed))  # pools may have the same finding
     objections = (
         *map(_insight, (*findings.values(), *(found for _, found in opaque))),
         *_skipped_minors(after, before),
-        *_control_plane_sizes(after, removals),
+        *_control_plane_sizes(
+            after, {at: each for at, each in removals.items() if Scope.CONTROL_PLANE not in exempt[at]}
+        ),
         *(each for place in changed for each in _versions(after, place, changed[place], gated=place in gated)),
     )
     unread = {ANYWHERE: [*(found.object for found in of_tree if Level(found.level) is Level.ERROR)]}
     unread[ANYWHERE] += unread_sources(after, before)
     for place, found in opaque:
         unread.setdefault(place, []).append(found.object)
-    return Files(commits, changed, worst_first(objections), gated, removals, unread)
+    return Files(commits, changed, worst_first(objections), gated, removals, unread, exempt)
+
+
+def _postponed(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
+    """Return the MachineDeployments whose strategy does not refuse an enforced run, because other pools have work."""
+    ours = [each.pool for each in changes if pool_key(each.pool.scope, each.pool.name) not in exempt]
+    wrong = [pool.name for pool in ours if pool.scope is Scope.WORKERS and any(strategy_of(pool))]
+    return wrong if len(wrong) < len(ours) else []
+
+
+def _lowered(found: Finding, postponed: set[str]) -> Finding:
+    is_error = found.level is Severity.ERROR and found.rule in OF_A_STRATEGY
+    if is_error and found.object.startswith(MACHINE_DEPLOYMENT.name) and _name_in(found) in postponed:
+        text = f"{found.text}; a run rolls out the other pools, then fails"
+        return replace(found, level=Severity.WARNING, text=text)
+    return found
+
+
+def _name_in(found: Finding) -> str:
+    return re.split("[ /]", found.object)[-1]
 
 
 def _findings(after: Tree, before: Tree, since: str, rolled: Rolled) -> Iterator[Finding]:
@@ -111,7 +142,7 @@ def _findings(after: Tree, before: Tree, since: str, rolled: Rolled) -> Iterator
     rolling = [each for each in after.subjects if any(item.name in names for item in each.objects)]
     for rule in (*OF_WHAT_ROLLS, *((health.health,) if any(map(_is_minor, changes)) else ())):
         for found in rule(replace(after, subjects=rolling)):
-            if found.rule not in OF_A_STRATEGY or re.split("[ /]", found.object)[-1] in names:
+            if found.rule not in OF_A_STRATEGY or _name_in(found) in names:
                 yield found
 
 

@@ -79,7 +79,7 @@ def headline(plan: Plan) -> str:
     unread = f"; not read: {few(plan.unread)}" if plan.unread else ""
     if idle and not plan.removals:
         return f"cannot tell whether machines are replaced{unread}" if unread else plan.sentence
-    machines = sum(_count(pool) if plan.looked_at else pool.replicas for pool in plan.pools)
+    machines = sum(_count(pool) if plan.looked_at and not _is_unseen(pool) else pool.replicas for pool in plan.pools)
     order = ", in the order below" if plan.enforced else " at the same time"
     pools = f" in {len(plan.pools)} pools{order}" if len(plan.pools) > 1 else ""
     feasible = "feasible" if plan.exit == 0 else "not feasible"
@@ -91,6 +91,11 @@ def headline(plan: Plan) -> str:
     parts = [f"{_machines(machines)} to replace{pools}"] if plan.pools or not (plan.removals or unread) else []
     what = ", ".join((*parts, *_removed(plan.removals))) or "cannot tell whether machines are replaced"
     return f"{feasible}: {what}{unknown}{unread}"
+
+
+def _is_unseen(pool: PoolPlan) -> bool:
+    """The machines of an exempt MachineDeployment are not read."""
+    return pool.exempt and pool.scope is Scope.WORKERS
 
 
 def _count(pool: PoolPlan) -> int:
@@ -126,6 +131,8 @@ def _removal(removal: PoolRemoval, width: int) -> Iterator[Styled]:
 def about(pool: PoolPlan) -> str:
     """How it rolls."""
     count = _count(pool) if pool.machines or pool.under_way else pool.replicas
+    if pool.exempt:
+        return f"{count} of {pool.replicas}; exempt, so it rolls out without permits"
     parts = [f"{count} of {pool.replicas}, one by one"]
     if pool.scope is Scope.CONTROL_PLANE:
         parts.append(f"etcd keeps {pool.replicas - 1} votes and needs {pool.replicas // 2 + 1}")

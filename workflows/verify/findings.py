@@ -58,7 +58,7 @@ RULES = {
     "malformed": "the relevant fields have the type that Cluster API expects; no API group or kind is misspelt",
     "waves": "applied in order: bootstrap template, then MachineDeployment, then control plane",
     "health-override": "applying the control plane does not wait for the health of a MachineDeployment",
-    "strategy": "rollout strategy is RollingUpdate, not OnDelete",
+    "strategy": "rollout strategy is RollingUpdate, not OnDelete (for gated workers a warning)",
     "max-surge": "maxSurge is 0: there is no spare machine",
     "max-unavailable": "MachineDeployment: maxUnavailable is 1 after resolving it against replicas",
     "control-plane-size": "control plane: 3 replicas or more",

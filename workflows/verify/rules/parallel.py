@@ -12,6 +12,7 @@ from workflows.verify.findings import Finding, finding
 from workflows.verify.objects import Object, same_namespace
 from workflows.verify.rules.changes import both, diff
 from workflows.verify.rules.class_changes import Seen, rolling
+from workflows.verify.rules.exempt import is_exempt
 from workflows.verify.rules.references import cluster_of
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Place
@@ -23,11 +24,12 @@ def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
         if gated(tree, applier, item) and gated(before, had, old):
             continue  # a run sequences them; a gate that comes with the same commit may be applied too late
         of_cluster = applier.realm, item.namespace or applier.namespace
-        if item.is_a(MACHINE_DEPLOYMENT) and (fields := rolls(item, old)):
+        if item.is_a(MACHINE_DEPLOYMENT) and (fields := rolls(item, old)) and not is_exempt(tree, applier, item, item):
             changed.setdefault((*of_cluster, cluster_of(item)), []).append((item, item.place(*fields[0])))
         elif item.is_a(CLUSTER):
             of_class = rolling(Seen(tree, applier, item), Seen(before, had, old))
-            changed.setdefault((*of_cluster, item.name), []).extend(of_class)
+            ours = (each for each in of_class if not is_exempt(tree, applier, item, each[0]))
+            changed.setdefault((*of_cluster, item.name), []).extend(ours)
     for found in changed.values():
         names = list(dict.fromkeys(item.name for item, _ in found))
         if len(names) > 1:

@@ -13,12 +13,16 @@ from guards.kube.capi.rows import deployment_strategy_path, strategy
 from guards.kube.errors import Malformed
 from guards.kube.fields import replicas
 from guards.parameters import Scope
-from workflows.verify.findings import Finding, finding, warning
+from workflows.verify.appliers.model import Applier
+from workflows.verify.findings import Finding, Level, finding, warning
 from workflows.verify.objects import Object
+from workflows.verify.rules.exempt import is_exempt
+from workflows.verify.rules.parallel import gated
 from workflows.verify.rules.topology import control_plane, deployments
 from workflows.verify.tree import Tree
 
 AUTOSCALER = "cluster.x-k8s.io/cluster-api-autoscaler-node-group"
+ON_DELETE = "rollout strategy is OnDelete: runs skip it, and its machines stay outdated until you delete them"
 BLANK_POOL = Pool(
     kind="",
     name="",
@@ -40,13 +44,22 @@ BLANK_POOL = Pool(
 def pools(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.judged:
         if item.is_pool:
-            yield from _pool(item)
+            yield from _judged(tree, applier, item, item)
         elif item.group == CONTROL_PLANE and not item.judged and re.search("ControlPlane(Template)?$", item.kind):
             text = f"{registry.unsupported(item.kind.removesuffix('Template'))}; only the workers are verified"
             yield warning("unread", item, item.place("kind"), text, next="python -m workflows submit --scope workers")
         elif item.is_a(CLUSTER):
             for each in (*deployments(tree, applier, item), *control_plane(tree, applier, item)):
-                yield from _pool(each)
+                yield from _judged(tree, applier, item, each)
+
+
+def _judged(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterator[Finding]:
+    """Runs accept any exempt pool, and in enforce mode an OnDelete MachineDeployment."""
+    for found in _pool(pool):
+        if found.rule == "malformed" or not is_exempt(tree, applier, item, pool):
+            accepted = found.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT) and gated(tree, applier, item)
+            on_delete = accepted and written(pool).strategy.type == "OnDelete"
+            yield replace(found, level=Level.WARNING, text=ON_DELETE) if on_delete else found
 
 
 def _pool(item: Object) -> Iterator[Finding]:

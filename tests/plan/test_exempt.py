@@ -1,0 +1,89 @@
+"""`verify` and `plan --git` for exempt pools, and for other strategies in enforce mode."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.plan.test_enforced import GATED, SITE, change
+from tests.plan.test_files import newer
+from tests.status.world import Person, parameters, reader
+from tests.verify.trees import CLUSTER, KUSTOMIZED, compared, ruled
+from workflows import template
+from workflows.plan.ahead import look_ahead
+from workflows.plan.document import of_cluster, of_files
+from workflows.site import Site
+from workflows.status.mode import Mode
+from workflows.verify.rules.pools import pools
+
+pytestmark = pytest.mark.thorough
+
+WORKERS = {"machineDeployments": ["homelab-workers"]}
+SURGE = ('maxSurge: "0%"', "maxSurge: 1")
+
+
+def with_template(text: str, exempt: dict[str, object], **more: object) -> str:
+    document = SITE.model_dump(by_alias=True) | more
+    document["clusters"][0]["exempt"] = exempt
+    return f"{text}---\n{yaml.safe_dump(template.build(Site.model_validate(document)))}"
+
+
+@pytest.mark.parametrize(
+    ("exempt", "reported"),
+    [
+        ({}, {"homelab-workers", "homelab-cp"}),
+        (WORKERS, {"homelab-cp"}),
+        ({"controlPlane": True}, {"homelab-workers"}),
+        ({"machineDeployments": ["homelab-workers-2"]}, {"homelab-workers", "homelab-cp"}),
+    ],
+)
+def test_verify_accepts_the_strategy_and_size_of_an_exempt_pool(
+    tmp_path: Path, exempt: dict[str, object], reported: set[str]
+) -> None:
+    text = with_template(CLUSTER.replace(*SURGE).replace("replicas: 3", "replicas: 1"), exempt)
+    assert {each.object.partition("/")[2] for each in ruled(tmp_path, {"x.yaml": text}, pools)} == reported
+
+
+@pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["enforce", "watch"])
+def test_verify_only_warns_about_gated_on_delete_workers(tmp_path: Path, text: str, level: str) -> None:
+    found = ruled(tmp_path, {"x.yaml": text.replace("type: RollingUpdate", "type: OnDelete")}, pools)
+    assert {each.object.split()[0]: each.level for each in found} == {
+        "MachineDeployment": level,
+        "TalosControlPlane": "error",
+    }
+
+
+@pytest.mark.parametrize(("exempt", "parallel"), [({}, True), (WORKERS, False)])
+def test_an_exempt_pool_may_change_with_another_in_watch_mode(
+    tmp_path: Path, exempt: dict[str, object], parallel: bool
+) -> None:
+    text = with_template(CLUSTER, exempt, enforce=False)
+    found = compared(
+        tmp_path, KUSTOMIZED | {"lab/all.yaml": text}, {"lab/all.yaml": text.replace("v1.36.1", "v1.36.2")}
+    )
+    assert any(each.rule == "parallel-deployments" for each in found) == parallel
+
+
+def test_a_commit_of_an_exempt_pool_is_feasible_and_not_held(tmp_path: Path) -> None:
+    text = with_template(GATED.replace(*SURGE), WORKERS)
+    files = change(tmp_path, text, newer("workers", text=text))
+    offline = of_files(files)
+    assert (offline.exit, offline.insights, [each.exempt for each in offline.clusters[0].pools]) == (0, (), [True])
+
+    mode = Mode(enforce=True, from_template=True, exempt=("workers/homelab-workers",))
+    live = replace(reader(Person(cluster="homelab", enforce=True)), mode=mode)
+    live.poller.observer.parameters = mode.applied_to(parameters())
+    plan = of_cluster(look_ahead(live, parameters(), files))
+    assert (plan.exit, plan.unread, [each.exempt for each in plan.pools]) == (0, (), [True])
+    assert [each.rule for each in plan.insights] == ["note"]
+
+
+@pytest.mark.parametrize(("others", "level", "code"), [(True, "warning", 0), (False, "error", 3)])
+def test_a_wrong_strategy_refuses_a_commit_only_if_no_other_pool_has_work(
+    tmp_path: Path, others: bool, level: str, code: int
+) -> None:
+    text = GATED.replace(*SURGE)
+    after = {"lab/all.yaml": text.replace("v1.36.1", "v1.36.2")} if others else newer("workers", text=text)
+    found = of_files(change(tmp_path, text, after))
+    assert (found.exit, [each.level for each in found.insights if each.rule == "max-surge"]) == (code, [level])

@@ -1,0 +1,38 @@
+"""The pools that the WorkflowTemplate in the tree exempts. Runs accept any strategy and size of those."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from guards.canary import pool_key
+from guards.flags import BadInput
+from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND, Kind
+from guards.kube.errors import Malformed
+from guards.naming import WORKFLOW_TEMPLATE
+from guards.parameters import Scope
+from workflows.manifests.applied import CONFIG_MAP, applied_values
+from workflows.verify.appliers.model import Applier
+from workflows.verify.objects import Object
+from workflows.verify.rules.pairs import cluster_of_control_plane
+from workflows.verify.tree import Tree, name_of
+
+
+def run_values(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Mapping[str, str]:
+    """Return the parameters of a cluster's runs; none if its management cluster gets no WorkflowTemplate."""
+
+    def find(kind: Kind, name: str) -> dict[str, object] | None:
+        named = tree.around(applier, name_of).get(name, [])
+        return next((item.plain for owner, item in named if owner.realm == applier.realm and item.is_a(kind)), None)
+
+    with suppress(BadInput, Malformed):
+        if template := find(WORKFLOW_TEMPLATE_KIND, WORKFLOW_TEMPLATE):
+            return applied_values(template, namespace or "default", cluster, lambda name: find(CONFIG_MAP, name))
+    return {}
+
+
+def is_exempt(tree: Tree, applier: Applier, item: Object, pool: Object) -> bool:
+    """`item` is the pool itself, or the Cluster whose topology describes it."""
+    cluster = item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
+    keys = run_values(tree, applier, item.namespace or applier.namespace, cluster).get("exempt", "").split(",")
+    if item.is_a(CLUSTER):  # the topology controller appends a random suffix to the name
+        keys += [key.rpartition("-")[0] for key in keys]
+    return pool_key(Scope.WORKERS if pool.is_a(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE, pool.name) in keys
