@@ -61,6 +61,16 @@ def watching_template(cluster: Installation) -> None:
     cluster.the("WorkflowTemplate", "capi-rollout")["spec"]["templates"].clear()
 
 
+def old_policy(cluster: Installation) -> None:
+    version = cluster.simulation.admission.cached.version
+    cluster.replies[STATUS] = status(422, f"denied request: capi-rollout gate is live at resourceVersion {version}.")
+
+
+def suspended(**spec: str) -> Change:
+    return lambda c: c.the("Workflow", "").update(spec={"suspend": True, **spec}, status={"phase": "Running"})
+
+
+OLD_CRD = reply(STATUS, status(400, 'strict decoding error: unknown field "status.currentSets"'))
 OLD_KUBERNETES = reply(
     "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/capi-rollout-gate.default",
     status(404, "no such resource"),
@@ -74,6 +84,10 @@ CASES: dict[str, tuple[str, Change, int]] = {
     "default/homelab is not live": ("admission-gate", lambda c: setattr(c.simulation.admission, "bound", False), 3),
     "kubectl label namespace default capi-rollout/gate-": ("admission-gate", disabled, 3),
     "default/homelab in watch mode": ("admission-gate", watching_template, 3),
+    "CRD is from an earlier release": ("admission-gate", OLD_CRD, 3),
+    "export && kubectl apply -f overlay/management/capi-rollout/gate-crd.yaml &&": ("admission-gate", old_policy, 3),
+    "workflows explain": ("runs", suspended(), 0),
+    "workflows stop": ("runs", suspended(shutdown="Stop"), 3),
     "auth can-i": ("admission-gate", reply(STATUS, status(403, "forbidden")), 0),
     "0.5.12": ("gate-provider", provider("v0.5.12"), 3),
     "0.9.0": ("gate-provider", provider("v0.9.0"), 3),

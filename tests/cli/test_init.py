@@ -177,6 +177,16 @@ def test_strategy_edits_are_printed_for_the_pools_that_need_them(init: Run, clus
 
 
 @pytest.mark.thorough
+def test_an_exemption_is_offered_instead_of_the_edit(init: Run, run: Run, cluster: Installation, folder: Path) -> None:
+    edit(cluster, DEPLOYMENTS, lambda items: items[0]["spec"].pop("rollout"))
+    (offer,) = (line[line.index("exempt: ") :] for line in init().stderr.splitlines() if "exempt: " in line)
+    site = yaml.safe_load((folder / "rollout.yaml").read_text())
+    site["clusters"][0] |= yaml.safe_load(offer)
+    (folder / "rollout.yaml").write_text(yaml.safe_dump(site))
+    assert (site["clusters"][0]["exempt"], run("export").exit_code) == ({"machineDeployments": ["homelab-workers"]}, 0)
+
+
+@pytest.mark.thorough
 def test_there_is_no_bundle_without_the_crd(init: Run, run: Run, cluster: Installation, folder: Path) -> None:
     """Applying it would leave a binding without its RolloutPermit."""
     cluster.remove("CustomResourceDefinition", "rolloutpermits")

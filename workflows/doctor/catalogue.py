@@ -11,6 +11,7 @@ from workflows.doctor.checks import (
     argo,
     argo_defaults,
     around,
+    exempt,
     gate,
     health,
     installed,
@@ -137,6 +138,12 @@ CHECKS = (
         gate.leftovers,
     ),
     Check(
+        "exempt",
+        "each MachineDeployment under `exempt` exists",
+        "kubectl get machinedeployments -A",
+        exempt.pools,
+    ),
+    Check(
         "self-managed",
         "enforce mode on a self-managed cluster: Argo Workflows and the steps can run with one worker gone",
         "kubectl describe nodes",
@@ -170,7 +177,7 @@ CHECKS = (
     Check("notify", "with notify: each notification Secret has a URL", "kubectl get secrets -A", around.receivers),
     Check(
         "runs",
-        "no stalled run blocks the next one",
+        "no stalled or suspended run blocks the next one",
         "kubectl get workflows,leases -A",
         around.runs,
     ),

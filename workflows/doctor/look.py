@@ -9,6 +9,7 @@ from guards.kube.access import (
     CLUSTER,
     LEASE,
     MACHINE,
+    MACHINE_DEPLOYMENT,
     MACHINE_SET,
     ROLLOUT_PERMIT,
     WORKFLOW,
@@ -146,6 +147,7 @@ def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
     yield POD, site.argo.namespace, ""
     yield WORKFLOW, site.argo.namespace, "capi-rollout/cluster"
     yield from {(kind, cluster.namespace, "") for cluster in site.enforced for kind in (MACHINE, MACHINE_SET)}
+    yield from {(MACHINE_DEPLOYMENT, each.namespace, "") for each in site.clusters if each.exempt.machine_deployments}
     if site.enforced:
         yield NODE, EVERYWHERE, ""
 

@@ -74,7 +74,9 @@ def service_account(adapter: Adapter, controllers: list[Object]) -> str | None:
     return None if account == adapter.gate.service_account else account
 
 
-def strategy_edits(cluster: Object, pool: Object, adapter: Adapter | None = None) -> Iterator[str]:
+def strategy_edits(
+    cluster: Object, pool: Object, adapter: Adapter | None = None, *, enforce: bool = False
+) -> Iterator[str]:
     """Yield the YAML that a pool needs if a run would refuse its strategy. `adapter` is given for a control plane."""
     version = text(pool, "apiVersion").rpartition("/")[2]
     scope: Role
@@ -98,7 +100,10 @@ def strategy_edits(cluster: Object, pool: Object, adapter: Adapter | None = None
                 _nested(("spec", "topology", "workers"), {"machineDeployments": [entry]}),
             )
     lines = indent(yamls.dump(edit), "  ").rstrip()
-    yield f"runs refuse {describe(pool)} [{rules}] until {where} has ({version}):\n{lines}"
+    verb = "skip" if enforce and scope is Scope.WORKERS and seen.strategy.type == "OnDelete" else "refuse"
+    yield f"runs {verb} {describe(pool)} [{rules}] until {where} has ({version}):\n{lines}"
+    exempt = "controlPlane: true" if adapter else f"machineDeployments: [{text(pool, 'metadata', 'name')}]"
+    yield f"or, to leave {describe(pool)} ungated, give the cluster in the config file: exempt: {{{exempt}}}"
 
 
 def _nested(path: tuple[str, ...], value: Object) -> Object:

@@ -83,14 +83,17 @@ def _cluster(
     if reason := advice.left_out(item, adapter, control_plane, workers):
         return Cluster(*key, (), notes=(reason,))
     templates = [reference(each, *WORKER_TEMPLATE) for each in workers]
-    edits = [edit for each in workers for edit in advice.strategy_edits(item, each)]
+
+    def edits(*, enforce: bool) -> list[str]:
+        return [edit for each in workers for edit in advice.strategy_edits(item, each, enforce=enforce)]
+
     if adapter is None:
-        notes: tuple[str, ...] = (advice.workers_only(item, enforce=has_policies), *edits)
+        notes: tuple[str, ...] = (advice.workers_only(item, enforce=has_policies), *edits(enforce=has_policies))
         return Cluster(*key, _machine_kinds(client, templates), has_policies, notes, registry.OTHER)
     templates.insert(0, reference(control_plane, *adapter.infrastructure_path))
     found = providers.controllers(adapter, controllers, key[0])
     enforce, reasons = advice.gating(adapter, control_plane, machines, found, has_policies)
-    notes = (*reasons, *advice.strategy_edits(item, control_plane, adapter), *edits)
+    notes = (*reasons, *advice.strategy_edits(item, control_plane, adapter, enforce=enforce), *edits(enforce=enforce))
     account = advice.service_account(adapter, found)
     return Cluster(*key, _machine_kinds(client, templates), enforce, notes, adapter.provider, account)
 

@@ -11,9 +11,11 @@ from typing import Annotated, Any
 
 from pydantic import Field, PlainSerializer, PlainValidator, ValidationError
 
+from guards.canary import pool_key
 from guards.check_specs import decode
+from guards.core.rollout.strategy import resolve
 from guards.durations import format_duration, parse_duration
-from guards.parameters import CanaryText
+from guards.parameters import CanaryText, Scope
 from guards.simulator.founding import INITIAL
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
@@ -70,6 +72,8 @@ class Pool(Part):
     """From its deletion until it is gone."""
     drain_timeout: Duration | None = None
     """After so long Cluster API goes on although a machine is not drained; absent: never."""
+    exempt: bool | None = None
+    """Neither gated nor a reason to refuse a run."""
 
 
 class Blueprint(Part):
@@ -97,10 +101,17 @@ class Blueprint(Part):
         """Return a copy with the mode, worker order and parameters that the cluster's runs receive."""
         order = [apart(name, self.control_plane) for name in values.get("workerOrder", "").split(",")]
         update: dict[str, Any] = {"parameters": {name: values[name] for name in OF_THE_SITE if values.get(name)}}
+        keys = values.get("exempt", "").split(",")
+        names = [apart(key.partition("/")[2], self.control_plane) for key in keys]
+        workers = [_exempted(pool, pool.name in names) for pool in self.workers]
+        update |= {
+            "workers": tuple(workers),
+            "control_plane": _exempted(self.control_plane, Scope.CONTROL_PLANE in keys),
+        }
         if (provider := values.get("controlPlaneProvider") or SIDEROLABS) != SIDEROLABS:
             update["control_plane_provider"] = provider
         if values.get("enforce") == "true":
-            workers = sorted(self.workers, key=lambda pool: ([*order, pool.name].index(pool.name), pool.name))
+            workers.sort(key=lambda pool: ([*order, pool.name].index(pool.name), pool.name))
             update |= {"enforce": True, "workers": tuple(workers), "canary": values.get("canary") or None}
             update["checks"] = tuple(map(str, decode(values.get("checks", "")))) or None
             update["windows"] = values.get("windows") or None
@@ -109,6 +120,12 @@ class Blueprint(Part):
     @property
     def pools(self) -> tuple[Pool, ...]:
         return (*self.workers, self.control_plane)
+
+    @property
+    def exempt(self) -> str:
+        """The run parameter of the same name."""
+        workers = [pool_key(Scope.WORKERS, pool.name) for pool in self.workers if pool.exempt]
+        return ",".join([Scope.CONTROL_PLANE, *workers] if self.control_plane.exempt else workers)
 
     def simulation(
         self, seed: int, api: str, *, remediator: bool, enforce: bool = False, provider: str = SIDEROLABS
@@ -126,7 +143,15 @@ class Blueprint(Part):
             record.max_surge, record.max_unavailable = pool.max_surge, pool.max_unavailable
             record.strategy = pool.strategy
             record.drain_timeout = _seconds(pool.drain_timeout) or record.drain_timeout
+            if pool.exempt:
+                found.admission.exempt.add(pool.name)
+                for _ in range(resolve(pool.max_surge, pool.replicas, 1, up=True) or 0):
+                    found.servers.add(pool.name)  # a pool that surges has spare hosts
         return found
+
+
+def _exempted(pool: Pool, exempt: bool) -> Pool:
+    return pool.model_copy(update={"exempt": exempt or None})
 
 
 def _seconds(duration: timedelta | None) -> float | None:

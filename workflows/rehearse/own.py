@@ -72,7 +72,7 @@ def commit_play(
     given = settings.given
     pools = _rolling(blueprint, given.get("scope", ""), only)
     struck = [_struck(fault, blueprint, pools) for fault in faults]
-    sizes = ", ".join(f"{pool.name} ({pool.replicas})" for pool in reversed(pools))
+    sizes = ", ".join(f"{pool.name} ({pool.replicas}{', exempt' if pool.exempt else ''})" for pool in reversed(pools))
     wrong = "".join(f"; {each.fault.story} ({each.pool.name})" for each in struck)
     summary = f"a commit replaces {sizes}{wrong}{_other_parameters(blueprint, struck, given)}"
     if blueprint.checks and given.get("enforce") != "false":
@@ -150,6 +150,8 @@ def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[s
         found["controlPlaneProvider"] = COMMUNITY
     if blueprint.canary:
         found["canary"] = blueprint.canary
+    if blueprint.exempt:
+        found["exempt"] = blueprint.exempt
     found.pop("requiredConditions", None)  # whoever sets them is not simulated
     for fault, pool in ((each.fault, each.pool) for each in struck):
         if fault.remediates and found.get("maxRemediations", "0") == "0":

@@ -9,6 +9,8 @@ import pytest
 from lupa.lua51 import LuaError
 
 from tests.authoring.lua import Object, health
+from workflows.manifests.admission import health as hints
+from workflows.site import Site
 
 RECORDED = json.loads((Path(__file__).parents[2] / "kube/recorded/talos.json").read_text())
 DEPLOYMENTS = "cluster.x-k8s.io/v1beta2/machinedeployments"
@@ -149,6 +151,25 @@ def test_only_a_pending_rollout_of_an_enforced_cluster_is_called_held(
 
     pool["metadata"]["annotations"] = {"cluster.x-k8s.io/paused": ""}
     assert "held" not in health(ours[kind], pool)[1]
+
+
+@pytest.mark.parametrize("listed", [0, hints.LISTED])
+@pytest.mark.parametrize("exempt", ["MachineDeployment", "TalosControlPlane"])
+def test_an_exempt_pool_is_not_called_held(
+    site: Site, exempt: str, listed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(hints, "LISTED", listed)
+    pools = {
+        "MachineDeployment": at("workers-gone", DEPLOYMENTS),
+        "TalosControlPlane": at("control-plane-deleting", CONTROL_PLANES),
+    }
+    document = site.model_dump(by_alias=True)
+    name = pools[exempt]["metadata"]["name"] if exempt == "MachineDeployment" else "another"
+    document["clusters"][0]["exempt"] = {"controlPlane": exempt == "TalosControlPlane", "machineDeployments": [name]}
+    checks = {kind.name: lua for kind, lua in hints.checks(Site.model_validate(document)).items()}
+    for kind, pool in pools.items():
+        pool["metadata"] |= {"namespace": "default", "ownerReferences": [{"kind": "Cluster", "name": "homelab"}]}
+        assert ("held" in health(checks[kind], pool)[1]) == (kind != exempt)
 
 
 @pytest.mark.parametrize(

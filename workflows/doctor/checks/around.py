@@ -9,7 +9,8 @@ from guards.core.remediation.credential import unusable
 from guards.durations import format_duration
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.queue import waiting_since
-from guards.kube.fields import created, describe, instant, mapping, text
+from guards.kube.argo.workflow import is_suspended
+from guards.kube.fields import created, describe, instant, label, mapping, text
 from guards.kube.lease.fence import FINISHED, Holder
 from guards.kube.ports import Object
 from guards.naming import TALOS_FOLDER, lease_name, talosconfig_key
@@ -118,9 +119,20 @@ def runs(facts: Facts) -> Iterator[Row]:
     leases = [facts.get(LEASE, cluster.namespace, lease_name(cluster.name)) for cluster in facts.site.clusters]
     found = [bad(why) for lease in leases if lease and (why := _silent(facts, lease, namespace, open_runs))]
     found += [unknown(f"{name}: {POSTPONED}") for name, run in open_runs.items() if _never_begun(facts, run)]
+    found += [_suspended(run) for run in open_runs.values() if is_suspended(run)]
     yield from found
     if not found:
         yield good(f"{len(open_runs)} active" if open_runs else "none active")
+
+
+def _suspended(run: Object) -> Row:
+    cluster = f"--cluster {label(run, 'capi-rollout/namespace')}/{label(run, 'capi-rollout/cluster')}"
+    if text(run, "spec", "shutdown"):
+        seen = f"{describe(run)} was stopped, but cannot end while it is suspended in Argo"
+        return bad(seen, f"python -m workflows stop {cluster}")
+    return unknown(
+        f"{describe(run)} is suspended in Argo, so newer runs wait", f"python -m workflows explain {cluster}"
+    )
 
 
 def _never_begun(facts: Facts, run: Object) -> bool:
@@ -133,7 +145,7 @@ def _silent(facts: Facts, lease: Object, namespace: str, open_runs: dict[str, Ob
     if holder is None or renewed is None or facts.now - renewed <= SILENT:
         return None
     run = open_runs.get(holder.workflow)
-    if holder.namespace == namespace and (run is None or waiting_since(run)):  # it may queue after a suspension
-        return None
+    if holder.namespace == namespace and (run is None or waiting_since(run) or is_suspended(run)):
+        return None  # a run may queue again after a suspension
     silence = format_duration(facts.now - renewed)
     return f"{holder.namespace}/{holder.workflow} holds {describe(lease)} and has not renewed it for {silence}"

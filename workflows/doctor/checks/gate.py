@@ -22,6 +22,7 @@ from guards.naming import (
     permit_name,
     policy_name,
 )
+from workflows.doctor.checks.exempt import policy_matches
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import BINDING, EVERYWHERE, NAMESPACE, POLICY
@@ -63,6 +64,7 @@ def policy(facts: Facts, cluster: Cluster) -> Iterator[Row]:
         yield bad(f"{POLICY} v1 is not served: enforce mode needs Kubernetes 1.30 or newer", "kubectl version")
     else:
         yield from (bad(f"{each} does not exist", GRANT) for each in missing)
+        yield from policy_matches(facts, cluster)
 
 
 def namespace_label(facts: Facts, cluster: Cluster) -> Iterator[Row]:
@@ -89,6 +91,9 @@ def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     elif proof.state is Liveness.UNVERIFIED:
         check = f"kubectl -n {cluster.namespace} auth can-i update {ROLLOUT_PERMIT.resource} --subresource status"
         yield unknown(f"{_name(cluster)} could not be probed: {proof.reason}", check)
+    elif CRD_FILE in proof.reason:  # the CRD or the policy is from an earlier release
+        apply = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE} && {GRANT}"
+        yield bad(f"{_name(cluster)} is not live: {proof.reason}", f"python -m workflows export && {apply}")
     else:
         yield bad(f"{_name(cluster)} is not live: {proof.reason}", _install_permit(facts, cluster))
 

@@ -80,6 +80,9 @@ def talos(facts: Facts) -> Iterator[Row]:
 def gateable(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     where, adapter = f"{cluster.namespace}/{cluster.name}", live_adapter(facts, cluster)
     configured = facts.site.provider_of(cluster)
+    if cluster.exempt.control_plane:
+        yield good(f"{where}: not needed, its control plane is exempt")
+        return
     if (live := adapter.provider if adapter else registry.OTHER) != configured:
         fix = f"set controlPlaneProvider: {live} {EXPORT}"
         yield bad(f"{where}: the gate is exported for {configured}, and does not hold its provider {live}", fix)

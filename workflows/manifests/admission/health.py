@@ -57,7 +57,8 @@ _PENDING = {
 
 LISTED = 50
 """The most enforced clusters that a check lists. argocd-cm is one object, with the settings of all of Argo CD."""
-_LOOKUP = 'hints[(obj.metadata.namespace or "") .. "/" .. (cluster or "")]'
+_CLUSTER = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
+_LOOKUP = f"hints[{_CLUSTER}]"
 
 
 def checks(site: Site) -> dict[Kind, str]:
@@ -74,6 +75,10 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
     scope = Scope.WORKERS if kind == MACHINE_DEPLOYMENT else Scope.ALL
     function = f"local function check()\n{indent(check, '  ')}end\n"
     pending = _PENDING.get(kind, f"{_ROLLING_OUT} or {_SURPLUS}")
+    if exempt := _exempt(site, scope):
+        function += f"local exempt = {{\n{exempt}}}\n"
+        name = "obj.metadata.name" if scope is Scope.WORKERS else '""'
+        pending = f'not exempt[{_CLUSTER} .. "/" .. {name}] and ({pending})'
     if len(site.enforced) > LISTED:
         hint = _hint(site, '" .. (obj.metadata.namespace or "") .. "', '" .. cluster .. "', scope)
         return function + _ADD_HINT % (f'cluster and "If this cluster is in enforce mode: {hint}"', pending)
@@ -82,6 +87,14 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
         for each in site.enforced
     )
     return f"local hints = {{\n{hints}}}\n{function}{_ADD_HINT % (_LOOKUP, pending)}"
+
+
+def _exempt(site: Site, scope: Scope) -> str:
+    """Return the entries of a Lua set of NAMESPACE/CLUSTER/POOL. A control plane's POOL is empty."""
+    pools = [(each, name) for each in site.enforced for name in each.exempt.machine_deployments]
+    if scope is not Scope.WORKERS:
+        pools = [(each, "") for each in site.enforced if each.exempt.control_plane]
+    return "".join(f'  ["{each.namespace}/{each.name}/{name}"] = true,\n' for each, name in pools)
 
 
 def _hint(site: Site, namespace: str, cluster: str, scope: Scope) -> str:

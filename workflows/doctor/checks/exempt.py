@@ -1,0 +1,44 @@
+"""Exempt pools: each one exists, and the applied policy exempts the same ones as the config file."""
+
+import json
+import re
+from collections.abc import Iterator
+
+from guards.kube.access import MACHINE_DEPLOYMENT
+from guards.kube.fields import text
+from guards.naming import policy_name
+from workflows.doctor.checks.installed import GRANT
+from workflows.doctor.facts import Facts
+from workflows.doctor.kinds import EVERYWHERE, POLICY
+from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.site import Cluster
+from workflows.yamls.hints import did_you_mean
+
+
+def pools(facts: Facts) -> Iterator[Row]:
+    """Warn about a name without a MachineDeployment: the pool that was meant stays gated."""
+    clusters = [each for each in facts.site.clusters if each.exempt.keys]
+    for cluster in clusters:
+        where, names = f"{cluster.namespace}/{cluster.name}", cluster.exempt.machine_deployments
+        found = facts.all(MACHINE_DEPLOYMENT, cluster.namespace) if names else []
+        known = [text(each, "metadata", "name") for each in found if text(each, "spec", "clusterName") == cluster.name]
+        listing = f"kubectl -n {cluster.namespace} get machinedeployments"
+        rows = [
+            unknown(f"{where} has no MachineDeployment {name}{did_you_mean(name, known)}", listing)
+            for name in names
+            if name not in known
+        ]
+        yield from rows or [good(f"{where}: not gated: {', '.join(cluster.exempt.keys)}")]
+    if not clusters:
+        yield good("not needed: no pool is exempt")
+
+
+def policy_matches(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    """A difference leaves a pool ungated, or held without a run that permits it."""
+    if policy := facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace)):
+        pattern = rf"'{re.escape(cluster.name)}/(control-plane|workers/[^']+)'"
+        applied = set(re.findall(pattern, json.dumps(policy.get("spec"))))
+        for key in sorted(applied.symmetric_difference(cluster.exempt.keys)):
+            seen = "exempts {}, but the config file does not" if key in applied else "holds the exempt pool {}"
+            what = seen.format(f"{key} of {cluster.namespace}/{cluster.name}")
+            yield bad(f"the applied policy {what}", f"python -m workflows export && {GRANT}")
