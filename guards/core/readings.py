@@ -18,6 +18,8 @@ class Reading:
     """The end of the first evaluation in an unbroken row of passes; None if the latest one did not pass."""
     server_ahead: timedelta = timedelta(0)
     """The API server's clock offset at `passing_since`, for messages."""
+    passed: tuple[datetime, datetime] | None = None
+    """The start and the end of the latest row of passes, also after it has ended."""
 
     def is_fresh(self, now: datetime) -> bool:
         return now - self.started_at <= FRESH
@@ -26,7 +28,8 @@ class Reading:
 def after(before: Reading | None, new: Reading, passed: bool, now: datetime, server_ahead: timedelta) -> Reading:
     """Continue the row of passes, unless the previous result expired before this one arrived."""
     if not passed:
-        return new
+        return replace(new, passed=before and before.passed)
+    since = now
     if before and before.passing_since and before.is_fresh(now):
-        return replace(new, passing_since=before.passing_since, server_ahead=before.server_ahead)
-    return replace(new, passing_since=now, server_ahead=server_ahead)
+        since, server_ahead = before.passing_since, before.server_ahead
+    return replace(new, passing_since=since, server_ahead=server_ahead, passed=(since, now))

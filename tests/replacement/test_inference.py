@@ -76,12 +76,9 @@ def test_unfinished_worker_replacement_is_inferred_and_holds_the_control_plane(s
     assert lab.grants[1].at >= lab.available_at("w-4") + SOAK
 
 
-NOT_INFERRED = pytest.mark.xfail(strict=True, reason="without a status, nothing is inferred for an up-to-date pool")
-
-
 @pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "last"), [("cp", "cp-6"), ("a", "a-4")])
-@pytest.mark.parametrize("loss", ["upgrade", pytest.param("lost status", marks=NOT_INFERRED)])
+@pytest.mark.parametrize("loss", ["upgrade", "lost status"])
 def test_last_replacement_of_a_pool_is_inferred_and_holds_the_next_pool(loss, pool, last):
     lab = Lab(pool, "b", workers={"a": 2, "b": 1})
     lab.run(until=lambda: lab.is_ready(last))

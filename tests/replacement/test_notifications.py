@@ -106,7 +106,6 @@ def test_hold_for_the_delete_machine_annotation_notifies_within_an_hour():
     assert any("delete-machine" in message.text for message in powered_off_worker().messages)
 
 
-@pytest.mark.xfail(strict=True, reason="this hold notifies, but does not set the attention Lease")
 def test_hold_for_the_delete_machine_annotation_sets_the_alert():
     assert powered_off_worker().alerting
 

@@ -128,10 +128,7 @@ def test_new_machine_set_can_be_created_after_the_permit_has_ended(ending):
     assert len(sets_of(lab, lab.pool("w"))) == 3
 
 
-TIMES_OUT = pytest.mark.xfail(strict=True, reason="back-off after a rejected MachineSet counts as lack of progress")
-
-
-@pytest.mark.parametrize("timeout", ["60m", pytest.param("5m", marks=TIMES_OUT)])
+@pytest.mark.parametrize("timeout", ["60m", "5m"])
 def test_next_run_rolls_out_the_commit_that_arrived_during_an_unused_permit(timeout):
     lab = racing("w", workers={"w": 1})
     lab.stall("w")
@@ -214,10 +211,7 @@ def test_short_outage_while_a_permit_is_unused_does_not_stall_the_rollout():
     assert lab.removed == ["w-1", "w-2"]
 
 
-VALID_AGAIN = pytest.mark.xfail(strict=True, reason="the successor restores the Ready count that the permit names")
-
-
-@pytest.mark.parametrize("pod", ["running", pytest.param("lost", marks=VALID_AGAIN)])
+@pytest.mark.parametrize("pod", ["running", "lost"])
 def test_permit_for_an_empty_replica_removes_no_worker_after_the_replica_is_filled(pod):
     lab = Lab("w")
     lab.nudges = False

@@ -54,7 +54,6 @@ def test_check_that_noticed_a_power_loss_before_kubernetes_did_is_skipped():
     assert lab.permitted == ["w-1"]
 
 
-@pytest.mark.xfail(strict=True, reason="a check that failed 25 s before the kubelet reported NotReady is skipped")
 def test_check_that_failed_shortly_before_the_machine_holds_it():
     """The run has polled twice in between."""
     assert_held_and_paged(failing_machine("w", check_fails_at=FAILURE - 25), "w-1", pollInterval="10s")

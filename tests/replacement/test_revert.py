@@ -128,7 +128,6 @@ def test_successor_that_was_ready_while_no_run_watched_waits_for_the_check(pool,
     assert lab.permitted == [f"{pool}-1"]
 
 
-@pytest.mark.xfail(strict=True, reason="an outage that the run has seen leaves the successor recorded as never Ready")
 def test_successor_that_was_ready_during_a_workload_api_outage_waits_for_the_check():
     """Cluster API keeps the last Node conditions for five minutes, so they show no transition."""
     lab = bad_commit("w")

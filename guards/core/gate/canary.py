@@ -2,11 +2,10 @@
 
 import hashlib
 from collections.abc import Iterator
-from datetime import timedelta
 
 from guards.canary import Canary, of_pool
 from guards.core.gate import commands
-from guards.core.gate.health import changed_at
+from guards.core.gate.health import TOGETHER, changed_at
 from guards.core.gate.order import living, pools_in_order
 from guards.core.gate.removals import Removal
 from guards.core.look import Look
@@ -14,9 +13,6 @@ from guards.core.model import Pool, Snapshot
 from guards.core.verdict import Wait
 from guards.core.wording import few, names
 from guards.parameters import Scope
-
-TOGETHER = timedelta(seconds=30)
-"""Machines that are this close in age were created with their Cluster, not one after the other by a rollout."""
 
 
 def settings(look: Look, pool: Pool) -> Canary:

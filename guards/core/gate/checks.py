@@ -9,15 +9,15 @@ from guards.core.gate.health import is_stable, never_had_a_node
 from guards.core.gate.roster import key_of
 from guards.core.look import Look, age
 from guards.core.memory import Memory
-from guards.core.model import Machine, Pool
+from guards.core.model import Machine, Pool, Ready
 from guards.core.verdict import Wait
 from guards.core.wording import names
 from guards.durations import format_duration
 
 ROUTINE = "routine"
 """The notification key of the waits that every machine has, so that they are announced once."""
-DETECTION = timedelta(seconds=90)
-"""A check can notice a dead machine this long before Kubernetes and Cluster API report its Node."""
+SILENT, REPORTED = timedelta(seconds=90), timedelta(seconds=15)
+"""A check can fail this long before the Node's condition changes: if the kubelet falls silent, and if it reports."""
 
 
 def checks_of(look: Look, pools: Collection[str]) -> list[Check]:
@@ -61,7 +61,8 @@ def why_not_skipped(look: Look, check: Check, broken: Machine) -> Iterator[str]:
     if not check.skip_for_repair:
         yield "the check does not set skipForRepair"
     passed, failed_at = look.memory.passed.get(str(check)), broken.node_ready_since
-    if not (passed and failed_at and passed[0] <= failed_at <= passed[1] + DETECTION):
+    detection = SILENT if broken.node_ready is Ready.UNKNOWN else REPORTED
+    if not (passed and failed_at and passed[0] <= failed_at <= passed[1] + detection):
         yield f"this run did not see the check pass until {broken.name} failed"
     others = (m for m in look.snapshot.machines if m is not broken and not never_had_a_node(m))
     if down := [m for m in others if not is_stable(m, look)]:
@@ -73,9 +74,10 @@ def why_not_skipped(look: Look, check: Check, broken: Machine) -> Iterator[str]:
 
 def note_passes(look: Look) -> Memory:
     """Record the latest unbroken row of passes of each check that a repair may skip."""
+    ahead = look.snapshot.server_ahead
     passed = {
-        str(check): (reading.passing_since + reading.server_ahead, reading.started_at + look.snapshot.server_ahead)
+        str(check): (reading.passed[0] + ahead, reading.passed[1] + ahead)
         for check, reading in look.snapshot.readings.items()
-        if check.skip_for_repair and reading.passing_since
+        if check.skip_for_repair and reading.passed
     }
     return replace(look.memory, passed={**look.memory.passed, **passed})

@@ -19,7 +19,6 @@ from guards.core.gate.order import is_skipped, living
 from guards.core.gate.plan import Turn, plan
 from guards.core.gate.records import open_replacements, pool_of
 from guards.core.gate.removals import Loss, loss_of
-from guards.core.gate.successors import lacks_current_set
 from guards.core.gate.windows import too_short_for_back_off
 from guards.core.look import Look, age
 from guards.core.model import Machine, Pool
@@ -77,12 +76,14 @@ def _further_waits(look: Look) -> list[Finding]:
 
 def is_backing_off(look: Look) -> bool:
     """Return whether a controller may still be waiting to retry a write that the policy now admits."""
-    # The policy rejects a new MachineSet until the permit for the previous spec is revoked.
-    revoked = {
-        p.uid for p in gate_of(look.snapshot).permits if p.revoked_at and age(p.revoked_at, look) < LONGEST_BACK_OFF
-    }
-    rejected = any(lacks_current_set(pool) and revoked & {each.uid for each in pool.sets} for pool in look.pools)
-    return rejected or any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(look))
+    return _set_was_rejected(look) or any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(look))
+
+
+def _set_was_rejected(look: Look) -> bool:
+    """The policy rejects a new MachineSet until the permit for the previous spec is revoked."""
+    recent = (p for p in gate_of(look.snapshot).permits if p.revoked_at and age(p.revoked_at, look) < LONGEST_BACK_OFF)
+    pools = filter(None, (usable_by(permit, look.snapshot) for permit in recent))
+    return any(pool.sets and not any(each.replicas for each in pool.sets if not each.outdated) for pool in pools)
 
 
 def _state(turn: Turn) -> Finding:
@@ -135,6 +136,14 @@ def _overrides(look: Look) -> Iterator[Finding]:
 
 def repairs(look: Look) -> Iterator[Finding]:
     """Yield the steps for broken machines that a controller does not remove by itself."""
+    yield from manual_repairs(look)
+    for machine in living(look.snapshot.machines_of(Scope.CONTROL_PLANE)):
+        if machine.leaving:
+            yield _manual_delete(look, machine, "is leaving etcd and is not deleted yet. If that lasts")
+
+
+def manual_repairs(look: Look) -> Iterator[Finding]:
+    """Yield the unavailable machines that stay until a person annotates or deletes them."""
     for turn in plan(look):
         going = {m.uid for removal in turn.removals if removal.free for m in removal.machines}
         machines = living(look.snapshot.machines_in(turn.pool))
@@ -146,9 +155,6 @@ def repairs(look: Look) -> Iterator[Finding]:
                 and not (machine.leaving or is_skipped(turn.pool, machine))
             ):
                 yield from _repair(look, turn.pool, machine, goes=machine.uid in going)
-    for machine in living(look.snapshot.machines_of(Scope.CONTROL_PLANE)):
-        if machine.leaving:
-            yield _manual_delete(look, machine, "is leaving etcd and is not deleted yet. If that lasts")
 
 
 def _needs_help(look: Look, pool: Pool, machine: Machine) -> bool:

@@ -20,6 +20,8 @@ STABLE_AFTER = timedelta(seconds=5)
 """A machine that has only just become Ready may be flapping."""
 DOWN_AFTER = timedelta(seconds=30)
 """A machine that has been unavailable for less time is only waited for."""
+TOGETHER = timedelta(seconds=30)
+"""Machines that are this close in age were created with their Cluster, not one after the other by a rollout."""
 
 
 def is_stable(machine: Machine, look: Look) -> bool:

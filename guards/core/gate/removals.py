@@ -9,7 +9,7 @@ from guards.core.gate.health import is_broken, is_degraded, is_down, never_had_a
 from guards.core.gate.order import by_priority, certainly_first, living
 from guards.core.gate.tracking import never_ready
 from guards.core.look import Look
-from guards.core.model import Machine, MachineSet, Pool
+from guards.core.model import Machine, MachineSet, Pool, Ready
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.core.wording import names
 from guards.parameters import Scope
@@ -108,7 +108,7 @@ def _shrink(look: Look, pool: Pool, machine_set: MachineSet, spare: int) -> Remo
 def _removal(look: Look, pool: Pool, machine_set: MachineSet, floor: int, loss: Loss) -> Removal:
     machines = by_priority(look.snapshot, pool, living(members(look.snapshot, pool, machine_set)))
     going = machines[max(0, len(machines) - machine_set.replicas) : max(0, len(machines) - floor)]
-    permit = Permit(
-        MACHINE_SET, machine_set.name, machine_set.uid, machine_set.generation, floor, ready=machine_set.ready
-    )
+    # The set's status may still count a machine that has just left or failed, and would reach that value again later.
+    ready = machine_set.ready and min(machine_set.ready, sum(m.ready is Ready.TRUE for m in machines))
+    permit = Permit(MACHINE_SET, machine_set.name, machine_set.uid, machine_set.generation, floor, ready=ready)
     return Removal(permit, going, loss)

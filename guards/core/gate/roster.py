@@ -2,10 +2,12 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from datetime import datetime
 
 from guards.canary import pool_key
 from guards.core.gate.accounting import gate_of
-from guards.core.gate.health import changed_at, is_stable, never_had_a_node
+from guards.core.gate.health import TOGETHER, changed_at, is_stable, never_had_a_node
+from guards.core.gate.order import pools_in_order
 from guards.core.look import Look, is_in_update, is_ready
 from guards.core.model import Machine, Pool
 from guards.core.replacements import Cause, Replacement
@@ -67,7 +69,7 @@ def name_in(entry: str) -> str:
 def inferred(look: Look, group: Group) -> Iterator[Replacement]:
     """Yield the replacements that may be in progress in a pool without a roster.
 
-    Only a pool with signs of a rollout can have a successor or a vacancy. Otherwise it is new, or it is scaling up.
+    A successor or a vacancy needs signs of a rollout. Without them the pool is new, or it is scaling up.
     """
     now = look.snapshot.server_time
 
@@ -84,9 +86,11 @@ def inferred(look: Look, group: Group) -> Iterator[Replacement]:
     yield from (record(m.name, departed=m.name) for m in departing)
     hosted = sorted((m for m in group.staying if not never_had_a_node(m)), key=changed_at)
     unconfirmed = group.pool is not None and group.pool.uid in look.memory.unconfirmed
-    oldest = min((changed_at(m) for m in group.machines if m.outdated), default=None)
-    rolling = unconfirmed or oldest is not None
-    updated = {m.uid for m in hosted if not m.outdated and (changed_at(m) > oldest if oldest else unconfirmed)}
+    rolling = unconfirmed or any(m.outdated for m in group.machines)
+    oldest = _oldest_outdated(look, group.pool)
+    updated = {
+        m.uid for m in hosted if not m.outdated and (unconfirmed or (oldest and changed_at(m) > oldest + TOGETHER))
+    }
     new = [m for m in hosted if m.uid in updated or is_in_update(m, look) or _follows_a_permit(look, m)]
     yield from (record(m.name, successor=m) for m in new if m is new[-1] or not is_back(m, look))
     vacant = group.replicas - len(hosted) - len(departing) if rolling else 0
@@ -101,3 +105,10 @@ def is_back(machine: Machine, look: Look) -> bool:
 def _follows_a_permit(look: Look, machine: Machine) -> bool:
     last = max((p.granted_at for p in gate_of(look.snapshot).permits if p.granted_at), default=None)
     return last is not None and changed_at(machine) >= last
+
+
+def _oldest_outdated(look: Look, pool: Pool | None) -> datetime | None:
+    """Pools are created and rolled out in order, so only this pool's and later pools' machines tell of a rollout."""
+    pools = pools_in_order(look)
+    later = pools[pools.index(pool) :] if pool else pools
+    return min((changed_at(m) for each in later for m in look.snapshot.machines_in(each) if m.outdated), default=None)

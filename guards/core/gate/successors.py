@@ -23,14 +23,9 @@ def no_successor(look: Look, pool: Pool, removal: Removal) -> Iterator[Finding]:
     staying = len(living(look.snapshot.machines_in(pool))) - len(removal.machines)
     if removal.machines and staying < pool.replicas:
         yield from not_created(look, pool)
-    if lacks_current_set(pool):
+    if all(each.outdated for each in pool.sets):
         text = f"no MachineSet has the new template yet; if that lasts: {commands.nudge(look, pool)}, and then"
         yield Finding("order", f"{text}: {commands.kubectl(look, f'describe machinedeployment {pool.name}')}")
-
-
-def lacks_current_set(pool: Pool) -> bool:
-    """Return whether the MachineDeployment controller has yet to create the MachineSet for a new template."""
-    return pool.scope is Scope.WORKERS and all(each.outdated for each in pool.sets)
 
 
 def not_created(look: Look, pool: Pool) -> Iterator[Finding]:

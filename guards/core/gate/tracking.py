@@ -113,6 +113,8 @@ def _may_have_been_ready(look: Look, group: Group, record: Replacement, successo
         return True
     if not successor.node or is_hidden(successor):
         return False
+    if (connected := look.snapshot.cluster.remote_connection_since) and connected > successor.created_at:
+        return True  # Cluster API has been unable to see the Node, so no condition proves anything
     unchanged = successor.node_ready_since is not None and successor.node_ready_since == record.node_changed_at
     watched = steady is not None and steady.looks > 1
     proven = successor.never_available and group.pool is not None and not group.pool.gated

@@ -254,11 +254,12 @@ def _data(case: Case) -> Iterator[Finding]:
         return
     if pool.scope is Scope.WORKERS:
         yield from (Finding("R-successor", each.text) for each in not_created(look, pool))
-    if loss_of(look, machine) is Loss.NOTHING:
+    if (loss := loss_of(look, machine)) is Loss.NOTHING:
         return
-    for record in other_replacements(look, [machine], broken=True):
+    broken = loss is Loss.BROKEN
+    for record in other_replacements(look, [machine], broken=broken):
         yield Finding("R-data", f"{record} is open, and waits for {record.waiting_for}")
-    for wait in check_waits(look, pool, [machine], broken=True):
+    for wait in check_waits(look, pool, [machine], broken=broken):
         yield Finding("R-data", replace(wait, command="").text)
 
 

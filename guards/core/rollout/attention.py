@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from guards.core.gate.checks import is_failing
+from guards.core.gate.findings import manual_repairs
 from guards.core.look import Look
 from guards.core.verdict import Wait
 from guards.naming import PATIENCE
@@ -19,7 +20,7 @@ def may_need_a_person(wait: Wait) -> bool:
 def held_since(look: Look, waits: Iterable[Wait], *, moving: bool) -> datetime | None:
     """Continue `Memory.held_since`. A check that passes too briefly, or a flapping machine, does not restart it."""
     waits, since = tuple(waits), look.memory.held_since
-    if any(map(may_need_a_person, waits)):
+    if any(map(may_need_a_person, waits)) or any(manual_repairs(look)):
         return since or look.snapshot.server_time
     only_timed = bool(waits) and not any(each.rule == "check" for each in waits)
     return None if moving or only_timed else since
