@@ -19,11 +19,11 @@ from guards.text import all_or_none, cut, printable
 from guards.timeline import Excerpt
 
 OUTPUT = "events"
-FINAL, RETRIED = 64 * 1024, 12 * 1024
+FINAL, RETRIED = 72 * 1024, 12 * 1024
 """Bytes, without the `end` event. A step has one final attempt, but Argo keeps up to 50 retried ones too."""
 
-SHARES = {MachineChanged.type: 7, Waiting.type: 3, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 1}
-"""Sixteenths of the limit. A flood of one type cannot displace the others."""
+SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 2}
+"""Parts of the limit. A flood of one type cannot displace the others."""
 TEXT_LIMITS = {Waiting.type: 200, Reported.type: 800, Ended.type: 8_192}
 COMMANDS_LIMIT = 32 * 1024
 _RESERVED = 512
@@ -36,7 +36,8 @@ class EventLog:
     """Keeps the first and the last events of each type."""
 
     def __init__(self, limit: int = FINAL) -> None:
-        self._kept = {name: Excerpt[_Entry]((limit - _RESERVED) * share // 32) for name, share in SHARES.items()}
+        half_a_share = (limit - _RESERVED) // (2 * sum(SHARES.values()))
+        self._kept = {name: Excerpt[_Entry](half_a_share * share) for name, share in SHARES.items()}
         self._always: dict[str, _Entry] = {}
         self._count = 0
 

@@ -28,7 +28,7 @@ class Reading:
 def after(before: Reading | None, new: Reading, passed: bool, now: datetime, server_ahead: timedelta) -> Reading:
     """Continue the row of passes, unless the previous result expired before this one arrived."""
     if not passed:
-        return replace(new, passed=before and before.passed)
+        return replace(new, passed=before.passed if before else None)
     since = now
     if before and before.passing_since and before.is_fresh(now):
         since, server_ahead = before.passing_since, before.server_ahead

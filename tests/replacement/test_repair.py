@@ -181,3 +181,13 @@ def test_repair_permit_is_revoked_when_the_node_recovers():
     lab.run(100, windows=CLOSED_WINDOW)
     assert (lab.permitted, lab.unrevoked) == (["cp-1"], [])
     assert lab.grants[0].ended < lab.grants[0].at + 15
+
+
+def test_second_broken_worker_of_a_set_needs_no_annotation():
+    lab = Lab("w", workers={"w": 3})
+    for name in ("w-1", "w-2"):
+        faults.not_ready(lab, name)
+    lab.advance(700)
+    run = lab.run(5, maxConcurrentUnavailable="2")
+    assert lab.permitted[:1] == ["w-1"]
+    assert run.logged("delete-machine") == ""

@@ -154,3 +154,13 @@ def test_cycle_under_a_shared_budget_is_reported_with_an_override():
     run = lab.run(250, budgetScope="cluster")
     assert lab.permitted == ["w-1"]
     assert any("[cycle]" in message.text and "--machine cp-1" in message.text for message in lab.urgent), run.sentence
+
+
+def test_cycle_is_reported_while_the_permit_for_an_unfilled_replica_is_unused():
+    lab = Lab("w")
+    lab.check(lambda: not lab.removed)
+    lab.change("cp", version=NEW)
+    faults.delete(lab, "w-1")
+    lab.back_off()
+    assert lab.run(60).logged("cycle")
+    assert lab.urgent

@@ -15,7 +15,7 @@ from guards.core.gate.accounting import (
     usable_by,
 )
 from guards.core.gate.health import is_down
-from guards.core.gate.order import is_skipped, living
+from guards.core.gate.order import certainly_first, is_skipped, living
 from guards.core.gate.plan import Turn, plan
 from guards.core.gate.records import open_replacements, pool_of
 from guards.core.gate.removals import Loss, loss_of
@@ -100,7 +100,7 @@ def _admitted(look: Look) -> Iterator[tuple[Pool, Permit, timedelta]]:
         if permit.revoked_at is None and (pool := usable_by(permit, look.snapshot)):
             yield pool, permit, age(permit.granted_at, look) if permit.granted_at else running
     for turn in plan(look):
-        if is_open(look.snapshot, turn.pool) and not unavailable(look, turn.pool):
+        if is_open(look.snapshot, turn.pool) and not turn.pool.exempt and not unavailable(look, turn.pool):
             opened = (age(each.at, look) for each in gate_of(look.snapshot).overrides if each.at)
             yield turn.pool, turn.removals[0].permit, min(opened, default=running)
 
@@ -154,7 +154,16 @@ def manual_repairs(look: Look) -> Iterator[Finding]:
                 and _needs_help(look, turn.pool, machine)
                 and not (machine.leaving or is_skipped(turn.pool, machine))
             ):
-                yield from _repair(look, turn.pool, machine, goes=machine.uid in going)
+                yield from _repair(
+                    look, turn.pool, machine, goes=machine.uid in going or _outranks(look, turn.pool, machine)
+                )
+
+
+def _outranks(look: Look, pool: Pool, worker: Machine) -> bool:
+    """Return whether the worker's MachineSet removes it before any healthy machine."""
+    peers = (m for m in living(look.snapshot.machines_in(pool)) if m.machine_set == worker.machine_set)
+    healthy = [m for m in peers if loss_of(look, m) is Loss.HEALTHY]
+    return bool(worker.machine_set) and bool(certainly_first(look.snapshot, pool, [worker, *healthy], {worker.uid}))
 
 
 def _needs_help(look: Look, pool: Pool, machine: Machine) -> bool:

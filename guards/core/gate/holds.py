@@ -186,7 +186,8 @@ def _budget(request: Request) -> Iterator[Finding]:
 
 def _repairs_first(request: Request) -> Iterator[Finding]:
     """An unavailable machine is first in line, so that its unused permit is not revoked for another pool's."""
-    if repairs := [each for pool, each in request.allowed if pool is not request.pool and each.is_repair]:
+    others = (each for pool, each in request.allowed if pool is not request.pool)
+    if repairs := [each for each in others if each.is_repair and each.machines]:
         yield Finding("order", f"{repairs[0]} is unavailable and goes first")
 
 
