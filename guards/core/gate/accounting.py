@@ -107,7 +107,7 @@ def expected_to_go(look: Look, pool: Pool) -> list[Machine]:
     going: list[Machine] = []
     for each in pool.sets:
         machines = living(members(snapshot, pool, each))
-        if (excess := len(machines) - _floor(each, permits)) > 0:
+        if (excess := len(machines) - _floor(each, permits if each.outdated else ())) > 0:
             going += by_priority(snapshot, pool, machines)[:excess]
     return going
 

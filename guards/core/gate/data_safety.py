@@ -12,7 +12,7 @@ from guards.core.gate.removals import Loss, Removal, loss_of
 from guards.core.gate.roster import key_of
 from guards.core.gate.versions import waits_for_control_plane
 from guards.core.look import Look, is_young
-from guards.core.model import Machine, Pool
+from guards.core.model import Machine, Pool, Ready
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 from guards.core.wording import few
@@ -44,9 +44,13 @@ def with_data(removal: Removal) -> list[Machine]:
 
 
 def soak(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield the soak times of the replacements that hold this removal."""
+    """Yield the soak times of the replacements that hold this removal, and that of a degraded successor itself."""
     for record in holding(look, pool, removal):
         yield from soak_of(look, record)
+    serving = {m.name: m.node_ready_since for m in removal.machines if m.node_ready is Ready.TRUE}
+    for record in open_replacements(look):
+        if record.available_at is None and (since := serving.get(record.successor)):
+            yield from soak_of(look, replace(record, available_at=since))
 
 
 def health_checks(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:

@@ -92,6 +92,8 @@ def _quorum(request: Request) -> Iterator[Finding]:
     excused = target.name in (pool.expendable or ()) and request.removal.is_repair and not is_ready(target)
     if not target.node and not excused:
         yield Finding("quorum", f"{target.name} has no Node")
+    if not (is_ready(target) or request.removal.is_repair):
+        yield Finding("quorum", f"waiting for {target.name} to come back, or to count as broken")
     if not excused and (not pool.etcd_healthy or (pool.held_up and is_ready(target))):
         yield Finding("quorum", few(pool.held_up) or "the provider does not report etcd as healthy")
     if other := [p for p in counted(look) if p.name != target.name and usable_by(p, look.snapshot) is pool]:
@@ -191,6 +193,12 @@ def _repairs_first(request: Request) -> Iterator[Finding]:
         yield Finding("order", f"{repairs[0]} is unavailable and goes first")
 
 
+def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
+    """Only one broken machine skips the queue. From the next poll on, its record makes the others wait."""
+    if earlier := [m for _, each in request.allowed for m in with_data(each)]:
+        yield Finding("replacement", f"the replacement of {names(earlier)} comes first")
+
+
 def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
     """Under a shared budget the control plane cannot go before an unavailable worker."""
     look = request.look
@@ -218,7 +226,8 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
     others = {each.name for each in counted_against(look, pool, removal)}
     earlier = [m for p, each in request.allowed if guarded or is_guarded(look, key_of(p)) for m in with_data(each)]
-    if (opening := [m for m in earlier if m.name not in others]) and len(others) + len(opening) >= limit:
+    opening = [m for m in earlier if m.name not in others]
+    if opening and len(others) + len(opening) + len(with_data(removal)) > limit:
         yield Finding("replacement", f"the replacement of {names(opening)} comes first")
 
 
@@ -230,7 +239,7 @@ ALWAYS: tuple[Hold, ...] = (_not_ours_to_permit, _stopped_by_operator, _health_u
 _IN_TURN: tuple[Hold, ...] = (_template_changed, _no_successor, _one_machine_per_pool, _budget, _open_replacement)
 BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
     Loss.NOTHING: (_no_successor,),
-    Loss.BROKEN: (_template_changed, _no_successor, _open_replacement),
+    Loss.BROKEN: (_template_changed, _no_successor, _open_replacement, _one_repair_at_a_time),
     Loss.DEGRADED: (_control_plane_first_unless_blocked, *_IN_TURN, _no_usable_window),
     Loss.SURPLUS: (_no_successor, _open_replacement, _no_usable_window),
     Loss.HEALTHY: (_control_plane_first, *_IN_TURN, _repairs_first, _no_usable_window),

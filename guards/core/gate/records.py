@@ -5,7 +5,8 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.canary import parse_canary
-from guards.core.gate.checks import check_wait, checks_of, is_failing
+from guards.core.gate.checks import check_wait, checks_of, is_failing, longest_stable_for
+from guards.core.gate.health import changed_at
 from guards.core.gate.roster import key_of
 from guards.core.gate.tracking import tracked
 from guards.core.gate.versions import waits_for_control_plane
@@ -74,6 +75,15 @@ def _soak_time(look: Look, key: str) -> timedelta:
     known = parse_canary(look.parameters.canary)
     settings = known.get(key) or known.get("")
     return settings.soak if settings else timedelta(0)
+
+
+def has_overrun(look: Look, record: Replacement) -> bool:
+    """Return whether the record should have closed by now, had its successor stayed available."""
+    successor = next((m for m in look.snapshot.machines_of(record.scope) if m.name == record.successor), None)
+    if successor is None or not record.was_ready or (pool := pool_of(look, record)) is None:
+        return False
+    waits = pool.min_ready + max(_soak_time(look, record.pool), longest_stable_for(look, pool))
+    return age(changed_at(successor), look) > look.progress_timeout(record.scope) + waits
 
 
 def is_guarded(look: Look, key: str) -> bool:

@@ -13,6 +13,8 @@ from guards.core.model import Machine, Pool
 from guards.core.replacements import Cause, Replacement
 from guards.parameters import Scope
 
+DEPARTING = "@departing"
+
 
 @dataclass(frozen=True, slots=True)
 class Group:
@@ -29,7 +31,7 @@ class Group:
 
     @property
     def roster(self) -> frozenset[str]:
-        return frozenset(entry_of(machine) for machine in self.staying if not never_had_a_node(machine))
+        return frozenset(entry_of(machine) for machine in self.machines if not never_had_a_node(machine))
 
 
 def key_of(pool: Pool) -> str:
@@ -55,7 +57,9 @@ def is_departing(machine: Machine) -> bool:
 
 
 def entry_of(machine: Machine) -> str:
-    """Return the machine's roster entry: its name, and a suffix that changes with each in-place update."""
+    """Return the machine's roster entry: its name, and a suffix that changes when it departs or is updated."""
+    if is_departing(machine):
+        return f"{machine.name}{DEPARTING}"
     if machine.updating:
         return f"{machine.name}@updating"
     return f"{machine.name}@{machine.update_changed_at:%Y%m%dT%H%M%S}" if machine.update_changed_at else machine.name
@@ -64,6 +68,13 @@ def entry_of(machine: Machine) -> str:
 def name_in(entry: str) -> str:
     """Return the Machine name of a roster entry."""
     return entry.partition("@")[0]
+
+
+def departures(before: frozenset[str], now: frozenset[str]) -> list[str]:
+    """Return the names of the machines that have started to leave, are gone, or were updated between two rosters."""
+    left = (entry for entry in before - now if not entry.endswith(DEPARTING))
+    leaving = (entry for entry in now - before if entry.endswith(DEPARTING))
+    return sorted({*map(name_in, left), *map(name_in, leaving)})
 
 
 def inferred(look: Look, group: Group) -> Iterator[Replacement]:
@@ -104,7 +115,9 @@ def is_back(machine: Machine, look: Look) -> bool:
 
 def _follows_a_permit(look: Look, machine: Machine) -> bool:
     last = max((p.granted_at for p in gate_of(look.snapshot).permits if p.granted_at), default=None)
-    return last is not None and changed_at(machine) >= last
+    if last is None or changed_at(machine) < last:
+        return False
+    return any(m.created_at < last for m in look.snapshot.machines)  # a restore makes every Machine newer
 
 
 def _oldest_outdated(look: Look, pool: Pool | None) -> datetime | None:

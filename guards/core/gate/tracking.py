@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from guards.core.gate.accounting import expected_to_go, gate_of, has_permit
 from guards.core.gate.health import available_since, never_had_a_node
-from guards.core.gate.roster import Group, entry_of, groups, inferred, is_back, is_departing, name_in
-from guards.core.look import Look, is_hidden, is_ready
+from guards.core.gate.roster import Group, departures, entry_of, groups, inferred, is_back, is_departing, name_in
+from guards.core.look import Look, is_hidden, is_ready, others
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Cause, Records, Replacement
 from guards.parameters import required_of
@@ -22,30 +22,42 @@ def never_ready(look: Look) -> frozenset[str]:
     return frozenset(each.successor for each in tracked(look).replacements if each.successor and not each.was_ready)
 
 
+def with_watched_successors(look: Look) -> Look:
+    """Remember which successors this poll has confirmed as never Ready. Only those are trusted at the next one."""
+    hidden = {m.name for m in others(look.snapshot) if is_hidden(m)} - look.memory.never_ready
+    return look.remembering(never_ready=never_ready(look) - hidden)
+
+
 def _tracked(look: Look) -> Records:
     found = list(groups(look))
-    replacements = tuple(each for group in found for each in _of_pool(look, group))
+    replacements = tuple(each for group in found for each in _of_pool(look, group, _stored(look)))
     roster = {group.key: group.roster for group in found if group.pool or group.machines}
     return Records(replacements, roster, look.snapshot.cluster.uid)
 
 
-def _of_pool(look: Look, group: Group) -> Iterator[Replacement]:
+def _stored(look: Look) -> Records:
+    """A restored Cluster keeps its Machines' names. One that was only recreated under the same name starts afresh."""
     stored = gate_of(look.snapshot).records
+    if stored.cluster_uid == look.snapshot.cluster.uid:
+        return stored
+    names = {name_in(entry) for roster in stored.roster.values() for entry in roster}
+    return stored if any(m.name in names for m in look.snapshot.machines) else Records()
+
+
+def _of_pool(look: Look, group: Group, stored: Records) -> Iterator[Replacement]:
     own = {each.name: each for each in stored.replacements if each.pool == group.key}
     records = {name: each for name, each in own.items() if each.departed_at}
-    roster = stored.roster.get(group.key)
-    if stored.cluster_uid != look.snapshot.cluster.uid:  # a restore loses the status that proves a successor new
-        records = {name: replace(each, was_ready=True) for name, each in records.items()}
-        roster = None
-    if roster is None:
+    if (roster := stored.roster.get(group.key)) is None:
         roster = group.roster
         records = records or {each.name: each for each in inferred(look, group)}
     machines = {machine.name: machine for machine in group.machines}
-    for name in sorted(map(name_in, roster - group.roster)):
+    for name in departures(roster, group.roster):
         record = next((each for each in records.values() if each.successor == name), None)
         record = record or _opened(look, group, name, machines.get(name), own.get(name))
         records[record.name] = _departed(look, record, name, machines.get(name))
     started = list(_with_successors(look, group, list(records.values()), set(map(name_in, roster))))
+    if stored.cluster_uid not in ("", look.snapshot.cluster.uid):  # a restore loses the proof that a successor is new
+        started = [replace(each, was_ready=True) for each in started]
     yield from (_followed(look, group, each, machines.get(each.successor)) for each in started)
     taken = {*records, *(each.successor for each in started)}
     for machine in expected_to_go(look, group.pool) if group.pool else ():
@@ -74,20 +86,32 @@ def _departed(look: Look, record: Replacement, name: str, machine: Machine | Non
 
 
 def _with_successors(look: Look, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
-    """Give each vacancy the newest unknown Machine. That choice is provisional until the Machine has a host."""
-    staying, names = group.staying, {machine.name for machine in group.machines}
-    new = sorted((m for m in staying if m.name not in known), key=lambda m: (m.created_at, m.name))
+    """Give each vacancy a Machine that is not `known` yet. That choice is provisional until the Machine has a host."""
+    now, staying, names = look.snapshot.server_time, group.staying, {machine.name for machine in group.machines}
+    new = [machine for machine in staying if machine.name not in known]
     vacancies = group.replicas - len(staying)
-    for record in sorted(records, key=lambda each: (each.departed_at, each.name), reverse=True):
-        gone = record.departed not in names
-        gone_at = (record.gone_at or look.snapshot.server_time) if gone else None
+    for stored in sorted(records, key=lambda each: (each.departed_at, each.name), reverse=True):
+        gone = stored.departed not in names
+        record = replace(stored, gone_at=(stored.gone_at or now) if gone else None)
         if record.successor in known:
-            yield replace(record, gone_at=gone_at)
-        elif new and (gone or len(staying) >= group.replicas):
-            yield replace(record, gone_at=gone_at, successor=new.pop().name, scale_down=False)
+            overtook = gone and stored.departed and not stored.gone_at  # its waits start with the wipe
+            yield replace(record, available_at=now) if overtook else record
+        elif (gone or len(staying) >= group.replicas) and (successor := _likeliest(record, new)):
+            new.remove(successor)
+            yield replace(record, successor=successor.name, scale_down=False)
         else:
-            yield replace(record, gone_at=gone_at, successor="", scale_down=vacancies <= 0)
+            yield replace(record, successor="", scale_down=vacancies <= 0)
             vacancies -= 1
+
+
+def _likeliest(record: Replacement, new: list[Machine]) -> Machine | None:
+    """The earlier choice if it followed the departure, else the newest. A scale-up before the departure is neither."""
+
+    def follows(machine: Machine) -> bool:
+        return record.departed_at is not None and machine.created_at >= record.departed_at.replace(microsecond=0)
+
+    possible = (m for m in new if record.gone_at or follows(m) or never_had_a_node(m))
+    return max(possible, key=lambda m: (m.name == record.successor and follows(m), m.created_at, m.name), default=None)
 
 
 def _followed(look: Look, group: Group, record: Replacement, successor: Machine | None) -> Replacement:
@@ -108,14 +132,14 @@ def _followed(look: Look, group: Group, record: Replacement, successor: Machine 
 
 def _may_have_been_ready(look: Look, group: Group, record: Replacement, successor: Machine) -> bool:
     """A Node that has changed while no pod was watching may have been Ready in between."""
-    milestone, steady = look.memory.milestones.get(successor.uid), look.memory.steady
-    if is_ready(successor) or successor.node_ready is Ready.TRUE or (milestone and milestone.was_ready):
+    if is_ready(successor) or successor.node_ready is Ready.TRUE:
         return True
     if not successor.node or is_hidden(successor):
         return False
     if (connected := look.snapshot.cluster.remote_connection_since) and connected > successor.created_at:
         return True  # Cluster API has been unable to see the Node, so no condition proves anything
     unchanged = successor.node_ready_since is not None and successor.node_ready_since == record.node_changed_at
-    watched = steady is not None and steady.looks > 1
+    steady = look.memory.steady
+    watched = successor.name in look.memory.never_ready and steady is not None and steady.looks > 1
     proven = successor.never_available and group.pool is not None and not group.pool.gated
     return not (unchanged or watched or proven)

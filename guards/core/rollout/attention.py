@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 
 from guards.core.gate.checks import is_failing
 from guards.core.gate.findings import manual_repairs
+from guards.core.gate.records import has_overrun, open_replacements
 from guards.core.look import Look
 from guards.core.verdict import Wait
 from guards.naming import PATIENCE
@@ -20,7 +21,8 @@ def may_need_a_person(wait: Wait) -> bool:
 def held_since(look: Look, waits: Iterable[Wait], *, moving: bool) -> datetime | None:
     """Continue `Memory.held_since`. A check that passes too briefly, or a flapping machine, does not restart it."""
     waits, since = tuple(waits), look.memory.held_since
-    if any(map(may_need_a_person, waits)) or any(manual_repairs(look)):
+    restarting = any(has_overrun(look, record) for record in open_replacements(look))
+    if any(map(may_need_a_person, waits)) or restarting or any(manual_repairs(look)):
         return since or look.snapshot.server_time
     only_timed = bool(waits) and not any(each.rule == "check" for each in waits)
     return None if moving or only_timed else since
@@ -33,8 +35,10 @@ def held_for(look: Look) -> timedelta:
 
 def overdue(look: Look) -> list[Wait]:
     """Return the waits that a person must look at now."""
-    late = held_for(look) >= PATIENCE
-    return [each for each in look.memory.waits if each.urgent or (late and may_need_a_person(each))]
+    waits = look.memory.waits
+    if (urgent := [each for each in waits if each.urgent]) or held_for(look) < PATIENCE:
+        return urgent
+    return [*filter(may_need_a_person, waits), *waits][:1]
 
 
 def next_reminder(look: Look) -> timedelta:

@@ -7,6 +7,7 @@ from datetime import timedelta
 from guards.core.gate.checks import note_passes
 from guards.core.gate.order import living
 from guards.core.gate.replacement_times import note_replacement_times
+from guards.core.gate.tracking import with_watched_successors
 from guards.core.look import Look, is_hidden, is_ready, others
 from guards.core.memory import Memory, longer
 from guards.core.model import Snapshot
@@ -34,7 +35,7 @@ def advance(memory: Memory, snapshot: Snapshot, parameters: Parameters) -> Look:
     look = Look(with_exemptions(snapshot, parameters), memory, parameters)
     for note in NOTES:
         look = replace(look, memory=note(look))
-    return _with_workers_violation(_with_streaks(look))
+    return with_watched_successors(_with_workers_violation(_with_streaks(look)))
 
 
 def _note_down_before(look: Look) -> Memory:

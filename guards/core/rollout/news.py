@@ -115,7 +115,7 @@ def _overdue(look: Look) -> Iterator[Message]:
     since, days = look.memory.held_since, held_for(look) // REMINDER
     for wait in overdue(look):
         text = f"Held since {since:%Y-%m-%d %H:%M} UTC. {replace(wait, command='').finding}"
-        key = f"{wait.rule} {wait.key} {since} {days}"
+        key = f"{wait.key if wait.urgent else 'held'} {since} {days}"
         yield _message(look.parameters, look.now, Event.WAITING, key, text, wait.command or _way_out(look, wait))
 
 

@@ -1,0 +1,145 @@
+"""Rules 1 to 5 where two things happen at once: scaling, a restore, a failed write, a budget of two."""
+
+import pytest
+
+from guards.kube.errors import Conflict, Unreachable
+from guards.simulator import faults, permits
+from tests.replacement.lab import CLOSED_WINDOW, HOUR, LONG_SOAK, PATIENT, SOAK, SOAKING, Lab, canary
+
+pytestmark = pytest.mark.thorough
+
+
+@pytest.mark.parametrize(("pool", "error"), [("w", Conflict), ("cp", Unreachable)])
+def test_failed_write_does_not_make_an_unwatched_successor_never_ready(pool, error):
+    lab, successor, healthy, errors = Lab(pool), f"{pool}-4", [True], [error("one failed write")]
+    lab.check(lambda: healthy[0])
+    lab.plan(successor, ready=60)
+    lab.once(lambda: lab.machine(successor) and lab.machine(successor).node_seen, lambda: lab.after(10, lab.lose_pod))
+    lab.run()
+    lab.stop_run()
+    lab.advance(HOUR)
+    healthy[0] = False
+    faults.not_ready(lab, successor)
+    lab.revert(pool)
+    lab.advance(40)
+
+    def fail_once(body, send):
+        if body["kind"] == "RolloutPermit" and errors:
+            raise errors.pop()
+        return send()
+
+    lab.around_write = fail_once
+    lab.run(100, acknowledge="true")
+    assert (errors, lab.removed) == ([], [f"{pool}-1"])
+
+
+def test_worker_added_between_runs_opens_a_record_when_it_drains():
+    lab = Lab("w", workers={"w": 1})
+    lab.run().succeeded()
+    lab.scale("w", 2)
+    lab.advance(HOUR)
+    lab.plan("w-3", drain=300)
+    faults.delete(lab, "w-3")
+    lab.commit("cp")
+    lab.advance(5)
+    lab.run(120, **SOAKING)
+    assert (lab.permitted, lab.only_record["departed"]) == (["w-1"], "w-3")
+
+
+def test_worker_added_between_runs_is_not_the_successor_of_a_scale_down():
+    lab, gone = Lab("w", workers={"w": 1}), []
+    lab.check(stable_seconds=200)
+    lab.run().succeeded()
+    lab.scale("w", 2)
+    lab.advance(HOUR)
+    lab.plan("w-2", drain=300)
+    lab.scale("w", 1)
+    lab.commit("cp")
+    lab.advance(5)
+    lab.once(lambda: lab.machine("w-2") is None, lambda: gone.append(lab.seconds))
+    lab.run(600, until=lambda: "cp-1" in lab.permitted, controlPlaneTimeout="20m")
+    assert lab.granted_at("cp-1") - gone[0] >= 200
+
+
+def test_faster_scale_up_does_not_take_over_the_record():
+    lab = Lab("w")
+    lab.plan("w-4", provision=100, boot=250)
+    lab.once(lambda: lab.machine("w-4"), lambda: lab.after(5, lab.scale, "w", 4))
+    lab.run(900, until=lambda: len(lab.grants) > 1, workersTimeout="20m", **SOAKING)
+    assert lab.granted_at("w-2") >= lab.available_at("w-4") + SOAK - 1
+
+
+def test_restored_worker_without_a_node_reference_is_not_free():
+    lab = Lab("w", workers={"w": 2})
+    lab.run().succeeded()
+    lab.advance(HOUR)
+    lab.restore_with_new_uids()
+    lab.lose_node_reference("w-4")
+    lab.check(lambda: False)
+    lab.commit("w")
+    lab.advance(40)
+    lab.run(100)
+    assert lab.removed == ["w-1", "w-2"]
+
+
+def test_restore_keeps_the_soak_of_a_successor_that_no_run_has_seen():
+    lab = Lab("w")
+    lab.plan("w-1", drain=30)
+    lab.on_removal("w-1", lab.after, 10, lab.lose_pod)
+    lab.run(**LONG_SOAK)
+    lab.stop_run()
+    lab.advance(100)
+    lab.restore_with_new_uids()
+    lab.run(100, acknowledge="true", **LONG_SOAK)
+    assert (lab.removed, lab.only_record["successor"]) == (["w-1"], "w-4")
+
+
+@pytest.mark.parametrize(("pool", "fault"), [("cp", faults.not_ready), ("w", faults.pressure)])
+def test_reverted_successor_does_not_skip_its_soak_by_becoming_unavailable(pool, fault):
+    lab = Lab(pool)
+    lab.replace_first(f"{pool}-4", **LONG_SOAK)
+    lab.stop_run()
+    lab.advance(100)
+    lab.revert(pool)
+    lab.after(35, fault, lab, f"{pool}-4")
+    lab.advance(5)
+    lab.run(110, acknowledge="true", **LONG_SOAK)
+    assert lab.permitted == [f"{pool}-1"]
+
+
+def test_budget_of_two_does_not_admit_one_machine_beside_a_write_of_two():
+    lab = Lab("a", "b", workers={"a": 2, "b": 3})
+    lab.scale("b", 2)
+    lab.advance(5)
+    lab.run(100, maxConcurrentUnavailable="2", **LONG_SOAK)
+    assert (lab.most_records, lab.permitted) == (2, ["a-1", "a-2"])
+
+
+def test_two_broken_workers_are_repaired_one_after_the_other():
+    lab = Lab("a", "b", workers={"a": 2, "b": 2})
+    faults.not_ready(lab, "a-1")
+    lab.break_node("b-1")
+    lab.run(900, maxConcurrentUnavailable="2", windows=CLOSED_WINDOW)
+    assert (lab.removed, lab.most_records) == (["a-1", "b-1"], 1)
+
+
+def test_soak_that_keeps_restarting_pages():
+    lab = Lab("w")
+    for second in range(2400, 4 * HOUR, 2400):
+        lab.at(second, lambda: faults.not_ready(lab, "w-4"))
+        lab.at(second + 20, lambda: faults.recover(lab, "w-4"))
+    lab.run(4 * HOUR, **PATIENT | {"pollInterval": "10m"}, **canary(soak="1h"))
+    assert (lab.removed, len(lab.urgent), lab.alerting) == (["w-1"], 1, True)
+
+
+def test_override_that_a_revert_made_pointless_holds_no_later_rollout():
+    lab = Lab("w")
+    lab.check()
+    lab.back_off()
+    old = lab.machine("w-1").owner
+    permits.override(lab, f"MachineSet/{old.name}", generation=old.generation, floor=old.replicas - 1)
+    lab.revert("w")
+    lab.advance(HOUR)
+    lab.commit("cp")
+    lab.advance(3)
+    lab.run(1500).succeeded()
