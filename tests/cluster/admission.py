@@ -19,6 +19,7 @@ from workflows.site import Site, load
 GROUP = "capi-rollout.github.io"
 LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
 DESIRED = "machinedeployment.clusters.x-k8s.io/desired-replicas"
+REVISION = "machinedeployment.clusters.x-k8s.io/revision"
 
 
 @dataclass(frozen=True)
@@ -34,10 +35,12 @@ class Answer:
 class Gate:
     """Clusters `a` and `b` are enforced, `watched` is not. Another `group` makes a private copy of the CRD.
 
-    `provider` is the `controlPlaneProvider` of `a` and `watched`.
+    `provider` is the `controlPlaneProvider` of `a` and `watched`. `exempt` is the config key of that name for `a`.
     """
 
-    def __init__(self, management: Management, group: str, provider: str = "talos") -> None:
+    def __init__(
+        self, management: Management, group: str, provider: str = "talos", exempt: Object | None = None
+    ) -> None:
         self._client = DynamicClient(config.new_client_from_config(str(management.kubeconfig)))
         self.group, self.namespace = group, f"policy-{uuid4().hex[:8]}"
         document = load(SITE).model_dump(by_alias=True)
@@ -45,6 +48,7 @@ class Gate:
         clusters = [base | {"name": name, "enforce": name != "watched"} for name in ("a", "b", "watched")]
         for cluster in (clusters[0], clusters[2]):
             cluster["controlPlaneProvider"] = provider
+        clusters[0]["exempt"] = exempt or {}
         self.site = Site.model_validate(document | {"argo": {"namespace": self.namespace}, "clusters": clusters})
         exported = json.loads(json.dumps(objects.files(self.site)).replace(GROUP, group))
         (self.crd,), self.permits, (self.policy, *self.bindings) = exported.values()
@@ -99,24 +103,25 @@ class Gate:
         )
 
     def create(self, kind: str, name: str, cluster: str = "a", owned: bool = True, **metadata: object) -> None:
-        """Create a Machine of pool `cp`, or a MachineSet of pool `workers` with 3 of 3 desired replicas."""
+        self.apply(self.manifest(kind, name, cluster, owned, **metadata))
+
+    def manifest(self, kind: str, name: str, cluster: str = "a", owned: bool = True, **metadata: object) -> Object:
+        """Return a Machine of pool `cp`, or a MachineSet of pool `workers` with 3 of 3 desired replicas."""
         labels = {"cluster.x-k8s.io/cluster-name": cluster}
         spec: Object = {
             "clusterName": cluster,
             "bootstrap": {"dataSecretName": "none"},
             "infrastructureRef": {"apiGroup": "infrastructure.cluster.x-k8s.io", "kind": "DevMachine", "name": "none"},
         }
-        owner = {"kind": "TalosControlPlane", "name": "cp"}
+        owner = "TalosControlPlane", "cp"
         if kind == "MachineSet":
             template = {"metadata": {"labels": labels}, "spec": spec}
             spec = {"clusterName": cluster, "replicas": 3, "selector": {"matchLabels": labels}, "template": template}
-            owner = {"kind": "MachineDeployment", "name": "workers"}
-            metadata |= {"annotations": {DESIRED: "3"}}
-        # The garbage collector leaves an object alone when it cannot resolve the owner's API group.
-        owner |= {"apiVersion": "test.invalid/v1", "uid": str(uuid4())}
-        owners = [owner if owned else owner | {"kind": "Cluster", "name": cluster}]
+            owner = "MachineDeployment", "workers"
+            metadata |= {"annotations": {DESIRED: "3", REVISION: "1"}}
+        owners = owned_by(*owner) if owned else owned_by("Cluster", cluster)
         head = {"name": name, "namespace": self.namespace, "labels": labels, "ownerReferences": owners, **metadata}
-        self.apply({"apiVersion": "cluster.x-k8s.io/v1beta2", "kind": kind, "metadata": head, "spec": spec})
+        return {"apiVersion": "cluster.x-k8s.io/v1beta2", "kind": kind, "metadata": head, "spec": spec}
 
     def install(self) -> None:
         self.apply(self.crd)
@@ -135,6 +140,11 @@ class Gate:
 
     def _finalize(self, path: str) -> None:
         wait_for(path, lambda: self.send("PATCH", path, {"metadata": {"finalizers": None}}).code == 404, 30, 0.05)
+
+
+def owned_by(kind: str, name: str) -> list[Object]:
+    """Return ownerReferences whose API group the garbage collector cannot resolve, so that it keeps the object."""
+    return [{"apiVersion": "test.invalid/v1", "kind": kind, "name": name, "uid": str(uuid4())}]
 
 
 def path_of(manifest: Object) -> str:
@@ -158,9 +168,11 @@ def until(request: Callable[[], Answer], expected: int | str) -> None:
 
 
 @contextmanager
-def gated(management: Management, group: str = GROUP, provider: str = "talos") -> Iterator[Gate]:
+def gated(
+    management: Management, group: str = GROUP, provider: str = "talos", exempt: Object | None = None
+) -> Iterator[Gate]:
     """Provide a live gate, with Machine NAME and MachineSet NAME for each cluster NAME."""
-    gate = Gate(management, group, provider)
+    gate = Gate(management, group, provider, exempt)
     gate.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": gate.namespace}})
     try:
         gate.install()

@@ -3,13 +3,22 @@
 import json
 import shlex
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from contextlib import closing
+from dataclasses import dataclass, field, fields, replace
+from datetime import datetime
+from types import SimpleNamespace
 from uuid import uuid4
 
 import pytest
 import typer
 
-from tests.cluster.admission import DESIRED, LEAVING, Answer, Gate, gated, path_of, until
+from guards.core.gate import commands
+from guards.core.permits import Permit
+from guards.core.replacements import Cause, Records, Replacement
+from guards.kube.api.client import Client
+from guards.kube.api.connect import connect
+from guards.kube.permits import is_stored, read_gate, write_gate
+from tests.cluster.admission import DESIRED, LEAVING, REVISION, Answer, Gate, gated, owned_by, path_of, until
 from tests.cluster.api import Object
 from tests.cluster.management import Management, wait_for
 from workflows.cli import app
@@ -22,20 +31,23 @@ LEAVE = {"metadata": {"annotations": {LEAVING: "true"}}}
 TOUCH = {"metadata": {"annotations": {"example.org/touched": "yes"}}}
 ON_DELETE = "cluster.x-k8s.io/disable-machine-create"
 THEN = "2026-01-01T00:00:00Z"
+REVISE = {"metadata": {"annotations": {REVISION: "3"}}}
+TWO_READY = "machinesets/two-ready"
+PINNED = {"currentSets": {"workers": "current"}}
 
 
 def scale(replicas: int, annotations: Object | None = None) -> Object:
     return {"metadata": {"annotations": annotations or {}}, "spec": {"replicas": replicas}}
 
 
-def permit(kind: str, **fields: object) -> Object:
+def permit(kind: str, **values: object) -> Object:
     """$UID stands for the UID of the case's target."""
     one_write = {"generation": 1, "floor": 2} if kind == "MachineSet" else {}
-    return {"permits": [{"kind": kind, "name": "a", "uid": "$UID", "grantedAt": THEN} | one_write | fields]}
+    return {"permits": [{"kind": kind, "name": "a", "uid": "$UID", "grantedAt": THEN} | one_write | values]}
 
 
-def override(target: str, **fields: object) -> Object:
-    return {"overrides": {target: {"by": "alice", "reason": "test"} | fields}}
+def override(target: str, **values: object) -> Object:
+    return {"overrides": {target: {"by": "alice", "reason": "test"} | values}}
 
 
 @dataclass(frozen=True)
@@ -43,11 +55,32 @@ class Case:
     target: str
     change: Object
     status: Object = field(default_factory=dict)
+    version: str = "v1beta2"
+    """The API version of the request, unless `play` is given one."""
 
-    def play(self, gate: Gate, version: str = "v1beta2") -> Answer:
+    def play(self, gate: Gate, version: str = "") -> Answer:
         uid = gate.must("GET", gate.capi(self.target))["metadata"]["uid"]
         gate.set_status(json.loads(json.dumps(self.status).replace("$UID", uid)))
-        return gate.attempt(self.target, self.change, version)
+        return gate.attempt(self.target, self.change, version or self.version)
+
+
+@dataclass(frozen=True)
+class NewSet:
+    """The creation of a MachineSet."""
+
+    status: Object = field(default_factory=dict)
+    name: str = "new"
+    cluster: str = "a"
+    owner: tuple[str, str] = ("MachineDeployment", "workers")
+
+    def play(self, gate: Gate, version: str = "v1beta2") -> Answer:
+        gate.set_status(self.status)
+        body = gate.manifest("MachineSet", self.name, self.cluster, ownerReferences=owned_by(*self.owner))
+        body["apiVersion"] = f"cluster.x-k8s.io/{version}"
+        if version == "v1beta1":
+            reference = body["spec"]["template"]["spec"]["infrastructureRef"]
+            reference["apiVersion"] = f"{reference.pop('apiGroup')}/v1beta2"
+        return gate.send("POST", gate.capi("machinesets", version), body, dry_run="All")
 
 
 HELD = {
@@ -74,6 +107,14 @@ HELD = {
     "below an override's floor": Case(SET, scale(1), override("MachineSet/a", generation=1, floor=2)),
     "used override": Case(SET, scale(2), override("MachineSet/a", generation=0, floor=2)),
     "override of another deployment": Case(SET, scale(2), override("MachineDeployment/other")),
+    "a machine has failed since the grant": Case(TWO_READY, scale(2), permit("MachineSet", ready=3)),
+    "a machine has recovered since the grant": Case(TWO_READY, scale(2), permit("MachineSet", ready=1)),
+    "no machine is Ready any more": Case(SET, scale(2), permit("MachineSet", ready=1)),
+    "new set while pinned": NewSet(PINNED),
+    "new set while two deployments are pinned": NewSet({"currentSets": {"other": "new", "workers": "current"}}),
+    "new revision while pinned": Case(SET, REVISE, PINNED),
+    "revision removed while pinned": Case(SET, {"metadata": {"annotations": {REVISION: None}}}, PINNED),
+    "new revision of a permitted set": Case(SET, scale(2, {REVISION: "3"}), PINNED | permit("MachineSet")),
 }
 ADMITTED = {
     "other change of a machine": Case(MACHINE, TOUCH),
@@ -99,6 +140,23 @@ ADMITTED = {
     "open cluster, set": Case(SET, scale(0), override("Cluster/a")),
     "watch mode, machine": Case("machines/watched", LEAVE),
     "watch mode, set": Case("machinesets/watched", scale(0)),
+    "as many Ready as at the grant": Case(TWO_READY, scale(2), permit("MachineSet", ready=2)),
+    "as many Ready, older API": Case(TWO_READY, scale(2), permit("MachineSet", ready=2), "v1beta1"),
+    "none Ready, as at the grant": Case(SET, scale(2), permit("MachineSet", ready=0)),
+    "permit of an earlier release": Case(TWO_READY, scale(2), permit("MachineSet")),
+    "set permit while pinned": Case(SET, scale(2), PINNED | permit("MachineSet")),
+    "other change while pinned": Case(SET, TOUCH, PINNED),
+    "revision on a machine": Case("machines/of-a-deployment", REVISE, PINNED),
+    "new revision": Case(SET, REVISE),
+    "new revision of the pinned set": Case(SET, REVISE, {"currentSets": {"workers": "a"}}),
+    "new revision in an open deployment": Case(SET, REVISE, PINNED | override("MachineDeployment/workers")),
+    "new set": NewSet(),
+    "pinned set is created again": NewSet(PINNED, name="current"),
+    "new set of another deployment": NewSet(PINNED, owner=("MachineDeployment", "other")),
+    "new set without a deployment": NewSet(PINNED, owner=("Cluster", "workers")),
+    "new set of another cluster": NewSet(PINNED, cluster="b"),
+    "new set in an open deployment": NewSet(PINNED | override("MachineDeployment/workers")),
+    "new set in an open cluster": NewSet(PINNED | override("Cluster/a")),
 }
 CLAUSES = {
     "being deleted": ("!has(oldObject.metadata.deletionTimestamp)", "true"),
@@ -120,6 +178,21 @@ CLAUSES = {
     "machine permit": ("size(variables.permits) > 0", "false"),
     "another generation": ("p.generation == oldObject.metadata.generation", "true"),
     "below the floor": ("variables.replicas >= p.floor", "true"),
+    "permit of an earlier release": ("!has(p.ready)", "false"),
+    "a machine has failed since the grant": ("p.ready == variables.ready", "p.ready >= variables.ready"),
+    "a machine has recovered since the grant": ("p.ready == variables.ready", "p.ready <= variables.ready"),
+    "as many Ready as at the grant": ("oldObject.?status.?readyReplicas.orValue(0)", "0"),
+    "as many Ready, older API": ("oldObject.?status.?v1beta2.?readyReplicas", "oldObject.?status.?readyReplicas"),
+    "new set while pinned": ("&& (request.operation == 'CREATE'", "&& request.operation != 'CREATE' && (false"),
+    "new set while two deployments are pinned": (".all(name,", ".exists(name,"),
+    "new revision while pinned": (f"!= oldObject.metadata.?annotations[?'{REVISION}'].orValue('')", "== 'never'"),
+    "other change while pinned": ("!variables.becomesCurrent", "false"),
+    "revision on a machine": ("request.kind.kind == 'MachineSet'", "true"),
+    "new set": ("request.operation == 'CREATE' || !has(", "!has("),
+    "new set of another deployment": ("!(('MachineDeployment/' + name) in variables.pools)", "false"),
+    "pinned set is created again": ("params.status.currentSets[name] == object.metadata.name", "false"),
+    "new set in an open deployment": ("becomesCurrent || variables.open", "becomesCurrent"),
+    "new set without a deployment": ("(request.operation == 'CREATE' ? object : oldObject)", "oldObject"),
 }
 """Case -> the CEL clause that it depends on, and a replacement that disables the clause."""
 
@@ -132,6 +205,10 @@ def gate(management: Management) -> Iterator[Gate]:
         gate.create("Machine", "staying", annotations={LEAVING: "false"})
         gate.create("Machine", "deleting", finalizers=["example.org/keep"])
         gate.must("DELETE", gate.capi("machines/deleting"))
+        gate.create("Machine", "of-a-deployment", ownerReferences=owned_by("MachineDeployment", "workers"))
+        gate.create("MachineSet", "two-ready")
+        counts = {"readyReplicas": 2, "deprecated": {"v1beta1": {"readyReplicas": 3}}}  # v1beta1 counts differently
+        gate.must("PATCH", gate.capi(f"{TWO_READY}/status"), {"status": counts})
         yield gate
 
 
@@ -146,7 +223,7 @@ def test_held(gate: Gate, name: str, version: str) -> None:
 @pytest.mark.parametrize("name", ADMITTED)
 def test_admitted(gate: Gate, name: str, version: str) -> None:
     answer = ADMITTED[name].play(gate, version)
-    assert answer.code == 200, answer.message
+    assert answer.code in (200, 201), answer.message
 
 
 @pytest.mark.deep
@@ -157,13 +234,14 @@ def test_a_case_fails_without_its_clause(gate: Gate, name: str) -> None:
     gate.apply(json.loads(text.replace(clause, replacement).replace("'capi-rollout gate", "'mutant capi-rollout gate")))
     try:
         until(gate.probe, "mutant")
-        assert ((HELD | ADMITTED)[name].play(gate).code == 200) is (name in HELD)
+        assert ((HELD | ADMITTED)[name].play(gate).code < 300) is (name in HELD)
     finally:
         gate.apply(gate.policy)
         until(gate.probe, ": capi-rollout gate")
 
 
 def test_a_worker_permit_is_not_valid_again_after_a_revert(gate: Gate) -> None:
+    gate.set_status({})
     gate.create("MachineSet", "reverted")
     assert Case("machinesets/reverted", scale(2), permit("MachineSet")).play(gate).code == 200
     for replicas in (2, 3):
@@ -195,11 +273,40 @@ def test_a_probe_is_rejected_even_while_the_gate_is_open(gate: Gate) -> None:
         (override("MachineSet/a", floor=2), "needs generation and floor"),
         (override("MachineSet/a", generation=1), "needs generation and floor"),
         ({"permits": [{"kind": "Machine", "name": "a"}]}, "uid: Required"),
+        ({"replacements": {"a": {"openedAt": THEN}}}, "pool: Required"),
+        ({"replacements": {"a": {"pool": "control-plane"}}}, "openedAt: Required"),
     ],
 )
 def test_the_crd_rejects_incomplete_entries(gate: Gate, status: Object, problem: str) -> None:
     gate.set_status({})
     assert problem in gate.send("PATCH", gate.status_path, {"status": status}).message
+
+
+def test_the_crd_stores_every_field_of_a_run(gate: Gate, management: Management) -> None:
+    then = datetime.fromisoformat(THEN)
+    times = dict.fromkeys(("opened_at", "departed_at", "gone_at", "node_changed_at", "available_at"), then)
+    flags = dict.fromkeys(("in_place", "scale_down", "was_ready"), True)
+    names = dict.fromkeys(("name", "departed", "successor", "waiting_for"), "w-1")
+    record = Replacement(pool="workers/w", cause=Cause.PERMIT, **times, **flags, **names)
+    assert {*times, *flags, *names, "pool", "cause"} == {each.name for each in fields(record)}
+    wanted = {
+        "permits": (Permit("MachineSet", "a", "uid", 1, 2, then, then, ready=3),),
+        "current_sets": {"w": "current"},
+        "records": Records((record,), {"workers/w": frozenset({"w-2", "w-3"}), "workers/empty": frozenset()}, "uid"),
+    }
+    with closing(Client(connect(str(management.kubeconfig)))) as client:
+        written = write_gate(client, replace(read_gate(client, gate.namespace, "a"), **wanted))
+    assert {name: getattr(written, name) for name in wanted} == wanted
+    assert is_stored(written)
+
+
+def test_the_printed_command_closes_only_its_record(gate: Gate, management: Management) -> None:
+    record = {"pool": "workers/w", "openedAt": THEN}
+    status = permit("Machine") | {"replacements": {"w-1": record, "w-2": record}, "roster": {"workers/w": "w-3"}}
+    gate.set_status(status)
+    look = SimpleNamespace(snapshot=SimpleNamespace(cluster=SimpleNamespace(name="a", namespace=gate.namespace)))
+    management.run("sh", "-c", commands.close(look, "w-1"))
+    assert gate.must("GET", gate.status_path)["status"] == status | {"replacements": {"w-2": record}}
 
 
 def test_a_sync_keeps_the_status_and_kubectl_shows_it(gate: Gate, management: Management) -> None:

@@ -1,0 +1,38 @@
+"""The last release without replacement records, taken from git history."""
+
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.cluster.management import ROOT
+
+COMMIT = "de0afab"
+
+
+@dataclass(frozen=True)
+class Release:
+    tree: Path
+
+    @property
+    def python(self) -> tuple[str, ...]:
+        """The command that runs Python with this release's packages."""
+        return "env", "-C", str(self.tree), f"PYTHONPATH={self.tree}", sys.executable
+
+    def export(self, site: Path) -> None:
+        """Write the overlay beside the config file."""
+        command = *self.python, "-m", "workflows", "export", "--site", str(site)
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+
+
+def extracted(folder: Path) -> Release:
+    """Extract the release into `folder`. Skips the test in a tree without that commit."""
+    command = "git", "-C", ROOT, "archive", COMMIT, "guards", "workflows"
+    archive = subprocess.run(command, capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"commit {COMMIT} is not in the git history; in a shallow clone, run: git fetch --unshallow")
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    return Release(folder)
