@@ -133,8 +133,8 @@ class Gatekeeper:
     def _write(self, look: Look, permits: tuple[Permit, ...], sets: Mapping[str, str]) -> None:
         gate = gate_of(look.snapshot)
         new = replace(gate, permits=permits, current_sets=sets, run=run_name(look.parameters), message=summary(look))
-        # A permit's record is stored in the same write.
-        then = look if permits == gate.permits else replace(look, snapshot=replace(look.snapshot, gate=new))
+        # A permit's record is stored in the same write. A new permit can equal a revoked one, so compare identity.
+        then = look if permits is gate.permits else replace(look, snapshot=replace(look.snapshot, gate=new))
         new = replace(new, records=records(then))
         if is_stored(new):
             return

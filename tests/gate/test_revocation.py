@@ -57,6 +57,23 @@ def test_health_remembered_through_a_workload_outage_keeps_no_permit(cluster):
     assert grant.ended - grant.at <= 10 + faults.PROBE_GRACE + 3
 
 
+def test_a_permit_that_equals_a_revoked_one_is_stored_with_its_record(cluster):
+    recorded = []
+
+    def note(body, send):
+        status = body.get("status", {})
+        if any("revokedAt" not in each for each in status.get("permits", [])):
+            recorded.append(list(status.get("replacements", {})))
+        return send()
+
+    cluster.around_write = note
+    cluster.after(20, faults.not_ready, cluster, "c-1")
+    cluster.after(90, faults.recover, cluster, "c-1")
+    cluster.run(150, scope="workers")
+    assert len(cluster.grants) == 2
+    assert recorded == [["a-1"]] * len(recorded) != []
+
+
 def test_a_revoked_permit_counts_for_the_grace_period(cluster):
     first = cluster.run(10, scope="workers")
     first.fail_pod()
