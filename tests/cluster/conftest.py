@@ -54,7 +54,8 @@ def management(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Management]
     else:
         lifecycle.up("capi", TALOS_LAB)
         network.enter()
-        image = pods.step_image()
+        with lifecycle.alone():  # parallel processes would write the same archive
+            image = pods.step_image()
     folder = tmp_path_factory.mktemp("site")
     export(load(SITE), folder)
     cluster = Management(Path(given or KUBECONFIG), folder, image.reference, image.manifest, image.archive)
