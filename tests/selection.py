@@ -11,7 +11,7 @@ SWITCHES = {
     "gitops": "need Argo CD or Flux",
     "deep": "are long profiles or rare scenarios",
     "cluster": "need the test cluster or its programs",
-    "thorough": "are slow: whole rollouts, processes, seeded bugs",
+    "thorough": "are slow: whole rollouts, processes",
 }
 """Marker, which is also the switch -> why its tests do not run by default."""
 

@@ -24,7 +24,7 @@ from tests.seeded import (
 )
 from tests.seeded.bug import Bug
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.deep
 
 TABLES = (
     guard_bugs,
@@ -96,7 +96,6 @@ def caught(bug: Bug, whole: Path, folder: Path) -> str:
     return "" if failed else f"{bug.test} ended with {code}\n{said[-800:]}"
 
 
-@pytest.mark.deep
 def test_the_named_tests_pass_without_a_bug(tmp_path: Path) -> None:
     with processes() as pool:
         code, said = pool.submit(run, copy(tmp_path), *sorted({bug.test for bug in BUGS})).result()
