@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
+from threading import Event
 
 from tests.cluster.gate.lab import Lab
 from tests.cluster.gate.verdict import ETCD_LEAVING
@@ -24,11 +25,30 @@ def deletes_failing(lab: Lab) -> AbstractContextManager[None]:
 
 
 @contextmanager
-def _rejecting(lab: Lab, operation: str, resources: list[str], allowed: str) -> Iterator[None]:
+def no_free_host(lab: Lab) -> Iterator[None]:
+    """New Machines get no host, as in a site without a spare server."""
+    resources, group = ["devmachines", "devmachines/status"], "infrastructure.cluster.x-k8s.io"
+    allowed = "has(oldObject.spec.providerID) || !(has(object.spec.providerID) || has(request.subResource))"
+    with _rejecting(lab, "UPDATE", resources, allowed, group):
+        yield
+    lab.kubectl("annotate", "devmachines", "--all", "test/retry=now")
+
+
+def back_off(lab: Lab) -> None:
+    """Drive the controllers of held pools to their longest back-off, as a hold of half an hour does."""
+    for _ in range(20):
+        lab.wake_controllers()
+        Event().wait(1.2)  # a controller reconciles an object at most once a second
+
+
+@contextmanager
+def _rejecting(
+    lab: Lab, operation: str, resources: list[str], allowed: str, group: str = "cluster.x-k8s.io"
+) -> Iterator[None]:
     """A second admission policy. It also rejects new ConfigMaps, which shows when it is in effect."""
     name = f"test-{operation.lower()}.{lab.namespace}"
     rules = [
-        {"apiGroups": ["cluster.x-k8s.io"], "apiVersions": ["*"], "operations": [operation], "resources": resources},
+        {"apiGroups": [group], "apiVersions": ["*"], "operations": [operation], "resources": resources},
         {
             "apiGroups": [""],
             "apiVersions": ["v1"],

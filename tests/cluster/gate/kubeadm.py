@@ -28,15 +28,15 @@ def use_machine_template(lab: Lab, name: str, *, joins: bool = True) -> None:
     lab.change(CP, {"machineTemplate": {"spec": {"infrastructureRef": {"name": name}}}})
 
 
-def break_node(lab: Lab, name: str) -> None:
-    """Make a Node NotReady. The in-memory API server needs an update; it mishandles patches."""
+def set_node_condition(lab: Lab, name: str, kind: str, status: str) -> None:
+    """Change a condition of a Node. The in-memory API server needs an update; it mishandles patches."""
     kubeconfig = lab.site.with_name("workload.kubeconfig")
     secret = lab.management.get("secrets", f"{CLUSTER}-kubeconfig", lab.namespace)
     kubeconfig.write_bytes(base64.b64decode(secret["data"]["value"]))
     workload = f"--kubeconfig={kubeconfig}"
     node = json.loads(lab.management.kubectl(workload, "get", "--raw", f"/api/v1/nodes/{name}"))
-    (ready,) = (row for row in node["status"]["conditions"] if row["type"] == "Ready")
-    ready["status"] = "False"
+    (found,) = (row for row in node["status"]["conditions"] if row["type"] == kind)
+    found["status"] = status
     lab.management.kubectl(workload, "replace", "--validate=false", "-f", "-", stdin=json.dumps(node))
 
 

@@ -61,6 +61,11 @@ class Lab:
             is_available(each) and (pool_of(each), each["spec"]["version"]) == wanted for each in self.seen.machines
         )
 
+    def sets(self, pool: str) -> dict[str, Object]:
+        """Return the MachineSets of a pool by their Kubernetes version."""
+        found = (each for each in self.seen.objects.values() if each["kind"] == "MachineSet" and pool_of(each) == pool)
+        return {each["spec"]["template"]["spec"]["version"]: each for each in found}
+
     def faulty(self) -> str | None:
         """Return the name of a Machine whose Node has a fault."""
         found = (each["metadata"] for each in self.seen.machines)
@@ -88,6 +93,9 @@ class Lab:
     def kubectl(self, *arguments: str) -> str:
         return self.management.kubectl("-n", self.namespace, *arguments)
 
+    def argo(self, verb: str, run: Run) -> None:
+        self.management.run("argo", verb, "-n", self.namespace, run.name)
+
     def cli(self, *arguments: str) -> str:
         done = self.management.workflows(*arguments, "--site", str(self.site))
         assert done.returncode == 0, done.stdout + done.stderr
@@ -113,6 +121,10 @@ class Lab:
     def printed(self, run: Run, pattern: str) -> str:
         """Wait for a match in the log of a run, and return it."""
         return self.until(run, f"{pattern} in the log", lambda: re.search(pattern, self.log(run)), every=3)[0]
+
+    def reported(self, run: Run, text: str) -> None:
+        """Wait until the message of the RolloutPermit contains the text."""
+        self.until(run, f"{text} on the RolloutPermit", lambda: text in self.seen.status.get("message", ""))
 
     def execute(self, command: str) -> str:
         return self.management.run("sh", "-c", command).stdout

@@ -86,14 +86,20 @@ def _site(namespace: str, pools: dict[str, int], layout: Layout, enforce: bool, 
 def _install(management: Management, site: Path) -> dict[str, Object]:
     """Apply the export, and return its objects by kind."""
     export(load(site), site.parent)
+    return apply_export(management, site)
+
+
+def apply_export(management: Management, site: Path, *, with_crd: bool = True) -> dict[str, Object]:
+    """Apply the overlay beside a config file. All labs share the CRD."""
     overlay = site.parent / "overlay/management"
     management.apply(management.built(overlay / "argo-workflows"))
     built = management.run("kustomize", "build", str(overlay / "capi-rollout")).stdout
     exported = {each["kind"]: each for each in yaml.safe_load_all(built)}
-    if crd := exported.get("CustomResourceDefinition"):
+    if with_crd and (crd := exported.get("CustomResourceDefinition")):
         management.apply(json.dumps(crd))
         management.kubectl("wait", "--for=condition=Established", f"crd/{crd['metadata']['name']}")
-    management.apply(built)
+    others = (each for each in yaml.safe_load_all(built) if each["kind"] != "CustomResourceDefinition")
+    management.apply(yaml.safe_dump_all(others))
     return exported
 
 

@@ -46,7 +46,7 @@ def doctor(lab: Lab) -> list[str]:
 def held(lab: Lab, run: Run, replaced: int, seen: str, seconds: float = 2 * STABLE) -> None:
     """The run shows the value, and neither grants another permit nor ends."""
     lab.until(run, f"{replaced} replacements", lambda: lab.available(WEB, 1) == replaced, 300)
-    lab.until(run, f"{seen} on the RolloutPermit", lambda: seen in lab.seen.status.get("message", ""))
+    lab.reported(run, seen)
     lab.assert_held(seconds)
     assert (len(lab.seen.grants), len(lab.seen.departures), run.phase) == (replaced, replaced, "Running")
 

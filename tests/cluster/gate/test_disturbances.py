@@ -46,7 +46,7 @@ def test_powered_off_old_worker(new_lab: NewLab) -> None:
     lab.set_node(off, "off")
     wait_for_lab("the Node to be Unknown", lambda: lab.seen.down)
     lab.commit(1, WEB)
-    run = lab.submit("workers")
+    run = lab.submit("workers", "--repair-after", "30s")
     command = lab.printed(run, rf"kubectl (-n \S+ )?annotate machine {off} .*?delete-machine=\w*")
     lab.assert_held(35)
     assert lab.seen.grants == []

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.cluster.gate.kubeadm import break_node, delete_by_hand, use_machine_template
+from tests.cluster.gate.kubeadm import delete_by_hand, set_node_condition, use_machine_template
 from tests.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab
 from tests.cluster.gate.layout import KUBEADM
 from tests.cluster.management import wait_for
@@ -59,7 +59,7 @@ def test_remediation_and_deletions_need_no_permit_while_held(new_lab: NewLab) ->
     lab.commit(1, WEB, CP)
     lab.assert_held(10)
 
-    break_node(lab, unhealthy)
+    set_node_condition(lab, unhealthy, "Ready", "False")
     assert_only_this_is_replaced(lab, unhealthy)
     delete_by_hand(lab, deleted)
     assert_only_this_is_replaced(lab, deleted)

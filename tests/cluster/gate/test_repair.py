@@ -54,7 +54,7 @@ def test_an_unavailable_worker_is_removed_out_of_order(new_lab: NewLab) -> None:
     lab.set_node(broken, "broken")
     wait_for_lab("the Node to be NotReady", lambda: lab.seen.down)
     lab.commit(1, WEB, DB)
-    lab.finish(lab.submit("workers"))
+    lab.finish(lab.submit("workers", "--repair-after", "30s"))
     assert lab.seen.violations(order=(WEB, DB)) == []
     assert lab.seen.departures[0].machine == broken
     assert (lab.available(WEB, 1), lab.available(DB, 1)) == (1, 2)

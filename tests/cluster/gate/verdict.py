@@ -44,6 +44,8 @@ class Grant:
     down: int
     recovered_at: float | None
     """When a machine last became available."""
+    replacements: tuple[str, ...] = ()
+    """The records that the same write contains."""
 
 
 def condition(body: Object, kind: str) -> str:
@@ -100,6 +102,11 @@ class Verdict:
         return next((body.get("status", {}) for body in self.objects.values() if body["kind"] == "RolloutPermit"), {})
 
     @property
+    def replacements(self) -> Object:
+        """The open replacements by name, as the run has recorded them."""
+        return self.status.get("replacements", {})
+
+    @property
     def down(self) -> int:
         return (self.sizes - Counter(map(pool_of, filter(is_available, self.machines)))).total()
 
@@ -139,7 +146,8 @@ class Verdict:
             outstanding = self.outstanding
             known = (old or {}).get("status", {}).get("permits", [])
             pools = [pool_of(self.objects[row["uid"]]) for row in outstanding if row not in known]
-            self.grants += [Grant(pool, event.at, self.down, self.recovered_at) for pool in pools]
+            records = tuple(self.replacements)
+            self.grants += [Grant(pool, event.at, self.down, self.recovered_at, records) for pool in pools]
         elif old and new["kind"] == "MachineSet":
             self._scaled(old, new["spec"]["replicas"])
         elif old:

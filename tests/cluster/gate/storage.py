@@ -1,0 +1,18 @@
+"""A health check whose result the test sets: a ConfigMap stands in for the status of a storage system."""
+
+import json
+
+from tests.cluster.gate.lab import Lab
+
+STABLE = 5
+"""The check's stableFor in seconds."""
+_OBJECTS = {"cluster": "management", "apiVersion": "v1", "kind": "ConfigMap", "name": "storage"}
+_CHECK = {"stableFor": f"{STABLE}s", "objects": _OBJECTS | {"expression": "object.data.health == 'ok'"}}
+CHECKED = {"checks": [{"name": "storage"} | _CHECK]}
+"""The `settings` of a lab with this check."""
+
+
+def set_storage(lab: Lab, health: str) -> None:
+    """Only `ok` passes. A run quotes any other value in its message."""
+    head = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "storage", "namespace": lab.namespace}}
+    lab.management.apply(json.dumps(head | {"data": {"health": health}}))
