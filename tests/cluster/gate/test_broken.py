@@ -3,8 +3,9 @@
 import pytest
 
 from tests.cluster.gate.lab import CP, WEB, Lab, NewLab, scope_of
+from tests.cluster.management import played_well
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
+pytestmark = pytest.mark.cluster("capi")
 RECOVERIES = pytest.mark.parametrize("revision", [0, 2], ids=["revert", "roll-forward"])
 
 
@@ -27,6 +28,7 @@ def assert_recovered(lab: Lab, pool: str, revision: int, broken: str) -> None:
     assert len(lab.seen.departures) == (4 if revision else 2)
 
 
+@pytest.mark.deep
 @RECOVERIES
 def test_workers(new_lab: NewLab, revision: int) -> None:
     lab = new_lab({CP: 1, WEB: 3})
@@ -37,19 +39,24 @@ def test_workers(new_lab: NewLab, revision: int) -> None:
     assert_recovered(lab, WEB, revision, broken)
 
 
-@RECOVERIES
+@pytest.mark.parametrize("revision", [0, pytest.param(2, marks=pytest.mark.deep)], ids=["revert", "roll-forward"])
 def test_control_plane_joined(new_lab: NewLab, revision: int) -> None:
-    lab = new_lab({CP: 3})
-    broken = roll_out_a_broken_change(lab, CP)
-    lab.commit(revision, CP)
-    run = lab.submit()
-    if revision:  # the provider would take the oldest outdated machine, which is healthy
-        lab.execute(lab.printed(run, rf"kubectl (-n \S+ )?annotate machine {broken} .*?delete-machine=\w*"))
-    lab.finish(run)
+    def recover() -> tuple[Lab, str]:
+        lab = new_lab({CP: 3})
+        broken = roll_out_a_broken_change(lab, CP)
+        lab.commit(revision, CP)
+        run = lab.submit()
+        if revision:  # the provider would take the oldest outdated machine, which is healthy
+            lab.execute(lab.printed(run, rf"kubectl (-n \S+ )?annotate machine {broken} .*?delete-machine=\w*"))
+        lab.finish(run)
+        return lab, broken
+
+    lab, broken = played_well(recover)
     assert lab.seen.violations() == []
     assert_recovered(lab, CP, revision, broken)
 
 
+@pytest.mark.deep
 @RECOVERIES
 def test_control_plane_not_joined(new_lab: NewLab, revision: int) -> None:
     lab = new_lab({CP: 3})

@@ -7,7 +7,7 @@ from tests.cluster.gate.faults import deletes_failing, permits_unused
 from tests.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab, scope_of
 from tests.cluster.management import Run, wait_for
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
+pytestmark = pytest.mark.cluster("capi")
 
 
 def kill(lab: Lab, run: Run, step: str) -> None:
@@ -18,7 +18,7 @@ def kill(lab: Lab, run: Run, step: str) -> None:
     lab.printed(run, rf"(?s)--- {pod}\n.*\d/\d available")
 
 
-@pytest.mark.parametrize("pool", [CP, WEB])
+@pytest.mark.parametrize("pool", [pytest.param(CP, marks=pytest.mark.deep), WEB])
 def test_step_killed_at_every_permit_transition(new_lab: NewLab, pool: str) -> None:
     lab = new_lab({CP: 1} | {pool: 3})
     step, old = scope_of(pool), lab.machines(pool)
@@ -48,6 +48,7 @@ def test_step_killed_at_every_permit_transition(new_lab: NewLab, pool: str) -> N
     assert (lab.available(pool, 1), lab.seen.most_outstanding) == (3, 1)
 
 
+@pytest.mark.deep
 def test_workflow_deleted_with_a_permit_outstanding(new_lab: NewLab) -> None:
     """The step gets no chance to revoke. Its permit still starts one machine, and no second one."""
     lab = new_lab({CP: 1, WEB: 3})
@@ -72,6 +73,7 @@ def test_workflow_deleted_with_a_permit_outstanding(new_lab: NewLab) -> None:
     assert (lab.available(WEB, 1), lab.seen.most_outstanding) == (3, 1)
 
 
+@pytest.mark.deep
 def test_stop_and_hold(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3})
     with permits_unused(lab):

@@ -8,7 +8,7 @@ from tests.cluster.gate.layout import KUBEADM, Layout
 from tests.cluster.gate.verdict import condition, pool_of
 from tests.cluster.management import Run, wait_for
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
+pytestmark = pytest.mark.cluster("capi")
 POOLS = {CP: 3, WEB: 1, DB: 1}
 DOMAINS = ("rack-a", "rack-b", "rack-c")
 
@@ -41,6 +41,7 @@ def test_a_commit_is_held_until_a_run_permits_each_machine(new_lab: NewLab) -> N
     assert lab.available(CP, 1) == 3
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("change", ["version", "configuration"])
 def test_a_triggered_rollout_across_failure_domains(new_lab: NewLab, change: str) -> None:
     """With one machine in each domain, the controller picks a domain at random each time it tries."""
@@ -60,6 +61,7 @@ def test_a_triggered_rollout_across_failure_domains(new_lab: NewLab, change: str
     assert sorted(each["spec"]["failureDomain"] for each in lab.seen.machines if pool_of(each) == CP) == list(DOMAINS)
 
 
+@pytest.mark.deep
 def test_a_cluster_class_upgrade_needs_no_operator(new_lab: NewLab) -> None:
     """The topology controller changes each MachineDeployment only when the pool before it is done. Workers that
     change during a run, and in another order than that of their names, must not wait for a run that nobody starts."""
@@ -73,6 +75,7 @@ def test_a_cluster_class_upgrade_needs_no_operator(new_lab: NewLab) -> None:
     assert {each["spec"]["version"] for each in lab.seen.machines} == {version(CP, 1)}
 
 
+@pytest.mark.deep
 def test_a_watched_rollout_succeeds(new_lab: NewLab) -> None:
     """Without the gate, the controller can delete a Machine a moment before the last replacement is marked Ready."""
     lab = new_lab({CP: 3, WEB: 1}, layout=KUBEADM, enforce=False)

@@ -12,13 +12,28 @@ pytestmark = pytest.mark.cluster("capi")
 POOLS = {CP: 3, WEB: 2, DB: 1}
 
 
-def with_late_nodes(new_lab: NewLab) -> Lab:
-    lab = new_lab(POOLS)
+def with_late_nodes(new_lab: NewLab, pools: dict[str, int] = POOLS) -> Lab:
+    lab = new_lab(pools)
     Event().wait(40)  # the delay also applies to existing Nodes that are younger
     lab.annotate("clusters", CLUSTER, "lab.talos/node-ready", "40s")
     return lab
 
 
+def test_late_nodes_keep_one_machine_down_at_a_time(new_lab: NewLab) -> None:
+    def roll() -> Lab:
+        lab = with_late_nodes(new_lab, {CP: 3, WEB: 1})
+        lab.commit(1, WEB, CP)
+        lab.assert_held(10)
+        lab.finish(lab.submit())
+        return lab
+
+    lab = played_well(roll)
+    assert lab.seen.violations(order=(CP, WEB)) == []
+    assert (lab.available(CP, 1), lab.available(WEB, 1)) == (3, 1)
+    assert ({grant.down for grant in lab.seen.grants}, lab.seen.most_outstanding) == ({0}, 1)
+
+
+@pytest.mark.deep
 def test_a_commit_is_held_until_a_run_rolls_it_in_order(new_lab: NewLab) -> None:
     def roll() -> Lab:
         lab = new_lab({CP: 3, WEB: 1, DB: 1})
