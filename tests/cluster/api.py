@@ -95,5 +95,5 @@ class Api:
 
 
 def _events(answer: HTTPResponse) -> Iterator[Object]:
-    with answer, suppress(HTTPError):
+    with answer, suppress(HTTPError, ValueError):  # after `shutdown`, a read can return undecrypted bytes
         yield from (event for event in map(json.loads, answer) if event["type"] != "ERROR")

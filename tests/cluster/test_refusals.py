@@ -27,7 +27,9 @@ WORKERS = f"cluster.x-k8s.io/deployment-name={NAME}-workers"
 def talos(management: Management) -> Iterator[str]:
     """A settled Talos lab. It is paused as a whole while a refusal is looked at, so that nothing really rolls."""
     lab.create("talos", NAME)  # not in LABS: its control plane must have just been created
-    wait_for("bootstrapping", lambda: "bootstrapping" in ask(management)[1], 30, 0.5)
+    # Paused, because on a busy host the control plane is up before a preflight process has started.
+    with changed(management, CLUSTER, {"spec": {"paused": True}}, {"spec": {"paused": None}}):
+        wait_for("bootstrapping", lambda: "bootstrapping" in ask(management)[1], 30, 0.5)
     ready(management, ("talos", NAME))
     yield NAME
     lab.delete(NAME)
