@@ -17,8 +17,8 @@ from workflows.exporter.files import export
 from workflows.exporter.overlay import rendered
 from workflows.manifests import settings
 from workflows.manifests.admission.health import checks
+from workflows.manifests.applied import applied_values
 from workflows.site import Site, SiteError
-from workflows.status.applied import applied_values
 
 ANNOTATIONS, VARIABLE = 256 * 1024, 128 * 1024
 
@@ -63,7 +63,8 @@ def test_a_thousand_clusters_with_the_longest_names(spread: bool) -> None:
         for rule in each["rules"]
         for name in rule.get("resourceNames", ())
     )
-    assert granted == {(each.namespace, f"capi-rollout-{each.name}"): 2 * 3 for each in site.clusters}
+    alerts = {(each.namespace, f"capi-rollout.attention.{each.name}"): 2 for each in site.clusters}
+    assert granted == {(each.namespace, f"capi-rollout-{each.name}"): 2 * 3 for each in site.clusters} | alerts
     rules = [rule for each in found["PrometheusRule"] for rule in each["spec"]["groups"][0]["rules"]]
     assert len({rule["labels"].get("cluster_name") for rule in rules if rule["alert"] == "CapiRolloutHeld"}) == 1000
     inputs = [row for step in steps for row in step.get("inputs", {}).get("parameters", ())]
