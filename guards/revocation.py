@@ -51,7 +51,7 @@ def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, mes
     while True:
         try:
             gate = read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name)
-            if not gate.missing and (fence.is_ours() or _inherits(fence, gate)):
+            if not gate.missing and (_granted_by(gate, parameters) or fence.is_ours() or _inherits(fence, gate)):
                 if last and gate.records.roster and gate.records == gate_of(last.snapshot).records:
                     gate = replace(gate, records=records(last))
                 permits = revoked(gate.permits, clock.now() + clock.server_ahead())
@@ -67,9 +67,18 @@ def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, mes
             return ""
 
 
+def _is_open(gate: Gate) -> bool:
+    return bool(gate.current_sets) or any(permit.revoked_at is None for permit in gate.permits)
+
+
+def _granted_by(gate: Gate, parameters: Parameters) -> bool:
+    """A run may always revoke its own permits, also after its Lease was deleted or taken."""
+    return _is_open(gate) and gate.run == run_name(parameters)
+
+
 def _inherits(fence: Fence, gate: Gate) -> bool:
     """Take the Lease over if a dead run has left permits. Raises Withheld while the Lease has not expired."""
-    if (all(permit.revoked_at for permit in gate.permits) and not gate.current_sets) or fence.peek()[1]:
+    if not _is_open(gate) or fence.peek()[1]:
         return False
     why = fence.acquire(first_pod=False)
     if why and not fence.lost:

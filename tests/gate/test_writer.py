@@ -77,6 +77,16 @@ def test_a_pod_that_lost_the_lease_does_not_write_when_it_ends():
     assert cluster.unrevoked
 
 
+@pytest.mark.parametrize("fence", ["lease-taken", "lease-deleted"])
+def test_a_run_that_lost_the_lease_revokes_its_own_permit(fence):
+    cluster = Cluster("w")
+    cluster.back_off()
+    cluster.after(20, FENCES[fence], cluster, None)
+    assert cluster.run(200, scope="workers").exit == 3
+    assert len(cluster.grants) == 1
+    assert not cluster.unrevoked
+
+
 def test_a_grant_delayed_past_the_exit_hook_is_rejected():
     cluster = Cluster("cp")
     run = Run(cluster)
