@@ -29,6 +29,8 @@ SETTLE = timedelta(seconds=30)
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _BAD = ("Failed", "Error")
+_DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
+"""Types of the nodes that fail by themselves. A group only repeats the failure of a member."""
 _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGED, Decision.SCALING)
 """What preflight may decide for the run to end well at once. Anything else, also no decision at all, may not."""
 
@@ -74,7 +76,30 @@ def judge(workflow: Object, parameters: Parameters) -> Result | None:
     """The result that the nodes tell; None while a step has not ended. The first step that failed decides."""
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
         return Result(Exit.BUG, f"Workflow {parameters.workflow_name} was recreated with another UID")
-    return without_slot(workflow) or _of_steps(workflow, parameters)
+    result = without_slot(workflow) or _of_steps(workflow, parameters)
+    return (_added_step_failure(workflow) or result) if result is None or result.exit is Exit.DONE else result
+
+
+def _added_step_failure(workflow: Object) -> Result | None:
+    """Return the failure of a step that the user has added to the template, unless the entrypoint tolerated it."""
+    nodes, name = nodes_by_id(workflow), text(workflow, "metadata", "name")
+    if any(text(node, "name") == name and text(node, "phase") == "Succeeded" for node in nodes.values()):
+        return None
+    retries = (node for node in nodes.values() if text(node, "type") == "Retry")
+    attempt_ids = {child for node in retries for child in node.get("children") or ()}
+    failed = oldest_first(
+        node
+        for node_id, node in nodes.items()
+        if text(node, "phase") in _BAD
+        and text(node, "type") in _DOES_WORK
+        and text(node, "templateName") not in STEPS
+        and node_id not in attempt_ids
+    )
+    if not failed:
+        return None
+    last = failed[-1]  # the run went on after earlier failures
+    seen = f"step {text(last, 'displayName')} ended as {text(last, 'phase')}: {text(last, 'message') or 'no message'}"
+    return Result(Exit.BUG, f"{seen}; next: argo logs -n {text(workflow, 'metadata', 'namespace')} {name}")
 
 
 def queue_nodes(nodes: Iterable[Object]) -> list[Object]:

@@ -1,0 +1,46 @@
+"""The result of a run whose template has steps that the user added."""
+
+import pytest
+
+from guards.core.verdict import Result
+from guards.exits import Exit
+from guards.kube.argo.workflow import judge
+from tests.kube.argo.test_outcome import GO, ME, OK, node, step, workflow
+
+CONTROL_PLANE = step("control-plane", "Succeeded", OK, summary="done")
+
+
+def added(name, phase, kind="Pod", started=9, **fields):
+    return [node(f"run[1].{name}", kind, phase, "exit code 7", started) | {"displayName": name} | fields]
+
+
+def result(*steps, entrypoint="Failed"):
+    run = workflow(*steps)
+    run["status"]["nodes"]["0"]["phase"] = entrypoint
+    return judge(run, ME)
+
+
+@pytest.mark.parametrize("before", [[GO], [GO, CONTROL_PLANE]], ids=["after-preflight", "after-control-plane"])
+@pytest.mark.parametrize(("kind", "phase"), [("Pod", "Failed"), ("Retry", "Error"), ("HTTP", "Failed")])
+def test_a_failed_step_fails_the_run_by_name(before, kind, phase):
+    message = f"step storage ended as {phase}: exit code 7; next: argo logs -n argo run"
+    assert result(*before, added("storage", phase, kind)) == Result(Exit.BUG, message)
+
+
+def test_the_last_failure_is_named():
+    steps = added("storage", "Failed", started=9), added("optional", "Failed", started=5)
+    assert result(GO, CONTROL_PLANE, *steps).sentence.startswith("step storage ")
+
+
+def test_a_failure_with_continue_on_does_not_fail_the_run():
+    assert result(GO, CONTROL_PLANE, added("storage", "Failed"), entrypoint="Succeeded") == Result(Exit.DONE, "done")
+
+
+def test_a_failed_attempt_before_a_successful_one_does_not_fail_the_run():
+    retry = added("storage", "Succeeded", "Retry", children=["1"])
+    assert result(added("storage(0)", "Failed"), retry, GO, CONTROL_PLANE, entrypoint="Running").exit is Exit.DONE
+
+
+def test_a_failed_guard_keeps_its_exit_code():
+    failed = step("control-plane", "Failed", ("Failed", "main: Error (exit code 3): 2 machines are down [G2]"))
+    assert result(GO, failed, added("storage", "Failed")).exit is Exit.REFUSED
