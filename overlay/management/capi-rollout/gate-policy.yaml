@@ -65,10 +65,12 @@ spec:
     expression: params.metadata.name.substring(13)
   - name: pools
     expression: |-
+      // The object's owners, as KIND/NAME.
       (request.operation == 'CREATE' ? object : oldObject).metadata.?ownerReferences.orValue([])
         .map(o, o.kind + '/' + o.name)
   - name: leavesEtcd
     expression: |-
+      // The first write by which the Talos provider removes a control-plane machine.
       request.kind.kind == 'Machine'
       && object.metadata.?annotations[?'controlplane.cluster.x-k8s.io/etcd-leaving'].orValue('') == 'true'
       && oldObject.metadata.?annotations[?'controlplane.cluster.x-k8s.io/etcd-leaving'].orValue('') != 'true'
@@ -78,29 +80,39 @@ spec:
     expression: "object.metadata.?annotations[?'machinedeployment.clusters.x-k8s.io/desired-replicas'].orValue('')"
   - name: removesWorker
     expression: |-
+      // A rollout takes a MachineSet below the deployment's desired replicas; plain scaling never does.
+      // The old MachineSets of an OnDelete deployment shrink only after a person has deleted a Machine.
       variables.pools.exists(pool, pool.startsWith('MachineDeployment/'))
       && variables.replicas < oldObject.spec.?replicas.orValue(0)
       && (!variables.desired.matches('^[0-9]{1,10}$') || variables.replicas < int(variables.desired))
       && object.metadata.?annotations[?'cluster.x-k8s.io/disable-machine-create'].orValue('') != 'true'
   - name: becomesCurrent
     expression: |-
+      // A new MachineSet, or an old one whose revision rises because its template is current again.
       request.kind.kind == 'MachineSet' && (request.operation == 'CREATE'
         || object.metadata.?annotations[?'machinedeployment.clusters.x-k8s.io/revision'].orValue('')
           != oldObject.metadata.?annotations[?'machinedeployment.clusters.x-k8s.io/revision'].orValue(''))
   - name: ready
-    expression: "oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))"
+    expression: |-
+      // The MachineSet's Ready replicas, at API version v1beta1 or v1beta2.
+      oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))
   - name: overrides
     expression: "params.?status.?overrides.orValue({})"
   - name: open
     expression: |-
+      // An operator has opened the gate for the whole cluster or for this pool.
       ('Cluster/' + variables.cluster) in variables.overrides
       || variables.pools.exists(pool, pool in variables.overrides)
   - name: target
     expression: "request.kind.kind + '/' + oldObject.metadata.name"
   - name: updates
-    expression: "oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Updating').map(c, timestamp(c.lastTransitionTime))"
+    expression: |-
+      // When the Machine last began or ended an in-place update.
+      oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Updating').map(c, timestamp(c.lastTransitionTime))
   - name: permits
     expression: |-
+      // Valid permits for this object, and its own override, which alone may lack a UID.
+      // A Machine outlives its in-place update, so a change of its Updating condition spends all older entries.
       (params.?status.?permits.orValue([])
         + (variables.target in variables.overrides ? [variables.overrides[variables.target]] : []))
         .filter(p, !has(p.revokedAt) && (!has(p.uid) || p.uid == oldObject.metadata.uid))
@@ -108,23 +120,32 @@ spec:
           (has(p.grantedAt) && t >= timestamp(p.grantedAt)) || (has(p.at) && t >= timestamp(p.at))))
   - name: startsUpdate
     expression: |-
+      // A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
       variables.pools.exists(pool, pool.startsWith({'homelab': 'TalosControlPlane/'}[?variables.cluster].orValue('/')))
       && object.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
       && !oldObject.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
   validations:
-  - expression: "request.operation != 'UPDATE' || !variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0"
+  - expression: |-
+      // A control-plane machine needs a permit to leave etcd or to start an in-place update.
+      request.operation != 'UPDATE'
+      || !variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0
     messageExpression: "'held by capi-rollout until a run permits removing or updating this control-plane machine. If no run is active: python -m workflows submit --scope all --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
     reason: Forbidden
   - expression: |-
+      // A worker permit allows one write: it names the MachineSet's generation and the lowest replica count.
+      // It is void once the Ready count changes, because Cluster API might then choose another machine.
       request.operation != 'UPDATE' || !variables.removesWorker || variables.open
       || variables.permits.exists(p, p.generation == oldObject.metadata.generation && variables.replicas >= p.floor
         && (!has(p.ready) || p.ready == variables.ready))
     messageExpression: "'held by capi-rollout until a run permits removing or updating the next worker. If no run is active: python -m workflows submit --scope workers --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
     reason: Forbidden
-  - expression: "request.operation != 'UPDATE' || !object.?status.?probe.hasValue()"
+  - expression: |-
+      // Before it grants a permit, a run sends a dry-run probe. The rejection proves that the policy is in effect.
+      request.operation != 'UPDATE' || !object.?status.?probe.hasValue()
     messageExpression: "'capi-rollout gate is live at resourceVersion ' + params.metadata.resourceVersion + '. It ties each permit to a spec.'"
     reason: Invalid
   - expression: |-
+      // A permit is for one spec. The controller writes the current MachineSet first and stops at a rejection.
       !variables.becomesCurrent || variables.open
       || params.?status.?currentSets.orValue({}).all(name,
         !(('MachineDeployment/' + name) in variables.pools) || params.status.currentSets[name] == object.metadata.name)

@@ -27,76 +27,89 @@ SPELLED_OUT = 20
 """Beyond so many clusters, expressions name only the exceptions."""
 
 _DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
-"""Plain scaling never takes a MachineSet below this annotation; a rollout does."""
 _REVISION = "machinedeployment.clusters.x-k8s.io/revision"
-"""The controller raises it on an old MachineSet whose template is current again."""
 _ON_DELETE = "cluster.x-k8s.io/disable-machine-create"
-"""Marks the old MachineSets of an OnDelete deployment, which shrink only after a person deleted a Machine."""
 
 _VARIABLES = {
     "cluster": f"params.metadata.name.substring({len(permit_name(''))})",
     "pools": """\
+// The object's owners, as KIND/NAME.
 (request.operation == 'CREATE' ? object : oldObject).metadata.?ownerReferences.orValue([])
   .map(o, o.kind + '/' + o.name)""",
     "leavesEtcd": f"""\
+// The first write by which the Talos provider removes a control-plane machine.
 request.kind.kind == 'Machine'
 && object.metadata.?annotations[?'{ETCD_LEAVING}'].orValue('') == 'true'
 && oldObject.metadata.?annotations[?'{ETCD_LEAVING}'].orValue('') != 'true'""",
     "replicas": "object.spec.?replicas.orValue(0)",
     "desired": f"object.metadata.?annotations[?'{_DESIRED_REPLICAS}'].orValue('')",
     "removesWorker": f"""\
+// A rollout takes a MachineSet below the deployment's desired replicas; plain scaling never does.
+// The old MachineSets of an OnDelete deployment shrink only after a person has deleted a Machine.
 variables.pools.exists(pool, pool.startsWith('MachineDeployment/'))
 && variables.replicas < oldObject.spec.?replicas.orValue(0)
 && (!variables.desired.matches('^[0-9]{{1,10}}$') || variables.replicas < int(variables.desired))
 && object.metadata.?annotations[?'{_ON_DELETE}'].orValue('') != 'true'""",
     "becomesCurrent": f"""\
+// A new MachineSet, or an old one whose revision rises because its template is current again.
 request.kind.kind == 'MachineSet' && (request.operation == 'CREATE'
   || object.metadata.?annotations[?'{_REVISION}'].orValue('')
     != oldObject.metadata.?annotations[?'{_REVISION}'].orValue(''))""",
     "ready": """\
+// The MachineSet's Ready replicas, at API version v1beta1 or v1beta2.
 oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))""",
     "overrides": "params.?status.?overrides.orValue({})",
     "open": """\
+// An operator has opened the gate for the whole cluster or for this pool.
 ('Cluster/' + variables.cluster) in variables.overrides
 || variables.pools.exists(pool, pool in variables.overrides)""",
     "target": "request.kind.kind + '/' + oldObject.metadata.name",
     "updates": """\
+// When the Machine last began or ended an in-place update.
 oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Updating').map(c, timestamp(c.lastTransitionTime))""",
     "permits": """\
+// Valid permits for this object, and its own override, which alone may lack a UID.
+// A Machine outlives its in-place update, so a change of its Updating condition spends all older entries.
 (params.?status.?permits.orValue([])
   + (variables.target in variables.overrides ? [variables.overrides[variables.target]] : []))
   .filter(p, !has(p.revokedAt) && (!has(p.uid) || p.uid == oldObject.metadata.uid))
   .filter(p, !variables.updates.exists(t,
     (has(p.grantedAt) && t >= timestamp(p.grantedAt)) || (has(p.at) && t >= timestamp(p.at))))""",
 }
-"""CEL, evaluated lazily. `permits` includes the object's own override, the only kind of entry that may lack a UID.
+"""CEL, evaluated lazily."""
 
-A Machine outlives its in-place update, so a change of its Updating condition spends all older entries.
-"""
-
-_CONTROL_PLANE = "!variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0"
+_CONTROL_PLANE = """\
+// A control-plane machine needs a permit to leave etcd or to start an in-place update.
+request.operation != 'UPDATE'
+|| !variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0"""
 _WORKERS = """\
-!variables.removesWorker || variables.open
+// A worker permit allows one write: it names the MachineSet's generation and the lowest replica count.
+// It is void once the Ready count changes, because Cluster API might then choose another machine.
+request.operation != 'UPDATE' || !variables.removesWorker || variables.open
 || variables.permits.exists(p, p.generation == oldObject.metadata.generation && variables.replicas >= p.floor
   && (!has(p.ready) || p.ready == variables.ready))"""
 _SAME_SPEC = """\
+// A permit is for one spec. The controller writes the current MachineSet first and stops at a rejection.
 !variables.becomesCurrent || variables.open
 || params.?status.?currentSets.orValue({}).all(name,
   !(('MachineDeployment/' + name) in variables.pools) || params.status.currentSets[name] == object.metadata.name)"""
-"""The controller writes the current MachineSet first and stops at a rejection, so a permit stays with its spec."""
+_REMOVES_BY_DELETE = """\
+// A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.
+request.operation != 'DELETE' || !variables.providerDeletes || variables.open || size(variables.permits) > 0"""
 _PROBE = {
-    "expression": "!object.?status.?probe.hasValue()",
+    "expression": """\
+// Before it grants a permit, a run sends a dry-run probe. The rejection proves that the policy is in effect.
+request.operation != 'UPDATE' || !object.?status.?probe.hasValue()""",
     "messageExpression": f"'{GATE_LIVE}' + params.metadata.resourceVersion + '.{GATES_SPEC}'",
     "reason": "Invalid",
 }
 
 _NOT_DELETING = "request.operation == 'CREATE' || !has(oldObject.metadata.deletionTimestamp)"
-_DELETE = "request.operation == 'DELETE'"
 _REMEDIATING = """\
+// A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2.
 ['HealthCheckSucceeded', 'OwnerRemediated'].all(name,
   oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))
     .exists(c, c.type == name && c.status == 'False'))"""
-"""A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,11 +148,11 @@ def _is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
     return "variables.cluster in [{}]".format(", ".join(f"'{name}'" for name in names))
 
 
-def _is_exempt(pools: Sequence[str]) -> str:
-    """CEL. Workers are held at their MachineSet, so a write to a Machine concerns the control plane."""
+def _or_exempt(pools: Sequence[str]) -> str:
     listed = "[{}]".format(", ".join(f"'{each}'" for each in pools))
     return f"""\
-(request.kind.kind == 'Machine' ? ['control-plane']
+// Exempt pools are always open. Workers are held at their MachineSet, so a Machine stands for the control plane.
+|| (request.kind.kind == 'Machine' ? ['control-plane']
   : variables.pools.map(pool, pool.replace('MachineDeployment/', 'workers/')))
   .exists(pool, (variables.cluster + '/' + pool) in {listed})"""
 
@@ -151,12 +164,12 @@ def submit_command(run_namespace: str, namespace: str, cluster: str, scope: Scop
 
 
 def _starts_update(control_planes: Mapping[str, str], clusters: Sequence[str]) -> str:
-    """Match a control-plane provider's first write of an in-place update. Workers are held at their MachineSet."""
     kinds = {cluster: control_planes.get(cluster, "") for cluster in clusters}
     usual = Counter(kinds.values()).most_common(1)[0][0] if len(clusters) > SPELLED_OUT else ""
     owners = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != usual)
     owner = f"{{{owners}}}[?variables.cluster].orValue('{usual}/')" if owners else f"'{usual}/'"
     return f"""\
+// A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
 variables.pools.exists(pool, pool.startsWith({owner}))
 && object.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()
 && !oldObject.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()"""
@@ -181,7 +194,7 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
     clusters = list(clusters)
     variables = _VARIABLES | {"startsUpdate": _starts_update(control_planes, clusters) if control_planes else "false"}
     if exempt:
-        variables["open"] += f"\n|| {_is_exempt(exempt)}"
+        variables["open"] += f"\n{_or_exempt(exempt)}"
 
     def held(expression: str, step: str, scope: Scope) -> Manifest:
         command = submit_command(run_namespace, namespace, "' + variables.cluster + '", scope)
@@ -197,21 +210,16 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
     if deletes:
         gated = _is_one_of([each.cluster for each in deletes], clusters)
         probe["messageExpression"] += f" + ({gated} ? '{GATES_DELETE}' : '')"
-    of_updates = [
+    validations = [
         held(_CONTROL_PLANE, "removing or updating this control-plane machine", Scope.ALL),
         held(_WORKERS, "removing or updating the next worker", Scope.WORKERS),
         probe,
+        held(_SAME_SPEC, "the new spec: a permit for the previous one is still pending", Scope.ALL),
     ]
-    # Only an UPDATE has both `object` and `oldObject`.
-    validations = [
-        each | {"expression": f"request.operation != 'UPDATE' || {each['expression']}"} for each in of_updates
-    ]
-    validations.append(held(_SAME_SPEC, "the new spec: a permit for the previous one is still pending", Scope.ALL))
     if deletes:
         rules.append(_rule("DELETE", CAPI, MACHINE.plural))
         variables |= {"remediating": _REMEDIATING, "providerDeletes": _provider_deletes(deletes, clusters)}
-        permitted = f"!({_DELETE}) || !variables.providerDeletes || variables.open || size(variables.permits) > 0"
-        validations.append(held(permitted, "removing this control-plane machine", Scope.ALL))
+        validations.append(held(_REMOVES_BY_DELETE, "removing this control-plane machine", Scope.ALL))
     return {
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": PERMIT_API, "kind": ROLLOUT_PERMIT.name},
