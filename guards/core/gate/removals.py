@@ -1,6 +1,6 @@
 """The removals that a pool's controller attempts next, and the permits that they need."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import IntEnum
 
@@ -64,10 +64,6 @@ def loss_of(look: Look, machine: Machine) -> Loss:
     return Loss.BROKEN if is_broken(machine, look) else Loss.DEGRADED if is_degraded(machine, look) else Loss.HEALTHY
 
 
-def _greatest(look: Look, machines: Iterable[Machine]) -> Loss:
-    return max((loss_of(look, machine) for machine in machines), default=Loss.NOTHING)
-
-
 def _control_plane(look: Look, pool: Pool) -> Iterator[Removal]:
     machines = [m for m in living(look.snapshot.machines_in(pool)) if not m.leaving]
     surplus = len(machines) > pool.replicas
@@ -101,7 +97,7 @@ def _shrink(look: Look, pool: Pool, machine_set: MachineSet, spare: int) -> Remo
         return _removal(look, pool, machine_set, floor, Loss.HEALTHY)
     # Unavailable machines can tie in the deletion order, so any of them may be the one that goes.
     at_risk = by_priority(look.snapshot, pool, machines)[: max(first, len(machines) - floor)]
-    loss = _greatest(look, at_risk) if len(machines) > floor else Loss.NOTHING
+    loss = max(loss_of(look, m) for m in at_risk) if len(machines) > floor else Loss.NOTHING
     return _removal(look, pool, machine_set, floor, min(loss, Loss.SURPLUS))
 
 
