@@ -1,0 +1,109 @@
+"""An API server and a clock in memory, with only the RolloutPermit, Leases and Workflows."""
+
+from copy import deepcopy
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.look import Look
+from guards.core.permits import Gate
+from guards.kube.errors import Conflict, Invalid, NotFound
+from guards.kube.permits import read_gate, write_gate
+from guards.naming import GATE_LIVE, GATES_SPEC
+from tests.core.builders import NOON
+from tests.permits.polls import poll
+
+NAME, ATTENTION = "capi-rollout-homelab", "capi-rollout.attention.homelab"
+RUN = {"workflowNamespace": "argo", "workflowName": "run", "workflowUid": "uid-run"}
+
+
+class ApiServer:
+    """The Workflow `run` is in its step `workers` and holds the Lease. The arguments are those of `poll`."""
+
+    def __init__(self, **state) -> None:
+        self.state, self.objects = RUN | state, {}
+        self.seconds, self.ahead = 0.0, timedelta(0)
+        self.policy = GATES_SPEC
+        """What the admission policy reports about itself; None if it is missing."""
+        self.errors: dict[str, list[Exception]] = {}
+        """Request, as in `requests` -> the errors of its next attempts."""
+        self.requests: list[str] = []
+        self.waits: list[float] = []
+        self.start("run")
+        self.put("Lease", NAME, spec={"holderIdentity": "argo/run/uid-run"})
+        self.put("RolloutPermit", NAME)
+        first = poll(**self.state)
+        self.parameters = first.parameters
+        write_gate(self, replace(first.snapshot.gate, stored=self.gate.stored))
+        self.requests.clear()
+
+    def put(self, kind: str, name: str, /, **fields) -> dict:
+        """Change an object as another client would."""
+        metadata = {"name": name, "namespace": "argo" if kind == "Workflow" else "default", "uid": f"uid-{name}"}
+        old = self.objects.get((kind, name), {"metadata": {"resourceVersion": "0"}})
+        metadata["resourceVersion"] = str(int(old["metadata"]["resourceVersion"]) + 1)
+        self.objects[kind, name] = old | deepcopy(fields) | {"metadata": metadata}
+        return deepcopy(self.objects[kind, name])
+
+    def start(self, run: str) -> None:
+        node = {"type": "Pod", "templateName": "workers", "phase": "Running", "name": f"{run}[0].workers"}
+        self.put("Workflow", run, status={"phase": "Running", "nodes": {"1": node}})
+
+    def edit_gate(self, **changes) -> None:
+        write_gate(self, replace(self.gate, **changes))
+        self.requests.clear()
+
+    @property
+    def gate(self) -> Gate:
+        gate = read_gate(self, "default", "homelab")
+        self.requests.pop()
+        return gate
+
+    @property
+    def attention(self) -> str | None:
+        return self.objects.get(("Lease", ATTENTION), {}).get("spec", {}).get("renewTime")
+
+    def poll(self, **changes) -> Look:
+        look = poll(**self.state | changes)
+        return replace(look, snapshot=replace(look.snapshot, gate=self.gate, taken_at=self.now()))
+
+    def now(self):
+        return NOON + timedelta(seconds=self.seconds)
+
+    def server_ahead(self):
+        return self.ahead
+
+    def wait(self, seconds):
+        self.waits.append(seconds)
+        self.seconds += seconds
+        assert self.seconds < 3600, "the wait never ends"
+
+    def _request(self, request: str) -> None:
+        self.requests.append(request)
+        if self.errors.get(request):
+            raise self.errors[request].pop(0)
+
+    def get(self, kind, namespace, name):
+        self._request("get attention" if name == ATTENTION else f"get {kind}")
+        found = self.objects.get((kind.name, name))
+        if found is None or found["metadata"]["namespace"] != namespace:
+            raise NotFound(name)
+        return deepcopy(found)
+
+    def create(self, kind, _namespace, body):
+        self._request(f"create {kind}")
+        return self.put(kind.name, body["metadata"]["name"], **body)
+
+    def update(self, kind, _namespace, body):
+        self._request(f"update {kind}")
+        name = body["metadata"]["name"]
+        if body["metadata"] != self.objects[kind.name, name]["metadata"]:
+            raise Conflict(f"{kind} was modified")
+        return self.put(kind.name, name, **body)
+
+    def update_status(self, kind, namespace, body, *, dry_run=False):
+        if not dry_run:
+            return self.update(kind, namespace, body)
+        self._request("probe")
+        if self.policy is not None:
+            raise Invalid(f"{GATE_LIVE}{body['metadata']['resourceVersion']}.{self.policy}")
+        return body

@@ -1,0 +1,195 @@
+"""Which permits can still be used, and how many machines are unavailable if they are."""
+
+import pytest
+
+from guards.core.gate import accounting
+from guards.core.permits import Gate
+from tests.core.builders import after
+from tests.permits.polls import OLD, cases, machine_of, override, permit, poll, pool_of, sets, with_gate
+
+CP1, W2 = permit("cp-1"), permit("w-old", 2)
+SHRUNK = {"w": "old+deleting old old", "w_pool": sets(2, 0, generation=2)}
+
+
+def test_a_poll_without_a_gate_has_an_empty_one():
+    assert accounting.gate_of(with_gate(poll(), None).snapshot) == Gate()
+
+
+USABLE = {
+    "machine": (CP1, {}, "cp"),
+    "any-uid": (permit("cp-1", uid=""), {}, "cp"),
+    "recreated-machine": (permit("cp-1", uid="other"), {}, None),
+    "unknown-machine": (permit("cp-9", uid=""), {}, None),
+    "worker-machine": (permit("w-1"), {}, None),
+    "leaving-etcd": (CP1, {"cp": "old+leaving old old"}, None),
+    "deleting": (CP1, {"cp": "old+deleting old old"}, None),
+    "updating": (permit("cp-1", granted_at=after(0)), {"cp": "updating old old"}, None),
+    "updated-since": (CP1, {"cp": "updated old old"}, None),
+    "updated-in-the-same-second": (permit("cp-1", granted_at=after(-10)), {"cp": "updated old old"}, None),
+    "updated-before": (permit("cp-1", granted_at=after(-9)), {"cp": "updated old old"}, "cp"),
+    "undated": (permit("cp-1", granted_at=None), {"cp": "updated old old"}, "cp"),
+    "machine-set": (W2, {"w": OLD}, "w"),
+    "next-generation": (W2, SHRUNK, None),
+    "recreated-set": (permit("w-old", 2, uid="other"), {"w": OLD}, None),
+}
+
+
+@pytest.mark.parametrize(("entry", "state", "pool"), **cases(USABLE))
+def test_a_permit_is_usable_for_one_write(entry, state, pool):
+    found = accounting.usable_by(entry, poll(**state).snapshot)
+    assert (found and found.name) == pool
+
+
+def test_a_revoked_permit_counts_for_40_seconds_and_a_spent_one_not_at_all():
+    recent, expired, spent = permit("cp-2", revoked=39), permit("cp-3", revoked=40), permit("cp-9")
+    by_hand = override("MachineSet", "w-old", generation=1, floor=2)
+    look = poll(w=OLD, permits=[CP1, recent, expired, spent], overrides=[by_hand])
+    assert accounting.outstanding(look.snapshot) == (CP1,)
+    assert accounting.counted(look) == (CP1, recent, by_hand.as_permit)
+
+
+OPEN = {
+    "closed": ({}, []),
+    "cluster": ({"overrides": [override("Cluster", "homelab")]}, ["cp", "w"]),
+    "other-cluster": ({"overrides": [override("Cluster", "other")]}, []),
+    "pool": ({"overrides": [override("MachineDeployment", "w")]}, ["w"]),
+    "machine": ({"overrides": [override("Machine", "cp-1")]}, []),
+    "exempt": ({"cp_pool": {"exempt": True}}, ["cp"]),
+}
+
+
+@pytest.mark.parametrize(("state", "pools"), **cases(OPEN))
+def test_an_override_or_an_exemption_opens_a_pool(state, pools):
+    snapshot = poll(**state).snapshot
+    assert [pool.name for pool in snapshot.pools if accounting.is_open(snapshot, pool)] == pools
+
+
+OVERRIDDEN = {
+    "any-uid": (CP1, override("Machine", "cp-1"), True),
+    "same-uid": (CP1, override("Machine", "cp-1", uid="uid-cp-1"), True),
+    "other-uid": (permit("cp-1", uid="other"), override("Machine", "cp-1", uid="uid-cp-1"), False),
+    "other-machine": (CP1, override("Machine", "cp-2"), False),
+    "spent": (permit("cp-3"), override("Machine", "cp-3"), False),
+    "same-floor": (permit("w-old", 2, ready=3), override("MachineSet", "w-old", generation=1, floor=2), True),
+    "other-floor": (W2, override("MachineSet", "w-old", generation=1, floor=1), False),
+}
+
+
+@pytest.mark.parametrize(("entry", "by_hand", "expected"), **cases(OVERRIDDEN))
+def test_an_override_covers_only_the_same_write(entry, by_hand, expected):
+    assert accounting.overridden(poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
+
+
+UNAVAILABLE = {
+    "healthy": ("cp", {}, 0),
+    "surplus": ("cp", {"cp": "new new new new"}, 0),
+    "missing": ("cp", {"cp": "new new"}, 1),
+    "ready-for-2s": ("cp", {"cp": "just-ready new new"}, 1),
+    "permitted": ("cp", {"permits": [CP1]}, 1),
+    "permitted-and-down": ("cp", {"cp": "broken new new", "permits": [CP1]}, 1),
+    "permitted-beside-down": ("cp", {"cp": "new broken new", "permits": [CP1]}, 2),
+    "healthy-workers": ("w", {"w": "old old new", "permits": [CP1]}, 0),
+    "one-worker": ("w", {"w": OLD, "permits": [W2]}, 1),
+    "lowest-floor": ("w", {"w": OLD, "permits": [W2, permit("w-old", 1)]}, 2),
+    "floor-0": ("w", {"w": OLD, "permits": [permit("w-old", 0)]}, 3),
+    "own-set-only": ("w", {"w": "old new new", "permits": [permit("w-old", 0)]}, 1),
+    "already-written": ("w", {"w": OLD, "w_pool": sets(2, 0)}, 1),
+    "deleting": ("w", SHRUNK, 1),
+    "unfilled": ("w", {"w": "old old", "w_pool": sets(3, 0)}, 1),
+    "broken-goes-first": ("w", {"w": "old old+broken old", "permits": [W2]}, 1),
+    "powered-off-may-stay": ("w", {"w": "old old+off old", "permits": [W2]}, 2),
+    "all-of-a-set": ("w", {"w": "old old+off new", "permits": [permit("w-old", 0)]}, 2),
+}
+
+
+@pytest.mark.parametrize(("pool", "state", "count"), **cases(UNAVAILABLE))
+def test_unavailable_replicas_in_the_worst_case(pool, state, count):
+    look = poll(**state)
+    assert accounting.unavailable(look, pool_of(look, pool)) == count
+
+
+def test_a_proposed_permit_counts_beside_the_stored_ones():
+    look = poll(permits=[CP1])
+    assert accounting.unavailable(look, pool_of(look, "cp"), [permit("cp-2")]) == 2
+
+
+GOING = {
+    "nothing": ({"cp": OLD, "w": OLD}, []),
+    "both-scopes": ({"w": "old old+marked old", "permits": [permit("cp-2"), W2]}, ["cp-2", "w-2"]),
+    "two": ({"w": OLD, "permits": [permit("w-old", 1)]}, ["w-1", "w-2"]),
+    "written-in-both-sets": ({"w": "old old new new", "w_pool": sets(1, 1)}, ["w-1", "w-3"]),
+    "unfilled": ({"w": "old old", "w_pool": sets(3, 0)}, []),
+    "departed": (SHRUNK, []),
+    "reverted": ({"permits": [permit("w-new", 2)]}, []),
+}
+
+
+@pytest.mark.parametrize(("state", "names"), **cases(GOING))
+def test_machines_expected_to_go(state, names):
+    look = poll(**state)
+    assert [m.name for pool in look.pools for m in accounting.expected_to_go(look, pool)] == names
+
+
+ACCOUNTS = {
+    "named": (CP1, "cp-1", {"cp": "old+leaving old old"}, True),
+    "other-machine": (CP1, "cp-2", {}, False),
+    "running-update": (CP1, "cp-1", {"cp": "updating old old"}, True),
+    "finished-update": (CP1, "cp-1", {"cp": "updated+deleting old old"}, False),
+    "set-has-shrunk": (W2, "w-1", SHRUNK, True),
+    "updated-worker": (W2, "w-1", SHRUNK | {"w": "old+updated+deleting old old"}, True),
+    "unused": (W2, "w-1", SHRUNK | {"w_pool": sets(2, 0)}, False),
+    "below-the-floor": (W2, "w-1", SHRUNK | {"w_pool": sets(1, 0, generation=2)}, False),
+    "to-zero": (permit("w-old", 0), "w-1", SHRUNK | {"w_pool": sets(0, 0, generation=2)}, True),
+    "departure-is-over": (W2, "w-1", SHRUNK | {"w": "old+deleting old"}, False),
+    "other-set": (W2, "w-4", SHRUNK | {"w": "old old old new+deleting"}, False),
+    "other-permit": (permit("x-old", 2), "w-1", SHRUNK, False),
+}
+
+
+@pytest.mark.parametrize(("entry", "name", "state", "expected"), **cases(ACCOUNTS))
+def test_a_permit_accounts_only_for_its_own_departure(entry, name, state, expected):
+    look = poll(**state)
+    assert accounting.accounts_for(entry, machine_of(look, name), look.snapshot) is expected
+
+
+HAS_PERMIT = {
+    "machine": ({"permits": [CP1]}, ["cp-1"]),
+    "unused": ({"w": "old new new", "permits": [permit("w-old", 0)]}, ["w-1"]),
+    "used": (SHRUNK | {"permits": [W2]}, ["w-1", "w-2", "w-3"]),
+    "expired": ({"w": OLD, "permits": [permit("w-old", 2, revoked=40)]}, []),
+    "override": ({"overrides": [override("Machine", "cp-1")]}, []),
+}
+
+
+@pytest.mark.parametrize(("state", "names"), **cases(HAS_PERMIT))
+def test_machines_that_a_run_has_permitted(state, names):
+    look = poll(**state)
+    assert [m.name for m in look.snapshot.machines if accounting.has_permit(look, m)] == names
+
+
+UNPERMITTED = {
+    "none": ({}, []),
+    "leaving": ({"cp": "leaving new new"}, ["cp-1"]),
+    "deleting": ({"cp": "new deleting new", "w": "deleting new new", "permits": [CP1]}, ["cp-2", "w-1"]),
+    "permitted": (SHRUNK | {"cp": "leaving new new", "permits": [CP1, W2]}, []),
+    "overridden": ({"cp": "leaving new new", "overrides": [override("Machine", "cp-1")]}, []),
+    "open": ({"cp": "leaving new new", "cp_pool": {"exempt": True}}, []),
+    "pool-deleted": ({"w": "deleting new new", "w_pool": {"deleting": True}}, []),
+    "remediated": ({"cp": "deleting new new", "cp_pool": {"remediating": ("cp-1",)}}, []),
+    "worker-scale-down": ({"w": "deleting new new new"}, []),
+    "control-plane-scale-down": ({"cp": "deleting new new new"}, ["cp-1"]),
+}
+
+
+@pytest.mark.parametrize(("state", "names"), **cases(UNPERMITTED))
+def test_departures_without_a_permit(state, names):
+    assert [m.name for m in accounting.unpermitted(poll(**state).snapshot)] == names
+
+
+@pytest.mark.parametrize(
+    ("state", "names"),
+    [({}, ["cp-1"]), ({"permits": [permit("cp-2")]}, ["cp-1"]), ({"permits": [CP1]}, []), (OPEN["cluster"][0], [])],
+)
+def test_control_plane_updates_without_a_permit(state, names):
+    look = poll(cp="updating old old", w="updating old old", **state)
+    assert [m.name for m in accounting.unpermitted_updates(look.snapshot)] == names

@@ -1,0 +1,319 @@
+"""The gatekeeper revokes at once, and grants only with fresh lists, a live gate, the Lease and a running Workflow."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from guards.core.history import PermitChanged, ReplacementChanged
+from guards.core.memory import WorkflowState
+from guards.core.verdict import Finding, Verdict, Wait
+from guards.exits import Exit
+from guards.gatekeeper import Gatekeeper, why_not_live
+from guards.kube.errors import Conflict, Forbidden, Unreachable
+from guards.lease_session import LeaseSession
+from guards.naming import GATES_DELETE
+from tests.core.builders import NOON, WORKERS, after
+from tests.permits.api_server import NAME, ApiServer
+from tests.permits.polls import OLD, cases, permit, sets
+
+WRITE = "update RolloutPermit"
+WAIT = Verdict(None, "waiting.", (Finding("note", "an earlier finding"),), look_within=timedelta(minutes=5))
+RELIST = replace(WAIT, relist=True, look_within=timedelta(0))
+CP1, W2 = permit("cp-1"), permit("w-old", 2)
+HOLD = {"marks": {"capi-rollout/hold": "maintenance"}}
+HELD_SINCE = {"held_since": NOON}
+DEPARTING = {"w": "old+deleting old old", "w_pool": sets(2, 1, generation=2)}
+
+
+class Step(ApiServer):
+    """A gatekeeper in the step `workers`. This object is also its journal."""
+
+    def __init__(self, *, acquire=True, **state):
+        super().__init__(**state)
+        self.events = []
+        session = LeaseSession(self, self, self, self.parameters, WORKERS)
+        if acquire:
+            session.take_up()
+        self.keeper = Gatekeeper(self, self, self, session)
+
+    def line(self, now, text, event=None):
+        assert (now, text) == (event.at, event.finding)
+        self.events.append(event)
+
+    def after_poll(self, **changes):
+        self.requests.clear()
+        return self.keeper.after_look(self.poll(**changes), WAIT)
+
+    def finish(self, exit=Exit.DONE, suspension=None, **changes):
+        return self.keeper.finish(self.poll(**changes), Verdict(exit, "Result X.", suspension=suspension))
+
+    @property
+    def unrevoked(self):
+        return [each for each in self.gate.permits if each.revoked_at is None]
+
+
+def assert_withheld(verdict, text, seconds=2, rule="gate"):
+    *earlier, finding = verdict.findings
+    assert (verdict.exit, verdict.relist, tuple(earlier), finding.rule) == (None, False, WAIT.findings, rule)
+    assert finding.text.startswith("no permit is granted: ")
+    assert text in finding.text
+    assert verdict.look_within == timedelta(seconds=seconds)
+
+
+def test_a_permit_is_written_with_its_record_after_a_probe():
+    step = Step(cp=OLD)
+    assert step.after_poll() == WAIT
+    assert step.requests[:4] == ["probe", "get Workflow", "get Lease", WRITE]
+    gate = step.gate
+    assert (gate.permits, gate.permits[0].granted_at, gate.run) == ((CP1,), NOON, "argo/run")
+    assert "cp-1 goes next" in gate.message
+    assert [each.name for each in gate.records.replacements] == ["cp-1"]
+    assert step.events == [PermitChanged(NOON, True, "Machine", "cp-1")]
+
+
+def test_a_poll_that_changes_nothing_makes_no_request():
+    step = Step(cp=OLD)
+    step.after_poll()
+    assert (step.after_poll(whole=False), step.requests) == (WAIT, [])
+    assert (step.after_poll(), step.requests, len(step.events)) == (WAIT, ["probe"], 1)
+
+
+def test_a_permit_waits_for_fresh_lists():
+    step = Step(cp=OLD)
+    assert (step.after_poll(whole=False), step.unrevoked) == (RELIST, [])
+
+
+def test_the_current_set_is_fixed_before_the_lists_for_a_worker_permit_are_read():
+    step = Step(w=OLD)
+    assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (RELIST, [], {"w": "w-new"})
+    assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (WAIT, [W2], {"w": "w-new"})
+    assert step.events == [PermitChanged(NOON, True, "MachineSet", "w-old", 2)]
+
+
+def test_the_current_set_is_released_and_the_departure_logged_once_the_permit_is_used():
+    step = Step(w=OLD, permits=[W2])
+    step.edit_gate(current_sets={"w": "w-new"})
+    assert (step.after_poll(**DEPARTING), step.gate.current_sets) == (WAIT, {})
+    assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
+
+
+def test_a_status_update_keeps_old_entries_and_needs_no_running_workflow():
+    step = Step(permits=[permit("cp-0")])
+    step.put("Workflow", "run", spec={"shutdown": "Stop"})
+    assert (step.after_poll(), step.gate.permits, step.gate.run) == (WAIT, (permit("cp-0"),), "argo/run")
+
+
+def test_a_machine_that_was_updated_in_place_can_get_an_equal_permit_again():
+    step = Step(cp="old+updated old old", permits=[CP1])
+    step.seconds = 300
+    step.after_poll()
+    assert [each.granted_at for each in step.unrevoked] == [after(300)]
+    assert step.events[-1] == PermitChanged(after(300), True, "Machine", "cp-1")
+
+
+@pytest.mark.parametrize("change", [{"cluster": HOLD}, {"cp": "old old+marked old"}])
+def test_revoking_needs_neither_fresh_lists_nor_a_live_gate(change):
+    step = Step(cp=OLD, permits=[CP1])
+    step.policy = None
+    step.put("Lease", NAME)
+    look = step.poll(whole=False, **change)
+    step.seconds = 60
+    assert (step.keeper.after_look(look, WAIT), step.unrevoked) == (WAIT, [])
+    assert step.events == [PermitChanged(NOON, False, "Machine", "cp-1")]
+
+
+def test_a_grant_follows_a_revocation_only_after_new_lists():
+    step = Step(cp=OLD, w=OLD, permits=[W2])
+    assert (step.after_poll(), step.unrevoked) == (RELIST, [])
+
+
+OBSTACLES = {
+    "no-policy": (lambda s: setattr(s, "policy", None), "=disabled; next: python -m workflows doctor"),
+    "no-permit-object": (lambda s: s.objects.pop(("RolloutPermit", NAME)), "does not exist"),
+    "workflow-stopped": (lambda s: s.put("Workflow", "run", spec={"shutdown": "Stop"}), "is Stop"),
+    "lease-written": (lambda s: s.put("Lease", NAME), "another process of this run"),
+    "lease-taken": (lambda s: s.put("Lease", NAME, spec={"holderIdentity": "other"}), "taken by other"),
+    "conflict": (lambda s: s.errors.update({WRITE: [Conflict("modified")]}), "modified"),
+}
+
+
+@pytest.mark.parametrize(("obstacle", "text"), **cases(OBSTACLES))
+def test_an_obstacle_withholds_the_permit(obstacle, text):
+    step = Step(cp=OLD)
+    obstacle(step)
+    assert_withheld(step.after_poll(), text)
+    assert (step.unrevoked, step.events) == ([], [])
+
+
+def test_a_missing_permit_object_is_not_written():
+    step = Step(cp=OLD)
+    del step.objects["RolloutPermit", NAME]
+    assert step.after_poll(whole=False) == WAIT
+    assert WRITE not in step.requests
+
+
+@pytest.mark.parametrize(("seconds", "permits"), [(10, [CP1]), (10.1, [])])
+def test_lists_older_than_ten_seconds_grant_nothing(seconds, permits):
+    step = Step(cp=OLD)
+    look = step.poll()
+    step.seconds = seconds
+    verdict = step.keeper.after_look(look, WAIT)
+    assert step.unrevoked == permits
+    assert ("too slowly" in verdict.findings[-1].text) is (not permits)
+
+
+def test_a_missing_permission_ends_the_step():
+    step = Step(cp=OLD)
+    step.errors[WRITE] = [Forbidden("no permission")]
+    with pytest.raises(Forbidden):
+        step.after_poll()
+
+
+def test_the_delay_doubles_up_to_a_minute_and_starts_over_after_a_success():
+    step = Step(cp=OLD)
+    policy, step.policy = step.policy, None
+    for delay in (1, 2, 4, 8, 16, 32, 60, 60):
+        step.after_poll(whole=delay == 1)
+        assert "probe" in step.requests
+        step.seconds += delay - 0.5
+        assert_withheld(step.after_poll(), "no admission policy", min(2 * delay, 60))
+        assert step.requests == []
+        step.seconds += 0.5
+    step.policy = policy
+    assert (step.after_poll(), step.unrevoked) == (WAIT, [CP1])
+    assert (step.after_poll(whole=False), step.requests) == (WAIT, [])
+    step.policy = None
+    assert_withheld(step.after_poll(), "no admission policy", 2)
+
+
+def test_without_the_lease_a_step_waits_and_after_losing_it_the_run_ends():
+    step = Step(cp=OLD, acquire=False)
+    assert_withheld(step.after_poll(), "the Lease is not held", 15, "fence")
+    step.keeper.session.fence.lost = "the Lease was deleted"
+    verdict = step.after_poll()
+    assert (verdict.exit, step.requests) == (Exit.REFUSED, [])
+    assert verdict.sentence.startswith("the Lease was deleted, so this run can grant no permit")
+    assert verdict.sentence.endswith("workflows submit --cluster homelab --cluster-namespace default [fence]")
+
+
+def test_a_poll_that_ends_the_step_grants_nothing():
+    step, done = Step(cp=OLD), Verdict(Exit.DONE, "done")
+    assert (step.keeper.after_look(step.poll(), done), step.unrevoked) == (done, [])
+
+
+def test_the_alert_is_retried_until_it_is_published_and_then_only_on_a_change():
+    step = Step(memory=HELD_SINCE)
+    step.errors["get attention"] = [Unreachable("down")]
+    assert (step.after_poll(), step.attention) == (WAIT, None)
+    assert (step.after_poll(), step.attention) == (WAIT, "2026-01-01T12:00:00.000000Z")
+    assert (step.after_poll(whole=False), step.requests) == (WAIT, [])
+    assert (step.after_poll(memory={}), step.attention) == (WAIT, None)
+
+
+SUSPENDED = {"memory": {"workflow": WorkflowState(suspended=True, has_slot=True)}}
+SUSPENSIONS = {
+    "idle": ({}, True, False),
+    "held": ({"cp": OLD, "cluster": HOLD}, True, False),
+    "could-grant": ({"cp": OLD}, True, True),
+    "deliberate-wait": ({"cp": OLD, "windows": "20:00 6h"}, True, True),
+    "outstanding-permit": ({"permits": [CP1]}, True, True),
+    "not-suspended": ({"cp": OLD}, False, False),
+    "resumed": (SUSPENDED, False, False),
+    "still-suspended": (SUSPENDED, True, True),
+}
+
+
+@pytest.mark.parametrize(("state", "in_argo", "noted"), **cases(SUSPENSIONS))
+def test_the_workflow_is_read_only_if_a_suspension_matters(state, in_argo, noted):
+    step = Step(**state)
+    step.put("Workflow", "run", spec={"suspend": in_argo})
+    look = step.poll()
+    expected = replace(look.memory, workflow=replace(look.memory.workflow, suspended=noted))
+    assert step.keeper.with_workflow(look) == replace(look, memory=expected)
+
+
+def test_an_unreadable_workflow_keeps_the_last_answer():
+    step = Step(**SUSPENDED)
+    step.errors["get Workflow"] = [Unreachable("down")]
+    assert step.keeper.with_workflow(step.poll()).memory.workflow.suspended
+
+
+def test_the_workflow_is_not_read_while_the_gate_has_a_problem():
+    step = Step(cp=OLD)
+    step.policy = None
+    step.after_poll()
+    step.keeper.with_workflow(step.poll())
+    assert "get Workflow" not in step.requests
+
+
+def test_the_end_of_a_step_revokes_and_clears_the_alert():
+    step = Step(cp=OLD, memory=HELD_SINCE)
+    step.after_poll()
+    step.policy = None
+    assert step.finish() == Verdict(Exit.DONE, "Result X.")
+    assert (step.unrevoked, step.gate.message, step.attention) == ([], "last result: Result X.", None)
+    assert step.events[1:] == [PermitChanged(NOON, False, "Machine", "cp-1")]
+
+
+def test_a_suspension_stores_the_records_and_keeps_the_alert():
+    step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
+    step.finish(suspension=Wait("approval", "a stop"), **DEPARTING)
+    assert (step.gate.message, step.attention) == ("Result X.", "2026-01-01T12:00:00.000000Z")
+    assert [each.name for each in step.gate.records.replacements] == ["w-1"]
+    assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
+
+
+def test_a_failed_revocation_is_reported_and_not_logged_as_done():
+    step = Step(cp=OLD, permits=[CP1])
+    step.errors[WRITE] = [Forbidden("no permission")]
+    assert step.finish().sentence.startswith("Result X.; permits could not be revoked")
+    assert step.events == []
+
+
+def test_a_step_without_the_lease_logs_no_revocation():
+    step = Step(cp=OLD, permits=[CP1], acquire=False)
+    step.put("Lease", NAME, spec={"holderIdentity": "other"})
+    step.finish()
+    assert (step.unrevoked, step.events) == ([CP1], [])
+
+
+BYPASSED = "Result X; removed without a permit: w-1, w-2 [unpermitted]"
+
+
+@pytest.mark.parametrize(("exit", "pauses"), [(Exit.DONE, False), (Exit.REFUSED, True)])
+def test_departures_without_a_permit_are_reported_at_the_end(exit, pauses):
+    step = Step(w=OLD)
+    step.after_poll(w="old old+deleting old")
+    step.after_poll(w="old+deleting old old")
+    verdict = step.finish(exit)
+    assert (verdict.exit, verdict.sentence, step.gate.message) == (exit, BYPASSED, f"last result: {BYPASSED}")
+    assert any("annotate machinedeployment w " in each for each in verdict.commands) is pauses
+
+
+def test_a_failed_step_offers_to_pause_only_if_the_gate_does_not_hold():
+    step = Step(w=OLD)
+    assert step.finish(Exit.REFUSED) == Verdict(Exit.REFUSED, "Result X.")
+    step.policy = None
+    verdict = step.finish(Exit.REFUSED)
+    assert verdict.sentence.startswith("Result X; no admission policy rejected the probe")
+    assert (verdict.sentence.endswith("[gate]"), bool(verdict.commands), step.waits) == (True, True, [5])
+
+
+@pytest.mark.parametrize(
+    ("failures", "waits", "why"), [(0, [], None), (2, [5, 5], None), (3, [5, 5], "the gate could not be probed (down)")]
+)
+def test_the_probe_is_repeated_until_the_gate_is_live(failures, waits, why):
+    api = ApiServer()
+    api.errors["probe"] = [Unreachable("down")] * failures
+    assert (why_not_live(api, api, api.parameters, tries=3), api.waits) == (why, waits)
+
+
+@pytest.mark.parametrize(
+    ("provider", "policy", "live"),
+    [("talos", "", True), ("other", "", True), ("kubeadm", "", False), ("kubeadm", GATES_DELETE, True)],
+)
+def test_a_provider_that_deletes_first_needs_a_policy_that_gates_deletes(provider, policy, live):
+    api = ApiServer(controlPlaneProvider=provider)
+    api.policy += policy
+    assert (why_not_live(api, api, api.parameters, tries=1) is None) is live

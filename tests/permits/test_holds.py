@@ -1,0 +1,240 @@
+"""The first reason to withhold a permit. Each case expects a rule and a part of its message, or no hold."""
+
+import pytest
+
+from guards.core.gate.accounting import unavailable
+from guards.core.gate.holds import Request, first_hold
+from guards.core.gate.removals import removals
+from guards.core.memory import Pin
+from guards.core.model import Ready
+from tests.core.builders import WORKERS
+from tests.permits.polls import OLD, SOAK, cases, machine_set, override, permit, poll, pool_of, record, sets
+
+SUBMIT = "python -m workflows submit --cluster homelab --cluster-namespace default"
+OPEN = "python -m workflows gate open --cluster homelab --cluster-namespace default --machine"
+SHARED, TWO = {"budgetScope": "cluster"}, {"maxConcurrentUnavailable": 2}
+BROKEN, DEGRADED, HOSTLESS = "old+broken old old", "old+degraded old old", "old+hostless old old"
+SURPLUS = "old new new new"
+
+
+def check(name, state, expected):
+    """`allowed` in the state names the pools whose next removal the same plan has allowed."""
+    state = {name: OLD} | state
+    earlier = state.pop("allowed", "").split()
+    look = poll(**state)
+    pool, *others = (pool_of(look, each) for each in (name, *earlier))
+    claimed = {each.uid: unavailable(look, each) for each in look.snapshot.pools}
+    allowed = tuple((each, removals(look, each)[0]) for each in others)
+    hold = first_hold(Request(look, pool, removals(look, pool)[0], claimed, allowed))
+    if expected is None:
+        assert hold is None
+    else:
+        assert hold is not None
+        assert hold.rule == expected[0], hold
+        assert expected[1] in hold.text
+
+
+ALWAYS = {
+    "nothing": ({}, None),
+    "no-permit-object": ({"missing": "it is gone"}, ("gate", "it is gone; next: python -m workflows doctor")),
+    "ungated": ({"w_pool": {"ungated": "no label"}}, ("gate", "no label")),
+    "open": ({"overrides": [override("MachineDeployment", "w")]}, ("override", "is open and")),
+    "exempt": ({"w_pool": {"exempt": True}}, ("override", "is exempt and")),
+    "strategy": ({"w_pool": {"wrong_strategy": "maxSurge is 1"}}, ("strategy", "maxSurge is 1")),
+    "overridden": ({"overrides": [override("MachineSet", "w-old", generation=1, floor=2)]}, ("override", "operator")),
+    "scope": ({"scope": "control-plane"}, ("scope", f"{SUBMIT} --scope workers")),
+    "restored": ({"memory": {"restored": "Machines"}}, ("new-run", f"restored; next: {SUBMIT}")),
+    "hold": ({"cluster": {"marks": {"capi-rollout/hold": ""}}}, ("hold", f"homelab capi-rollout/hold-; {SUBMIT}")),
+    "cluster-paused": ({"cluster": {"paused": True}}, ("paused", "Cluster homelab is paused")),
+    "parked": ({"x": OLD, "w_pool": {"paused": ("MachineDeployment w",)}}, ("paused", "MachineDeployment w is")),
+    "unreachable": ({"cluster": {"remote_connection": Ready.UNKNOWN}}, ("unknown", "connection")),
+    "stale": ({"x": "stale stale+deleting new"}, ("unknown", "of x-1 is stale")),
+    "unknown": ({"w_pool": {"unknown": ("not granted",)}}, ("unknown", "not granted")),
+}
+
+
+@pytest.mark.parametrize("workers", [OLD, HOSTLESS])
+@pytest.mark.parametrize(("state", "expected"), **cases(ALWAYS))
+def test_holds_that_also_apply_to_a_free_removal(state, expected, workers):
+    check("w", {"w": workers} | state, expected)
+
+
+SICK = {"etcd_healthy": False}
+EXPENDABLE = SICK | {"expendable": ("cp-1",)}
+HELD_UP = {"held_up": ("a component is down",)}
+QUORUM = {
+    "healthy": ({}, None),
+    "peer-is-down": ({"cp": "old rebooting old"} | TWO, ("quorum", "waiting for cp-2")),
+    "peer-is-missing": ({"cp": "old old"}, ("quorum", "2 of 3 machines exist")),
+    "settling": ({"cp": "old+updated old old"}, ("quorum", "in-place update of cp-1")),
+    "rebooting": ({"cp": "old+rebooting old old"}, ("quorum", "cp-1 to come back")),
+    "broken": ({"cp": BROKEN}, None),
+    "etcd": ({"cp_pool": SICK}, ("quorum", "does not report etcd as healthy")),
+    "held-up": ({"cp_pool": HELD_UP}, ("quorum", "a component is down")),
+    "held-up-by-the-target": ({"cp": BROKEN, "cp_pool": HELD_UP}, None),
+    "broken-and-etcd": ({"cp": BROKEN, "cp_pool": SICK}, ("quorum", "etcd")),
+    "peers-are-healthy": ({"cp": BROKEN, "cp_pool": EXPENDABLE}, None),
+    "other-is-expendable": ({"cp": BROKEN, "cp_pool": SICK | {"expendable": ("cp-2",)}}, ("quorum", "etcd")),
+    "ready-target-is-no-excuse": ({"cp": "old+unmet old old", "cp_pool": EXPENDABLE}, ("quorum", "etcd")),
+    "no-node": ({"cp": "old+nodeless old old"}, ("quorum", "cp-1 has no Node")),
+    "no-node-but-expendable": ({"cp": "old+nodeless old old", "cp_pool": EXPENDABLE}, None),
+    "no-node-yet": ({"cp": "old+hostless old old", "cp_pool": EXPENDABLE}, ("quorum", "cp-1 has no Node")),
+    "own-permit": ({"permits": [permit("cp-1")]}, None),
+    "other-permit": ({"permits": [permit("cp-2", revoked=39)]}, ("quorum", "the permit for Machine cp-2")),
+    "worker-permit": ({"w": OLD, "permits": [permit("w-old", 2)]}, None),
+}
+
+
+@pytest.mark.parametrize(("state", "expected"), **cases(QUORUM))
+def test_one_control_plane_machine_goes_while_all_others_are_healthy(state, expected):
+    check("cp", state, expected)
+
+
+FIRST = ("order", "the control plane goes first")
+UNSUPPORTED = {"cp_pool": None}
+ORDER = {
+    "outdated": ({"cp": OLD}, FIRST),
+    "unavailable": ({"cp": "new new"}, FIRST),
+    "pending": ({"cp_pool": {"pending": "an upgrade"}}, FIRST),
+    "unknown": ({"cp_pool": {"unknown": ("not granted",)}}, ("order", "cp has not settled: not granted")),
+    "held-up": ({"cp_pool": HELD_UP}, ("order", "a component is down")),
+    "etcd": ({"cp_pool": SICK}, ("order", "etcd health is not reported")),
+    "workers-run": ({"scope": "workers"}, None),
+    "other-run": ({"cp": OLD, "scope": "workers"}, ("new-run", f"{SUBMIT} --scope all")),
+    "exempt": ({"cp": OLD, "scope": "workers", "cp_pool": {"exempt": True}}, FIRST),
+    "unsupported": (UNSUPPORTED, None),
+    "unsupported-moving": (UNSUPPORTED | {"cp": "deleting leaving rebooting"}, ("order", "(cp-1, cp-2, cp-3)")),
+    "unsupported-updating": (UNSUPPORTED | {"cp": "new updated new"}, ("order", "in-place update of cp-2")),
+    "unsupported-short": (UNSUPPORTED | {"memory": {"control_plane_size": 5}}, ("order", "3 of 5")),
+    "surplus-skips": ({"cp": OLD, "w": SURPLUS}, None),
+    "broken-skips": ({"cp": OLD, "w": BROKEN}, None),
+    "broken-beside-a-replacement": ({"cp": "old old", "w": BROKEN, "records": [record("cp")]}, FIRST),
+    "degraded-waits": ({"cp": OLD, "w": DEGRADED}, FIRST),
+    "degraded-blocks-the-budget": ({"cp": OLD, "w": DEGRADED} | SHARED, None),
+    "degraded-beside-members": ({"cp": "leaving rebooting old", "w": DEGRADED} | SHARED, ("order", "(cp-1, cp-2)")),
+    "no-successor": ({"w": BROKEN, "w_pool": {"version": "v1.36.0"}}, ("version-skew", "v1.36.0")),
+    "repair-first": ({"x": DEGRADED, "allowed": "x"} | TWO, ("order", "x-1 is unavailable and goes first")),
+    "healthy-beside": ({"x": OLD, "allowed": "x"} | TWO, None),
+    "unfilled-beside": (
+        {"x": "", "x_pool": {"sets": (machine_set("x-old", 1),), "replicas": 1}, "allowed": "x"} | TWO,
+        None,
+    ),
+    "one-broken-at-a-time": ({"w": BROKEN, "x": BROKEN, "allowed": "x"}, ("replacement", "of x-1 comes first")),
+    "no-data-beside": ({"w": BROKEN, "x": HOSTLESS, "allowed": "x"}, None),
+    "no-window": ({"windows": "12:00 1m"}, ("no-window", "longest maintenance window")),
+    "broken-needs-no-window": ({"w": BROKEN, "windows": "12:00 1m"}, None),
+}
+
+
+@pytest.mark.parametrize(("state", "expected"), **cases(ORDER))
+def test_the_order_of_workers(state, expected):
+    check("w", state, expected)
+
+
+def pinned(template, uid="uid-w"):
+    return {"memory": {"pinned": {uid: Pin("MachineDeployment", "w", WORKERS, 1, 3, None, template)}}}
+
+
+CHANGED = ("new-run", f"changed during this run; unless the trigger has queued a run: {SUBMIT}")
+TEMPLATES = {
+    "same": ("w", pinned("b"), None),
+    "changed": ("w", pinned("a"), CHANGED),
+    "new-pool": ("w", pinned("b", "other"), CHANGED),
+    "topology": ("w", pinned("a") | {"w_pool": {"from_topology": True}}, None),
+    "only-a-broken-one-is-outdated": ("w", pinned("a") | {"w": "old+broken new new"}, None),
+    "control-plane": ("cp", pinned("a"), None),
+}
+
+
+@pytest.mark.parametrize(("pool", "state", "expected"), **cases(TEMPLATES))
+def test_a_worker_template_that_changes_needs_a_new_run(pool, state, expected):
+    check(pool, state, expected)
+
+
+EARLIER = ("budget", "an earlier permit of this pool")
+STRANDED = {"cp": "old+v1.34 old+v1.34 old+v1.34", "w": "new new"} | SHARED
+BUDGET = {
+    "successor-is-missing": ("w", {"w": "old old", "w_pool": sets(2, 1)}, ("budget", "waiting for a replacement")),
+    "successor-is-starting": ("w", {"w": "old old just-ready"} | TWO, ("budget", "waiting for w-3")),
+    "rebooting": ("w", {"w": "old+rebooting old old"}, ("budget", "waiting for w-1")),
+    "still-deleting": ("w", {"w": "old+deleting old old new"}, ("budget", "waiting for w-1")),
+    "own-unavailability": ("w", {"w": DEGRADED}, None),
+    "degraded-beside-starting": ("w", {"w": "old+degraded old just-ready"}, ("budget", "waiting for w-3")),
+    "update-beside-surplus": ("w", {"w": "old old new updating"}, ("budget", "in-place update of w-4")),
+    "earlier-permit": ("w", {"permits": [permit("w-old", 1, revoked=1)]}, EARLIER),
+    "permit-of-another-set": ("w", {"w": "old old new", "permits": [permit("w-new", 0, revoked=1)]}, EARLIER),
+    "surplus-no-more": ("w", {"w": SURPLUS, "permits": [permit("w-new", 2, revoked=1)]}, EARLIER),
+    "other-pool": ("w", {"x": "rebooting new new"}, ("budget", "waiting for MachineDeployment x (budget 1)")),
+    "other-pool-of-two": ("w", {"x": "rebooting new new"} | TWO, None),
+    "healthy-orphan": ("w", {"x": "new new new orphaned"}, None),
+    "orphans": ("w", {"x": "new new new orphaned+deleting orphaned+off"} | TWO, ("budget", "for x-4, x-5 (budget 2)")),
+    "other-scope": ("cp", {"w": "rebooting new new orphaned+off"}, None),
+    "shared": ("cp", {"w": "rebooting new new"} | SHARED, ("budget", "waiting for MachineDeployment w (")),
+    "degraded-member": ("cp", {"cp": DEGRADED} | SHARED, None),
+    "cycle": ("cp", STRANDED, ("cycle", f"{SUBMIT} --budget-scope scope, or for one machine: {OPEN} cp-1 ")),
+    "cycle-names-the-pool": ("cp", STRANDED, ("cycle", "MachineDeployment w lacks a machine")),
+    "repair-in-this-run": ("cp", {"w": BROKEN} | SHARED, ("budget", "MachineDeployment w")),
+    "repair-in-another-run": (
+        "cp",
+        {"w": BROKEN, "scope": "control-plane"} | SHARED,
+        ("new-run", f"{SUBMIT} --scope all"),
+    ),
+    "reboot-outside-the-run": (
+        "cp",
+        {"w": "old+rebooting old old", "scope": "control-plane"} | SHARED,
+        ("budget", "w"),
+    ),
+}
+
+
+@pytest.mark.parametrize(("pool", "state", "expected"), **cases(BUDGET))
+def test_the_budget(pool, state, expected):
+    check(pool, state, expected)
+
+
+VACANT = {"w": "new new", "records": [record("w")]}
+WORKERS_SOAK, CP_SOAKS = ({"canary": f'{{"{key}": {{"soak": "10m"}}}}'} for key in ("workers/w", "control-plane"))
+ALLOWED = {"w": OLD, "allowed": "w"}
+OPEN_RECORD = ("replacement", "the replacement of w-0 is open, and waits for a new Machine")
+W1_FIRST = ("replacement", "the replacement of w-1 comes first")
+REPLACEMENTS = {
+    "no-soak": ("cp", VACANT, None),
+    "soak-there": ("cp", VACANT | WORKERS_SOAK, OPEN_RECORD),
+    "soak-here": ("cp", VACANT | CP_SOAKS, OPEN_RECORD),
+    "two-may-be-open": ("cp", VACANT | WORKERS_SOAK | TWO, None),
+    "soaking-is-a-wait": ("cp", {"records": [record("w", "w-1")], "canary": '{"": {"soak": "1000h"}}'}, None),
+    "broken-member": ("cp", VACANT | WORKERS_SOAK | {"cp": BROKEN}, None),
+    "same-plan-no-soak": ("cp", ALLOWED, None),
+    "same-plan-soak-there": ("cp", ALLOWED | WORKERS_SOAK, W1_FIRST),
+    "same-plan-soak-here": ("cp", ALLOWED | CP_SOAKS, W1_FIRST),
+    "same-plan-two": ("cp", ALLOWED | CP_SOAKS | TWO, None),
+    "counted-once": ("cp", ALLOWED | CP_SOAKS | TWO | {"permits": [permit("w-old", 2)]}, None),
+    "third": ("cp", ALLOWED | CP_SOAKS | TWO | {"x": "new new", "records": [record("x")]}, W1_FIRST),
+    "scale-down": ("w", {"w": "old old old old", "canary": SOAK}, ("scale-down", f"together: {OPEN} w-1 ")),
+    "scale-down-of-two": ("w", {"w": "old old old old", "canary": SOAK} | TWO, None),
+    "scale-down-no-soak": ("w", {"w": "old old old old"}, None),
+}
+
+
+@pytest.mark.parametrize(("pool", "state", "expected"), **cases(REPLACEMENTS))
+def test_an_open_replacement_holds_the_next_where_a_soak_time_applies(pool, state, expected):
+    check(pool, state, expected)
+
+
+KINDS = {"no-data": HOSTLESS, "broken": BROKEN, "degraded": DEGRADED, "surplus": SURPLUS, "healthy": OLD}
+OPEN_ELSEWHERE = {"x": "just-ready new new new", "records": [record("x", "x-1")], "canary": SOAK}
+APPLIES_TO = {
+    "order": ({"cp": OLD}, "order", "degraded healthy"),
+    "budget": ({"x": "rebooting new new"}, "budget", "degraded healthy"),
+    "window": ({"windows": "12:00 1m"}, "no-window", "degraded surplus healthy"),
+    "replacement": (OPEN_ELSEWHERE, "replacement", "broken degraded surplus healthy"),
+    "template": (pinned("a"), "new-run", "broken degraded healthy"),
+    "successor": ({"w_pool": {"version": "v1.36.0"}}, "version-skew", "no-data broken degraded healthy"),
+    "no-new-set": ({"w_pool": {"sets": (machine_set("w-old", 3),)}}, "order", " ".join(KINDS)),
+}
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(("state", "rule", "held"), **cases(APPLIES_TO))
+def test_what_each_kind_of_removal_may_skip(state, rule, held, kind):
+    check("w", {"w": KINDS[kind]} | state, (rule, "") if kind in held.split() else None)

@@ -1,0 +1,140 @@
+"""Which removals one poll allows across all pools, and when a run can do no more."""
+
+import pytest
+
+from guards.core.gate.plan import Turn, current_sets, dead_end, has_repairs, has_work, plan, wanted
+from guards.core.memory import WorkflowState
+from guards.core.verdict import Finding
+from tests.core.builders import CP, WORKERS
+from tests.permits.polls import OLD, SOAK, cases, machine_set, override, permit, poll, record, sets
+
+BROKEN, DEGRADED = "old+broken old old", "old+degraded old old"
+BOTH = {"w": OLD, "x": OLD}
+PARKED = {"w_pool": {"paused": ("MachineDeployment w",)}}
+SUSPENDED = {"memory": {"workflow": WorkflowState(suspended=True)}}
+HOLD = {"cluster": {"marks": {"capi-rollout/hold": "maintenance"}}}
+TWO_OLD_SETS = {"sets": (machine_set("w-old", 1), machine_set("w-new", 2, outdated=True), machine_set("w-next", 0))}
+
+PLANS = {
+    "up-to-date": ({}, []),
+    "watch-mode": ({"cp": OLD, "enforce": False}, []),
+    "control-plane-first": ({"cp": OLD, "w": OLD}, [("cp", "cp-1", None), ("w", "", "order")]),
+    "one-pool-at-a-time": (BOTH, [("w", "w-1", None), ("x", "", "budget")]),
+    "worker-order": (BOTH | {"workerOrder": "x"}, [("x", "x-1", None), ("w", "", "budget")]),
+    "budget-of-two": (BOTH | {"maxConcurrentUnavailable": 2}, [("w", "w-1", None), ("x", "x-1", None)]),
+    "two-down-use-a-budget-of-two": (
+        BOTH | {"w": "old rebooting rebooting", "maxConcurrentUnavailable": 2},
+        [("w", "", "budget"), ("x", "", "budget")],
+    ),
+    "repair-first": (BOTH | {"x": DEGRADED}, [("w", "", "budget"), ("x", "x-1", None)]),
+    "one-repair-at-a-time": ({"w": BROKEN, "x": BROKEN}, [("w", "w-1", None), ("x", "", "replacement")]),
+    "one-repair-in-a-pool": ({"w": "old+broken broken new", "w_pool": TWO_OLD_SETS}, [("w", "w-1", "replacement")]),
+    "open-pool-uses-the-budget": (
+        BOTH | {"overrides": [override("MachineDeployment", "x")]},
+        [("w", "", "budget"), ("x", "", "override")],
+    ),
+    "open-pool-uses-only-one": (
+        BOTH | {"overrides": [override("MachineDeployment", "x")], "maxConcurrentUnavailable": 2},
+        [("w", "w-1", None), ("x", "", "override")],
+    ),
+    "parked-pool-is-overtaken": (BOTH | PARKED, [("w", "", "paused"), ("x", "x-1", None)]),
+    "pending-pool-is-overtaken": (
+        BOTH | {"w_pool": {"pending": "an upgrade", "version": "v1.34.0"}},
+        [("w", "", "order"), ("x", "x-1", None)],
+    ),
+    "deliberate-wait": ({"w": OLD} | SUSPENDED, [("w", "", "suspended")]),
+}
+
+
+@pytest.mark.parametrize(("state", "expected"), **cases(PLANS))
+def test_each_pool_has_an_allowed_removal_or_a_hold(state, expected):
+    turns = plan(poll(**state))
+    assert [(t.pool.name, " ".join(map(str, t.allowed)), t.hold and t.hold.rule) for t in turns] == expected
+
+
+def test_a_turn_keeps_the_waits_of_all_its_removals():
+    (turn,) = plan(poll(w="old+hostless hostless new", w_pool=TWO_OLD_SETS, **SUSPENDED))
+    assert [(each.rule, each.before) for each in turn.waits] == [("suspended", "w-1"), ("suspended", "w-2")]
+    assert turn.hold.text == turn.waits[0].text
+
+
+def test_a_hold_is_reported_before_a_wait_and_is_not_final_beside_one():
+    pool = TWO_OLD_SETS | {"replicas": 2}
+    (turn,) = plan(poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
+    assert (turn.hold.rule, len(turn.waits), turn.final) == ("no-window", 1, False)
+
+
+WANTED = {
+    "own-step": ({"cp": OLD}, CP, [permit("cp-1")]),
+    "earlier-step": ({"cp": OLD}, WORKERS, [permit("cp-1")]),
+    "later-step": ({"w": OLD}, CP, []),
+    "free-in-any-step": ({"w": BROKEN}, CP, [permit("w-old", 2)]),
+}
+
+
+@pytest.mark.parametrize(("state", "step", "permits"), **cases(WANTED))
+def test_a_step_wants_its_own_permits_and_the_free_ones(state, step, permits):
+    assert list(wanted(poll(**state), step)) == permits
+
+
+def test_only_a_deployment_with_a_permit_keeps_its_current_set():
+    assert current_sets(poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
+
+
+WORK = {
+    "none": ({"w": "broken new new"}, False, False),
+    "healthy": ({"w": OLD}, True, False),
+    "surplus": ({"cp": "new new new new"}, True, True),
+    "outdated-and-down": ({"w": "old+rebooting old old"}, True, True),
+    "up-to-date-and-down": ({"w": "old old rebooting"}, True, False),
+    "deleting": ({"w": "old+deleting+rebooting old old"}, True, False),
+    "other-scope": ({"w": BROKEN, "scope": "control-plane"}, False, False),
+}
+
+
+@pytest.mark.parametrize(("state", "work", "repairs"), **cases(WORK))
+def test_work_and_repairs_in_the_scope_of_the_run(state, work, repairs):
+    look = poll(**state)
+    assert (has_work(look), has_repairs(look)) == (work, repairs)
+
+
+RESTORED = {"memory": {"restored": "Machines"}}
+UPGRADE = {"cp": "old+v1.34 old+v1.34 old+v1.34", "w": "new new"}
+REPLACED_AGAIN = {"w": "old+broken new new", "records": [record("w", "w-1")], "scope": "control-plane", "canary": SOAK}
+OF_CP, OF_W = "TalosControlPlane cp", "MachineDeployment w"
+DEAD_ENDS = {
+    "done": ({}, WORKERS, None),
+    "watch-mode": (UPGRADE | {"scope": "workers", "enforce": False}, WORKERS, None),
+    "waiting-helps": ({"w": "old old rebooting"}, WORKERS, None),
+    "final": ({"w": OLD} | RESTORED, WORKERS, ("new-run", OF_W)),
+    "final-while-replacing": ({"w": "old old rebooting"} | RESTORED, WORKERS, ("new-run", OF_W)),
+    "later-step": ({"w": OLD} | RESTORED, CP, None),
+    "free-removal-first": ({"cp": OLD, "w": "old+hostless old old", "windows": "12:00 1m"}, CP, None),
+    "behind-a-parked-pool": (BOTH | PARKED | {"windows": "12:00 1m"}, WORKERS, ("no-window", "MachineDeployment x")),
+    "hold": ({"w": OLD} | HOLD, WORKERS, ("hold", OF_W)),
+    "hold-after-the-current-machine": ({"w": "old old", "w_pool": sets(2, 1)} | HOLD, WORKERS, None),
+    "hold-beside-a-blocked-replica": (UPGRADE | HOLD, CP, ("hold", OF_CP)),
+    "blocked-replica": (UPGRADE | {"scope": "workers"}, WORKERS, ("new-run", "")),
+    "blocked-replica-in-this-run": (UPGRADE | SUSPENDED, WORKERS, None),
+    "successor-of-another-run": (REPLACED_AGAIN, CP, ("new-run", OF_W)),
+    "own-pool-first": (REPLACED_AGAIN | {"cp": OLD}, CP, None),
+    "successor-of-this-run": (REPLACED_AGAIN | {"scope": "all"} | SUSPENDED, CP, None),
+    "no-successor": (REPLACED_AGAIN | {"records": []}, CP, None),
+    "successor-is-rebooting": (REPLACED_AGAIN | {"w": "old+rebooting new new"}, CP, None),
+}
+
+
+@pytest.mark.parametrize(("state", "step", "expected"), **cases(DEAD_ENDS))
+def test_a_run_ends_when_waiting_cannot_help(state, step, expected):
+    found = dead_end(poll(**state), step)
+    assert (found and (found.rule, found.subject)) == expected
+
+
+def test_a_stuck_successor_names_the_run_that_can_replace_it():
+    submit = "python -m workflows submit --cluster homelab --cluster-namespace default --scope all"
+    assert dead_end(poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced again; next: {submit}"
+
+
+@pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
+def test_the_holds_that_end_a_run(rule):
+    assert Turn(poll().pools[0], (), (), Finding(rule, "a reason")).final

@@ -1,0 +1,106 @@
+"""The write that each controller attempts next, and what it takes away."""
+
+import pytest
+
+from guards.core.gate.removals import Loss, Removal, loss_of, removals
+from tests.permits.polls import OLD, cases, machine_of, machine_set, permit, poll, pool_of, record, sets
+
+LOSSES = {
+    "healthy": ("w", "old", {}, Loss.HEALTHY),
+    "rebooting": ("w", "old+rebooting", {}, Loss.HEALTHY),
+    "broken": ("w", "old+broken", {}, Loss.BROKEN),
+    "degraded": ("w", "old+degraded", {}, Loss.DEGRADED),
+    "host-without-a-node": ("w", "old+nodeless", {}, Loss.DEGRADED),
+    "no-host": ("w", "old+hostless", {}, Loss.NOTHING),
+    "no-host-but-stale": ("w", "old+hostless+stale", {}, Loss.HEALTHY),
+    "member-without-a-node": ("cp", "old+hostless", {}, Loss.HEALTHY),
+    "never-ready": ("w", "old+nodeless", {"records": [record("w", "w-1", was_ready=False)]}, Loss.NOTHING),
+    "was-ready": ("w", "old+broken", {"records": [record("w", "w-1")]}, Loss.BROKEN),
+}
+
+
+@pytest.mark.parametrize(("pool", "states", "state", "loss"), **cases(LOSSES))
+def test_what_is_lost_with_a_machine(pool, states, state, loss):
+    look = poll(**{pool: states}, **state)
+    assert loss_of(look, machine_of(look, f"{pool}-1")) is loss
+
+
+def test_only_a_healthy_machine_costs_a_replica_and_only_an_unavailable_one_is_a_repair():
+    all_kinds = [Removal(permit("w-old", 2), (), loss) for loss in Loss]
+    assert [each.loss for each in all_kinds if not each.free] == [Loss.HEALTHY]
+    assert [each.loss for each in all_kinds if each.is_repair] == [Loss.NOTHING, Loss.BROKEN, Loss.DEGRADED]
+
+
+def test_a_removal_is_named_after_its_machines_or_its_machine_set():
+    assert str(Removal(permit("w-old", 2), (machine_of(poll(), "w-1"),), Loss.HEALTHY)) == "w-1"
+    assert str(Removal(permit("w-old", 2), (), Loss.NOTHING)) == "an unfilled replica of MachineSet w-old"
+
+
+def found(name, **state):
+    look = poll(**state)
+    return [(r.permit, " ".join(m.name for m in r.machines), r.loss) for r in removals(look, pool_of(look, name))]
+
+
+CONTROL_PLANE = {
+    "new new new": None,
+    "new old old": ("cp-2", Loss.HEALTHY),
+    "old old old+marked": ("cp-3", Loss.HEALTHY),
+    "old+leaving old+deleting old": ("cp-3", Loss.HEALTHY),
+    "old+leaving new new new": None,
+    "old+broken old old": ("cp-1", Loss.BROKEN),
+    "new new new new": ("cp-1", Loss.SURPLUS),
+    "degraded new new new": ("cp-1", Loss.DEGRADED),
+}
+
+
+@pytest.mark.parametrize(("states", "expected"), CONTROL_PLANE.items())
+def test_the_control_plane_removes_one_outdated_or_surplus_machine(states, expected):
+    assert found("cp", cp=states) == ([(permit(expected[0]), *expected)] if expected else [])
+
+
+WORKERS = {
+    "up-to-date": ("new new new", {}, None),
+    "first": (OLD, {}, (2, "w-1", Loss.HEALTHY)),
+    "last": ("new new old", {}, (0, "w-3", Loss.HEALTHY)),
+    "marked": ("old old+marked old", {}, (2, "w-2", Loss.HEALTHY)),
+    "successor-is-starting": ("old old nodeless", {}, (1, "w-1", Loss.HEALTHY)),
+    "previous-write-is-pending": (OLD, sets(2, 1), (1, "w-2", Loss.HEALTHY)),
+    "deleting": ("old+deleting old old", sets(2, 1), (1, "w-2", Loss.HEALTHY)),
+    "rebooting": ("old old+rebooting old", {}, (2, "w-2", Loss.HEALTHY)),
+    "broken": ("old old+broken old", {}, (2, "w-2", Loss.BROKEN)),
+    "broken-last": ("old+broken new new", {}, (0, "w-1", Loss.BROKEN)),
+    "powered-off-does-not-outrank": ("old old+off old", {}, (2, "w-1", Loss.HEALTHY)),
+    "no-host": ("old old old+hostless", {}, (2, "w-3", Loss.NOTHING)),
+    "tie-takes-the-greater-loss": ("old+hostless old+degraded old", {}, (2, "w-1", Loss.DEGRADED)),
+    "unfilled": ("old old", sets(3, 0), (2, "", Loss.NOTHING)),
+    "unfilled-beside-broken": ("old+broken old", sets(3, 0), (2, "", Loss.NOTHING)),
+    "two-unfilled": ("old", sets(3, 0), (2, "", Loss.NOTHING)),
+    "empty-set": ("new new new", sets(1, 3), (0, "", Loss.NOTHING)),
+    "scaled-from-5-to-3": ("old old old old old", {}, (2, "w-1 w-2 w-3", Loss.HEALTHY)),
+    "only-surplus-is-old": ("old new new new", {}, (0, "w-1", Loss.SURPLUS)),
+    "surplus-and-next": ("old old new new", {}, (0, "w-1 w-2", Loss.HEALTHY)),
+    "broken-surplus": ("old+broken new new new", {}, (0, "w-1", Loss.BROKEN)),
+    "broken-and-healthy-surplus": ("old+broken old new new new", {}, (0, "w-1 w-2", Loss.SURPLUS)),
+    "broken-surplus-and-next": ("old+broken old old old", {}, (2, "w-1 w-2", Loss.HEALTHY)),
+}
+
+
+@pytest.mark.parametrize(("states", "pool", "expected"), **cases(WORKERS))
+def test_a_machine_deployment_shrinks_its_old_set(states, pool, expected):
+    assert found("w", w=states, w_pool=pool) == ([(permit("w-old", expected[0]), *expected[1:])] if expected else [])
+
+
+def test_available_machines_go_from_the_oldest_set_and_unavailable_ones_from_any():
+    old, newer = machine_set("w-old", 3), machine_set("w-older-template", 1)
+    healthy, unfilled = (permit("w-old", 2), "w-1", Loss.HEALTHY), (permit(newer.name, 0), "", Loss.NOTHING)
+    assert found("w", w=OLD, w_pool={"sets": (old, newer)}) == [healthy, unfilled]
+    second = machine_set("w-new", 1, outdated=True)
+    for states in ("old old new", "old old rebooting"):
+        both = {"sets": (machine_set("w-old", 2), second)}
+        assert found("w", w=states, w_pool=both) == [(permit("w-old", 1), "w-1", Loss.HEALTHY)]
+
+
+@pytest.mark.parametrize(("reported", "expected"), [(None, None), (0, 0), (1, 1), (3, 2)])
+def test_a_permit_never_names_more_ready_replicas_than_were_seen(reported, expected):
+    ((entry, *_),) = found("w", w="old+broken old old", w_pool=sets(3, 0, ready=reported))
+    assert entry.ready == expected

@@ -1,0 +1,82 @@
+"""No worker goes if Cluster API would not create its successor."""
+
+import pytest
+
+from guards.core.gate.removals import removals
+from guards.core.gate.successors import no_successor, unfinished_control_plane
+from tests.core.builders import after
+from tests.permits.polls import OLD, cases, machine_set, poll, pool_of, sets
+
+AHEAD = {"w_pool": {"version": "v1.36.0"}}
+UNSUPPORTED = {"cp_pool": None}
+SKEW = "version is v1.36.0, must not be newer than v1.35.1 of the control plane"
+REFUSED = ("version-skew", SKEW)
+
+
+def assert_findings(findings, expected):
+    findings = list(findings)
+    assert [each.rule for each in findings] == [rule for rule, _ in expected]
+    for finding, (_, text) in zip(findings, expected, strict=True):
+        assert text in finding.text
+
+
+NO_SUCCESSOR = {
+    "possible": ({}, []),
+    "skew": (AHEAD, [REFUSED]),
+    "skew-at-the-start": (AHEAD | {"memory": {"started_at": after(0)}}, [REFUSED]),
+    "repair": (AHEAD | {"w": "old+broken old old"}, [REFUSED]),
+    "surplus": (AHEAD | {"w": "old new new new"}, []),
+    "deleting-is-no-surplus": (AHEAD | {"w": "old new new deleting"}, [REFUSED]),
+    "unfilled": ({"w": "old old", "w_pool": AHEAD["w_pool"] | sets(3, 0)}, []),
+    "control-plane-upgrade": ({"cp": "v1.34 new new"}, [("order", "until the control plane has its new version")]),
+    "pending-topology": ({"w_pool": {"pending": "upgrade is pending", "version": "v1.34.0"}}, [("order", "pending")]),
+    "no-new-set": (
+        {"w_pool": {"sets": (machine_set("w-old", 3),)}},
+        [("order", "--overwrite, and then: kubectl -n default describe machinedeployment w")],
+    ),
+    "unsupported": (UNSUPPORTED, []),
+    "hosted": (UNSUPPORTED | AHEAD | {"cp": ""}, []),
+    "unsupported-skew": (UNSUPPORTED | AHEAD | {"memory": {"started_at": after(-60)}}, [REFUSED]),
+    "unsupported-may-follow": (
+        UNSUPPORTED | AHEAD | {"memory": {"started_at": after(-59)}},
+        [("order", f"start its upgrade: {SKEW}"), REFUSED],
+    ),
+    "oldest-member-counts": (
+        UNSUPPORTED | {"cp": "new v1.9 new"},
+        [("order", "different versions"), ("version-skew", "newer than v1.9.0")],
+    ),
+}
+
+
+@pytest.mark.parametrize(("state", "expected"), **cases(NO_SUCCESSOR))
+def test_why_a_replica_would_stay_vacant(state, expected):
+    look = poll(**{"w": OLD} | state)
+    pool = pool_of(look, "w")
+    assert_findings(no_successor(look, pool, removals(look, pool)[0]), expected)
+
+
+def test_the_rule_does_not_apply_to_the_control_plane():
+    look = poll(cp=OLD)
+    pool = pool_of(look, "cp")
+    assert list(no_successor(look, pool, removals(look, pool)[0])) == []
+
+
+def reported(replicas, up_to_date=None):
+    return {"cluster": {"control_plane_replicas": replicas, "control_plane_up_to_date": up_to_date}}
+
+
+UNFINISHED = {
+    "at-rest": (reported(3, 3), []),
+    "two-versions": ({"cp": "v1.34 new new"}, [("order", "different versions")]),
+    "supported": (reported(5, 1) | {"cp_pool": {}}, []),
+    "hosted": (reported(3, 1) | {"cp": ""}, []),
+    "missing": (reported(3) | {"cp": "deleting new new"}, [("order", "2 of 3 machines exist")]),
+    "fewer-than-before": ({"cp": "", "memory": {"control_plane_size": 1}}, [("order", "0 of 1 machines exist")]),
+    "scaled-down": (reported(3) | {"memory": {"control_plane_size": 5}}, []),
+    "rolling-out": (reported(3, 0), [("order", "0 of 3 machines are up to date")]),
+}
+
+
+@pytest.mark.parametrize(("state", "expected"), **cases(UNFINISHED))
+def test_signs_of_a_rollout_in_an_unsupported_control_plane(state, expected):
+    assert_findings(unfinished_control_plane(poll(**UNSUPPORTED | state)), expected)

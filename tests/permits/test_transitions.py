@@ -1,0 +1,82 @@
+"""How the list of permits changes, which events that causes, and when to poll again."""
+
+from datetime import timedelta
+
+import pytest
+
+from guards.core.gate.transitions import granted, narrowed, next_deadline, replacement_events, revoked
+from guards.core.history import ReplacementChanged
+from guards.core.replacements import Records
+from tests.core.builders import NOON, after
+from tests.permits.polls import OLD, cases, permit, poll, record
+
+CP1, CP2, W2 = permit("cp-1"), permit("cp-2"), permit("w-old", 2)
+
+
+def times(permits):
+    return [(each.name, each.granted_at, each.revoked_at) for each in permits]
+
+
+def test_revoking_spares_the_kept_permits_and_keeps_earlier_times():
+    after_it = revoked([CP1, permit("cp-2", revoked=7), W2], NOON, [W2])
+    assert [each.revoked_at for each in after_it] == [NOON, after(-7), None]
+
+
+def test_narrowing_revokes_only_unspent_permits_that_are_not_wanted():
+    look = poll(cp="old+leaving old old", w=OLD, permits=[CP1, CP2, W2])
+    assert [each.revoked_at for each in narrowed(look, [W2])] == [None, NOON, None]
+
+
+NEW_CP2 = ("cp-2", NOON, None)
+GRANTS = {
+    "first": ([], [NEW_CP2]),
+    "already-outstanding": ([CP2], [("cp-2", after(-100), None)]),
+    "again-after-revocation": ([permit("cp-2", revoked=5)], [NEW_CP2]),
+    "unwanted": ([W2], [("w-old", after(-100), NOON), NEW_CP2]),
+    "expired": ([permit("w-old", 2, revoked=40)], [NEW_CP2]),
+    "explains-a-departure": ([CP1], [("cp-1", after(-100), None), NEW_CP2]),
+    "machine-is-gone": ([permit("cp-0")], [NEW_CP2]),
+}
+
+
+@pytest.mark.parametrize(("before", "expected"), **cases(GRANTS))
+def test_granting_keeps_only_the_entries_that_still_matter(before, expected):
+    assert times(granted(poll(cp="old+leaving old old", w=OLD, permits=before), [CP2])) == expected
+
+
+def test_granting_needs_fresh_lists():
+    with pytest.raises(AssertionError, match="fresh lists"):
+        granted(poll(cp=OLD, whole=False), [CP1])
+
+
+def event(is_open, successor=""):
+    return ReplacementChanged(NOON, is_open, "w-0", "workers/w", "permit", successor)
+
+
+VACANT, UNUSED = record("w"), record("w", departed_at=None)
+EVENTS = {
+    "permitted": ([], [UNUSED], [], []),
+    "permit-ends-unused": ([UNUSED], [], [], []),
+    "departed": ([UNUSED], [VACANT], [record("w", "w-1")], [event(True)]),
+    "still-open": ([VACANT], [record("w", "w-1")], [], []),
+    "closed-with-the-latest-successor": ([VACANT], [], [record("w", "w-1")], [event(False, "w-1")]),
+    "closed-by-hand": ([record("w", "w-2")], [], [], [event(False, "w-2")]),
+}
+
+
+@pytest.mark.parametrize(("before", "now", "stored", "expected"), **cases(EVENTS))
+def test_a_departure_and_the_end_of_its_replacement_are_events(before, now, stored, expected):
+    assert list(replacement_events(poll(records=stored), Records(tuple(before)), Records(tuple(now)))) == expected
+
+
+DEADLINES = {
+    "becomes-stable": ({"w": "just-ready new new"}, 3),
+    "grace-period-ends": ({"permits": [CP1, permit("cp-2", revoked=30)]}, 10),
+    "lower-limit": ({"permits": [permit("cp-2", revoked=39.9)]}, 0.25),
+    "window-closes": ({"windows": "11:00 2h", "controlPlaneTimeout": "5m", "workersTimeout": "10m"}, 3600 - 600 - 40),
+}
+
+
+@pytest.mark.parametrize(("state", "seconds"), **cases(DEADLINES))
+def test_the_next_poll_is_due_when_time_alone_changes_the_plan(state, seconds):
+    assert next_deadline(poll(**state)) == timedelta(seconds=seconds)
