@@ -1,0 +1,105 @@
+"""When a machine is stable, down, broken or degraded (docs/replacements.md, "Unavailable machines")."""
+
+from datetime import datetime, timedelta
+from typing import Any
+
+import pytest
+
+from guards.core.gate import health
+from guards.core.model import Machine, Ready
+from tests.core.builders import LONG_AGO, WORKERS, deleting, machine, pool, starting
+from tests.records.builders import ago, failed, hostless, look, ready
+
+STATES = {
+    "stable": health.is_stable,
+    "down": health.is_down,
+    "broken": health.is_broken,
+    "degraded": health.is_degraded,
+}
+
+
+@pytest.mark.parametrize(
+    ("one", "cluster", "states"),
+    [
+        (ready("w-1", 5), {}, "stable"),
+        (ready("w-1", 4), {}, ""),
+        (ready("w-1", 60, available=Ready.FALSE), {}, ""),
+        (ready("w-1", 60, leaving=True), {}, ""),
+        (ready("w-1", 900, update_changed_at=ago(89)), {}, ""),
+        (ready("w-1", 900, update_changed_at=ago(90)), {}, "stable"),
+        (failed("w-1", 29), {}, ""),
+        (failed("w-1", 30), {}, "down"),
+        (failed("w-1", 599), {}, "down"),
+        (failed("w-1", 600), {}, "down broken"),
+        (failed("w-1", 600, node_ready=Ready.UNKNOWN), {}, "down broken"),
+        (failed("w-1", 600, node_ready_since=ago(60)), {}, "down"),
+        (failed("w-1", 600, node_ready_since=None), {}, "down"),
+        (failed("w-1", 600, stale=True), {}, ""),
+        (failed("w-1", 600, updating="running"), {}, ""),
+        (failed("w-1", 600, update_changed_at=ago(89)), {}, ""),
+        (failed("w-1", 600, update_changed_at=ago(90)), {}, "down broken"),
+        (failed("w-1", 900), {"remote_connection": Ready.FALSE}, "down"),
+        (failed("w-1", 900), {"remote_connection_since": ago(599)}, "down"),
+        (failed("w-1", 900), {"remote_connection_since": ago(600)}, "down broken"),
+        (failed("w-1", 29, node_ready=Ready.TRUE), {}, ""),
+        (failed("w-1", 900, node_ready=Ready.TRUE), {}, "down degraded"),
+        (machine("w-1", unmet=("Settled is False",)), {}, "down degraded"),
+        (starting("w-1", ago(599)), {}, "down"),
+        (starting("w-1", ago(600), node_ready_since=ago(600)), {}, "down degraded"),
+    ],
+)
+def test_machine_states(one: Machine, cluster: dict[str, Any], states: str) -> None:
+    assert [name for name, applies in STATES.items() if applies(one, look(cluster=cluster))] == states.split()
+
+
+@pytest.mark.parametrize(
+    ("one", "expected"),
+    [
+        (hostless("w-1"), True),
+        (hostless("cp-1"), False),
+        (starting("w-1"), False),
+        (machine("w-1", has_host=False), False),
+    ],
+)
+def test_only_a_worker_without_a_host_never_had_a_node(one: Machine, expected: bool) -> None:
+    assert health.never_had_a_node(one) is expected
+
+
+@pytest.mark.parametrize(
+    ("one", "min_ready", "since"),
+    [
+        (ready("w-1", 200), None, ago(200)),
+        (ready("w-1", 200), 30, ago(170)),
+        (machine("w-1", ready_since=None), 0, LONG_AGO),
+        (ready("w-1", 200, update_changed_at=ago(150)), 30, ago(60)),
+        (ready("w-1", 200, update_changed_at=ago(300)), 30, ago(110)),
+        (ready("w-1", 200, update_changed_at=ago(300)), 120, ago(80)),
+    ],
+)
+def test_available_after_min_ready_seconds_and_the_settle_time(
+    one: Machine, min_ready: int | None, since: datetime
+) -> None:
+    workers = None if min_ready is None else pool(WORKERS, min_ready=timedelta(seconds=min_ready))
+    assert health.available_since(one, workers) == since
+
+
+def test_a_machine_gets_its_spec_at_its_creation_or_last_update() -> None:
+    assert health.changed_at(deleting("w-1")) == LONG_AGO
+    assert health.changed_at(machine("w-1", update_changed_at=ago(5))) == ago(5)
+
+
+@pytest.mark.parametrize(
+    ("machines", "seconds"),
+    [
+        ([ready("w-1", 5)], None),
+        ([ready("w-1", 4.5)], 0.5),
+        ([failed("w-1", 10)], 20),
+        ([failed("w-1", 10), ready("w-2", 1)], 4),
+        ([failed("w-1", 30)], 570),
+        ([failed("w-1", 600)], None),
+        ([starting("w-1", ago(100))], 600),
+        ([ready("w-1", 20, update_changed_at=ago(40))], 70),
+    ],
+)
+def test_time_until_a_state_changes_without_an_event(machines: list[Machine], seconds: float | None) -> None:
+    assert health.next_change(look(*machines)) == (timedelta.max if seconds is None else timedelta(seconds=seconds))
