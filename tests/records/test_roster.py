@@ -1,0 +1,179 @@
+"""The roster of each pool, and the records that are inferred without one (docs/replacements.md)."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from guards.core.gate.roster import Group, departures, entry_of, groups, inferred, is_back, name_in
+from guards.core.look import Look
+from guards.core.model import Machine
+from guards.core.replacements import Cause, Replacement
+from tests.core.builders import HEALTHY_CP, HEALTHY_WORKERS, LONG_AGO, NOON, WORKERS, deleting, machine, old, pool
+from tests.records.builders import (
+    CP_2,
+    CP_3,
+    CP_KEY,
+    CP_POOL,
+    W_2,
+    W_3,
+    WORKER_POOL,
+    WORKERS_KEY,
+    ago,
+    failed,
+    hostless,
+    look,
+    opened,
+    permit,
+    ready,
+    vacant,
+)
+
+OLD_2, OLD_3 = old("w-2", created_at=ago(1000)), old("w-3", created_at=ago(500))
+UNCONFIRMED = {"memory": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
+
+
+@pytest.mark.parametrize(
+    ("one", "entry"),
+    [
+        (machine("w-1"), "w-1"),
+        (deleting("w-1", updating="running"), "w-1@departing"),
+        (machine("cp-1", leaving=True), "cp-1@departing"),
+        (machine("w-1", updating="running", update_changed_at=NOON), "w-1@updating"),
+        (machine("w-1", update_changed_at=NOON), "w-1@20260101T120000"),
+    ],
+)
+def test_roster_entries(one: Machine, entry: str) -> None:
+    assert (entry_of(one), name_in(entry)) == (entry, one.name)
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "names"),
+    [
+        ("a b", "a b c", []),
+        ("a b c", "b", ["a", "c"]),
+        ("a", "a@departing", ["a"]),
+        ("", "a@departing", ["a"]),
+        ("a@departing b@departing", "a@departing", []),
+        ("a@updating", "a@20260101T120000", ["a"]),
+    ],
+)
+def test_each_departure_is_reported_once(before: str, now: str, names: list[str]) -> None:
+    assert departures(frozenset(before.split()), frozenset(now.split())) == names
+
+
+def test_a_group_lists_the_machines_that_may_hold_data() -> None:
+    group = Group(WORKERS_KEY, machines=(hostless("w-0"), deleting("w-1"), W_2))
+    assert (group.roster, group.staying) == ({"w-1@departing", "w-2"}, [hostless("w-0"), W_2])
+
+
+def test_groups_include_deleted_pools_on_record_unless_they_are_exempt() -> None:
+    workers = replace(WORKER_POOL, deleting=True)
+    stored = {"roster": {"workers/b": "x", "workers/exempt": "y"}, "records": [vacant(pool="workers/a")]}
+    assert list(groups(look(pools=(CP_POOL, workers), exempt="workers/exempt", **stored))) == [
+        Group(CP_KEY, CP_POOL, HEALTHY_CP, 3),
+        Group(WORKERS_KEY, workers, HEALTHY_WORKERS, 0),
+        Group("workers/a"),
+        Group("workers/b"),
+    ]
+
+
+@pytest.mark.parametrize(("reported", "replicas"), [(5, 5), (None, 4)])
+def test_the_size_of_an_unsupported_control_plane(reported: int | None, replicas: int) -> None:
+    poll = look(pools=(), cluster={"control_plane_replicas": reported}, memory={"control_plane_size": 4})
+    assert list(groups(poll)) == [Group(CP_KEY, None, HEALTHY_CP, replicas)]
+
+
+@pytest.mark.parametrize(
+    ("successor", "expected"),
+    [
+        (ready("w-1", 5), True),
+        (ready("w-1", 4), False),
+        (ready("cp-1", 0, foreign="unsupported"), True),
+        (failed("cp-1", 60, foreign="unsupported"), False),
+        (ready("cp-1", 60, foreign="unsupported", updating="running"), False),
+    ],
+)
+def test_when_a_successor_is_back(successor: Machine, expected: bool) -> None:
+    assert is_back(successor, look()) is expected
+
+
+def inferred_in(poll: Look, key: str = WORKERS_KEY) -> list[Replacement]:
+    return list(inferred(poll, next(group for group in groups(poll) if group.key == key)))
+
+
+def record(name: str, **changes: Any) -> Replacement:
+    return opened(name, cause=Cause.INFERRED, opened_at=NOON, departed_at=NOON, **changes)
+
+
+def successor(name: str = "w-1", **changes: Any) -> Replacement:
+    return record(name, **{"successor": name, "was_ready": True, **changes})
+
+
+def vacancies(count: int) -> list[Replacement]:
+    return [record(f"homelab-workers-replica-{number}") for number in (1, 2)[:count]]
+
+
+def created(name: str, seconds: float) -> Machine:
+    return machine(name, created_at=ago(seconds))
+
+
+@pytest.mark.parametrize(
+    ("machines", "facts", "expected"),
+    [
+        pytest.param([created("w-1", 10), W_2], {}, [], id="scale-up"),
+        pytest.param([OLD_2, OLD_3, old("w-1")], {}, [], id="not started"),
+        pytest.param([deleting("w-1"), OLD_2], {}, [record("w-1", departed="w-1"), *vacancies(1)], id="departing"),
+        pytest.param([hostless("w-1", deleting_since=NOON), OLD_2], {}, vacancies(2), id="departing without a host"),
+        pytest.param([hostless("w-1"), OLD_2, OLD_3], {}, vacancies(1), id="successor without a host"),
+        pytest.param([created("w-1", 969), OLD_2, OLD_3], {}, [successor()], id="successor"),
+        pytest.param([created("w-1", 970), OLD_2, OLD_3], {}, [], id="created with the pool"),
+        pytest.param([created("w-1", 10), created("w-3", 20), OLD_2], {}, [successor()], id="only the newest"),
+        pytest.param(
+            [created("w-1", 10), failed("w-3", 5, created_at=ago(20)), OLD_2],
+            {},
+            [successor("w-3"), successor()],
+            id="and unavailable ones",
+        ),
+        pytest.param([machine("w-1", updating="running"), W_2, W_3], {}, [successor(in_place=True)], id="in place"),
+        pytest.param(
+            [machine("w-1", update_changed_at=ago(30)), W_2, W_3],
+            {"permits": [permit("w-1")]},
+            [successor(in_place=True)],
+            id="in place after a permit",
+        ),
+        pytest.param(
+            [machine("w-1", update_changed_at=ago(30)), W_2, W_3], {}, [successor(in_place=True)], id="settling"
+        ),
+        pytest.param([created("w-1", 10), W_2], UNCONFIRMED, [successor(), *vacancies(1)], id="left by an old release"),
+        pytest.param(
+            [created("w-1", 60), W_2, W_3],
+            {"permits": [permit("w-0")]},
+            [successor(was_ready=False)],
+            id="after a permit",
+        ),
+        pytest.param(
+            [created("w-1", 61), W_2], {"permits": [permit("w-0"), permit("w-9", 90)]}, [], id="before a permit"
+        ),
+        pytest.param([created("w-1", 10), created("cp-1", 60)], {"permits": [permit("w-0")]}, [], id="restored"),
+    ],
+)
+def test_inferred_records(machines: list[Machine], facts: dict[str, Any], expected: list[Replacement]) -> None:
+    assert inferred_in(look(*machines, **facts)) == expected
+
+
+@pytest.mark.parametrize("pools", [(CP_POOL, WORKER_POOL), (WORKER_POOL,)], ids=["supported", "unsupported"])
+def test_outdated_workers_reveal_a_rollout_of_the_control_plane(pools: Any) -> None:
+    poll = look(created("cp-1", 10), CP_2, CP_3, OLD_2, pools=pools)
+    assert inferred_in(poll, CP_KEY) == [successor("cp-1")]
+
+
+@pytest.mark.parametrize(("order", "expected"), [("other", []), ("homelab-workers", [successor()])])
+def test_only_later_pools_reveal_a_rollout(order: str, expected: list[Replacement]) -> None:
+    pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))
+    poll = look(created("w-1", 10), old("x-1", pool="other", created_at=LONG_AGO), pools=pools, worker_order=order)
+    assert inferred_in(poll) == expected
+
+
+def test_a_vacant_control_plane_replica_is_named_after_its_scope() -> None:
+    assert [each.name for each in inferred_in(look(old("cp-2"), CP_3), CP_KEY)] == ["control-plane-replica-1"]
