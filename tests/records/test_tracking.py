@@ -1,0 +1,293 @@
+"""How a poll opens records and follows each one to its successor (docs/replacements.md)."""
+
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from guards.core.gate.tracking import never_ready, tracked, with_watched_successors
+from guards.core.look import Look
+from guards.core.memory import Streak
+from guards.core.model import Machine, MachineSet, Ready
+from guards.core.permits import MACHINE_SET, Permit
+from guards.core.replacements import Cause, Records, Replacement
+from tests.core.builders import CP, LONG_AGO, NOON, WORKERS, deleting, machine, old, pool, stale, starting
+from tests.records.builders import (
+    CP_2,
+    CP_3,
+    CP_KEY,
+    CP_POOL,
+    W_2,
+    W_3,
+    WORKER_POOL,
+    WORKERS_KEY,
+    ago,
+    failed,
+    hostless,
+    look,
+    opened,
+    permit,
+    ready,
+    succeeded,
+    vacant,
+)
+
+BEFORE = {CP_KEY: "cp-1 cp-2 cp-3", WORKERS_KEY: "w-1 w-2 w-3"}
+TWO_LEFT = {WORKERS_KEY: "w-2 w-3"}
+DRAINING = vacant(gone_at=None)
+NEW = vacant(successor="w-1")
+
+
+def only(poll: Look) -> Replacement:
+    (record,) = tracked(poll).replacements
+    return record
+
+
+def unpermitted(name: str, **changes: Any) -> Replacement:
+    return opened(name, **{"cause": Cause.UNPERMITTED, "opened_at": NOON, "departed_at": NOON, **changes})
+
+
+def test_watch_mode_keeps_no_records() -> None:
+    assert tracked(look(W_2, W_3, records=[vacant()], enforce=False)) == Records()
+
+
+def test_the_roster_lists_live_pools_and_an_unsupported_control_plane_but_no_deleted_pool() -> None:
+    poll = look(pools=(WORKER_POOL, pool(WORKERS, name="idle", replicas=0)), roster={"workers/deleted": ""})
+    roster = {key: frozenset(text.split()) for key, text in {**BEFORE, "workers/idle": ""}.items()}
+    assert tracked(poll) == Records((), roster, "uid-homelab")
+
+
+@pytest.mark.parametrize(
+    ("machines", "stored", "expected"),
+    [
+        ([deleting("w-1", ago(20)), W_2, W_3], {}, unpermitted("w-1", departed="w-1", departed_at=ago(20))),
+        ([W_2, W_3], {}, unpermitted("w-1", cause=Cause.INFERRED, departed="w-1", gone_at=NOON)),
+        (
+            [old("cp-1", leaving=True), CP_2, CP_3],
+            {"permits": [permit("cp-1")]},
+            unpermitted("cp-1", cause=Cause.PERMIT, departed="cp-1"),
+        ),
+        ([W_2, W_3], {"records": [opened("w-1")]}, vacant("w-1", departed_at=NOON, gone_at=NOON)),
+        (
+            [old("cp-1", leaving=True), CP_2, CP_3],
+            {"records": [vacant("cp-1", gone_at=None)]},
+            unpermitted("cp-1", departed="cp-1"),
+        ),
+        (
+            [machine("w-1", updating="running"), W_2, W_3],
+            {},
+            unpermitted("w-1", successor="w-1", in_place=True, was_ready=True, gone_at=NOON),
+        ),
+        (
+            [failed("w-1", 5, updating="running", never_available=True), W_2, W_3],
+            {"records": [opened("w-1")]},
+            succeeded("w-1", "w-1", departed="", departed_at=NOON, gone_at=NOON, in_place=True),
+        ),
+        (
+            [deleting("w-1", ago(20)), W_2, W_3],
+            {"records": [succeeded("w-0", "w-1", available_at=ago(50))]},
+            opened("w-0", departed="w-1", departed_at=ago(20)),
+        ),
+    ],
+    ids=["deleted", "gone", "permitted", "stored permit", "again", "in place", "in place and down", "successor"],
+)
+def test_a_departure_opens_or_continues_a_record(
+    machines: list[Machine], stored: dict[str, Any], expected: Replacement
+) -> None:
+    assert only(look(*machines, roster=BEFORE, **stored)) == expected
+
+
+def test_a_machine_that_has_lost_its_update_condition_is_its_own_successor() -> None:
+    record = only(look(roster={WORKERS_KEY: "w-1@updating w-2 w-3"}))
+    assert (record.successor, record.in_place, record.was_ready) == ("w-1", False, True)
+
+
+@pytest.mark.parametrize(
+    ("stored", "expected"),
+    [
+        ({"permits": [permit("cp-1")]}, [opened("cp-1", opened_at=NOON)]),
+        ({"permits": [permit("cp-1")], "records": [opened("cp-1")]}, [opened("cp-1")]),
+        ({"records": [opened("cp-1")]}, []),
+        (
+            {"permits": [permit("cp-1")], "records": [succeeded("cp-0", "cp-1")]},
+            [succeeded("cp-0", "cp-1", available_at=LONG_AGO)],
+        ),
+    ],
+    ids=["granted", "stored", "ended unused", "for a successor"],
+)
+def test_an_unused_permit_has_one_record(stored: dict[str, Any], expected: list[Replacement]) -> None:
+    assert list(tracked(look(**stored)).replacements) == expected
+
+
+@pytest.mark.parametrize(("has_host", "names"), [(True, ["w-1"]), (False, [])])
+def test_a_permit_for_a_worker_without_a_host_opens_no_record(has_host: bool, names: list[str]) -> None:
+    workers = pool(WORKERS, sets=(MachineSet("old", "old", 1, 1, outdated=True),))
+    first = starting("w-1", machine_set="old", has_host=has_host)
+    poll = look(first, W_2, W_3, pools=(CP_POOL, workers), permits=[Permit(MACHINE_SET, "old", "old", 1, 0)])
+    assert [each.name for each in tracked(poll).replacements] == names
+
+
+def test_a_scale_up_opens_no_record() -> None:
+    assert tracked(look(roster=TWO_LEFT)).replacements == ()
+
+
+@pytest.mark.parametrize(("stored", "name"), [([], "homelab-workers-replica-1"), ([vacant()], "w-0")])
+def test_without_a_roster_records_are_inferred_unless_some_are_stored(stored: list[Replacement], name: str) -> None:
+    record = only(look(old("w-2"), old("w-3"), roster={WORKERS_KEY: None}, records=stored))
+    assert (record.name, record.successor) == (name, "")
+
+
+@pytest.mark.parametrize(("uid", "was_ready"), [("uid-homelab", False), ("", False), ("before-the-restore", True)])
+def test_a_restore_keeps_the_records_but_not_the_proof_that_a_successor_is_new(uid: str, was_ready: bool) -> None:
+    poll = look(starting("w-1"), W_2, W_3, records=[NEW], stored_uid=uid)
+    assert only(poll) == replace(NEW, was_ready=was_ready)
+
+
+@pytest.mark.parametrize(
+    ("uid", "entry", "names"),
+    [("uid-homelab", "w-9", ["w-9"]), ("other", "w-9", []), ("other", "w-1@updating", ["w-1"])],
+    ids=["same Cluster", "recreated", "restored"],
+)
+def test_a_recreated_cluster_starts_without_records(uid: str, entry: str, names: list[str]) -> None:
+    poll = look(roster={CP_KEY: "", WORKERS_KEY: entry}, stored_uid=uid)
+    assert [each.name for each in tracked(poll).replacements] == names
+
+
+@pytest.mark.parametrize(
+    ("stored", "new", "successor"),
+    [
+        (vacant(), [starting("w-4", LONG_AGO)], "w-4"),
+        (vacant(scale_down=True), [starting("w-4")], "w-4"),
+        (vacant(), [starting("w-4", ago(10)), starting("w-5", ago(20))], "w-4"),
+        (vacant(), [starting("w-4"), starting("w-5")], "w-5"),
+        (vacant(successor="w-4"), [hostless("w-4", 8000), hostless("w-5", 10)], "w-4"),
+        (vacant(successor="w-4"), [hostless("w-4", 8001), hostless("w-5", 10)], "w-5"),
+        (vacant(successor="w-4", departed_at=ago(99.5)), [hostless("w-4", 100), hostless("w-5", 10)], "w-4"),
+        (vacant(successor="w-4"), [], ""),
+        (DRAINING, [deleting("w-0"), starting("w-4", ago(10))], "w-4"),
+        (DRAINING, [deleting("w-0"), starting("w-4", ago(8001))], ""),
+        (DRAINING, [deleting("w-0"), hostless("w-4", 8001)], "w-4"),
+    ],
+)
+def test_choice_of_the_successor(stored: Replacement, new: list[Machine], successor: str) -> None:
+    record = only(look(*new, W_2, W_3, records=[stored], roster={WORKERS_KEY: "w-0@departing w-2 w-3"}))
+    assert (record.successor, record.scale_down and bool(successor)) == (successor, False)
+
+
+@pytest.mark.parametrize(("leaving", "successor"), [([deleting("w-0")], ""), ([], "w-4")])
+def test_in_a_short_pool_a_new_machine_is_a_successor_only_once_the_old_one_is_gone(
+    leaving: list[Machine], successor: str
+) -> None:
+    poll = look(*leaving, starting("w-4"), W_2, records=[DRAINING], roster={WORKERS_KEY: "w-0@departing w-2"})
+    assert only(poll).successor == successor
+
+
+@pytest.mark.parametrize(
+    ("replicas", "scale_downs"), [(5, []), (4, ["w-9"]), (3, ["w-6", "w-9"]), (2, ["w-6", "w-7", "w-9"])]
+)
+def test_the_latest_departure_gets_the_new_machine_and_the_earliest_are_scale_downs(
+    replicas: int, scale_downs: list[str]
+) -> None:
+    stored = [vacant(name, departed_at=ago(at)) for name, at in {"w-6": 30, "w-7": 30, "w-8": 20, "w-9": 40}.items()]
+    pools = (CP_POOL, pool(WORKERS, replicas=replicas))
+    found = tracked(look(starting("w-4"), W_2, pools=pools, records=stored, roster={WORKERS_KEY: "w-2"})).replacements
+    assert {each.name: each.successor for each in found if each.successor} == {"w-8": "w-4"}
+    assert sorted(each.name for each in found if each.scale_down) == scale_downs
+
+
+@pytest.mark.parametrize(
+    ("stored", "leaving", "since"),
+    [(DRAINING, [deleting("w-0")], None), (DRAINING, [], NOON), (vacant(), [], ago(7000))],
+)
+def test_a_scale_down_counts_from_when_the_machine_is_gone(
+    stored: Replacement, leaving: list[Machine], since: Any
+) -> None:
+    poll = look(*leaving, W_2, W_3, pools=(CP_POOL, pool(WORKERS, replicas=2)), records=[stored])
+    assert only(poll) == replace(stored, scale_down=True, gone_at=since, available_at=since)
+
+
+@pytest.mark.parametrize(
+    ("successor", "stored", "facts", "since"),
+    [
+        (ready("w-1", 100), {}, {}, ago(100)),
+        (ready("w-1", 100), {"available_at": ago(500)}, {}, ago(100)),
+        (ready("w-1", 100), {}, {"pools": (CP_POOL, pool(WORKERS, min_ready=timedelta(seconds=30)))}, ago(70)),
+        (ready("w-1", 100), {}, {"required_conditions": "workers:Settled"}, NOON),
+        (ready("w-1", 100), {}, {"required_conditions": "control-plane:Settled"}, ago(100)),
+        (ready("w-1", 100), {"available_at": ago(40)}, {"required_conditions": "Settled"}, ago(40)),
+        (failed("w-1", 1), {"available_at": ago(40)}, {}, None),
+        (ready("w-1", 100), {"gone_at": None}, {}, NOON),
+        (ready("w-1", 100), {"gone_at": None, "departed": ""}, {}, ago(100)),
+        (ready("w-1", 100), {"gone_at": None, "departed": "w-2"}, {}, None),
+    ],
+)
+def test_when_the_soak_time_starts(
+    successor: Machine, stored: dict[str, Any], facts: dict[str, Any], since: Any
+) -> None:
+    poll = look(successor, W_2, W_3, records=[succeeded("w-0", "w-1", **stored)], **facts)
+    assert only(poll).available_at == since
+
+
+def watching(polls: int, *names: str) -> dict[str, Any]:
+    return {"memory": {"never_ready": frozenset(names), "steady": Streak(NOON, polls) if polls else None}}
+
+
+UNPROVEN = failed("w-1", 50, created_at=ago(200))
+PROVEN = replace(UNPROVEN, never_available=True)
+
+
+@pytest.mark.parametrize(
+    ("successor", "changed_at", "facts", "is_new"),
+    [
+        (starting("w-1"), None, {}, True),
+        (machine("w-1"), None, watching(2, "w-1"), False),
+        (replace(PROVEN, node_ready=Ready.TRUE), None, {}, False),
+        (UNPROVEN, None, {}, False),
+        (UNPROVEN, ago(50), {}, True),
+        (UNPROVEN, ago(60), {}, False),
+        (replace(UNPROVEN, node_ready_since=None), None, {}, False),
+        (UNPROVEN, ago(60), watching(2, "w-1"), True),
+        (UNPROVEN, ago(60), watching(1, "w-1"), False),
+        (UNPROVEN, ago(60), watching(0, "w-1"), False),
+        (UNPROVEN, ago(60), watching(2, "w-2"), False),
+        (PROVEN, None, {}, True),
+        (PROVEN, None, {"pools": (CP_POOL, pool(WORKERS, gated=True))}, False),
+        (PROVEN, None, {"cluster": {"remote_connection_since": ago(200)}}, True),
+        (PROVEN, None, {"cluster": {"remote_connection_since": ago(199)}}, False),
+    ],
+)
+def test_a_successor_counts_as_never_ready_only_with_proof(
+    successor: Machine, changed_at: Any, facts: dict[str, Any], is_new: bool
+) -> None:
+    poll = look(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
+    assert never_ready(poll) == ({"w-1"} if is_new else set())
+    assert only(poll).was_ready is not is_new
+    assert only(poll).node_changed_at == (successor.node_ready_since if is_new else None)
+
+
+def test_an_unsupported_control_plane_gives_no_proof() -> None:
+    successor = failed("cp-1", 50, never_available=True)
+    facts = {"records": [vacant("cp-0", successor="cp-1")]}
+    assert never_ready(look(successor, CP_2, CP_3, pools=(WORKER_POOL,), **facts)) == set()
+    assert never_ready(look(successor, CP_2, CP_3, pools=(pool(CP), WORKER_POOL), **facts)) == {"cp-1"}
+
+
+@pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
+def test_other_records_name_no_never_ready_successor(stored: Replacement) -> None:
+    assert never_ready(look(PROVEN, W_2, records=[stored])) == set()
+
+
+def test_an_unreachable_node_leaves_the_record_unchanged() -> None:
+    stored = replace(NEW, node_changed_at=ago(60))
+    assert only(look(stale("w-1", node_ready_since=ago(5)), W_2, W_3, records=[stored])) == stored
+
+
+@pytest.mark.parametrize(
+    ("successor", "before", "now"), [(PROVEN, [], {"w-1"}), (stale("w-1"), [], set()), (stale("w-1"), ["w-1"], {"w-1"})]
+)
+def test_watching_a_successor_cannot_start_while_it_is_unreachable(
+    successor: Machine, before: list[str], now: set[str]
+) -> None:
+    poll = look(successor, W_2, W_3, records=[NEW], **watching(2, *before))
+    assert with_watched_successors(poll).memory.never_ready == now
