@@ -1,0 +1,133 @@
+"""When a health check passes (docs/checks.md), and when a repair may skip one (docs/replacements.md)."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Any
+
+import pytest
+
+from guards.core.gate.checks import (
+    ROUTINE,
+    check_wait,
+    checks_of,
+    is_failing,
+    longest_stable_for,
+    note_passes,
+    why_not_skipped,
+)
+from guards.core.model import Machine, Ready
+from guards.core.readings import Reading
+from guards.core.verdict import Wait
+from tests.core.builders import after
+from tests.records.builders import (
+    AHEAD,
+    CEPH,
+    CP_KEY,
+    CP_POOL,
+    FAILING,
+    W_2,
+    W_3,
+    WORKER_POOL,
+    WORKERS_KEY,
+    ago,
+    check,
+    failed,
+    hostless,
+    look,
+    passing,
+    ready,
+)
+
+SKIPPABLE = check(skip_for_repair=True)
+NOT_SEEN = "this run did not see the check pass until w-1 failed"
+
+
+@pytest.mark.parametrize(
+    ("pools", "names"),
+    [([CP_KEY], "all etcd typo"), ([WORKERS_KEY], "all disks typo"), ([CP_KEY, WORKERS_KEY], "all etcd disks typo")],
+)
+def test_a_pool_has_its_own_checks_the_common_ones_and_those_of_unknown_pools(pools: list[str], names: str) -> None:
+    keys = {"all": "", "etcd": CP_KEY, "disks": WORKERS_KEY, "typo": "workers/misspelled"}
+    poll = look(checks={check(name, pool=key): None for name, key in keys.items()})
+    assert [each.name for each in checks_of(poll, pools)] == names.split()
+
+
+def test_the_longest_stable_for_of_a_pool() -> None:
+    poll = look(checks={check("a", 30, pool=CP_KEY): None, check("b", 90, pool=CP_KEY): None})
+    assert longest_stable_for(poll, CP_POOL) == timedelta(seconds=90)
+    assert longest_stable_for(poll, WORKER_POOL) == timedelta(0)
+
+
+def stabilizing(left: float) -> Wait:
+    return Wait("check", "check ceph passes, and must do so for 1m", "1", after(left), key=ROUTINE)
+
+
+@pytest.mark.parametrize(
+    ("reading", "disturbed", "wait", "fails"),
+    [
+        (None, None, Wait("check", "check ceph has not been evaluated yet", key=ROUTINE), False),
+        (FAILING, None, Wait("check", "check ceph does not pass", "0", key="ceph w-1"), True),
+        (passing(900, started=31), None, Wait("check", "check ceph has no current result", key="ceph w-1"), True),
+        (passing(900, started=30), None, None, False),
+        (passing(60), None, None, False),
+        (passing(59), None, stabilizing(1), False),
+        (passing(60, started=1), None, stabilizing(0), False),
+        (passing(900), ago(60), None, False),
+        (passing(900), ago(59), stabilizing(1), False),
+        (passing(20), ago(900), stabilizing(40), False),
+    ],
+)
+def test_a_check_must_pass_for_stable_for(
+    reading: Reading | None, disturbed: datetime | None, wait: Wait | None, fails: bool
+) -> None:
+    found = check_wait(look(checks={CEPH: reading}), CEPH, disturbed, "w-1")
+    assert (found, bool(found and is_failing(found))) == (wait, fails)
+
+
+def test_only_a_check_can_fail() -> None:
+    assert not is_failing(Wait("soak", "", key="w-1"))
+
+
+@pytest.mark.parametrize(
+    ("passed", "node", "reasons"),
+    [
+        ((2000, 915), {}, []),
+        ((2000, 916), {}, [NOT_SEEN]),
+        ((2000, 990), {"node_ready": Ready.UNKNOWN}, []),
+        ((2000, 991), {"node_ready": Ready.UNKNOWN}, [NOT_SEEN]),
+        ((900, 800), {}, []),
+        ((899, 800), {}, [NOT_SEEN]),
+        ((2000, 800), {"node_ready_since": None}, [NOT_SEEN]),
+        ((), {}, [NOT_SEEN]),
+    ],
+)
+def test_a_skipped_check_must_have_passed_until_the_machine_failed(
+    passed: tuple[int, ...], node: dict[str, Any], reasons: list[str]
+) -> None:
+    broken = failed("w-1", 900, **node)
+    poll = look(broken, W_2, W_3, memory={"passed": {"ceph": tuple(map(ago, passed))} if passed else {}})
+    assert list(why_not_skipped(poll, SKIPPABLE, broken)) == reasons
+
+
+@pytest.mark.parametrize(
+    ("skips", "others", "reasons"),
+    [
+        (False, [W_2, W_3], ["the check does not set skipForRepair"]),
+        (True, [W_2, ready("w-3", 4)], ["w-3 is not available"]),
+        (True, [W_2, hostless("w-3")], ["MachineDeployment homelab-workers lacks a machine"]),
+        (True, [W_2, W_3, hostless("w-4")], []),
+    ],
+)
+def test_a_repair_skips_a_check_only_by_opt_in_and_with_all_other_machines_available(
+    skips: bool, others: list[Machine], reasons: list[str]
+) -> None:
+    broken = failed("w-1", 900)
+    poll = look(broken, *others, memory={"passed": {"ceph": (ago(2000), ago(900))}})
+    assert list(why_not_skipped(poll, check(skip_for_repair=skips), broken)) == reasons
+
+
+def test_passes_of_skippable_checks_are_remembered_by_the_server_clock() -> None:
+    passed, earlier = replace(FAILING, passed=(ago(50) - AHEAD, ago(20) - AHEAD)), (ago(900), ago(800))
+    checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
+    poll = look(checks=checks, memory={"passed": {"ceph": earlier, "restarted": earlier}})
+    assert note_passes(poll) == replace(poll.memory, passed={"ceph": (ago(50), ago(20)), "restarted": earlier})
