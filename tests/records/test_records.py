@@ -1,0 +1,153 @@
+"""Which replacements are open, what they wait for, and whom they hold (docs/replacements.md)."""
+
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from guards.core.gate.records import (
+    closing_waits_of,
+    has_overrun,
+    is_guarded,
+    open_replacements,
+    other_replacements,
+    records,
+    soak_of,
+)
+from guards.core.gate.tracking import tracked
+from guards.core.model import Machine
+from guards.core.replacements import Replacement
+from guards.core.verdict import Wait
+from tests.core.builders import WORKERS, after, deleting, machine, pool, starting
+from tests.records.builders import (
+    BEHIND,
+    CEPH,
+    CP_2,
+    CP_3,
+    CP_KEY,
+    CP_POOL,
+    FAILING,
+    UPGRADING,
+    W_2,
+    W_3,
+    WORKERS_KEY,
+    ago,
+    check,
+    failed,
+    look,
+    opened,
+    passing,
+    permit,
+    ready,
+    soaking,
+    succeeded,
+    vacant,
+)
+
+VERSION = "the control plane's new version, before which Cluster API creates no worker"
+SOAK = "the soak time until 2026-01-01 12:08:20 UTC"
+
+
+@pytest.mark.parametrize(
+    ("machines", "stored", "facts", "waiting_for"),
+    [
+        ([], opened("cp-1"), {"permits": [permit("cp-1")]}, ["the controller to start removing cp-1"]),
+        ([deleting("w-0"), W_2], vacant(), {}, ["the deletion of w-0"]),
+        ([W_2], vacant(), {}, ["a new Machine"]),
+        ([*BEHIND, W_2], vacant(), {"pools": UPGRADING}, [VERSION]),
+        ([*BEHIND, starting("w-1")], succeeded("w-0", "w-1"), {"pools": UPGRADING}, ["w-1 to become available"]),
+        (BEHIND, vacant(), {"pools": UPGRADING, "soak": {"": "24h"}}, []),
+        (BEHIND, vacant(pool="workers/deleted"), {"pools": UPGRADING}, []),
+        ([], vacant(), {"checks": {CEPH: FAILING}}, ["check ceph (failing)"]),
+        ([], succeeded("w-0", "w-1"), {}, []),
+    ],
+)
+def test_what_a_record_waits_for(
+    machines: list[Machine], stored: Replacement, facts: dict[str, Any], waiting_for: list[str]
+) -> None:
+    assert [each.waiting_for for each in open_replacements(look(*machines, records=[stored], **facts))] == waiting_for
+
+
+@pytest.mark.parametrize(
+    ("available", "facts", "waiting_for"),
+    [
+        (100, {}, [SOAK]),
+        (600, {}, []),
+        (100, {"soak": {"": "10m", WORKERS_KEY: "0s"}}, []),
+        (100, {"soak": {WORKERS_KEY: "10m"}, "checks": {CEPH: FAILING}}, [f"{SOAK}, check ceph (failing)"]),
+        (59, {"soak": {}, "checks": {CEPH: passing(900)}}, ["check ceph"]),
+        (60, {"soak": {}, "checks": {CEPH: passing(900), check("etcd", pool=CP_KEY): FAILING}}, []),
+    ],
+)
+def test_a_record_closes_after_the_soak_time_and_the_checks(
+    available: int, facts: dict[str, Any], waiting_for: list[str]
+) -> None:
+    assert [each.waiting_for for each in open_replacements(soaking(available, **facts))] == waiting_for
+
+
+def test_open_records_are_stored_oldest_first_with_the_roster() -> None:
+    stored = [vacant("w-7"), vacant("w-8"), vacant("w-9", opened_at=ago(9999))]
+    poll = look(records=stored, checks={CEPH: FAILING})
+    assert [each.name for each in records(poll).replacements] == ["w-9", "w-7", "w-8"]
+    assert replace(records(poll), replacements=()) == replace(tracked(poll), replacements=())
+
+
+def test_the_waits_before_a_record_closes() -> None:
+    poll, record = soaking(checks={CEPH: FAILING}), succeeded("w-0", "w-1", available_at=ago(100))
+    seen = "w-1 became available at 11:58:20 UTC"
+    assert list(closing_waits_of(poll, record)) == [
+        Wait("soak", "MachineDeployment homelab-workers soaks for 10m", seen, after(500)),
+        Wait("check", "check ceph does not pass", "0", key="ceph w-0"),
+    ]
+    assert [each.reason for each in soak_of(poll, replace(record, pool="workers/x"))] == ["workers/x soaks for 10m"]
+    unavailable = replace(record, available_at=None)
+    assert [*closing_waits_of(poll, unavailable), *soak_of(poll, unavailable)] == []
+
+
+@pytest.mark.parametrize(
+    ("facts", "limit"),
+    [
+        ({}, 3600),
+        ({"soak": {WORKERS_KEY: "10m"}, "checks": {CEPH: None}}, 4200),
+        ({"soak": {WORKERS_KEY: "10s"}, "checks": {CEPH: None}}, 3660),
+        ({"pools": (CP_POOL, pool(WORKERS, min_ready=timedelta(seconds=30)))}, 3630),
+    ],
+)
+def test_a_record_overruns_after_the_progress_timeout_and_its_waits(facts: dict[str, Any], limit: int) -> None:
+    polls = (look(W_2, machine("w-1", created_at=ago(age)), **facts) for age in (limit, limit + 1))
+    assert [has_overrun(poll, succeeded("w-0", "w-1")) for poll in polls] == [False, True]
+
+
+@pytest.mark.parametrize("changes", [{"successor": ""}, {"was_ready": False}, {"pool": "workers/deleted"}])
+def test_only_a_successor_that_has_been_ready_in_a_live_pool_overruns(changes: dict[str, Any]) -> None:
+    assert not has_overrun(look(), replace(succeeded("w-0", "w-1"), **changes))
+
+
+@pytest.mark.parametrize("facts", [{"soak": {CP_KEY: "1s"}}, {"checks": {check(pool=CP_KEY): None}}])
+def test_a_soak_time_or_a_check_guards_its_pool(facts: dict[str, Any]) -> None:
+    assert [is_guarded(look(**facts), key) for key in (CP_KEY, WORKERS_KEY)] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("machines", "stored", "facts", "going", "holds", "holds_broken"),
+    [
+        ([W_2], vacant(), {}, "w-2", True, True),
+        ([W_2], vacant(), {}, "cp-2", True, False),
+        ([CP_2, CP_3], vacant("cp-1"), {}, "cp-2", True, True),
+        ([*BEHIND, W_2], vacant(), {"pools": UPGRADING}, "cp-2", False, False),
+        ([*BEHIND, W_2], vacant(), {"pools": UPGRADING}, "w-2", True, True),
+        ([*BEHIND, deleting("w-0"), W_2], vacant(), {"pools": UPGRADING}, "cp-2", True, False),
+        ([], opened("cp-1"), {"permits": [permit("cp-1")]}, "cp-1", False, False),
+        ([], opened("cp-1"), {"permits": [permit("cp-1")]}, "cp-2", True, True),
+        ([failed("w-1", 60), W_2, W_3], succeeded("w-0", "w-1"), {}, "w-1", False, False),
+        ([ready("w-1", 60), W_2, W_3], succeeded("w-0", "w-1"), {"soak": {"": "10m"}}, "w-1", True, True),
+    ],
+)
+def test_whom_a_record_holds(
+    machines: list[Machine], stored: Replacement, facts: dict[str, Any], going: str, holds: bool, holds_broken: bool
+) -> None:
+    poll = look(*machines, records=[stored], **facts)
+    assert len(open_replacements(poll)) == 1
+    assert bool(other_replacements(poll, [machine(going)])) is holds
+    assert bool(other_replacements(poll, [machine(going)], broken=True)) is holds_broken
