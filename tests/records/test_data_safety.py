@@ -1,0 +1,221 @@
+"""What open replacements and health checks mean for the next removal (docs/replacements.md)."""
+
+from typing import Any
+
+import pytest
+
+from guards.core.gate.data_safety import (
+    blocked_replicas,
+    health_checks,
+    holding,
+    skips_the_queue,
+    soak,
+    stranded_replicas,
+    with_data,
+)
+from guards.core.gate.removals import Loss
+from guards.core.model import Machine, Ready
+from guards.core.replacements import Replacement
+from guards.core.verdict import Wait
+from tests.core.builders import NOON, after, deleting, machine, starting
+from tests.records.builders import (
+    BEHIND,
+    CEPH,
+    CP_2,
+    CP_3,
+    CP_KEY,
+    CP_POOL,
+    FAILING,
+    UPGRADING,
+    W_2,
+    W_3,
+    WORKER_POOL,
+    WORKERS_KEY,
+    ago,
+    check,
+    failed,
+    hostless,
+    look,
+    opened,
+    passing,
+    permit,
+    ready,
+    removal,
+    soaking,
+    succeeded,
+    vacant,
+)
+
+OVERRIDE = "python -m workflows gate open --cluster homelab --cluster-namespace default --machine {} --reason REASON"
+SKIPPABLE = {"checks": {check(skip_for_repair=True): FAILING}, "memory": {"passed": {"ceph": (ago(2000), ago(900))}}}
+OUTDATED = ("version",)
+
+
+@pytest.mark.parametrize(
+    ("going", "loss", "stored", "skips"),
+    [
+        (W_2, Loss.NOTHING, [vacant()], True),
+        (W_2, Loss.BROKEN, [], True),
+        (W_2, Loss.BROKEN, [vacant()], False),
+        (CP_2, Loss.BROKEN, [vacant()], True),
+        (W_2, Loss.DEGRADED, [], False),
+    ],
+)
+def test_who_skips_order_window_and_approval(
+    going: Machine, loss: Loss, stored: list[Replacement], skips: bool
+) -> None:
+    assert skips_the_queue(look(W_2, W_3, records=stored), removal(going, loss=loss)) is skips
+
+
+@pytest.mark.parametrize(
+    ("guarded", "loss", "budget", "holds"),
+    [
+        (CP_KEY, Loss.HEALTHY, 1, True),
+        (WORKERS_KEY, Loss.HEALTHY, 1, True),
+        ("workers/other", Loss.HEALTHY, 1, False),
+        ("", Loss.HEALTHY, 2, False),
+        ("", Loss.NOTHING, 1, False),
+        ("", Loss.BROKEN, 1, False),
+    ],
+)
+def test_a_worker_record_holds_the_control_plane_if_either_pool_is_guarded(
+    guarded: str, loss: Loss, budget: int, holds: bool
+) -> None:
+    poll = look(W_2, W_3, records=[vacant()], soak={guarded: "1m"}, max_concurrent_unavailable=budget)
+    assert [each.name for each in holding(poll, CP_POOL, removal(CP_2, loss=loss))] == ["w-0"] * holds
+
+
+def test_machines_with_a_node_or_a_host_may_hold_data() -> None:
+    machines = [machine("w-1", has_host=False), starting("w-2")]
+    assert with_data(removal(*machines, hostless("w-3"))) == machines
+    assert with_data(removal(*machines, loss=Loss.NOTHING)) == []
+
+
+@pytest.mark.parametrize(("going", "budget", "until"), [("w-2", 1, [after(500)]), ("w-1", 2, [])])
+def test_the_soak_time_holds_only_if_the_budget_is_used_up(going: str, budget: int, until: list[Any]) -> None:
+    poll = soaking(max_concurrent_unavailable=budget)
+    assert [each.until for each in soak(poll, WORKER_POOL, removal(ready(going, 100)))] == until
+
+
+@pytest.mark.parametrize(("node", "until"), [(Ready.TRUE, [after(500)]), (Ready.FALSE, [])])
+def test_a_degraded_successor_soaks_from_when_its_node_became_ready(node: Ready, until: list[Any]) -> None:
+    successor = failed("w-1", 100, node_ready=node)
+    poll = look(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], soak={"": "10m"})
+    assert [each.until for each in soak(poll, WORKER_POOL, removal(successor, loss=Loss.DEGRADED))] == until
+
+
+def test_failing_checks_come_first() -> None:
+    poll = look(checks={check("slow"): passing(10), CEPH: FAILING, check("fine"): passing(60)})
+    first, second = health_checks(poll, WORKER_POOL, removal(W_2))
+    assert first == Wait("check", "check ceph does not pass", "0", key="ceph MachineDeployment homelab-workers w-2")
+    assert second.until == after(50)
+
+
+@pytest.mark.parametrize(
+    ("facts", "count"),
+    [({}, 0), ({"records": [vacant("cp-1")]}, 1), ({"permits": [permit("cp-2")]}, 0)],
+    ids=["no record", "departed", "unused permit"],
+)
+def test_the_checks_of_another_pool_apply_while_its_replacement_is_open(facts: dict[str, Any], count: int) -> None:
+    poll = look(CP_2, CP_3, checks={check(pool=CP_KEY): FAILING}, **facts)
+    assert len(list(health_checks(poll, WORKER_POOL, removal(W_2)))) == count
+
+
+@pytest.mark.parametrize(
+    ("machines", "stored", "left"),
+    [
+        ([W_2], [], None),
+        ([deleting("w-0")], [vacant(departed_at=ago(10))], 50),
+        ([W_2], [vacant(gone_at=ago(20))], 40),
+        ([W_2], [succeeded("w-0", "w-2", available_at=ago(30))], 30),
+        ([ready("w-1", 15)], [], 45),
+        ([ready("w-1", 15, created_at=ago(100))], [], None),
+        ([ready("cp-1", 15, created_at=ago(100))], [], 45),
+        ([failed("w-1", 15, node=""), failed("cp-1", 15, node="")], [], None),
+        ([machine("w-1", ready_since=None), machine("cp-1", ready_since=None)], [], None),
+    ],
+)
+def test_stable_for_restarts_when_a_machine_leaves_arrives_or_recovers(
+    machines: list[Machine], stored: list[Replacement], left: int | None
+) -> None:
+    poll = look(*machines, records=stored, checks={CEPH: passing(900)})
+    assert [each.until for each in health_checks(poll, CP_POOL, removal(CP_2))] == ([after(left)] if left else [])
+
+
+def test_a_failing_check_holds_a_broken_machine_and_pages_with_the_override() -> None:
+    broken = failed("w-1", 900)
+    poll = look(broken, W_2, W_3, checks={CEPH: FAILING})
+    (wait,) = health_checks(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
+    assert (wait.urgent, wait.command) == (True, OVERRIDE.format("w-1"))
+    assert wait.reason == (
+        "it is broken, but check ceph does not pass, and the check does not set skipForRepair; "
+        "this run did not see the check pass until w-1 failed"
+    )
+
+
+@pytest.mark.parametrize(
+    ("loss", "facts", "reasons"),
+    [
+        (Loss.BROKEN, {}, []),
+        (Loss.BROKEN, {"permits": [permit("cp-1")], "records": [opened("cp-1")]}, []),
+        (Loss.BROKEN, {"records": [succeeded("w-0", "w-1")]}, []),
+        (
+            Loss.BROKEN,
+            {"records": [vacant()]},
+            ["it is broken, but check ceph does not pass, and the removal of w-0 is open"],
+        ),
+        (Loss.BROKEN, {"checks": {CEPH: passing(10)}}, ["check ceph passes, and must do so for 1m"]),
+        (Loss.DEGRADED, {}, ["check ceph does not pass"]),
+    ],
+)
+def test_only_a_broken_machine_without_another_open_replacement_skips_a_failing_check(
+    loss: Loss, facts: dict[str, Any], reasons: list[str]
+) -> None:
+    broken = failed("w-1", 900)
+    poll = look(broken, W_2, W_3, **SKIPPABLE | facts)
+    assert [each.reason for each in health_checks(poll, WORKER_POOL, removal(broken, loss=loss))] == reasons
+
+
+def test_a_cycle_is_reported_at_once_with_both_ways_out() -> None:
+    poll = look(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
+    cycle, failing = health_checks(poll, UPGRADING[0], removal(CP_2))
+    assert (cycle.rule, cycle.key, cycle.command, cycle.urgent) == ("cycle", "cp-2", OVERRIDE.format("cp-2"), True)
+    assert "while MachineDeployment homelab-workers lacks a machine" in cycle.reason
+    assert "Revert the control plane's version" in cycle.reason
+    assert failing.rule == "check"
+
+
+@pytest.mark.parametrize(
+    ("going", "workers", "reading"), [(W_2, [W_2], FAILING), (CP_2, [], FAILING), (CP_2, [W_2], None)]
+)
+def test_a_cycle_needs_the_control_plane_a_missing_worker_and_a_failing_check(
+    going: Machine, workers: list[Machine], reading: Any
+) -> None:
+    poll = look(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
+    (held,) = poll.snapshot.pools_of(going.scope)
+    assert [each.rule for each in health_checks(poll, held, removal(going))] == ["check"]
+
+
+@pytest.mark.parametrize(
+    ("workers", "blocked", "stranded"),
+    [
+        ([W_2, W_3], 1, 1),
+        ([W_2, W_3, machine("w-4"), machine("w-5")], 0, 0),
+        ([failed("w-1", 900, outdated=OUTDATED), hostless("w-2", outdated=OUTDATED)], 1, 3),
+        (
+            [
+                failed("w-1", 900),
+                failed("w-2", 60, outdated=OUTDATED),
+                failed("w-3", 900, outdated=OUTDATED, deleting_since=NOON),
+            ],
+            0,
+            0,
+        ),
+    ],
+)
+def test_workers_that_cannot_be_created_during_a_control_plane_upgrade(
+    workers: list[Machine], blocked: int, stranded: int
+) -> None:
+    upgrading, settled = look(*BEHIND, *workers, pools=UPGRADING), look(*workers)
+    assert (blocked_replicas(upgrading, WORKER_POOL), stranded_replicas(upgrading, WORKER_POOL)) == (blocked, stranded)
+    assert stranded_replicas(settled, WORKER_POOL) == 0
