@@ -1,0 +1,69 @@
+"""Which deliberate waits apply to a removal, and in which order (docs/replacements.md, docs/approval.md)."""
+
+from dataclasses import replace
+
+import pytest
+
+from guards.core.gate.removals import Loss
+from guards.core.gate.waits import waits, waits_to_close
+from guards.core.memory import WorkflowState
+from guards.core.verdict import Wait
+from tests.records.builders import (
+    CEPH,
+    FAILING,
+    W_2,
+    WORKER_POOL,
+    ago,
+    check,
+    look,
+    passing,
+    removal,
+    soaking,
+    succeeded,
+)
+
+SUBJECT = "MachineDeployment homelab-workers"
+SUSPENDED = {"workflow": WorkflowState(suspended=True)}
+RECORD = succeeded("w-0", "w-1", available_at=ago(100))
+
+
+@pytest.mark.parametrize(
+    ("loss", "stored", "rules"),
+    [
+        (Loss.HEALTHY, [RECORD], "suspended soak check approval"),
+        (Loss.DEGRADED, [], "suspended check approval"),
+        (Loss.BROKEN, [RECORD], "suspended soak check approval"),
+        (Loss.BROKEN, [], "suspended check"),
+        (Loss.NOTHING, [RECORD], "suspended"),
+    ],
+)
+def test_what_each_kind_of_removal_waits_for(loss: Loss, stored: list[object], rules: str) -> None:
+    canary = '{"": {"soak": "10m", "beforeWorkers": true}}'
+    poll = soaking(records=stored, canary=canary, checks={CEPH: FAILING}, memory=SUSPENDED)
+    found = waits(poll, WORKER_POOL, removal(W_2, loss=loss))
+    assert [(each.rule, each.pool, each.before) for each in found] == [(rule, SUBJECT, "w-2") for rule in rules.split()]
+
+
+def test_a_suspended_workflow_waits_for_argo_resume() -> None:
+    poll = look(memory=SUSPENDED, workflow_namespace="argo", workflow_name="run-1")
+    (wait,) = waits(poll, WORKER_POOL, removal(W_2))
+    assert (wait.key, wait.command) == ("argo", "argo resume -n argo run-1")
+    assert waits(look(), WORKER_POOL, removal(W_2)) == ()
+
+
+@pytest.mark.parametrize(("key", "subject"), [(RECORD.pool, SUBJECT), ("workers/deleted", "workers/deleted")])
+def test_the_last_replacement_lists_checks_that_do_not_fail_last(key: str, subject: str) -> None:
+    poll = soaking(checks={check("slow"): passing(10), CEPH: FAILING})
+    found = waits_to_close(poll, replace(RECORD, pool=key))
+    assert [(each.rule, each.until is None, each.pool) for each in found] == [
+        ("soak", False, subject),
+        ("check", True, subject),
+        ("check", False, subject),
+    ]
+
+
+def test_the_cli_repeats_the_waits_of_the_run() -> None:
+    before, closing = Wait("soak", "", pool=SUBJECT, before="w-2"), Wait("soak", "", pool=SUBJECT)
+    stored = (before, closing, replace(before, pool="other"), replace(closing, pool="other"))
+    poll = soaking(memory={"observes": True, "waits": stored})
+    assert (waits(poll, WORKER_POOL, removal(W_2)), waits_to_close(poll, RECORD)) == ((before,), [closing])
