@@ -1,0 +1,74 @@
+"""A wait that may never end by itself pages after 55 minutes, and then daily (docs/replacements.md)."""
+
+from datetime import datetime, timedelta
+
+import pytest
+
+from guards.core.gate.checks import ROUTINE
+from guards.core.look import Look
+from guards.core.model import Ready
+from guards.core.rollout.attention import held_for, held_since, next_reminder, overdue
+from guards.core.verdict import Wait
+from tests.core.builders import NOON, old, starting
+from tests.records.builders import CP_2, CP_3, ago, look, soaking
+
+SOAK, APPROVAL = Wait("soak", ""), Wait("approval", "")
+FAILING, STABILIZING = Wait("check", "", key="ceph"), Wait("check", "", key=ROUTINE)
+URGENT = Wait("cycle", "", urgent=True)
+EARLIER = ago(600)
+
+
+def held(minutes: float | None, *waits: Wait) -> Look:
+    return look(memory={"held_since": None if minutes is None else ago(60 * minutes), "waits": waits})
+
+
+@pytest.mark.parametrize(
+    ("waits", "moving", "started", "continued"),
+    [
+        ([SOAK, FAILING], True, NOON, EARLIER),
+        ([APPROVAL], False, NOON, EARLIER),
+        ([Wait("suspended", "")], False, NOON, EARLIER),
+        ([URGENT], False, NOON, EARLIER),
+        ([SOAK, STABILIZING], False, None, EARLIER),
+        ([], False, None, EARLIER),
+        ([STABILIZING], True, None, None),
+        ([SOAK], False, None, None),
+    ],
+)
+def test_which_waits_start_continue_and_end_a_hold(
+    waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
+) -> None:
+    assert [held_since(held(minutes), iter(waits), moving=moving) for minutes in (None, 10)] == [started, continued]
+
+
+def test_a_soak_time_that_keeps_restarting_is_a_hold() -> None:
+    assert held_since(soaking(), [SOAK], moving=True) == NOON
+
+
+def test_a_machine_that_needs_a_manual_delete_is_a_hold() -> None:
+    never_joined = starting("cp-1", ago(900), outdated=old("cp-1").outdated, available=Ready.FALSE)
+    assert held_since(look(never_joined, CP_2, CP_3), [], moving=True) == NOON
+
+
+@pytest.mark.parametrize(("minutes", "expected"), [(None, 0), (-1, 0), (10, 10)])
+def test_the_duration_of_a_hold_is_never_negative(minutes: int | None, expected: int) -> None:
+    assert held_for(held(minutes)) == timedelta(minutes=expected)
+
+
+@pytest.mark.parametrize(
+    ("minutes", "waits", "expected"),
+    [
+        (54, [FAILING], []),
+        (55, [SOAK, FAILING, APPROVAL], [FAILING]),
+        (55, [SOAK, STABILIZING], [SOAK]),
+        (None, [FAILING, URGENT], [URGENT]),
+        (55, [FAILING, URGENT], [URGENT]),
+    ],
+)
+def test_which_waits_page(minutes: int | None, waits: list[Wait], expected: list[Wait]) -> None:
+    assert overdue(held(minutes, *waits)) == expected
+
+
+@pytest.mark.parametrize(("minutes", "left"), [(None, None), (10, 45), (55, 1385), (1440, 1440), (1500, 1380)])
+def test_time_until_the_next_reminder(minutes: int | None, left: int | None) -> None:
+    assert next_reminder(held(minutes)) == (timedelta(minutes=left) if left else timedelta.max)
