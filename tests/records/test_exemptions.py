@@ -1,0 +1,65 @@
+"""Exempt pools, and pools with another strategy (docs/enforce.md, "Pools that roll on their own")."""
+
+from dataclasses import replace
+
+import pytest
+
+from guards.core.model import MachineSet, Pool, Snapshot, Strategy
+from guards.core.rollout.exemptions import left_to_delete, with_exemptions
+from tests.core.builders import CP, HEALTHY_CP, WORKERS, machine, old, parameters, pool, snapshot
+from tests.records.builders import CP_KEY, CP_POOL, W_2, WORKER_POOL, WORKERS_KEY
+
+ON_DELETE, SURGING = Strategy("OnDelete", None, None), Strategy("RollingUpdate", 1, 2)
+OTHER, OTHER_MACHINE = pool(WORKERS, name="other", uid="other", left_to_delete=2), old("x-1", pool="other")
+KEEPS = "MachineDeployment {} is OnDelete and keeps {} outdated until you delete them"
+
+
+def applied(seen: Snapshot, **settings: object) -> Snapshot:
+    """Also checks that a second pass changes nothing."""
+    asked = parameters(**{"enforce": True, **settings})
+    result = with_exemptions(seen, asked)
+    assert with_exemptions(result, asked) == result
+    return result
+
+
+def test_an_exempt_control_plane_stays_and_needs_no_gate() -> None:
+    seen = snapshot(pools=(pool(CP, ungated="too old"), WORKER_POOL))
+    assert applied(seen, exempt=CP_KEY) == snapshot(pools=(pool(CP, exempt=True), WORKER_POOL))
+
+
+@pytest.mark.parametrize("enforce", [True, False])
+def test_an_exempt_machine_deployment_is_dropped_with_its_machines(enforce: bool) -> None:
+    seen = snapshot(W_2, OTHER_MACHINE, pools=(CP_POOL, WORKER_POOL, OTHER), notes=("earlier",))
+    result = applied(seen, exempt=WORKERS_KEY, enforce=enforce)
+    assert (result.pools, result.machines) == ((CP_POOL, OTHER), (OTHER_MACHINE, *HEALTHY_CP))
+    assert result.notes == ("earlier", f"{WORKER_POOL} is exempt: it is neither gated nor watched")
+
+
+@pytest.mark.parametrize(
+    ("one", "enforce"),
+    [(pool(WORKERS, strategy=SURGING), False), (pool(CP, strategy=SURGING), True), (WORKER_POOL, True)],
+)
+def test_strategies_are_marked_only_for_workers_in_enforce_mode(one: Pool, enforce: bool) -> None:
+    assert applied(snapshot(pools=(one,)), enforce=enforce).pools == (one,)
+
+
+def test_a_surging_pool_is_marked_with_every_reason() -> None:
+    control_plane, workers = applied(snapshot(pools=(CP_POOL, pool(WORKERS, strategy=SURGING)))).pools
+    assert control_plane == CP_POOL
+    assert workers.wrong_strategy.startswith("maxSurge is 1")
+    assert "in git; maxUnavailable is 2" in workers.wrong_strategy
+
+
+@pytest.mark.parametrize(("left", "unfinished"), [(1, ()), (1, ("old has 1 replica",)), (0, ("old has 1 replica",))])
+def test_an_on_delete_pool_counts_as_up_to_date(left: int, unfinished: tuple[str, ...]) -> None:
+    old_set = MachineSet("old", "old", 1, 1, outdated=True)
+    workers = pool(WORKERS, strategy=ON_DELETE, unfinished=unfinished, sets=(old_set,))
+    first = old("w-1") if left else machine("w-1")
+    result = applied(snapshot(first, W_2, OTHER_MACHINE, pools=(workers, OTHER), notes=("earlier",)))
+    done = replace(workers, unfinished=(), sets=(replace(old_set, outdated=False),), left_to_delete=left)
+    notes = ("earlier", *[KEEPS.format("homelab-workers", 1)] * left)
+    assert result == snapshot(machine("w-1"), W_2, OTHER_MACHINE, pools=(done, OTHER), notes=notes)
+
+
+def test_a_successful_run_names_the_machines_left_to_delete() -> None:
+    assert left_to_delete(snapshot(pools=(WORKER_POOL, OTHER))) == [KEEPS.format("other", 2)]
