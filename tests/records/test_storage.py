@@ -1,0 +1,93 @@
+"""The record of a replacement, and its form in the status of a RolloutPermit."""
+
+from typing import Any
+
+import pytest
+
+from guards.core.replacements import Cause, Records, Replacement
+from guards.kube.errors import Malformed
+from guards.kube.replacements import parse_records, record_fields, timestamp
+from tests.core.builders import CP, WORKERS
+from tests.records.builders import CP_KEY, WORKERS_KEY, ago, opened, succeeded
+
+FULL = succeeded(
+    "w-0",
+    "w-1",
+    in_place=True,
+    scale_down=True,
+    node_changed_at=ago(120),
+    available_at=ago(60),
+    waiting_for="check ceph",
+)
+RECORDS = Records((FULL, opened("cp-1")), {WORKERS_KEY: frozenset({"w-2", "w-1@updating"})}, "uid-homelab")
+MINIMAL = {"pool": CP_KEY, "cause": "permit", "openedAt": "2026-01-01T09:30:00Z"}
+STATUS = {
+    "replacements": {
+        "w-0": MINIMAL
+        | {
+            "pool": WORKERS_KEY,
+            "departed": "w-0",
+            "departedAt": "2026-01-01T09:46:40Z",
+            "goneAt": "2026-01-01T10:03:20Z",
+            "successor": "w-1",
+            "inPlace": True,
+            "scaleDown": True,
+            "wasReady": True,
+            "nodeChangedAt": "2026-01-01T11:58:00Z",
+            "availableAt": "2026-01-01T11:59:00Z",
+            "waitingFor": "check ceph",
+        },
+        "cp-1": MINIMAL,
+    },
+    "roster": {WORKERS_KEY: "w-1@updating w-2"},
+    "clusterUID": "uid-homelab",
+}
+
+
+def with_entry(**changes: Any) -> dict[str, Any]:
+    metadata = {"namespace": "default", "name": "p"}
+    return {"kind": "RolloutPermit", "metadata": metadata, "status": {"replacements": {"cp-1": MINIMAL | changes}}}
+
+
+def test_records_are_written_without_empty_fields() -> None:
+    written = record_fields(RECORDS)
+    assert written == STATUS
+    assert type(written["replacements"]["cp-1"]["cause"]) is str
+    assert timestamp(None) is None
+
+
+def test_records_are_read_back() -> None:
+    assert parse_records({"status": STATUS}) == RECORDS
+    assert parse_records({}) == Records()
+
+
+def test_an_unknown_cause_counts_as_inferred() -> None:
+    assert parse_records(with_entry(cause="new")).replacements == (opened("cp-1", cause=Cause.INFERRED),)
+
+
+@pytest.mark.parametrize(
+    ("missing", "message"),
+    [("openedAt", r"RolloutPermit default/p: status\.replacements\.cp-1 has no openedAt"), ("pool", "pool is missing")],
+)
+def test_a_record_without_a_required_field_is_malformed(missing: str, message: str) -> None:
+    with pytest.raises(Malformed, match=message):
+        parse_records(with_entry(**{missing: None}))
+
+
+@pytest.mark.parametrize(
+    ("record", "text"),
+    [
+        (opened("w-0"), "the replacement of w-0"),
+        (succeeded("w-0", "w-1"), "the replacement of w-0 by w-1"),
+        (succeeded("w-0", "w-1", in_place=True), "the replacement of w-0 by w-1"),
+        (succeeded("w-1", "w-1", in_place=True), "the in-place update of w-1"),
+        (succeeded("w-1", "w-1"), "the replacement that created w-1"),
+        (opened("w-0", scale_down=True), "the removal of w-0"),
+    ],
+)
+def test_how_a_record_is_named(record: Replacement, text: str) -> None:
+    assert str(record) == text
+
+
+def test_the_scope_follows_from_the_pool() -> None:
+    assert (opened("cp-1").scope, opened("w-1").scope) == (CP, WORKERS)
