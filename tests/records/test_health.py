@@ -7,7 +7,7 @@ import pytest
 
 from guards.core.gate import health
 from guards.core.model import Machine, Ready
-from tests.core.builders import LONG_AGO, WORKERS, deleting, machine, pool, starting
+from tests.core.builders import LONG_AGO, WORKERS, machine, pool, starting
 from tests.records.builders import ago, failed, hostless, look, ready
 
 STATES = {
@@ -27,6 +27,10 @@ STATES = {
         (ready("w-1", 60, leaving=True), {}, ""),
         (ready("w-1", 900, update_changed_at=ago(89)), {}, ""),
         (ready("w-1", 900, update_changed_at=ago(90)), {}, "stable"),
+        (machine("w-1", update_changed_at=ago(86399), old_kubelet="v1.35.0"), {}, ""),
+        (machine("w-1", update_changed_at=ago(86400), old_kubelet="v1.35.0"), {}, "stable"),
+        (ready("w-1", 10, update_changed_at=ago(3609)), {}, ""),
+        (ready("w-1", 10, update_changed_at=ago(3610)), {}, "stable"),
         (failed("w-1", 29), {}, ""),
         (failed("w-1", 30), {}, "down"),
         (failed("w-1", 599), {}, "down"),
@@ -84,7 +88,7 @@ def test_available_after_min_ready_seconds_and_the_settle_time(
 
 
 def test_a_machine_gets_its_spec_at_its_creation_or_last_update() -> None:
-    assert health.changed_at(deleting("w-1")) == LONG_AGO
+    assert health.changed_at(machine("w-1", updating="running", update_changed_at=ago(5))) == LONG_AGO
     assert health.changed_at(machine("w-1", update_changed_at=ago(5))) == ago(5)
 
 

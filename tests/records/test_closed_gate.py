@@ -1,0 +1,96 @@
+"""Behind a closed gate, a surplus worker, another strategy or an unsupported control plane holds only what it must."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from guards.core.look import Look
+from guards.core.memory import Memory, Milestone, Rank
+from guards.core.model import Machine
+from guards.core.rollout.counts import budgets
+from guards.core.rollout.fold import advance
+from tests.core.builders import NOON, WORKERS, deleting, machine, old, pool, starting
+from tests.records.builders import (
+    CP_2,
+    CP_3,
+    CP_POOL,
+    W_2,
+    W_3,
+    WORKERS_KEY,
+    ago,
+    failed,
+    hostless,
+    look,
+    vacant,
+)
+
+ROLLING = (old("w-1"), W_2, W_3)
+JOINING = failed("w-4", 10, created_at=ago(100))
+
+
+def reached(rank: Rank) -> dict[str, Any]:
+    return {"memory": {"milestones": {"uid-w-4": Milestone("w-4", WORKERS, rank, NOON)}}}
+
+
+def advanced(poll: Look) -> Look:
+    return advance(poll.memory, poll.snapshot, poll.parameters)
+
+
+@pytest.mark.parametrize(
+    ("machines", "facts", "counted"),
+    [
+        ([*ROLLING, hostless("w-4", 9000)], {}, []),
+        ([*ROLLING, starting("w-4")], {}, []),
+        ([*ROLLING, JOINING], reached(Rank.HAS_A_NODE), []),
+        ([*ROLLING, JOINING], reached(Rank.READY), ["w-4"]),
+        ([*ROLLING, JOINING], {}, ["w-4"]),
+        ([*ROLLING, starting("w-4", ago(9000))], {}, ["w-4"]),
+        ([*ROLLING, starting("w-4", outdated=("version",))], {}, ["w-4"]),
+        ([*ROLLING, starting("w-4", deleting_since=NOON)], {}, ["w-4"]),
+        ([*ROLLING, hostless("w-4")], {"enforce": False}, ["w-4"]),
+        ([old("w-1"), W_2, hostless("w-4")], {}, ["w-4"]),
+        ([old("w-1"), hostless("w-4"), hostless("w-5")], {"pools": (pool(WORKERS, replicas=4),)}, ["w-4", "w-5"]),
+        ([machine("w-1"), W_2, W_3, hostless("w-4")], {}, ["w-4"]),
+        ([old("w-1"), W_2, starting("w-4"), hostless("w-5")], {}, ["w-4"]),
+        ([*ROLLING, starting("w-4"), hostless("w-5")], {}, []),
+        (
+            [*ROLLING, hostless("w-4"), old("x-1", pool="other"), hostless("x-2", pool="other")],
+            {"pools": (pool(WORKERS), pool(WORKERS, name="other", uid="other", replicas=1))},
+            [],
+        ),
+    ],
+)
+def test_a_surplus_worker_of_a_rolling_pool_is_not_counted_while_it_starts_or_has_no_host(
+    machines: list[Machine], facts: dict[str, Any], counted: list[str]
+) -> None:
+    assert [each.name for each in budgets(look(*machines, **facts))[-1].not_ready] == counted
+
+
+@pytest.mark.parametrize(
+    ("machines", "parked"),
+    [([*ROLLING, old("cp-1")], True), ([], True), (ROLLING, False), ([failed("w-1", 60), W_2, W_3], False)],
+    ids=["later", "idle", "next", "unavailable"],
+)
+def test_a_pool_with_another_strategy_is_parked_until_only_it_has_work(machines: list[Machine], parked: bool) -> None:
+    surging = pool(WORKERS, wrong_strategy="maxSurge is 1")
+    assert look(*machines, pools=(CP_POOL, surging)).parked == (surging,) * parked
+
+
+@pytest.mark.parametrize(("unsupported", "before", "size"), [("", 0, 0), ("no adapter", 0, 2), ("no adapter", 3, 3)])
+def test_the_largest_size_of_an_unsupported_control_plane_is_remembered(
+    unsupported: str, before: int, size: int
+) -> None:
+    poll = look(deleting("cp-1"), CP_2, CP_3)
+    seen = replace(poll.snapshot, unsupported_control_plane=unsupported)
+    memory = Memory(started_at=poll.now, control_plane_size=before)
+    assert advance(memory, seen, poll.parameters).memory.control_plane_size == size
+
+
+def test_a_poll_drops_exempt_pools() -> None:
+    assert advanced(look(exempt=WORKERS_KEY)).snapshot.pools == (CP_POOL,)
+
+
+def test_a_poll_remembers_successors_that_were_never_ready() -> None:
+    poll = look(starting("w-1"), W_2, W_3, records=[vacant(successor="w-1")])
+    assert advanced(poll).memory.never_ready == {"w-1"}
