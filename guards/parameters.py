@@ -16,6 +16,7 @@ from pydantic.alias_generators import to_camel
 from guards.canary import parse_canary
 from guards.check_specs import decode
 from guards.durations import parse_duration
+from guards.hooks import parse_hooks
 from guards.windows import parse_windows
 
 CONTRACT = "1"
@@ -156,6 +157,11 @@ def _canary(text: str) -> str:
     return text
 
 
+def _hooks(text: str) -> str:
+    parse_hooks(text)
+    return text
+
+
 CanaryText = Annotated[str, AfterValidator(_canary)]
 Name = Annotated[str, AfterValidator(_name)]
 ConditionTypes = Annotated[tuple[str, ...], BeforeValidator(_condition_types)]
@@ -278,6 +284,9 @@ class Parameters(BaseModel):
     )
     checks: Annotated[str, AfterValidator(_checks)] = _knob(
         "", description="Enforce mode: health checks, as JSON.", json_schema_extra={"own": True}
+    )
+    hooks: Annotated[str, AfterValidator(_hooks)] = _knob(
+        "", description="Enforce mode: the names of hooks, as JSON by pool and phase.", json_schema_extra={"own": True}
     )
     deadline: Duration = _knob(
         "0s",

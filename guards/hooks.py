@@ -1,0 +1,66 @@
+"""What the steps and the WorkflowTemplate share about hooks: their phases, the run parameter, and their values."""
+
+import base64
+import json
+from collections.abc import Iterable, Mapping
+from enum import StrEnum
+from functools import cache
+
+from pydantic import TypeAdapter
+
+
+class Phase(StrEnum):
+    """When a hook runs. The value is the key in the config file."""
+
+    BEFORE_ROLLOUT = "beforeRollout"
+    BEFORE_MACHINE = "beforeMachine"
+    AFTER_MACHINE = "afterMachine"
+    AFTER_ROLLOUT = "afterRollout"
+
+    @property
+    def template(self) -> str:
+        """The Steps template that calls the hooks of this phase, such as `before-machine`."""
+        return self.name.lower().replace("_", "-")
+
+
+VALUES = {
+    "cluster": "Name of the Cluster.",
+    "namespace": "Namespace of the Cluster.",
+    "run": "Name of the Workflow.",
+    "pool": "`control-plane`, or the name of the MachineDeployment.",
+    "machine": "The Machine that goes, or has gone.",
+    "node": "Its Node.",
+    "addresses": "Its addresses, separated by commas.",
+    "old_version": "Its Kubernetes version.",
+    "new_version": "The Kubernetes version of its pool.",
+    "successor": "`afterMachine`: the new Machine. It equals `machine` after an in-place update, and is empty after a "
+    "scale-down.",
+    "successor_node": "`afterMachine`: the successor's Node.",
+    "prepared": "`afterMachine`: what the `beforeMachine` hook of the same name returned; without one, the last result "
+    "that is not empty.",
+    "outcome": "`afterRollout`: `succeeded`, `failed` or `stopped`.",
+}
+"""The inputs that a hook may declare. Each is text, and empty where it does not apply or is unknown."""
+
+CALL = "call"
+"""The only input of a phase's template: the result of `encode_call`."""
+LONGEST_RESULT = 4_096
+"""Bytes. A longer result of a `beforeMachine` hook is not stored."""
+
+
+@cache
+def parse_hooks(text: str) -> dict[str, dict[Phase, tuple[str, ...]]]:
+    """Parse the run parameter `hooks`: pool key -> phase -> names. The empty key applies to all. Raises ValueError."""
+    return TypeAdapter(dict[str, dict[Phase, tuple[str, ...]]]).validate_json(text) if text else {}
+
+
+def hooks_of(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
+    """Return the names of the hooks that apply to any of these pool keys."""
+    known = parse_hooks(text)
+    return tuple(dict.fromkeys(name for key in ("", *pools) for name in known.get(key, {}).get(phase, ())))
+
+
+def encode_call(calls: Mapping[str, Mapping[str, str]]) -> str:
+    """Return base64 of a JSON object: hook name -> all VALUES. Argo cannot mistake any of it for a template tag."""
+    complete = {name: {key: values.get(key, "") for key in VALUES} for name, values in calls.items()}
+    return base64.b64encode(json.dumps(complete, separators=(",", ":")).encode()).decode() if calls else ""
