@@ -2,12 +2,15 @@
 
 import argparse
 import json
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
-from typing import NoReturn, TypeVar
+from typing import Any, NoReturn, TypeVar
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
+from pydantic.alias_generators import to_snake
 
 from guards.exits import Exit
 from guards.parameters import BACKSTOP_KNOBS, CONTRACT, KNOBS, BackstopParameters, Knob, Parameters
@@ -23,6 +26,11 @@ VERBS = {
 _FLAGS = (*KNOBS, *(knob for knob in BACKSTOP_KNOBS if knob.field not in Parameters.model_fields))
 
 Model = TypeVar("Model", bound=BaseModel)
+
+DEFAULTS = "defaults"
+"""In the YAML of `siteValues`: the key for all clusters, and in `canary` the key that the pools inherit from."""
+ALL_POOLS = "all"
+"""In the YAML of `siteValues`: the key in `hooks` for all pools."""
 
 _SITE_VALUES = TypeAdapter(dict[str, dict[str, str]])
 
@@ -91,14 +99,59 @@ def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
     if not texts.get("siteValues"):
         return texts
     try:
-        known = _SITE_VALUES.validate_json(texts["siteValues"])
-    except ValidationError as error:
+        known = read_site_values(texts["siteValues"])
+    except ValueError as error:
         raise BadInput(
-            f"siteValues: {texts['siteValues']!r} is not a JSON object of texts by Cluster and parameter"
+            f"siteValues: {texts['siteValues']!r} is not a YAML or JSON mapping of values by Cluster and parameter"
         ) from error
     cluster = f"{texts.get('clusterNamespace', 'default')}/{texts.get('clusterName')}"
     values = known.get("", {}) | known.get(cluster, {})
     return {**texts, **{name: value for name, value in values.items() if not texts.get(name)}}
+
+
+@lru_cache(maxsize=4)
+def read_site_values(text: str) -> dict[str, dict[str, str]]:
+    """Return parameter texts by NAMESPACE/NAME; the empty key has those of all clusters. Raises ValueError.
+
+    `text` is the YAML that `export` writes, or the JSON of earlier releases, which holds the result as it is.
+    """
+    if text.lstrip().startswith("{"):
+        return _SITE_VALUES.validate_json(text)
+    import yaml
+
+    try:
+        document = yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 - a SafeLoader
+        return _SITE_VALUES.validate_python(
+            {
+                "" if cluster == DEFAULTS else cluster: {name: _as_text(name, value) for name, value in own.items()}
+                for cluster, own in document.items()
+            },
+            strict=True,
+        )
+    except (yaml.YAMLError, AttributeError, TypeError, RecursionError) as error:
+        raise ValueError(str(error)) from error
+
+
+def _as_text(name: str, value: Any) -> Any:
+    """Return the parameter text of a structure. Any other value is returned unchanged."""
+    match name, value:
+        case "windows", list():
+            return "; ".join(value)
+        case "canary", dict():
+            shared = value.get(DEFAULTS, {})
+            pools = {"" if pool == DEFAULTS else pool: shared | own for pool, own in value.items()}
+            return json.dumps(pools, separators=(",", ":"))
+        case "hooks", dict():
+            pools = {"" if pool == ALL_POOLS else pool: phases for pool, phases in value.items()}
+            return json.dumps(pools, separators=(",", ":"))
+        case "checks", list():  # the same text as `check_specs.encode`; Parameters validates it
+            text = json.dumps([_in_snake_case(check) for check in value])
+            return re.sub(r"\{(?=\{)|\$", lambda found: f"\\u{ord(found[0]):04x}", text)
+    return value
+
+
+def _in_snake_case(part: dict[str, Any]) -> dict[str, Any]:
+    return {to_snake(key): _in_snake_case(value) if key == "source" else value for key, value in part.items()}
 
 
 def _read(texts: Mapping[str, str], model: type[Model], knobs: tuple[Knob, ...]) -> Model:

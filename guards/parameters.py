@@ -248,8 +248,8 @@ class Parameters(BaseModel):
 
     site_values: str = _knob(
         "",
-        description="Defaults for empty parameters, as JSON: Cluster namespace/name -> parameter -> value. "
-        "The empty key applies to all Clusters.",
+        description="Defaults for empty parameters, as YAML or JSON: Cluster namespace/name -> parameter -> value. "
+        "The key `defaults` (in JSON, the empty key) applies to all Clusters.",
         json_schema_extra={"own": True},
     )
     notify: Notify = _knob(Notify.NOBODY, description="Notification receiver type.", json_schema_extra={"own": True})

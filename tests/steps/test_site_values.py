@@ -31,7 +31,21 @@ def test_what_the_run_says_goes_first_then_its_cluster_then_the_site(given: dict
     assert (found.workers_timeout, found.stuck_after) == (timedelta(hours=hours), timedelta(minutes=40))
 
 
-@pytest.mark.parametrize("text", ["{", "[]", '{"lab/homelab": 3}', '{"": {"workersTimeout": null}}'])
+BAD_YAML = ["text", "# nothing", "a: [", "a: 3", "a: *b", "1:\n  a: b", "a: !!python/name:os.system ''"]
+BAD_VALUES = [
+    "workerOrder: 1.10",
+    "windows: [1]",
+    "canary: {defaults: {}, db: 3}",
+    "checks: [a]",
+    "hooks: &a {all: *a}",
+]
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["{", "[]", '{"lab/homelab": 3}', '{"": {"workersTimeout": null}}', *BAD_YAML]
+    + [f"defaults:\n  {value}\n" for value in BAD_VALUES],
+)
 def test_what_is_no_table_of_texts_is_refused(text: str) -> None:
     with pytest.raises(BadInput, match="siteValues: "):
         read_parameters({"clusterName": "homelab", "siteValues": text})

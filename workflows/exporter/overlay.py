@@ -49,7 +49,10 @@ def rendered(site: Site) -> dict[PurePosixPath, str]:
     files = {ROOT / path: documents for path, documents in _files(site)}
     if site.bundle:
         files[BUNDLE / KUSTOMIZATION] = [kustomize.bundle("../management/argo-workflows", "../management/capi-rollout")]
-    return {path: HEADER + yamls.dump_all(documents) for path, documents in files.items()}
+    texts = {path: yamls.dump_all(documents) for path, documents in files.items()}
+    steps = ROOT / "argo-workflows" / TEMPLATE_FILE
+    texts[steps] = yamls.anchored(texts[steps], "settings", settings.in_template(site))
+    return {path: HEADER + text for path, text in texts.items()}
 
 
 def kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:

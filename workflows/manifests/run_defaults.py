@@ -1,8 +1,7 @@
 """What a parameter of a run is where nobody has said it: the cluster's of the site file, the site's, or the usual."""
 
-import json
-
 from guards.parameters import ASKED, Knob
+from workflows.manifests.settings_text import as_yaml
 from workflows.site import Notification, Site
 
 
@@ -20,7 +19,8 @@ def differs(site: Site, knob: Knob) -> bool:
 def site_values(site: Site) -> str:
     """What the steps fill in where a run was given nothing, whoever has started it; "" = clusters do not differ."""
     known = values_by_cluster(site)
-    return json.dumps(known) if any(known.values()) else ""
+    same_soak = {f"{each.namespace}/{each.name}" for each in site.clusters if site.soak and not each.soak}
+    return as_yaml(known, same_soak) if any(known.values()) else ""
 
 
 def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:

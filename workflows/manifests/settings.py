@@ -9,7 +9,8 @@ from guards.naming import settings_name
 from guards.semaphore import LIMIT, SEMAPHORE
 from workflows.manifests.metadata import PART_OF, Manifest, manifest, metadata
 from workflows.manifests.run_defaults import site_values, values_by_cluster
-from workflows.manifests.sizes import KIB
+from workflows.manifests.settings_text import as_yaml
+from workflows.manifests.sizes import KIB, size
 from workflows.site import Site
 
 INLINE = 16 * KIB
@@ -23,7 +24,15 @@ _READ_BY_ARGO = {"workflows.argoproj.io/configmap-type": "Parameter"}
 
 def are_separate(site: Site) -> bool:
     """Return whether the site exports a ConfigMap for each cluster."""
-    return len(site.notify_secrets) > MOUNTED_SECRETS or len(site_values(site)) > INLINE
+    if len(site.notify_secrets) > MOUNTED_SECRETS:
+        return True
+    # The JSON is quick to measure, and keeps the ConfigMaps of a site that an earlier release exported with them.
+    return len(json.dumps(values_by_cluster(site))) > INLINE or size(site_values(site)) > INLINE
+
+
+def in_template(site: Site) -> str:
+    """Return the `siteValues` text that every step of the WorkflowTemplate holds; empty if there is none."""
+    return of_unlisted(site)["siteValues"] if are_separate(site) else site_values(site)
 
 
 def semaphore(site: Site) -> list[Manifest]:
@@ -55,4 +64,4 @@ def of_unlisted(site: Site) -> dict[str, str]:
 
 
 def _inputs(values: dict[str, str]) -> dict[str, str]:
-    return {"siteValues": json.dumps({"": values}), "notifySecret": values.get("notifySecret", NO_SECRET)}
+    return {"siteValues": as_yaml({"": values}), "notifySecret": values.get("notifySecret", NO_SECRET)}

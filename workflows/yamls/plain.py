@@ -5,7 +5,7 @@ must agree on every scalar, so whatever one of them could read as a boolean, a n
 """
 
 import re
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, Iterator
 from functools import lru_cache
 from typing import Any
 
@@ -30,11 +30,16 @@ class _Dumper(SafeDumper):
         return True
 
 
+def is_plain(text: str) -> bool:
+    """Return whether every YAML reader takes this for a string without quotes."""
+    return bool(_PLAIN.fullmatch(text)) and text.lower() not in _RESERVED
+
+
 @lru_cache(4096)
 def _style(text: str) -> str | None:
     if "\n" in text and not re.search(r"[ \t]\n|[ \t]$|^\s|\r|[^\x20-\x7e\n]", text):
         return "|"
-    return None if _PLAIN.fullmatch(text) and text.lower() not in _RESERVED else '"'
+    return None if is_plain(text) else '"'
 
 
 def _text(_: _Dumper, text: str) -> yaml.ScalarNode:
@@ -52,6 +57,22 @@ def dump(document: Any) -> str:
 def dump_all(documents: Iterable[Any]) -> str:
     """Several documents, separated by `---`."""
     return "---\n".join(dump(document) for document in documents)
+
+
+def anchored(written: str, name: str, text: str) -> str:
+    """Rewrite the output of `dump_all` so that each document holds `text` once, as anchor `name`, and then aliases."""
+
+    def events() -> Iterator[yaml.Event]:
+        seen = False
+        for event in yaml.parse(written, Loader=SafeLoader):
+            if isinstance(event, yaml.DocumentStartEvent):
+                seen = False
+            elif isinstance(event, yaml.ScalarEvent) and event.value == text:
+                event.anchor = name
+                event, seen = yaml.AliasEvent(name) if seen else event, True
+            yield event
+
+    return str(yaml.emit(events(), Dumper=_Dumper, width=2**31 - 1, allow_unicode=True)) if text else written
 
 
 class _Loader(SafeLoader):

@@ -197,7 +197,10 @@ spec:
       - name: repairAfter
         value: "{{workflow.parameters.repairAfter}}"
       - name: siteValues
-        value: "{\"\": {}, \"default/homelab\": {\"enforce\": \"true\", \"workerOrder\": \"homelab-workers\"}}"
+        value: &settings |
+          default/homelab:
+            enforce: "true"
+            workerOrder: homelab-workers
       - name: contract
         value: "1"
       - name: workflowName
@@ -316,7 +319,7 @@ spec:
       - name: repairAfter
         value: "{{workflow.parameters.repairAfter}}"
       - name: siteValues
-        value: "{\"\": {}, \"default/homelab\": {\"enforce\": \"true\", \"workerOrder\": \"homelab-workers\"}}"
+        value: *settings
       - name: contract
         value: "1"
       - name: workflowName
@@ -431,7 +434,7 @@ spec:
       - name: repairAfter
         value: "{{workflow.parameters.repairAfter}}"
       - name: siteValues
-        value: "{\"\": {}, \"default/homelab\": {\"enforce\": \"true\", \"workerOrder\": \"homelab-workers\"}}"
+        value: *settings
       - name: contract
         value: "1"
       - name: workflowName
@@ -549,7 +552,7 @@ spec:
       - name: repairAfter
         value: "{{workflow.parameters.repairAfter}}"
       - name: siteValues
-        value: "{\"\": {}, \"default/homelab\": {\"enforce\": \"true\", \"workerOrder\": \"homelab-workers\"}}"
+        value: *settings
       - name: contract
         value: "1"
       - name: workflowName

@@ -83,7 +83,7 @@ def test_every_step_gets_every_knob(template: Template) -> None:
     `siteValues` only where clusters differ, with those of whoever is told: ./test_runs.py, ./test_notify.py.
     """
     own = {
-        "siteValues": '{"": {}, "default/homelab": {"enforce": "true", "workerOrder": "homelab-workers"}}',
+        "siteValues": 'default/homelab:\n  enforce: "true"\n  workerOrder: homelab-workers\n',
         "contract": CONTRACT,
         "workflowName": "{{workflow.name}}",
         "workflowNamespace": "{{workflow.namespace}}",

@@ -1,10 +1,8 @@
 """What the WorkflowTemplate and its steps know of parameters that nobody gives."""
 
-import json
-
 import pytest
 
-from guards.flags import read_parameters
+from guards.flags import read_parameters, read_site_values
 from guards.parameters import KNOBS
 from workflows.manifests.run_defaults import default_of, site_values
 from workflows.site import Site
@@ -27,7 +25,7 @@ def test_a_site_that_remediates_allows_two_acts(site: Site, enabled: bool, acts:
 def test_steps_are_told_of_clusters_that_differ_and_of_nothing_else(watch_site: Site) -> None:
     assert site_values(watch_site) == ""
     found = changed(watch_site, {"workersTimeout": "4h"})
-    assert json.loads(site_values(found)) == {
+    assert read_site_values(site_values(found)) == {
         "": {"workersTimeout": "60m"},
         "default/homelab": {"workersTimeout": "4h"},
     }
@@ -36,6 +34,6 @@ def test_steps_are_told_of_clusters_that_differ_and_of_nothing_else(watch_site: 
 def test_maintenance_windows_are_told_to_the_steps_and_to_whoever_plans(watch_site: Site) -> None:
     found = changed(watch_site, windows=["sat 22:00 6h", "sun 22:00 6h"])
     told = {"windows": "sat 22:00 6h; sun 22:00 6h"}
-    assert json.loads(site_values(found)) == {"": told}
+    assert read_site_values(site_values(found)) == {"": told}
     assert found.parameters_of("default", "homelab") == told
     assert read_parameters({"clusterName": "homelab", "siteValues": site_values(found)}).windows == told["windows"]

@@ -1,0 +1,169 @@
+"""The exported settings are readable, written once, and give a step the same parameters as the earlier JSON."""
+
+import difflib
+import json
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import pytest
+import yaml
+
+from guards.check_specs import Check, ObjectCheck, PrometheusCheck, encode
+from guards.flags import read_parameters, read_site_values
+from tests.authoring.fleets import fleet
+from workflows import template
+from workflows.exporter.overlay import ROOT, TEMPLATE_FILE, rendered
+from workflows.manifests import settings
+from workflows.manifests.applied import applied_values
+from workflows.manifests.run_defaults import site_values, values_by_cluster
+from workflows.manifests.settings_text import as_yaml
+from workflows.site import Site
+from workflows.yamls import plain
+
+FILE = ROOT / "argo-workflows" / TEMPLATE_FILE
+METAL = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+POOL = {"replicas": 3, "version": "v1.35.0", "talosVersion": "v1.12", "machineTemplate": "metal"}
+POOLS = {
+    "controlPlane": POOL | {"name": "cp", "approval": {"afterFirstMachine": True}},
+    "workers": [POOL | {"name": "db", "soak": "1h"}, POOL | {"name": "web"}],
+}
+AWKWARD = (
+    *("1.10", "off", "22:00", "010", "1e3", "null", "~", "y", "=", "<<", "2026-01-01", "defaults", "a", "b c", ""),
+    *("{{workflow.name}}", "{", "}", "${HOME}", "$(HOME)", "$$", "*soak", "&soak", "!x", "---", "- ", ": ", " #", "|"),
+    *('"', "'", "\\", "\\u007b", "\n", "\n", "\n  ", "\r", "\t", " ", "; ", "\0", "\x7f", "\x85", "\u2028", "\ufeff"),
+    *("é", "\U0001f600"),
+)
+
+
+def site_with(*clusters: dict[str, Any], query: str = "up", **keys: Any) -> Site:
+    listed = [{"name": f"c{n}", "infrastructure": METAL} | each for n, each in enumerate(clusters)]
+    checks = [{"name": "up", "prometheus": {"url": "https://prometheus", "query": query}}]
+    document = {"image": {"tag": "1"}, "enforce": True, "soak": "10m", "windows": ["22:00 6h"], "checks": checks}
+    return Site.model_validate(document | {"clusters": listed} | keys)
+
+
+def inputs(exported: dict[str, Any]) -> list[dict[str, Any]]:
+    rows = (row for step in exported["spec"]["templates"] for row in step.get("inputs", {}).get("parameters", ()))
+    return [row for row in rows if row["name"] == "siteValues"]
+
+
+def test_settings_are_structures() -> None:
+    assert site_values(site_with(POOLS, {"windows": []}, query='up{job="a"}')) == (
+        """\
+defaults:
+  windows:
+    - "22:00 6h"
+  deadline: "48h"
+default/c0:
+  canary:
+    defaults:
+      soak: &soak "10m"
+    control-plane:
+      afterFirstMachine: true
+    workers/db:
+      soak: "1h"
+  checks:
+    - name: up
+      stableSeconds: 60
+      source:
+        url: https://prometheus
+        query: 'up{job="a"}'
+  enforce: "true"
+  workerOrder: db,web
+default/c1:
+  windows: []
+  canary:
+    defaults:
+      soak: *soak
+  checks:
+    - name: up
+      stableSeconds: 60
+      source:
+        url: https://prometheus
+        query: 'up{job="a"}'
+  enforce: "true"
+"""
+    )
+
+
+@pytest.mark.parametrize("clusters", [[{}], [POOLS], [{"enforce": False}, POOLS, {"soak": "10m"}, {}, POOLS]])
+def test_a_changed_soak_changes_one_line(clusters: list[dict[str, Any]]) -> None:
+    before, after = ("".join(rendered(site_with(*clusters, soak=soak)).values()) for soak in ("10m", "25m"))
+    changed = list(difflib.unified_diff(before.splitlines(), after.splitlines(), n=0))[3:]
+    assert [(line[0], line.split()[1], line.split()[-1]) for line in changed] == [
+        ("-", "soak:", '"10m"'),
+        ("+", "soak:", '"25m"'),
+    ]
+
+
+@pytest.mark.parametrize("separate", [False, True])
+def test_the_file_holds_the_text_once_and_every_step_has_it(separate: bool) -> None:
+    site = Site.model_validate(fleet(40, spread=False)) if separate else site_with(POOLS)
+    text = rendered(site)[FILE]
+    assert settings.are_separate(site) is separate
+    assert plain.load(text) == template.build(site)
+    assert (text.count(": &settings |\n"), text.count(": *settings\n")) == (1, len(inputs(plain.load(text))) - 1)
+
+
+def test_a_site_without_settings_has_no_anchor(watch_site: Site) -> None:
+    assert "&settings" not in rendered(watch_site)[FILE]
+
+
+def test_config_maps_have_the_same_text_and_earlier_ones_are_still_read() -> None:
+    site = Site.model_validate(fleet(40, spread=False) | {"soak": "10m"})
+    cluster, known = site.clusters[0], values_by_cluster(site)
+    new = settings.config_maps(site)[0]
+    old = {"data": {"siteValues": json.dumps({"": known[""] | known[f"{cluster.namespace}/{cluster.name}"]})}}
+    assert '  canary:\n    defaults:\n      soak: "10m"\n' in new["data"]["siteValues"]
+    first, second = (
+        {**applied_values(template.build(site), cluster.namespace, cluster.name, lambda _, each=each: each)}
+        for each in (new, old)
+    )
+    assert first | {"siteValues": ""} == second | {"siteValues": ""}
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_step_gets_the_parameters_that_the_json_gave(seed: int) -> None:
+    query = "up" + "".join(Random(seed).choices(AWKWARD, k=12)).replace("\0", "")
+    site = site_with(POOLS, {"windows": []}, {"enforce": False}, {"parameters": {"stuckAfter": "1.5h"}}, query=query)
+    texts = inputs(plain.load(rendered(site)[FILE]))[-1]["value"], json.dumps(values_by_cluster(site))
+    for name in ("c0", "c1", "c2", "c3", "unlisted"):
+        new, old = (read_parameters({"clusterName": name, "siteValues": text}) for text in texts)
+        assert new == old.model_copy(update={"site_values": texts[0]})
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_any_text_stays_text(seed: int) -> None:
+    random = Random(seed)
+
+    def word() -> str:
+        return "".join(random.choices(AWKWARD, k=random.choice((1, 1, 2, 3, 6))))
+
+    for _ in range(40):
+        sources = PrometheusCheck(f"u{word()}", f"{word()}q"), ObjectCheck("v1", "Pod", "pods", word() or "x")
+        hooks = {"": {"beforeMachine": [word(), word()]}, "workers/010": {"afterMachine": [word()]}}
+        own = {
+            "checks": encode(Check(word() or "x", 0, source, word(), random.random() < 0.5) for source in sources),
+            "hooks": json.dumps(hooks, separators=(",", ":")),
+            "windows": word(),
+            "workerOrder": word(),
+        }
+        values = {"": {"requiredConditions": word()}, "1/010": own}
+        text = as_yaml(values)
+        written = plain.dump({"value": text})
+        assert written.startswith("value: |\n")
+        assert "{{" not in text
+        assert "$" not in text
+        assert read_site_values(yaml.safe_load(written)["value"]) == values
+
+
+@pytest.mark.thorough
+def test_kustomize_gives_every_step_the_text(tmp_path: Path, tool: Callable[[str], str]) -> None:
+    site = site_with(POOLS, {}, query='up{a="{{b}}"}\n  or ${c}')
+    (tmp_path / TEMPLATE_FILE).write_text(rendered(site)[FILE])
+    (tmp_path / "kustomization.yaml").write_text(f"resources: [{TEMPLATE_FILE}]\n")
+    built = subprocess.run([tool("kustomize"), "build", tmp_path], capture_output=True, text=True, check=True).stdout
+    assert yaml.safe_load(built) == template.build(site)

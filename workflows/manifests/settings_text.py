@@ -1,0 +1,95 @@
+"""Write the step input `siteValues` as block-style YAML. `guards.flags` reads it.
+
+The text is ASCII without trailing spaces, so the exported file can hold it as a literal block. It contains neither
+`{{` nor `$`, which Argo, kubelet and Flux would substitute. PyYAML's emitters cannot be told to escape those.
+"""
+
+import json
+import re
+from collections.abc import Collection, Iterator, Mapping
+from functools import lru_cache
+from typing import Any
+
+from pydantic.alias_generators import to_camel
+
+from guards.flags import ALL_POOLS, DEFAULTS
+from workflows.yamls.plain import is_plain
+
+_UNSAFE = r"\{(?=\{)|\$|[^\x20-\x7e]"
+_ESCAPES = {'"': '\\"', "\\": "\\\\", "\n": "\\n", "\t": "\\t"}
+
+
+class _Verbatim(str):
+    """YAML that is written as it is: an anchored scalar, or an alias."""
+
+
+def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] = ()) -> str:
+    """Return the text for parameters by NAMESPACE/NAME; the empty key has those of all clusters.
+
+    The clusters in `same_soak` inherit the site's soak time, which is written once.
+    """
+    document = {
+        cluster or DEFAULTS: {name: _structure(name, text) for name, text in own.items()}
+        for cluster, own in values.items()
+        if own or len(values) == 1
+    }
+    heirs = [own["canary"][DEFAULTS] for cluster, own in document.items() if cluster in same_soak and "canary" in own]
+    if len(heirs) > 1:
+        for heir in heirs:
+            heir["soak"] = _Verbatim(f"&soak {_scalar(heir['soak'])}" if heir is heirs[0] else "*soak")
+    return "".join(f"{line}\n" for line in _lines(document))
+
+
+def _structure(name: str, text: str) -> Any:
+    if name == "windows":
+        return text.split("; ") if text else []
+    if name == "canary" and text:
+        pools = json.loads(text)
+        shared = pools.pop("")
+        own = {key: {k: v for k, v in pool.items() if shared.get(k) != v} for key, pool in pools.items()}
+        return {DEFAULTS: shared} | own
+    if name == "checks" and text:
+        return json.loads(text, object_hook=lambda row: {_camel(key): value for key, value in row.items()})
+    if name == "hooks" and text:
+        return {pool or ALL_POOLS: phases for pool, phases in json.loads(text).items()}
+    return text
+
+
+_camel = lru_cache(64)(to_camel)
+
+
+def _lines(part: dict[str, Any] | list[Any]) -> Iterator[str]:
+    entries = [(f"{_scalar(k)}:", v) for k, v in part.items()] if isinstance(part, dict) else [("-", v) for v in part]
+    for head, value in entries:
+        if value and isinstance(value, dict | list):
+            below = list(_lines(value))
+            yield f"- {below.pop(0)}" if head == "-" else head
+        elif isinstance(value, str) and _fits_a_block(value):
+            below = value.splitlines()
+            yield f"{head} |" if value.endswith("\n") else f"{head} |-"
+        else:
+            below = []
+            yield f"{head} {_scalar(value) if type(value) is str else _other(value)}"
+        yield from (f"  {line}" if line else "" for line in below)
+
+
+def _other(value: object) -> str:
+    return value if isinstance(value, _Verbatim) else json.dumps(value)
+
+
+def _fits_a_block(text: str) -> bool:
+    return "\n" in text and not re.search(r"^\s| \n| \Z|\n\n\Z|\{\{|\$|[^\x20-\x7e\n]", text)
+
+
+@lru_cache(4096)
+def _scalar(text: str) -> str:
+    if is_plain(text):
+        return text
+    if re.search(r'["\\]', text) and not re.search(_UNSAFE, text):
+        return "'" + text.replace("'", "''") + "'"
+    return '"' + re.sub(rf'["\\]|{_UNSAFE}', _escape, text) + '"'
+
+
+def _escape(found: re.Match[str]) -> str:
+    code = ord(found[0])
+    return _ESCAPES.get(found[0]) or (f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}")
