@@ -5,8 +5,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.check_specs import Check, decode
-from guards.core.gate.health import is_stable, never_had_a_node
-from guards.core.gate.roster import key_of
+from guards.core.gate.health import never_had_a_node
+from guards.core.gate.roster import is_back, key_of
 from guards.core.look import Look, age
 from guards.core.memory import Memory
 from guards.core.model import Machine, Pool, Ready
@@ -65,7 +65,7 @@ def why_not_skipped(look: Look, check: Check, broken: Machine) -> Iterator[str]:
     if not (passed and failed_at and passed[0] <= failed_at <= passed[1] + detection):
         yield f"this run did not see the check pass until {broken.name} failed"
     others = (m for m in look.snapshot.machines if m is not broken and not never_had_a_node(m))
-    if down := [m for m in others if not is_stable(m, look)]:
+    if down := [m for m in others if not is_back(m, look)]:
         yield f"{names(down)} is not available"
     for pool in look.snapshot.pools:
         if sum(not never_had_a_node(m) for m in look.snapshot.machines_in(pool)) < pool.replicas:
