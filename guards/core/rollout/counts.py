@@ -116,7 +116,7 @@ def _spare(look: Look) -> frozenset[str]:
     found: list[Machine] = []
     for pool in look.snapshot.pools_of(Scope.WORKERS):
         machines = look.snapshot.machines_in(pool)
-        if (surplus := len(machines) - pool.replicas) > 0 and is_replacing(look, pool):
+        if (surplus := len(machines) - pool.replicas) > 0 and (is_replacing(look, pool) or pool.left_to_delete):
             new = (m for m in machines if not m.outdated and not m.deleting_since and not is_ready(m))
             starting = [m for m in new if is_young(m, look) and not (m.node and _was_ready(m, look))]
             found += list({m.uid: m for m in (*filter(never_had_a_node, machines), *starting)}.values())[:surplus]
