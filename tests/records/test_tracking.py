@@ -164,6 +164,8 @@ def test_a_recreated_cluster_starts_without_records(uid: str, entry: str, names:
         (vacant(successor="w-4"), [hostless("w-4", 8000), hostless("w-5", 10)], "w-4"),
         (vacant(successor="w-4"), [hostless("w-4", 8001), hostless("w-5", 10)], "w-5"),
         (vacant(successor="w-4", departed_at=ago(99.5)), [hostless("w-4", 100), hostless("w-5", 10)], "w-4"),
+        (vacant(successor="w-5"), [starting("w-4", ago(8002)), hostless("w-5", 8001)], "w-4"),
+        (vacant(), [starting("w-4", ago(8002)), hostless("w-5", 10)], "w-5"),
         (vacant(successor="w-4"), [], ""),
         (DRAINING, [deleting("w-0"), starting("w-4", ago(10))], "w-4"),
         (DRAINING, [deleting("w-0"), starting("w-4", ago(8001))], ""),

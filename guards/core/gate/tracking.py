@@ -105,13 +105,17 @@ def _with_successors(look: Look, group: Group, records: list[Replacement], known
 
 
 def _likeliest(record: Replacement, new: list[Machine]) -> Machine | None:
-    """The earlier choice if it followed the departure, else the newest. A scale-up before the departure is neither."""
+    """The earlier choice if it followed the departure, else one that followed it, has a host, or is the newest."""
 
     def follows(machine: Machine) -> bool:
         return record.departed_at is not None and machine.created_at >= record.departed_at.replace(microsecond=0)
 
+    def rank(machine: Machine) -> tuple[object, ...]:
+        kept = machine.name == record.successor and follows(machine)
+        return kept, follows(machine), machine.has_host, machine.created_at, machine.name
+
     possible = (m for m in new if record.gone_at or follows(m) or never_had_a_node(m))
-    return max(possible, key=lambda m: (m.name == record.successor and follows(m), m.created_at, m.name), default=None)
+    return max(possible, key=rank, default=None)
 
 
 def _followed(look: Look, group: Group, record: Replacement, successor: Machine | None) -> Replacement:
