@@ -211,6 +211,7 @@ REPLACEMENTS = {
     "counted-once": ("cp", ALLOWED | CP_SOAKS | TWO | {"permits": [permit("w-old", 2)]}, None),
     "third": ("cp", ALLOWED | CP_SOAKS | TWO | {"x": "new new", "records": [record("x")]}, W1_FIRST),
     "scale-down": ("w", {"w": "old old old old", "canary": SOAK}, ("scale-down", f"together: {OPEN} w-1 ")),
+    "surge": ("w", {"w": "old old old new", "canary": SOAK}, ("scale-down", "Set replicas to 4 in git")),
     "scale-down-of-two": ("w", {"w": "old old old old", "canary": SOAK} | TWO, None),
     "scale-down-no-soak": ("w", {"w": "old old old old"}, None),
 }

@@ -218,8 +218,8 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
         yield Finding(
             "scale-down",
             f"Cluster API would remove {len(going)} machines in one write, and the soak time and checks allow "
-            f"{limit} at a time. Restore the replicas in git, submit, and scale down after the rollout; to remove "
-            f"them together: {commands.override(look, going[0])}",
+            f"{limit} at a time. Set replicas to {len(living(look.snapshot.machines_in(pool)))} in git, submit, and "
+            f"scale down after the rollout; to remove them together: {commands.override(look, going[0])}",
         )
     for record in holding(look, pool, removal):
         if record.available_at is None:
