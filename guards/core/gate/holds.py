@@ -115,6 +115,14 @@ def _control_plane_first(request: Request) -> Iterator[Finding]:
     for pool in look.snapshot.pools_of(Scope.CONTROL_PLANE):
         if removals(look, pool) or unavailable(look, pool) or pool.pending:
             yield Finding("order", "the control plane goes first")
+    yield from _control_plane_unsettled(look)
+    yield from unfinished_control_plane(look)
+
+
+def _control_plane_unsettled(look: Look) -> Iterator[Finding]:
+    for pool in look.snapshot.pools_of(Scope.CONTROL_PLANE):
+        if (count := len(look.snapshot.machines_in(pool))) < pool.replicas:
+            yield Finding("order", f"waiting for the control plane ({count} of {pool.replicas} machines exist)")
         if doubts := [*pool.unknown, *pool.held_up, *([] if pool.etcd_healthy else ["etcd health is not reported"])]:
             yield Finding("order", f"{pool} has not settled: {few(doubts)}")
     # Machines of a control plane whose kind is not read still tell whether it is at rest.
@@ -123,7 +131,6 @@ def _control_plane_first(request: Request) -> Iterator[Finding]:
         yield Finding("order", f"waiting for the control plane ({names(moving)})")
     if updating := [m for m in machines if is_in_update(m, look)]:
         yield Finding("order", f"waiting for the in-place update of {names(updating)}")
-    yield from unfinished_control_plane(look)
 
 
 def needs_control_plane_run(look: Look) -> Iterator[Finding]:
@@ -200,14 +207,12 @@ def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
 
 
 def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
-    """Under a shared budget the control plane cannot go before an unavailable worker."""
+    """Under a shared budget the control plane cannot go before an unavailable worker, but must be healthy."""
     look = request.look
     if look.parameters.budget_scope is not BudgetScope.CLUSTER:
         yield from _control_plane_first(request)
-        return
-    down = [m for m in look.snapshot.machines_of(Scope.CONTROL_PLANE) if not is_ready(m) or m.leaving]
-    if down and request.pool.scope is Scope.WORKERS:
-        yield Finding("order", f"waiting for the control plane ({names(down)})")
+    elif request.pool.scope is Scope.WORKERS:
+        yield from _control_plane_unsettled(look)
 
 
 def _open_replacement(request: Request) -> Iterator[Finding]:
