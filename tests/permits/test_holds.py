@@ -199,6 +199,8 @@ VACANT = {"w": "new new", "records": [record("w")]}
 WORKERS_SOAK, CP_SOAKS = ({"canary": f'{{"{key}": {{"soak": "10m"}}}}'} for key in ("workers/w", "control-plane"))
 ALLOWED = {"w": OLD, "allowed": "w"}
 OPEN_RECORD = ("replacement", "the replacement of w-0 is open, and waits for a new Machine")
+OPENED = {"w": OLD, "overrides": [override("MachineDeployment", "w")]}
+ROLLS = ("replacement", "MachineDeployment w is open and rolls")
 W1_FIRST = ("replacement", "the replacement of w-1 comes first")
 REPLACEMENTS = {
     "no-soak": ("cp", VACANT, None),
@@ -213,6 +215,17 @@ REPLACEMENTS = {
     "same-plan-two": ("cp", ALLOWED | CP_SOAKS | TWO, None),
     "counted-once": ("cp", ALLOWED | CP_SOAKS | TWO | {"permits": [permit("w-old", 2)]}, None),
     "third": ("cp", ALLOWED | CP_SOAKS | TWO | {"x": "new new", "records": [record("x")]}, W1_FIRST),
+    "open-pool-soak-there": ("cp", OPENED | WORKERS_SOAK, ROLLS),
+    "open-pool-soak-here": ("cp", OPENED | CP_SOAKS, ROLLS),
+    "open-pool-no-soak": ("cp", OPENED, None),
+    "open-pool-two": ("cp", OPENED | CP_SOAKS | TWO, None),
+    "open-pool-counted-once": ("cp", OPENED | CP_SOAKS | TWO | {"w": "old old", "records": [record("w")]}, None),
+    "open-pool-is-done": ("cp", OPENED | CP_SOAKS | {"w": "new new new"}, None),
+    "open-pool-is-paused": ("cp", OPENED | CP_SOAKS | {"w_pool": {"paused": ("MachineDeployment w",)}}, None),
+    "open-pool-is-blocked": ("cp", OPENED | CP_SOAKS | {"cp": STRANDED["cp"], "w": "old old"}, None),
+    "open-pool-and-broken-member": ("cp", OPENED | CP_SOAKS | {"cp": BROKEN}, None),
+    "open-pool-and-broken-worker": ("x", OPENED | WORKERS_SOAK | {"x": BROKEN}, ROLLS),
+    "exempt-pool": ("w", {"cp": OLD, "cp_pool": {"exempt": True}, "w": BROKEN} | WORKERS_SOAK, None),
     "scale-down": ("w", {"w": "old old old old", "canary": SOAK}, ("scale-down", f"together: {OPEN} w-1 ")),
     "surge": ("w", {"w": "old old old new", "canary": SOAK}, ("scale-down", "Set replicas to 4 in git")),
     "scale-down-of-two": ("w", {"w": "old old old old", "canary": SOAK} | TWO, None),

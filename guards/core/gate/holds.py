@@ -5,15 +5,22 @@ from dataclasses import dataclass
 
 from guards.core.gate import commands
 from guards.core.gate.accounting import counted, gate_of, is_open, overridden, remaining, unavailable, usable_by
-from guards.core.gate.data_safety import counted_against, holding, skips_the_queue, stranded_replicas, with_data
+from guards.core.gate.data_safety import (
+    blocked_replicas,
+    counted_against,
+    holding,
+    skips_the_queue,
+    stranded_replicas,
+    with_data,
+)
 from guards.core.gate.health import is_stable
 from guards.core.gate.order import living
-from guards.core.gate.records import is_guarded
+from guards.core.gate.records import is_guarded, open_replacements
 from guards.core.gate.removals import Loss, Removal, removals
 from guards.core.gate.roster import key_of
 from guards.core.gate.successors import no_successor, unfinished_control_plane
 from guards.core.gate.windows import no_window
-from guards.core.look import Look, is_hidden, is_in_update, is_ready
+from guards.core.look import Look, is_hidden, is_in_update, is_paused, is_ready
 from guards.core.model import Pool, Ready
 from guards.core.verdict import Finding
 from guards.core.wording import few, names
@@ -232,8 +239,23 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
     others = {each.name for each in counted_against(look, pool, removal)}
     earlier = [m for p, each in request.allowed if guarded or is_guarded(look, key_of(p)) for m in with_data(each)]
     opening = [m for m in earlier if m.name not in others]
-    if opening and len(others) + len(opening) + len(with_data(removal)) > limit:
+    count = len(others) + len(opening) + len(with_data(removal))
+    if opening and count > limit:
         yield Finding("replacement", f"the replacement of {names(opening)} comes first")
+    rolling = [each for each in _about_to_remove(request) if guarded or is_guarded(look, key_of(each))]
+    if rolling and count + len(rolling) > limit:
+        yield Finding("replacement", f"{few(map(str, rolling))} is open and rolls without permits")
+
+
+def _about_to_remove(request: Request) -> Iterator[Pool]:
+    """Yield the open pools that can start a replacement at any moment. One that is in a replacement has a record."""
+    look = request.look
+    busy = {each.pool for each in open_replacements(look) if each.available_at is None}
+    for pool in look.snapshot.pools:
+        outranked = request.removal.loss is Loss.BROKEN and request.pool.scope is Scope.CONTROL_PLANE
+        idle = pool.exempt or is_paused(pool) or key_of(pool) in busy or blocked_replicas(look, pool)
+        if is_open(look.snapshot, pool) and removals(look, pool) and not (idle or outranked):
+            yield pool
 
 
 def _no_usable_window(request: Request) -> Iterator[Finding]:
