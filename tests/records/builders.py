@@ -51,7 +51,7 @@ def look(
     seen = replace(seen, server_ahead=AHEAD, readings=readings)
     canary = json.dumps({key: {"soak": time} for key, time in soak.items()}) if soak else ""
     asked = parameters(**{"enforce": True, "checks": encode(checks), "canary": canary, **settings})
-    poll = Look(seen, Memory(started_at=seen.taken_at, **memory), asked)
+    poll = Look(seen, Memory(**{"started_at": seen.taken_at, **memory}), asked)
     entries = {group.key: " ".join(group.roster) for group in groups(poll)} | dict(roster)
     rosters = {key: frozenset(text.split()) for key, text in entries.items() if text is not None}
     gate = Gate(permits=tuple(permits), records=Records(tuple(records), rosters, stored_uid))

@@ -1,5 +1,6 @@
 """What open replacements and health checks mean for the next removal (docs/replacements.md)."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -16,9 +17,11 @@ from guards.core.gate.data_safety import (
 from guards.core.gate.removals import Loss
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Replacement
+from guards.core.rollout.pins import pin
 from guards.core.verdict import Wait
 from tests.core.builders import NOON, after, deleting, machine, starting
 from tests.records.builders import (
+    AHEAD,
     BEHIND,
     CEPH,
     CP_2,
@@ -129,7 +132,6 @@ def test_the_checks_of_another_pool_apply_while_its_replacement_is_open(facts: d
         ([W_2], [vacant(gone_at=ago(20))], 40),
         ([W_2], [succeeded("w-0", "w-2", available_at=ago(30))], 30),
         ([ready("w-1", 15)], [], 45),
-        ([ready("w-1", 15, created_at=ago(100))], [], None),
         ([ready("cp-1", 15, created_at=ago(100))], [], 45),
         ([failed("w-1", 15, node=""), failed("cp-1", 15, node="")], [], None),
         ([machine("w-1", ready_since=None), machine("cp-1", ready_since=None)], [], None),
@@ -140,6 +142,19 @@ def test_stable_for_restarts_when_a_machine_leaves_arrives_or_recovers(
 ) -> None:
     poll = look(*machines, records=stored, checks={CEPH: passing(900)})
     assert [each.until for each in health_checks(poll, CP_POOL, removal(CP_2))] == ([after(left)] if left else [])
+
+
+@pytest.mark.parametrize(
+    ("age", "run_age", "idle", "restarts"),
+    [(100, 100, True, False), (100, 99, True, True), (100, 100, False, True), (9000, 9000, True, True)],
+    ids=["scale-up", "older than the run", "successor", "established"],
+)
+def test_only_a_scale_up_of_another_pool_does_not_restart_stable_for(
+    age: int, run_age: int, idle: bool, restarts: bool
+) -> None:
+    memory = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
+    poll = look(ready("w-1", 15, created_at=ago(age)), checks={CEPH: passing(900)}, memory=memory)
+    assert any(health_checks(poll, CP_POOL, removal(CP_2))) is restarts
 
 
 def test_a_failing_check_holds_a_broken_machine_and_pages_with_the_override() -> None:

@@ -80,10 +80,16 @@ def check_waits(look: Look, pool: Pool, machines: Collection[Machine], *, broken
 def _last_disturbance(look: Look, pool: Pool, started: list[Replacement]) -> datetime | None:
     """A check's source needs `stableFor` to notice a machine that has left, arrived, failed or come back."""
     times = [each.available_at or each.gone_at or each.departed_at for each in started]
-    # New machines of other pools do not count: an autoscaler could hold the rollout for ever.
-    times += [m.ready_since for m in look.snapshot.machines if m.node and not is_young(m, look)]
+    times += [m.ready_since for m in look.snapshot.machines if m.node and not _is_scale_up(look, m)]
     times += [m.ready_since for m in look.snapshot.machines_in(pool) if m.node]
     return max(filter(None, times), default=None)
+
+
+def _is_scale_up(look: Look, machine: Machine) -> bool:
+    """Such machines of other pools do not restart `stableFor`: an autoscaler could hold the rollout for ever."""
+    rolled = {(pin.scope, pin.name) for pin in look.memory.pinned.values() if not pin.idle}
+    during_the_run = machine.created_at >= look.memory.started_at + look.snapshot.server_ahead
+    return during_the_run and is_young(machine, look) and (machine.scope, machine.pool) not in rolled
 
 
 def _cycle(look: Look, removal: Removal) -> Iterator[Wait]:
