@@ -200,6 +200,7 @@ WORKERS_SOAK, CP_SOAKS = ({"canary": f'{{"{key}": {{"soak": "10m"}}}}'} for key 
 ALLOWED = {"w": OLD, "allowed": "w"}
 OPEN_RECORD = ("replacement", "the replacement of w-0 is open, and waits for a new Machine")
 OPENED = {"w": OLD, "overrides": [override("MachineDeployment", "w")]}
+UPGRADE = {"cp": STRANDED["cp"], "records": [record("w", "w-1")]} | WORKERS_SOAK
 ROLLS = ("replacement", "MachineDeployment w is open and rolls")
 W1_FIRST = ("replacement", "the replacement of w-1 comes first")
 REPLACEMENTS = {
@@ -215,6 +216,14 @@ REPLACEMENTS = {
     "same-plan-two": ("cp", ALLOWED | CP_SOAKS | TWO, None),
     "counted-once": ("cp", ALLOWED | CP_SOAKS | TWO | {"permits": [permit("w-old", 2)]}, None),
     "third": ("cp", ALLOWED | CP_SOAKS | TWO | {"x": "new new", "records": [record("x")]}, W1_FIRST),
+    "never-ready-successor": ("cp", UPGRADE | {"w": HOSTLESS, "records": [record("w", "w-1", was_ready=False)]}, None),
+    "broken-successor": ("cp", UPGRADE | {"w": BROKEN}, ("cycle", f"version, or for one machine: {OPEN} cp-1 ")),
+    "rebooting-successor": ("cp", UPGRADE | {"w": "old+rebooting old old"}, ("replacement", "w-1 is open")),
+    "up-to-date-successor": (
+        "cp",
+        UPGRADE | {"w": "hostless old old", "records": [record("w", "w-1", was_ready=False)]},
+        ("replacement", "w-1 is open"),
+    ),
     "open-pool-soak-there": ("cp", OPENED | WORKERS_SOAK, ROLLS),
     "open-pool-soak-here": ("cp", OPENED | CP_SOAKS, ROLLS),
     "open-pool-no-soak": ("cp", OPENED, None),

@@ -215,6 +215,8 @@ def test_a_cycle_needs_the_control_plane_a_missing_worker_and_a_failing_check(
     ("workers", "blocked", "stranded"),
     [
         ([W_2, W_3], 1, 1),
+        ([failed("w-1", 600, outdated=OUTDATED, node_ready=Ready.TRUE), W_2, W_3], 0, 1),
+        ([failed("w-1", 599, outdated=OUTDATED, node_ready=Ready.TRUE), W_2, W_3], 0, 0),
         ([W_2, W_3, machine("w-4"), machine("w-5")], 0, 0),
         ([failed("w-1", 900, outdated=OUTDATED), hostless("w-2", outdated=OUTDATED)], 1, 3),
         (

@@ -6,6 +6,7 @@ from datetime import datetime
 
 from guards.core.gate import commands
 from guards.core.gate.checks import check_wait, checks_of, is_failing, why_not_skipped
+from guards.core.gate.health import unchanged_for
 from guards.core.gate.order import living
 from guards.core.gate.records import is_guarded, open_replacements, other_replacements, soak_of
 from guards.core.gate.removals import Loss, Removal, loss_of
@@ -110,6 +111,16 @@ def blocked_replicas(look: Look, pool: Pool) -> int:
 
 
 def stranded_replicas(look: Look, pool: Pool) -> int:
-    """Count the blocked replicas, and the broken workers that cannot be replaced for the same reason."""
-    lost = sum(loss_of(look, m) <= Loss.BROKEN for m in living(look.snapshot.machines_in(pool)) if m.outdated)
-    return blocked_replicas(look, pool) + (lost if lost and waits_for_control_plane(look.snapshot, pool) else 0)
+    """Count the blocked replicas, and the unavailable workers that cannot be replaced for the same reason."""
+    return blocked_replicas(look, pool) + len(stranded_workers(look, pool))
+
+
+def stranded_workers(look: Look, pool: Pool) -> list[str]:
+    """Name the workers whose repair waits for the control plane. A degraded one gets `repairAfter` to recover."""
+
+    def is_lost(machine: Machine) -> bool:
+        lasting = unchanged_for(machine, look) >= look.parameters.repair_after
+        return loss_of(look, machine) <= (Loss.DEGRADED if lasting else Loss.BROKEN)
+
+    lost = [m.name for m in living(look.snapshot.machines_in(pool)) if m.outdated and is_lost(m)]
+    return lost if lost and waits_for_control_plane(look.snapshot, pool) else []

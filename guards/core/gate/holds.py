@@ -11,11 +11,12 @@ from guards.core.gate.data_safety import (
     holding,
     skips_the_queue,
     stranded_replicas,
+    stranded_workers,
     with_data,
 )
 from guards.core.gate.health import is_stable
 from guards.core.gate.order import living
-from guards.core.gate.records import is_guarded, open_replacements
+from guards.core.gate.records import is_guarded, open_replacements, pool_of
 from guards.core.gate.removals import Loss, Removal, removals
 from guards.core.gate.roster import key_of
 from guards.core.gate.successors import no_successor, unfinished_control_plane
@@ -234,6 +235,14 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
             f"scale down after the rollout; to remove them together: {commands.override(look, going[0])}",
         )
     for record in holding(look, pool, removal):
+        own = pool_of(look, record)
+        if pool.scope is Scope.CONTROL_PLANE and own and record.successor in stranded_workers(look, own):
+            yield Finding(
+                "cycle",
+                f"{record} is open, and {record.successor} can be replaced only after the control plane's upgrade. "
+                "Revert the control plane's version, or for one machine: "
+                f"{commands.override(look, removal.machines[0])}",
+            )
         if record.available_at is None:
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
     others = {each.name for each in counted_against(look, pool, removal)}

@@ -97,9 +97,12 @@ def pool_of(look: Look, record: Replacement) -> Pool | None:
 
 
 def awaits_control_plane(look: Look, record: Replacement) -> bool:
-    """Return whether the replica stays vacant until the control plane has its new version."""
-    vacant = record.gone_at is not None and not (record.successor or record.scale_down)
-    return vacant and (pool := pool_of(look, record)) is not None and waits_for_control_plane(look.snapshot, pool)
+    """Return whether the replica gets no working machine until the control plane has its new version."""
+    if record.gone_at is None or record.scale_down or (pool := pool_of(look, record)) is None:
+        return False
+    outdated = any(m.name == record.successor and m.outdated for m in look.snapshot.machines_in(pool))
+    vacant = not record.successor or (outdated and not record.was_ready)
+    return vacant and waits_for_control_plane(look.snapshot, pool)
 
 
 def other_replacements(look: Look, machines: Collection[Machine], *, broken: bool = False) -> list[Replacement]:
