@@ -203,8 +203,8 @@ class Memory:
     suspensions: int = lasting(default=0)
     suspended_until: datetime | None = lasting(server_time=True, default=None)
     """Set while the run is suspended: when its next pod is due."""
-    never_ready: frozenset[str] = passing(default=frozenset())
-    """The successors that the latest poll knew never to have been Ready (guards.core.gate.tracking)."""
+    never_ready: Mapping[str, datetime] = passing(default_factory=dict)
+    """Successor -> the latest poll that knew it never to have been Ready (guards.core.gate.tracking)."""
     control_plane_size: int = lasting(default=0)
     """The most machines seen in a control plane of an unsupported kind."""
     workflow: WorkflowState = passing(default=WorkflowState())

@@ -72,8 +72,8 @@ class MachineFacts:
     node_ready_since: datetime | None = None
     has_host: bool = True
     """It has a providerID, an address or provisioned infrastructure, so a Node may be running on it."""
-    never_available: bool = False
-    """Its Available condition has been False since before it had bootstrap data."""
+    was_paused: bool = False
+    """It or its Cluster is or has been paused, so its conditions may have missed a change."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -179,6 +179,8 @@ def pause(world: World, kind: str, name: str) -> None:
     else:
         record.annotations[PAUSED] = "true"
     world.touch(record)
+    for machine in filter(world.is_paused, world.machines()):
+        lifecycle.observe(world, machine)
 
 
 def resume(world: World, kind: str, name: str) -> None:

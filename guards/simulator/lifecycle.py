@@ -170,8 +170,14 @@ def _returned(world: State, machine: MachineRecord) -> None:
 
 
 def observe(world: State, machine: MachineRecord) -> None:
-    """What the Machine controller sees and writes now. A paused Machine stays as it was written last."""
-    if not world.exists(machine) or world.is_paused(machine):
+    """What the Machine controller sees and writes now. Of a paused Machine it writes only that it is paused."""
+    if not world.exists(machine):
+        return
+    if world.is_paused(machine):
+        paused = transition(machine.conditions, {"Paused": ("True", "Paused", "")}, world.wall())
+        if machine.conditions and machine.conditions.get("Paused") != paused["Paused"]:
+            machine.conditions = machine.conditions | paused
+            world.touch(machine)
         return
     if world.engine.seconds < machine.lag_until:
         return  # who made it lag lets it look again

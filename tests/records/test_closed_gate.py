@@ -93,4 +93,4 @@ def test_a_poll_drops_exempt_pools() -> None:
 
 def test_a_poll_remembers_successors_that_were_never_ready() -> None:
     poll = look(starting("w-1"), W_2, W_3, records=[vacant(successor="w-1")])
-    assert advanced(poll).memory.never_ready == {"w-1"}
+    assert advanced(poll).memory.never_ready == {"w-1": poll.now}

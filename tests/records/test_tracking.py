@@ -8,12 +8,12 @@ import pytest
 
 from guards.core.gate.tracking import never_ready, tracked, with_watched_successors
 from guards.core.look import Look
-from guards.core.memory import Streak
 from guards.core.model import Machine, MachineSet, Ready
 from guards.core.permits import MACHINE_SET, Permit
 from guards.core.replacements import Cause, Records, Replacement
-from tests.core.builders import CP, LONG_AGO, NOON, WORKERS, deleting, machine, old, pool, stale, starting
+from tests.core.builders import LONG_AGO, NOON, WORKERS, deleting, machine, old, pool, stale, starting
 from tests.records.builders import (
+    AHEAD,
     CP_2,
     CP_3,
     CP_KEY,
@@ -80,7 +80,7 @@ def test_the_roster_lists_live_pools_and_an_unsupported_control_plane_but_no_del
             unpermitted("w-1", successor="w-1", in_place=True, was_ready=True, gone_at=NOON),
         ),
         (
-            [failed("w-1", 5, updating="running", never_available=True), W_2, W_3],
+            [failed("w-1", 5, updating="running"), W_2, W_3],
             {"records": [opened("w-1")]},
             succeeded("w-1", "w-1", departed="", departed_at=NOON, gone_at=NOON, in_place=True),
         ),
@@ -231,32 +231,33 @@ def test_when_the_soak_time_starts(
     assert only(poll).available_at == since
 
 
-def watching(polls: int, *names: str) -> dict[str, Any]:
-    return {"memory": {"never_ready": frozenset(names), "steady": Streak(NOON, polls) if polls else None}}
+def watched(seconds: float, name: str = "w-1") -> dict[str, Any]:
+    return {"memory": {"never_ready": {name: ago(seconds) - AHEAD}}}
 
 
-UNPROVEN = failed("w-1", 50, created_at=ago(200))
-PROVEN = replace(UNPROVEN, never_available=True)
+JOINED = failed("w-1", 50, created_at=ago(200))
 
 
 @pytest.mark.parametrize(
     ("successor", "changed_at", "facts", "is_new"),
     [
-        (starting("w-1"), None, {}, True),
-        (machine("w-1"), None, watching(2, "w-1"), False),
-        (replace(PROVEN, node_ready=Ready.TRUE), None, {}, False),
-        (UNPROVEN, None, {}, False),
-        (UNPROVEN, ago(50), {}, True),
-        (UNPROVEN, ago(60), {}, False),
-        (replace(UNPROVEN, node_ready_since=None), None, {}, False),
-        (UNPROVEN, ago(60), watching(2, "w-1"), True),
-        (UNPROVEN, ago(60), watching(1, "w-1"), False),
-        (UNPROVEN, ago(60), watching(0, "w-1"), False),
-        (UNPROVEN, ago(60), watching(2, "w-2"), False),
-        (PROVEN, None, {}, True),
-        (PROVEN, None, {"pools": (CP_POOL, pool(WORKERS, gated=True))}, False),
-        (PROVEN, None, {"cluster": {"remote_connection_since": ago(200)}}, True),
-        (PROVEN, None, {"cluster": {"remote_connection_since": ago(199)}}, False),
+        (starting("w-1", node_ready_since=ago(50)), None, {}, True),
+        (machine("w-1"), None, watched(1), False),
+        (replace(JOINED, node_ready=Ready.TRUE), ago(50), {}, False),
+        (JOINED, None, {}, False),
+        (JOINED, ago(50), {}, True),
+        (JOINED, ago(60), {}, False),
+        (replace(JOINED, node_ready_since=None), None, {}, False),
+        (replace(JOINED, created_at=ago(70)), None, {}, True),
+        (replace(JOINED, created_at=ago(71)), None, {}, False),
+        (JOINED, ago(60), watched(20), True),
+        (JOINED, ago(60), watched(21), False),
+        (JOINED, ago(60), watched(1, "w-2"), False),
+        (replace(JOINED, paused=True), ago(50), {}, False),
+        (replace(JOINED, was_paused=True), ago(50), {}, False),
+        (JOINED, ago(50), {"cluster": {"paused": True}}, False),
+        (JOINED, ago(50), {"cluster": {"remote_connection_since": ago(200)}}, True),
+        (JOINED, ago(50), {"cluster": {"remote_connection_since": ago(199)}}, False),
     ],
 )
 def test_a_successor_counts_as_never_ready_only_with_proof(
@@ -265,19 +266,12 @@ def test_a_successor_counts_as_never_ready_only_with_proof(
     poll = look(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
     assert never_ready(poll) == ({"w-1"} if is_new else set())
     assert only(poll).was_ready is not is_new
-    assert only(poll).node_changed_at == (successor.node_ready_since if is_new else None)
-
-
-def test_an_unsupported_control_plane_gives_no_proof() -> None:
-    successor = failed("cp-1", 50, never_available=True)
-    facts = {"records": [vacant("cp-0", successor="cp-1")]}
-    assert never_ready(look(successor, CP_2, CP_3, pools=(WORKER_POOL,), **facts)) == set()
-    assert never_ready(look(successor, CP_2, CP_3, pools=(pool(CP), WORKER_POOL), **facts)) == {"cp-1"}
+    assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
 def test_other_records_name_no_never_ready_successor(stored: Replacement) -> None:
-    assert never_ready(look(PROVEN, W_2, records=[stored])) == set()
+    assert never_ready(look(starting("w-1"), W_2, records=[stored])) == set()
 
 
 def test_an_unreachable_node_leaves_the_record_unchanged() -> None:
@@ -286,10 +280,11 @@ def test_an_unreachable_node_leaves_the_record_unchanged() -> None:
 
 
 @pytest.mark.parametrize(
-    ("successor", "before", "now"), [(PROVEN, [], {"w-1"}), (stale("w-1"), [], set()), (stale("w-1"), ["w-1"], {"w-1"})]
+    ("successor", "before", "seconds"),
+    [(JOINED, "w-1", 0), (stale("w-1", node=""), "w-2", 0), (stale("w-1"), "w-2", None), (stale("w-1"), "w-1", 5)],
 )
-def test_watching_a_successor_cannot_start_while_it_is_unreachable(
-    successor: Machine, before: list[str], now: set[str]
-) -> None:
-    poll = look(successor, W_2, W_3, records=[NEW], **watching(2, *before))
-    assert with_watched_successors(poll).memory.never_ready == now
+def test_an_unreachable_node_is_not_watched(successor: Machine, before: str, seconds: int | None) -> None:
+    poll = look(successor, W_2, W_3, records=[NEW], **watched(5, before))
+    assert with_watched_successors(poll).memory.never_ready == (
+        {} if seconds is None else {"w-1": ago(seconds) - AHEAD}
+    )

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from datetime import timedelta
 
 from guards.core.gate.accounting import expected_to_go, gate_of, has_permit
 from guards.core.gate.health import available_since, never_had_a_node
@@ -10,6 +11,9 @@ from guards.core.look import Look, is_hidden, is_ready, others
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Cause, Records, Replacement
 from guards.parameters import required_of
+
+WATCH_EVERY, LONGEST_GAP = timedelta(seconds=10), timedelta(seconds=20)
+"""A successor that has not been Ready yet is polled this often. In a longer gap its Node may have been Ready."""
 
 
 def tracked(look: Look) -> Records:
@@ -23,9 +27,10 @@ def never_ready(look: Look) -> frozenset[str]:
 
 
 def with_watched_successors(look: Look) -> Look:
-    """Remember which successors this poll has confirmed as never Ready. Only those are trusted at the next one."""
-    hidden = {m.name for m in others(look.snapshot) if is_hidden(m)} - look.memory.never_ready
-    return look.remembering(never_ready=never_ready(look) - hidden)
+    """Remember when each successor was last confirmed as never Ready. A Node that is hidden confirms nothing."""
+    hidden = {m.name for m in others(look.snapshot) if m.node and is_hidden(m)}
+    earlier = {name: at for name, at in look.memory.never_ready.items() if name in hidden}
+    return look.remembering(never_ready=earlier | dict.fromkeys(never_ready(look) - hidden, look.now))
 
 
 def _tracked(look: Look) -> Records:
@@ -121,9 +126,9 @@ def _likeliest(record: Replacement, new: list[Machine]) -> Machine | None:
 def _followed(look: Look, group: Group, record: Replacement, successor: Machine | None) -> Replacement:
     if successor is None:
         return replace(record, available_at=record.gone_at if record.scale_down else None)
-    if record.was_ready or _may_have_been_ready(look, group, record, successor):
+    if record.was_ready or _may_have_been_ready(look, record, successor):
         record = replace(record, was_ready=True, node_changed_at=None)
-    elif not is_hidden(successor):
+    elif successor.node and not is_hidden(successor):
         record = replace(record, node_changed_at=successor.node_ready_since)
     if record.gone_at is None or not is_back(successor, look):
         return replace(record, available_at=None)
@@ -134,16 +139,16 @@ def _followed(look: Look, group: Group, record: Replacement, successor: Machine 
     return replace(record, available_at=max(since, first_seen))
 
 
-def _may_have_been_ready(look: Look, group: Group, record: Replacement, successor: Machine) -> bool:
+def _may_have_been_ready(look: Look, record: Replacement, successor: Machine) -> bool:
     """A Node that has changed while no pod was watching may have been Ready in between."""
     if is_ready(successor) or successor.node_ready is Ready.TRUE:
         return True
     if not successor.node or is_hidden(successor):
         return False
-    if (connected := look.snapshot.cluster.remote_connection_since) and connected > successor.created_at:
-        return True  # Cluster API has been unable to see the Node, so no condition proves anything
-    unchanged = successor.node_ready_since is not None and successor.node_ready_since == record.node_changed_at
-    steady = look.memory.steady
-    watched = successor.name in look.memory.never_ready and steady is not None and steady.looks > 1
-    proven = successor.never_available and group.pool is not None and not group.pool.gated
-    return not (unchanged or watched or proven)
+    cluster, since = look.snapshot.cluster, successor.node_ready_since
+    reconnected = cluster.remote_connection_since and cluster.remote_connection_since > successor.created_at
+    if reconnected or cluster.paused or successor.paused or successor.was_paused:
+        return True  # Cluster API has not followed the Node all the time, so no condition proves anything
+    unchanged = since is not None and (since == record.node_changed_at or since <= successor.created_at + LONGEST_GAP)
+    confirmed = look.memory.never_ready.get(successor.name)
+    return not (unchanged or (confirmed is not None and look.now - confirmed <= LONGEST_GAP))

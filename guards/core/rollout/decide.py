@@ -9,6 +9,7 @@ from guards.core.gate.findings import findings as gate_findings
 from guards.core.gate.findings import is_backing_off, ways_out
 from guards.core.gate.plan import dead_end, plan
 from guards.core.gate.records import open_replacements
+from guards.core.gate.tracking import WATCH_EVERY
 from guards.core.gate.transitions import next_deadline
 from guards.core.look import AFTER_UPDATE, Look
 from guards.core.rollout.attention import next_reminder
@@ -182,6 +183,8 @@ def _look_within(look: Look, scope: Scope) -> timedelta:
     candidates = [look.parameters.poll_interval, max(next_reminder(look), timedelta(seconds=1))]
     if look.parameters.max_remediations:
         candidates.append(OFTEN)
+    if look.memory.never_ready:
+        candidates.append(WATCH_EVERY)
     if plan(look) or open_replacements(look):
         candidates.append(next_deadline(look))
     ends = (each.until - look.snapshot.server_time for each in look.memory.waits if each.until)

@@ -131,7 +131,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         node_ready_since=node_ready.since,
         has_host=bool(text(item, "spec", "providerID") or items(item, "status", "addresses"))
         or flag(item, "status", *provisioned),
-        never_available=_was_never_available(item, where),
+        was_paused=_was_paused(item, where),
         remediation_blocked_by=tuple(_remediation_blockers(item, version)),
         goes_first=annotation(item, DELETE_MACHINE) is not None,
         leaving=annotation(item, ETCD_LEAVING) == "true",
@@ -237,15 +237,9 @@ def _node_ready(item: Object, version: str) -> Condition:
     return condition(item, where, "NodeReady") if items(item, *where) else condition(item, OLD[version], "NodeHealthy")
 
 
-def _was_never_available(item: Object, where: tuple[str, ...]) -> bool:
-    """Available is False from the first reconcile until the Machine is Ready, whatever Ready does in between."""
-    available, bootstrap = condition(item, where, "Available"), condition(item, where, "BootstrapConfigReady")
-    if available.status is not Ready.FALSE or bootstrap.status is not Ready.TRUE:
-        return False
-    early = created(item) + FIRST_RECONCILE
-    return (
-        available.since is not None and bootstrap.since is not None and available.since <= min(bootstrap.since, early)
-    )
+def _was_paused(item: Object, where: tuple[str, ...]) -> bool:
+    paused = condition(item, where, "Paused")
+    return paused.status is Ready.TRUE or (paused.since is not None and paused.since > created(item) + FIRST_RECONCILE)
 
 
 def _is_silent(node: Condition) -> bool:

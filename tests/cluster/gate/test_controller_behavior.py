@@ -4,11 +4,9 @@ import json
 
 import pytest
 
-from guards.kube.capi.machines import machine_row
 from tests.cluster.admission import REVISION
 from tests.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab, version
 from tests.cluster.gate.layout import KUBEADM, TALOS, Layout
-from tests.cluster.gate.verdict import condition
 from tests.cluster.management import Object, wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
@@ -46,31 +44,6 @@ def test_no_set_shrinks_while_the_current_one_is_rejected(new_lab: NewLab, revis
     if revision:  # the permit was valid all along
         wait_for("a departure", lambda: lab.seen.departures)
     assert lab.seen.violations() == []
-
-
-@pytest.mark.parametrize("pool", [CP, WEB])
-def test_conditions_prove_that_a_machine_was_never_ready(new_lab: NewLab, pool: str) -> None:
-    lab = new_lab({CP: 1, WEB: 1})
-    lab.plan_births(pool, [{"node": "not-ready"}])
-    lab.change(pool, {"replicas": 2})
-    name = wait_for("the new Machine", lab.faulty)
-
-    def never_available_when(node_ready: str, available: str) -> bool:
-        def machine() -> Object | None:
-            found = lab.management.get("machines", name, lab.namespace)
-            matches = (condition(found, "NodeReady"), condition(found, "Available")) == (node_ready, available)
-            return found if matches and "nodeRef" in found["status"] else None
-
-        found = wait_for(f"NodeReady={node_ready}", machine)
-        return machine_row(found, "v1beta2").never_available
-
-    assert never_available_when("False", "False")
-    lab.set_node(name, "off")
-    assert never_available_when("Unknown", "False")
-    lab.set_node(name, None)
-    assert not never_available_when("True", "True")
-    lab.set_node(name, "not-ready")
-    assert not never_available_when("False", "False")
 
 
 @pytest.mark.parametrize(("layout", "up_to_date"), [(TALOS, (None, None)), (KUBEADM, (3, 0))], ids=["talos", "kubeadm"])
