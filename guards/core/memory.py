@@ -198,6 +198,8 @@ class Memory:
     """UIDs of the pools in which a release without replacement records left a soak time or checks pending."""
     held_since: datetime | None = lasting(server_time=True, default=None)
     """Since when there has been a wait that may need a person (guards.core.rollout.attention)."""
+    stable_at: datetime | None = passing(default=None)
+    """When the awaited `stableFor` was first due to end, by the API server's clock."""
     passed: Mapping[str, tuple[datetime, datetime]] = lasting(moves=True, server_time=True, default_factory=dict)
     """Check with `skipForRepair` -> the start and the end of its latest row of passes."""
     suspensions: int = lasting(default=0)

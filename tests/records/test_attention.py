@@ -6,10 +6,11 @@ import pytest
 
 from guards.core.gate.checks import ROUTINE
 from guards.core.look import Look
+from guards.core.memory import WorkflowState
 from guards.core.model import Ready
-from guards.core.rollout.attention import held_for, held_since, next_reminder, overdue
+from guards.core.rollout.attention import held_for, held_since, next_reminder, overdue, restarted, stable_at
 from guards.core.verdict import Wait
-from tests.core.builders import NOON, old, starting
+from tests.core.builders import NOON, after, old, starting
 from tests.records.builders import CP_2, CP_3, ago, look, soaking
 
 SOAK, APPROVAL = Wait("soak", ""), Wait("approval", "")
@@ -43,6 +44,54 @@ def test_which_waits_start_continue_and_end_a_hold(
 
 def test_a_soak_time_that_keeps_restarting_is_a_hold() -> None:
     assert held_since(soaking(), [SOAK], moving=True) == NOON
+
+
+def stabilizing(seconds: float) -> Wait:
+    return Wait("check", "", until=after(seconds), key=ROUTINE)
+
+
+@pytest.mark.parametrize(
+    ("waits", "moving", "started", "continued"),
+    [
+        ([Wait("soak", "", until=after(90)), stabilizing(10), stabilizing(20), STABILIZING], False, after(20), EARLIER),
+        ([], False, None, EARLIER),
+        ([stabilizing(10)], True, None, None),
+        ([stabilizing(10), FAILING], False, None, None),
+        ([SOAK], False, None, None),
+    ],
+)
+def test_the_first_end_of_stable_for_is_remembered(
+    waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
+) -> None:
+    found = [stable_at(look(memory={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
+    assert found == [started, continued]
+
+
+@pytest.mark.parametrize(
+    ("wait", "due", "since"),
+    [
+        (stabilizing(6), NOON, NOON),
+        (stabilizing(5), NOON, None),
+        (stabilizing(6), None, None),
+        (STABILIZING, NOON, None),
+        (Wait("window", "", until=after(6)), NOON, None),
+    ],
+)
+def test_a_stable_for_that_has_restarted_is_a_hold(wait: Wait, due: datetime | None, since: datetime | None) -> None:
+    assert held_since(look(memory={"stable_at": due}), [wait], moving=False) == since
+
+
+def test_a_soak_time_has_restarted_only_if_its_record_is_late() -> None:
+    assert (restarted(soaking(), [SOAK]), restarted(look(), [SOAK])) == ([SOAK], [])
+
+
+@pytest.mark.parametrize(
+    ("rule", "approved", "since"), [("approval", "a b", None), ("approval", "a", EARLIER), ("check", "a b", EARLIER)]
+)
+def test_an_approval_that_was_given_ends_its_hold(rule: str, approved: str, since: datetime | None) -> None:
+    workflow = WorkflowState(approved=frozenset(approved.split()))
+    poll = look(memory={"held_since": EARLIER, "waits": (Wait(rule, "", key="a b"),), "workflow": workflow})
+    assert held_since(poll, [STABILIZING], moving=False) == since
 
 
 def test_a_machine_that_needs_a_manual_delete_is_a_hold() -> None:

@@ -1,6 +1,6 @@
 """Waits that may never end without a person: since when there has been one, and when that is worth a page."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from datetime import datetime, timedelta
 
 from guards.core.gate.checks import is_failing
@@ -11,6 +11,8 @@ from guards.core.verdict import Wait
 from guards.naming import PATIENCE
 
 REMINDER = timedelta(days=1)
+JITTER = timedelta(seconds=5)
+"""The end of a wait moves by less than this with the estimate of the API server's clock."""
 
 
 def may_need_a_person(wait: Wait) -> bool:
@@ -21,11 +23,43 @@ def may_need_a_person(wait: Wait) -> bool:
 def held_since(look: Look, waits: Iterable[Wait], *, moving: bool) -> datetime | None:
     """Continue `Memory.held_since`. A check that passes too briefly, or a flapping machine, does not restart it."""
     waits, since = tuple(waits), look.memory.held_since
-    restarting = any(has_overrun(look, record) for record in open_replacements(look))
-    if any(map(may_need_a_person, waits)) or restarting or any(manual_repairs(look)):
+    if any(_was_approved(look, each) for each in look.memory.waits):
+        since = None
+    if any(map(may_need_a_person, waits)) or _has_overrun(look) or restarted(look, waits) or any(manual_repairs(look)):
         return since or look.snapshot.server_time
-    only_timed = bool(waits) and not any(each.rule == "check" for each in waits)
-    return None if moving or only_timed else since
+    return None if moving or _without_checks(waits) else since
+
+
+def stable_at(look: Look, waits: Collection[Wait], *, moving: bool) -> datetime | None:
+    """Continue `Memory.stable_at`, also through polls at which an unavailable machine hides the waits."""
+    if moving or _without_checks(waits) or any(map(is_failing, waits)):
+        return None
+    ends = (each.until for each in waits if each.rule == "check" and each.until)
+    return look.memory.stable_at or max(ends, default=None)
+
+
+def restarted(look: Look, waits: Iterable[Wait]) -> list[Wait]:
+    """Return the soak times and the `stableFor` periods that should have ended earlier."""
+    due = look.memory.stable_at
+
+    def is_late(wait: Wait) -> bool:
+        if wait.rule == "soak":
+            return _has_overrun(look)
+        return wait.rule == "check" and due is not None and wait.until is not None and wait.until > due + JITTER
+
+    return list(filter(is_late, waits))
+
+
+def _has_overrun(look: Look) -> bool:
+    return any(has_overrun(look, record) for record in open_replacements(look))
+
+
+def _without_checks(waits: Collection[Wait]) -> bool:
+    return bool(waits) and not any(each.rule == "check" for each in waits)
+
+
+def _was_approved(look: Look, wait: Wait) -> bool:
+    return wait.rule == "approval" and all(stop in look.memory.workflow.approved for stop in wait.key.split())
 
 
 def held_for(look: Look) -> timedelta:

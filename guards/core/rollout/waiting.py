@@ -15,7 +15,7 @@ from guards.core.look import Look, is_available
 from guards.core.memory import Progress
 from guards.core.model import Pool
 from guards.core.replacements import Replacement
-from guards.core.rollout.attention import held_for, held_since
+from guards.core.rollout.attention import held_for, held_since, restarted, stable_at
 from guards.core.rollout.counts import spare
 from guards.core.rollout.done import unfinished
 from guards.core.rollout.stall import awaited
@@ -80,14 +80,17 @@ def suspension(look: Look, step: Scope) -> Wait | None:
         if manual is found[0]:
             return manual
         found = ()
+    if memory.held_since and held_for(look) < PATIENCE and any(each.rule == "check" for each in found):
+        return None  # only a pod can see whether the check recovers or needs a person
     soon = look.snapshot.server_time + SHORTEST_SUSPENSION
     timed = (each for each in found if each.suspends and each.until and each.until >= soon)
     return next(timed, None) or blocks_the_fleet(look, step) if memory.suspensions < MOST_SUSPENSIONS else None
 
 
 def blocks_the_fleet(look: Look, step: Scope) -> Wait | None:
-    """Return a check that has failed for long, as a wait that gives the run's slot to another cluster."""
-    failing = next(filter(is_failing, only_waits(look, step)), None)
+    """Return a wait that has failed or restarted for long, as one that gives the run's slot to another cluster."""
+    found = only_waits(look, step)
+    failing = next(iter([*filter(is_failing, found), *restarted(look, found)]), None)
     if failing is None or not look.memory.workflow.has_slot or held_for(look) < PATIENCE:
         return None
     down = any(not is_available(m) and m.uid not in spare(look) for m in look.snapshot.machines)
@@ -104,6 +107,7 @@ def with_waits(look: Look, step: Scope) -> Look:
     memory, since = look.memory, look.memory.waiting_since
     current = (*(each for turn in plan(look) for each in turn.waits), *closing_waits(look, step))
     moving = bool(wanted(look, step)) or not (plan(look) or open_replacements(look))
+    look = look.remembering(stable_at=stable_at(look, current, moving=moving))
     look = look.remembering(waits=current, held_since=held_since(look, current, moving=moving))
     if only_waits(look, step):
         return look.remembering(waiting_since=since or look.now)
