@@ -198,13 +198,15 @@ class Memory:
     """UIDs of the pools in which a release without replacement records left a soak time or checks pending."""
     held_since: datetime | None = lasting(server_time=True, default=None)
     """Since when there has been a wait that may need a person (guards.core.rollout.attention)."""
+    stable_at: datetime | None = passing(default=None)
+    """When the awaited `stableFor` was first due to end, by the API server's clock."""
     passed: Mapping[str, tuple[datetime, datetime]] = lasting(moves=True, server_time=True, default_factory=dict)
     """Check with `skipForRepair` -> the start and the end of its latest row of passes."""
     suspensions: int = lasting(default=0)
     suspended_until: datetime | None = lasting(server_time=True, default=None)
     """Set while the run is suspended: when its next pod is due."""
-    never_ready: frozenset[str] = passing(default=frozenset())
-    """The successors that the latest poll knew never to have been Ready (guards.core.gate.tracking)."""
+    never_ready: Mapping[str, datetime] = passing(default_factory=dict)
+    """Successor -> the latest poll that knew it never to have been Ready (guards.core.gate.tracking)."""
     control_plane_size: int = lasting(default=0)
     """The most machines seen in a control plane of an unsupported kind."""
     workflow: WorkflowState = passing(default=WorkflowState())
