@@ -1,0 +1,116 @@
+"""The Rook hook against sample objects and recorded commands."""
+
+import json
+import subprocess
+import time
+
+import pytest
+
+from examples.hooks.rook import purge, record
+from tests.hooks.ready_made.workload import SCALE_DOWN, Workload, metadata, uuid
+
+pytestmark = pytest.mark.thorough
+
+
+def deployment(number: int, node: str, life: str = "", pvc: bool = False) -> dict:
+    labels = {"app": "rook-ceph-osd", "ceph-osd-id": str(number)} | ({"ceph.rook.io/pvc": "set1-data-0"} if pvc else {})
+    env = [
+        {"name": "ROOK_CEPH_MON_HOST", "valueFrom": {"secretKeyRef": {"name": "rook-ceph-config", "key": "mon_host"}}},
+        {"name": "ROOK_OSD_UUID", "value": uuid(f"osd{number}{life}")},
+    ]
+    pod = {"nodeSelector": {"kubernetes.io/hostname": node}, "containers": [{"name": "osd", "env": env}]}
+    return {
+        "metadata": metadata(f"rook-ceph-osd-{number}", "rook-ceph", labels, life),
+        "spec": {"template": {"spec": pod}},
+    }
+
+
+def osd(number: int, up: int, life: str = "") -> dict:
+    return {"osd": number, "uuid": uuid(f"osd{number}{life}"), "up": up, "in": 1}
+
+
+@pytest.fixture
+def prepared(workload: Workload) -> str:
+    """OSDs 0 and 1 were on w1 and are down. So are OSD 2 on w10, and OSD 3, which is on a PVC."""
+    others = [
+        {"metadata": metadata(f"rook-ceph-{n}", "rook-ceph"), "spec": {"template": {}}} for n in ("tools", "operator")
+    ]
+    osds = [deployment(0, "w1"), deployment(1, "w1"), deployment(2, "w10"), deployment(3, "w1", pvc=True)]
+    workload.objects = {
+        "deployments": others + osds,
+        "osds": [osd(number, up=0) for number in range(4)],
+        "pgs": ["active+clean", "active+undersized+degraded"],
+    }
+    return workload.run(record)
+
+
+def test_purges_the_recorded_osds(workload: Workload, prepared: str, capfd: pytest.CaptureFixture[str]) -> None:
+    assert (json.loads(prepared), workload.changes()) == ({"osds": [uuid("osd0"), uuid("osd1")]}, [])
+    workload.run(purge, prepared=prepared)
+    *destructive, (restart, _) = workload.changes()
+    ceph = "exec deployment/rook-ceph-tools -- ceph osd purge osd.{} --force --yes-i-really-mean-it --format=json"
+    delete = "delete --raw=/apis/apps/v1/namespaces/rook-ceph/deployments/rook-ceph-osd-{} -f-"
+    assert destructive == [(ceph.format(n), None) for n in (0, 1)] + [
+        (delete.format(n), {"preconditions": {"uid": uuid(f"rook-ceph-osd-{n}"), "resourceVersion": "7"}})
+        for n in (0, 1)
+    ]
+    assert restart.startswith("patch deployments rook-ceph-operator")
+    assert capfd.readouterr().out == ""
+
+
+def test_repeat_leaves_a_new_osd_with_the_same_number(workload: Workload, prepared: str) -> None:
+    workload.run(purge, prepared=prepared)
+    workload.objects["deployments"].append(deployment(0, "w1", life="new"))
+    workload.objects["osds"].append(osd(0, up=0, life="new"))
+    before = workload.objects
+    workload.run(purge, prepared=prepared)
+    assert workload.objects == before
+
+
+def test_retry_finishes_after_any_failed_command(workload: Workload, prepared: str) -> None:
+    clean, results = workload.results_after_interruptions(purge, prepared=prepared)
+    assert results == [clean] * 8
+
+
+def test_refuses_if_one_osd_is_up(workload: Workload, prepared: str) -> None:
+    workload.objects["osds"][1]["up"] = 1
+    workload.refuses(purge, r"OSDs \[1\] are up", prepared=prepared)
+
+
+def test_waits_before_it_reads_ceph(workload: Workload, prepared: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    def stop(seconds: float) -> None:
+        raise SystemExit(f"slept {seconds}")
+
+    monkeypatch.setattr(time, "sleep", stop)
+    workload.refuses(purge, "slept 300", prepared=prepared, grace_seconds="300")
+    assert workload.commands == []
+
+
+@pytest.mark.parametrize("state", ["down", "unknown", "stale+active+clean", "active+recovery_unfound+degraded"])
+def test_refuses_while_data_is_unavailable(workload: Workload, prepared: str, state: str) -> None:
+    workload.objects["pgs"].append(state)
+    workload.refuses(purge, "placement groups are unavailable", prepared=prepared)
+
+
+def test_scale_down_purges_without_a_restart(workload: Workload, prepared: str) -> None:
+    workload.run(purge, prepared=prepared, **SCALE_DOWN)
+    assert [command.split()[0] for command, _ in workload.changes()] == ["exec", "exec", "delete", "delete"]
+
+
+def test_in_place_update(workload: Workload, prepared: str) -> None:
+    workload.run(purge, prepared=prepared, successor="workers-old")
+    assert workload.commands == []
+
+
+@pytest.mark.usefixtures("prepared")
+@pytest.mark.parametrize("node", ["cp1", ""])
+def test_node_without_osds(workload: Workload, node: str) -> None:
+    workload.run(purge, prepared=workload.run(record, node=node))
+    assert workload.commands == []
+
+
+@pytest.mark.usefixtures("prepared")
+def test_missing_toolbox_fails_before_the_machine_goes(workload: Workload) -> None:
+    del workload.objects["deployments"][0]
+    with pytest.raises(subprocess.CalledProcessError):
+        workload.run(record)
