@@ -117,6 +117,28 @@ def test_counting_query_fails_if_a_series_is_missing(server: Server) -> None:
     assert states == [State.PASSING, State.FAILING, State.FAILING]
 
 
+def test_placement_group_query_fails_during_a_backfill(server: Server) -> None:
+    pool = 'ceph_pg_total{{pool_id="{0}"}} 32\nceph_pg_clean{{pool_id="{0}"}} {1}\n'
+    states = []
+    for metrics in (pool.format(1, 32) + pool.format(2, 32), pool.format(1, 32) + pool.format(2, 31), ""):
+        server.expose(f"ceph_health_status 0\n{metrics}", "")
+        states.append(server.query(documented("ceph-clean")).state)
+    assert states == [State.PASSING, State.FAILING, State.FAILING]
+
+
+def test_drbd_query_fails_if_a_copy_is_stale_or_missing(server: Server) -> None:
+    def copy(name: str, node: int, state: str = "UpToDate") -> str:
+        series = 'drbd_device_state{{name="{}",volume="0",node="w{}",drbd_device_state="{}"}} {:d}\n'
+        return "".join(series.format(name, node, each, each == state) for each in ("UpToDate", "Inconsistent"))
+
+    others = "".join(copy(*each) for each in [("a", 1), ("a", 2), ("a", 3), ("b", 1), ("b", 2)])
+    states = []
+    for third in (copy("b", 3), copy("b", 3, "Inconsistent"), ""):
+        server.expose(others, third)
+        states.append(server.query(documented("drbd")).state)
+    assert states == [State.PASSING, State.FAILING, State.FAILING]
+
+
 def test_wrong_password_does_not_pass(server: Server) -> None:
     outcome = server.query("vector(1)", password=b"wrong")
     assert (outcome.state, "HTTP 401" in outcome.seen) == (State.UNKNOWN, True)

@@ -20,6 +20,12 @@ def ceph(health: str, checked: str = "11:59:00") -> dict:
     return {"phase": "Ready", "ceph": {"health": health, "lastChecked": f"2026-11-24T{checked}Z"}}
 
 
+def longhorn_node(ready: str, disk_ready: str) -> dict:
+    disk = {"conditions": [{"type": "Schedulable", "status": "True"}, {"type": "Ready", "status": disk_ready}]}
+    return {"conditions": [{"type": "Ready", "status": ready}], "diskStatus": {"default": disk}}
+
+
+SPEC = {"instances": 3, "disks": {"default": {"path": "/var/lib/longhorn"}}}
 STATUSES = {  # name -> healthy, unhealthy
     "nodes": (
         [{"conditions": [{"type": "Ready", "status": "True"}]}],
@@ -41,6 +47,14 @@ STATUSES = {  # name -> healthy, unhealthy
             {"state": "detached", "robustness": "faulted"},
         ],
     ),
+    "longhorn-disks": (
+        [longhorn_node("True", "True")],
+        [
+            longhorn_node("True", "False"),
+            longhorn_node("False", "True"),
+            longhorn_node("True", "True") | {"diskStatus": {}},
+        ],
+    ),
     "postgres": (
         [{"phase": HEALTHY, "readyInstances": 3}],
         [
@@ -56,14 +70,31 @@ STATUSES = {  # name -> healthy, unhealthy
 def test_example(name: str) -> None:
     check = HealthCheck.model_validate(CHECKS[name])
     if check.prometheus:
-        assert "== bool" in check.prometheus.query
+        assert "= bool " in check.prometheus.query
         return
     source, (healthy, unhealthy) = check.spec().source, STATUSES[name]
     expression = Expression(source.expression)
-    objects = [{"spec": {"instances": 3}, "status": status} for status in (*healthy, *unhealthy, {})]
+    objects = [{"metadata": {}, "spec": SPEC, "status": status} for status in (*healthy, *unhealthy, {})]
     passed = [expression.objection(each, NOW) is None for each in objects]
     assert passed == [True] * len(healthy) + [False] * (len(unhealthy) + 1)
 
     (role,) = (each for each in DOCUMENTS if each.get("kind") == "ClusterRole")
     group = source.api_version.rpartition("/")[0]
     assert {"apiGroups": [group], "resources": [source.resource], "verbs": ["get", "list"]} in role["rules"]
+
+
+def passes(name: str, found: dict) -> bool:
+    return Expression(CHECKS[name]["objects"]["expression"]).objection(found, NOW) is None
+
+
+@pytest.mark.parametrize(
+    ("annotations", "passing"),
+    [({"cnpg.io/hibernation": "on"}, True), ({"cnpg.io/hibernation": "off"}, False), ({"other": "on"}, False)],
+)
+def test_postgres_without_instances_passes_only_if_hibernated(annotations: dict, passing: bool) -> None:
+    cluster = {"metadata": {"annotations": annotations}, "spec": SPEC, "status": {"phase": HEALTHY}}
+    assert passes("postgres", cluster) is passing
+
+
+def test_longhorn_node_without_disks_passes() -> None:
+    assert passes("longhorn-disks", {"spec": {"disks": {}}, "status": longhorn_node("True", "") | {"diskStatus": None}})
