@@ -9,11 +9,12 @@ from pathlib import Path
 import pytest
 
 from examples.hooks.etcd_snapshot import snapshot
+from tests.authoring.conftest import tool  # noqa: F401 - the fixture
 
 pytestmark = pytest.mark.thorough
 
 
-def test_talosctl_accepts_the_arguments(tool: Callable[[str], str], tmp_path: Path) -> None:
+def test_talosctl_accepts_the_arguments(tool: Callable[[str], str], tmp_path: Path) -> None:  # noqa: F811
     program = tool("talosctl")
     text = json.dumps([*snapshot.command[1:], *snapshot.args])
     for name, value in {"namespace": "default", "cluster": "homelab", "run": "rollout-x7k2p"}.items():
