@@ -17,10 +17,11 @@ if TYPE_CHECKING:
     from workflows.library.objects import hera_backstop, hera_workflow, hera_workflow_template
     from workflows.library.runs import MaybeSubmitted, Run, RunError, RunResult, StillRunning, submit, wait
     from workflows.sensor import trigger
-    from workflows.site import Site, SiteError
+    from workflows.site import Hook, Site, SiteError
     from workflows.template import build as workflow_template
 
 __all__ = [
+    "Hook",
     "MaybeSubmitted",
     "Run",
     "RunError",
@@ -39,6 +40,7 @@ __all__ = [
 ]
 
 _PLACES = {
+    "Hook": ("workflows.site", "Hook"),
     "MaybeSubmitted": ("workflows.library.runs", "MaybeSubmitted"),
     "Run": ("workflows.library.runs", "Run"),
     "RunError": ("workflows.library.runs", "RunError"),

@@ -43,7 +43,7 @@ def _accounts(facts: Facts) -> Iterator[Row]:
 
 
 def _template(facts: Facts) -> Iterator[Row]:
-    yield from installed.template(facts, template.build(facts.site))
+    yield from installed.template(facts, template.build(facts.site.without_imports()))
     yield from installed.config_maps(facts, [*settings.semaphore(facts.site), *settings.config_maps(facts.site)])
 
 

@@ -34,6 +34,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
 
     Files that you wrote are never overwritten. If your kustomization needs changes, they are printed.
     Talos patches are validated offline with talosctl, if it is on PATH.
+    The files of `python` hooks are imported, and so executed, also with --check and --diff.
     """
     loaded = load_site(site)
     from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export  # Hera takes a second

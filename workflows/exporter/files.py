@@ -117,6 +117,8 @@ def export(
 ) -> Exported:
     """Write the manifests of `site` to the folder `overlay/` in `root`, as `capi-rollout export` does.
 
+    This imports the files of `python` hooks, also with `check`.
+
     Args:
         site: The configuration, or the path of its file.
         root: The folder that contains `overlay/`.
@@ -125,7 +127,7 @@ def export(
         only: The name of one pool. Write only the changes to that pool.
 
     Raises:
-        SiteError: A Talos patch is invalid, an object is too large, or `only` names no pool. Nothing was written.
+        SiteError: A patch or hook is invalid, an object is too large, or `only` names no pool. Nothing was written.
         HandWritten: A file to write exists and was not generated. Nothing was written.
         Unreadable: An existing file cannot be read or parsed. Nothing was written.
         OtherImage: Your kustomization pins a different image, and `image` is false. Nothing was written.

@@ -17,7 +17,8 @@ _WIDTH = 100
 def python_api(page: str) -> str:
     """Return the page with everything after MARKER regenerated."""
     package = import_module("workflows")
-    public = {name: getattr(package, name) for name in package.__all__} | {"Site.load": package.Site.load}
+    public = {name: getattr(package, name) for name in package.__all__}
+    public |= {"Site.load": package.Site.load, "Site.with_hooks": package.Site.with_hooks}
     public["Exported"] = import_module("workflows.exporter").Exported
     names = sorted(public, key=lambda name: (_rank(name, public[name]), name))
     return page[: page.index(MARKER)] + MARKER + "".join(f"\n{_entry(name, public[name])}\n" for name in names)
@@ -51,7 +52,7 @@ def _signature(name: str, node: ast.FunctionDef) -> str:
     arguments = [
         _code(argument) + (f" = {_code(default)}" if default else "")
         for argument, default in zip([*given.args, *given.kwonlyargs], defaults, strict=True)
-        if argument.arg != "cls"
+        if argument.arg not in ("cls", "self")
     ]
     if given.kwonlyargs:
         arguments.insert(-len(given.kwonlyargs), "*")

@@ -29,9 +29,13 @@ from workflows.manifests.metadata import (
 )
 from workflows.manifests.sizes import batches, numbered
 from workflows.site import Site
+from workflows.site.hooks import HOOK_ACCOUNT
 
 RUN_ROLE = "capi-rollout-run"
 """What every step needs beside its own Workflow, in the run namespace."""
+
+HOOK_RULES = tuple(rule for rule in RUN_RULES if rule.resources == ("workflowtaskresults",))
+"""What Argo's executor needs in the pod of a hook."""
 
 CLUSTERS_PER_ROLE = 500
 """A Role names the Lease of each cluster once, and its RolloutPermit twice."""
@@ -43,10 +47,16 @@ def build(site: Site) -> list[Manifest]:
     """Every object of rbac.yaml, accounts first."""
     granted = list(grants(site))
     accounts = dict.fromkeys(account for _, _, _, holders in granted for account in holders)
+    created = [account for account in accounts if account not in users_accounts(site)]
     return [
-        *(manifest("v1", "ServiceAccount", metadata(account, site.argo.namespace)) for account in accounts),
+        *(manifest("v1", "ServiceAccount", metadata(account, site.argo.namespace)) for account in created),
         *(part for grant in granted for part in _role_and_binding(site, *grant)),
     ]
+
+
+def users_accounts(site: Site) -> tuple[str, ...]:
+    """The ServiceAccounts of hooks that get a RoleBinding, but that the user creates."""
+    return tuple(account for account in site.hook_accounts if account != HOOK_ACCOUNT)
 
 
 Grant = tuple[str, str, tuple[Rule, ...], tuple[str, ...]]
@@ -57,6 +67,8 @@ def grants(site: Site) -> Iterator[Grant]:
     """Every Role of the site, and who gets it."""
     steps = (RUNNER, REMEDIATOR) if site.remediation.enabled else (RUNNER,)
     yield RUN_ROLE, site.argo.namespace, RUN_RULES, steps
+    if site.has_hooks:
+        yield HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, (HOOK_ACCOUNT, *users_accounts(site))
     yield from ((checks.ROLE, namespace, rules, steps) for namespace, rules in checks.rules(site).items())
     for namespace in site.namespaces:
         adapters = site.adapters_in(namespace)

@@ -9,6 +9,7 @@ from workflows.site.clusters import (
     Notification,
     Pool,
 )
+from workflows.site.hooks import Hook
 from workflows.site.installation import Argo, EventBus, Events, Image, JetStream, Remediation
 from workflows.site.model import Site, SiteError, SiteFile, load, schema
 
@@ -20,6 +21,7 @@ __all__ = [
     "Defaults",
     "EventBus",
     "Events",
+    "Hook",
     "Image",
     "Infrastructure",
     "JetStream",

@@ -32,6 +32,7 @@ from workflows.site.forms import (
     Version,
     require_unique,
 )
+from workflows.site.hooks import Hooks
 from workflows.site.image_factory import ImageFactory
 from workflows.site.run_values import OF_THE_SITE, RunValues
 
@@ -120,6 +121,8 @@ class Pool(Part):
     """Overrides the cluster's `approval` for this pool."""
     checks: Checks = ()
     """Health checks for this pool, in addition to the cluster's."""
+    hooks: Hooks = Hooks()
+    """Hooks for this pool. They run after those of the site and the cluster."""
 
 
 class ControlPlane(Pool):
@@ -211,6 +214,8 @@ class Cluster(Part):
     """Overrides the keys of the top-level `approval` for this cluster."""
     checks: Checks = ()
     """Health checks for this cluster, in addition to the top-level `checks`."""
+    hooks: Hooks = Hooks()
+    """Hooks for this cluster. They run after the top-level `hooks`."""
     worker_order: tuple[Annotated[str, Field(pattern=OBJECT_NAME)], ...] = Field(default=(), strict=False)
     """Enforce mode: MachineDeployments in rollout order; others follow by name. Default: the order of `workers`."""
     control_plane_provider: Provider | None = None
@@ -236,4 +241,6 @@ class Cluster(Part):
         for pool in exempt:
             if pool.soak or pool.approval or pool.checks:
                 raise ValueError(f"pool {pool.name} is exempt, so its soak, approval and checks would not hold it")
+            if pool.hooks:
+                raise ValueError(f"pool {pool.name} is exempt, so its hooks would never run")
         return self

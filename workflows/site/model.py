@@ -2,6 +2,8 @@
 
 import json
 import os
+from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
@@ -14,6 +16,7 @@ from pydantic import (
 
 from guards.canary import parse_canary, pool_key
 from guards.check_specs import encode
+from guards.hooks import Phase
 from guards.kube.access import TALOS_CONTROL_PLANE, Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
@@ -38,6 +41,8 @@ from workflows.site.forms import (
     ServiceAccount,
     require_unique,
 )
+from workflows.site.hook_levels import HookFiles, as_hook, changes, hooks_parameter, in_order, require_valid_hooks
+from workflows.site.hooks import Hook, Hooks
 from workflows.site.image_factory import sets_installer_image
 from workflows.site.installation import Argo, Events, Image, Remediation
 from workflows.site.patch_source import PatchSource, PatchSources
@@ -71,6 +76,8 @@ class Site(Part):
     """Enforce mode: where a run stops until a person approves."""
     checks: Checks = ()
     """Enforce mode: health checks before each healthy machine and after the last. See docs/checks.md."""
+    hooks: Hooks = Hooks()
+    """Enforce mode: your own steps around each rollout and machine. Those of the cluster and the pool follow them."""
     max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
     """Enforce mode: how many clusters may roll out at once. No limit by default. See docs/fleet.md."""
     control_plane_provider: Provider = registry.DEFAULT
@@ -98,6 +105,7 @@ class Site(Part):
     secrets: tuple[Annotated[str, Field(pattern=ENCRYPTED)], ...] = Field(default=(), strict=False)
     """SOPS-encrypted files next to the WorkflowTemplate. ksops decrypts them when Argo CD builds the overlay."""
     _patch_sources: PatchSources = PrivateAttr(default_factory=PatchSources)
+    _hook_files: HookFiles = PrivateAttr(default_factory=HookFiles)
 
     @model_validator(mode="after")
     def _some_and_no_twins(self) -> "Site":
@@ -108,6 +116,7 @@ class Site(Part):
         require_unique("secrets", self.secrets)
         require_enforce(self)
         require_valid_checks(self)
+        require_valid_hooks(self)
         return self
 
     @model_validator(mode="after")
@@ -162,6 +171,70 @@ class Site(Part):
             SiteError: The file cannot be read, is not YAML, or is invalid. The message lists every mistake.
         """
         return load(path)
+
+    def with_hooks(  # noqa: PLR0913 - one for each phase
+        self,
+        *,
+        before_rollout: Sequence[object] = (),
+        before_machine: Sequence[object] = (),
+        after_machine: Sequence[object] = (),
+        after_rollout: Sequence[object] = (),
+        cluster: str | None = None,
+        pool: str | None = None,
+    ) -> "Site":
+        """Return a copy with further hooks, for `export`, `hera_workflow_template` and `workflow_template`.
+
+        Each entry is a `Hook`, or a `@script` function or Hera template, which gives the hook its name. The entries
+        run after the hooks that the same level already has. Commands that read `rollout.yaml` do not know them:
+        `capi-rollout export` would remove them, so export from your program.
+
+        Args:
+            cluster: `NAME` or `NAMESPACE/NAME`. Default: all enforced clusters.
+            pool: `control-plane`, or the name of a pool that the cluster lists. Default: all pools.
+
+        Raises:
+            SiteError: The cluster or pool is unknown or not enforced, or a name is invalid or already defined.
+        """
+        given = dict(zip(Phase, (before_rollout, before_machine, after_machine, after_rollout), strict=True))
+        try:
+            if wrong := [each for each in given.values() if not isinstance(each, list | tuple)]:
+                raise ValueError(f"seen {wrong[0]!r}, expected a list of hooks")
+            hooks = Hooks.model_validate(
+                {phase.value: tuple(map(as_hook, entries)) for phase, entries in given.items()}
+            )
+            site = self.model_copy(update=changes(self, hooks, cluster, pool))
+            require_enforce(site)
+            require_valid_hooks(site)
+        except ValidationError as error:
+            found = (f"{'.'.join(map(str, each['loc']))}: {each['msg']}" for each in error.errors())
+            raise SiteError(f"with_hooks: {'; '.join(found).replace('Value error, ', '')}") from error
+        except ValueError as error:
+            raise SiteError(f"with_hooks: {error}") from error
+        return site
+
+    def hooks_in(self, phase: Phase) -> tuple[Hook, ...]:
+        """Return the hooks of all levels for one phase, each once, in the order in which they run."""
+        return in_order(self, phase)
+
+    @property
+    def hook_accounts(self) -> tuple[str, ...]:
+        """The ServiceAccounts that hooks name."""
+        named = (hook.service_account_name for phase in Phase for hook in self.hooks_in(phase))
+        return tuple(dict.fromkeys(filter(None, named)))
+
+    @property
+    def has_hooks(self) -> bool:
+        return any(hooks_parameter(self, each) for each in self.enforced)
+
+    @property
+    def hook_files(self) -> HookFiles:
+        return self._hook_files
+
+    def without_imports(self) -> "Site":
+        """Return a copy whose WorkflowTemplate has placeholders for `python` hooks, and is built without their code."""
+        site = self.model_copy()
+        site._hook_files = replace(self._hook_files, importable=False)
+        return site
 
     @property
     def namespaces(self) -> tuple[str, ...]:
@@ -237,6 +310,8 @@ class Site(Part):
             own["canary"] = canary
         if checks := checks_of(self, cluster):
             own["checks"] = encode(checks)
+        if hooks := hooks_parameter(self, cluster):
+            own["hooks"] = hooks
         return own | {"enforce": "true"} | ({"workerOrder": order} if order else {})
 
     def _canary_of(self, cluster: Cluster) -> str:
@@ -258,6 +333,7 @@ class Site(Part):
         return (
             bool(self.max_concurrent_clusters)
             or self.suspends
+            or self.has_hooks
             or any(self._canary_of(each) or checks_of(self, each) for each in self.enforced)
         )
 
@@ -306,6 +382,7 @@ def load(path: str | os.PathLike[str]) -> Site:
     if found:
         raise SiteError("\n  ".join([f"{path}: {len(found)} {'error' if len(found) == 1 else 'errors'}", *found]))
     site._patch_sources = sources
+    site._hook_files = HookFiles(path.absolute().parent)
     return site
 
 

@@ -11,6 +11,7 @@ from guards.naming import WORKFLOW_TEMPLATE
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVERYWHERE, NAMESPACE, POD, SERVICE_ACCOUNT
 from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.manifests import hooks, rbac
 from workflows.site.installation import is_placeholder
 from workflows.submission.workflow import APPLY
 
@@ -29,6 +30,9 @@ def namespaces(facts: Facts) -> Iterator[Row]:
 def account(facts: Facts, name: str) -> Row:
     namespace = facts.site.argo.namespace
     if facts.get(SERVICE_ACCOUNT, namespace, name) is None:
+        if name in rbac.users_accounts(facts.site):
+            create = f"kubectl -n {namespace} create serviceaccount {name}"
+            return unknown(f"ServiceAccount {namespace}/{name} of a hook does not exist", create)
         return bad(f"ServiceAccount {namespace}/{name} does not exist", GRANT)
     missing = facts.missing_rights(name)
     return bad(f"{name} cannot {few(missing)}", GRANT) if missing else good(f"{name} has its permissions")
@@ -41,6 +45,7 @@ def template(facts: Facts, exported: Object) -> Iterator[Row]:
     if found is None:
         yield bad(f"WorkflowTemplate {namespace}/{WORKFLOW_TEMPLATE} does not exist", APPLY)
         return
+    found, exported = (hooks.without_code(facts.site, each) for each in (found, exported))
     if _parameters(found) != _parameters(exported):
         yield bad(
             f"{describe(found)} has different parameters: it is from another release",
@@ -102,7 +107,10 @@ def image(facts: Facts) -> Iterator[Row]:
     """By a pod that has run it: nothing else knows whether the nodes can pull it."""
     site = facts.site
     found = facts.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
-    wanted = {text(each, "script", "image") for each in items(found or {}, "spec", "templates")} - {""}
+    steps = (
+        each for each in items(found or {}, "spec", "templates") if not text(each, "name").startswith(hooks.PREFIX)
+    )
+    wanted = {text(each, "script", "image") for each in steps} - {""}
     pods = [(pod, state) for pod in facts.all(POD, site.argo.namespace) if (state := _state(pod, wanted)) is not None]
     ran = [pod for pod, state in pods if state.keys() & {"running", "terminated"}]
     if ran:

@@ -1,0 +1,131 @@
+"""The key `hooks` and `Site.with_hooks`: levels, order, the run parameter, RBAC and errors."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from guards.hooks import Phase, hooks_of, parse_hooks
+from tests.authoring.hooked import DRAIN, MINE, NOTIFY, named, written
+from workflows import Hook, Site, SiteError
+from workflows.exporter.overlay import rendered
+from workflows.manifests import hooks, metadata, rbac
+from workflows.site.hooks import RESERVED_ACCOUNTS
+
+BEFORE = "beforeMachine"
+
+
+def names(site: Site) -> list[str]:
+    return [hook.name for hook in site.hooks_in(Phase.BEFORE_MACHINE)]
+
+
+def test_levels_add_up(tmp_path: Path) -> None:
+    path = written(tmp_path, {BEFORE: named("z")}, cluster={BEFORE: named("y", "z")}, pool={BEFORE: named("x")})
+    site = Site.load(path)
+    text = site.own_parameters(site.clusters[0])["hooks"]
+    assert names(site) == ["z", "y", "x"]
+    assert hooks_of(text, Phase.BEFORE_MACHINE, ["workers/homelab-workers"]) == ("z", "y", "x")
+    assert hooks_of(text, Phase.BEFORE_MACHINE, ["control-plane"]) == ("z", "y")
+    assert site.waits
+
+
+def two_pools(site: Site, first: str, second: str) -> Site:
+    site = site.with_hooks(before_machine=[Hook(**each) for each in named(*first)], pool="control-plane")
+    return site.with_hooks(before_machine=[Hook(**each) for each in named(*second)], pool="homelab-workers")
+
+
+def test_the_order_agrees_with_every_pool(site: Site) -> None:
+    assert names(two_pools(site, "b", "ab")) == ["a", "b"]
+    with pytest.raises(SiteError, match="a, b are listed in contradictory orders"):
+        two_pools(site, "ab", "ba")
+
+
+def test_a_site_without_hooks_has_no_trace_of_them(site: Site, tmp_path: Path) -> None:
+    assert (hooks.templates(site), hooks.workflow_fields(site)) == ([], {})
+    assert rendered(Site.load(written(tmp_path, {BEFORE: []}))) == rendered(site)
+
+
+def test_the_pools_do_not_depend_on_hooks(site: Site, tmp_path: Path) -> None:
+    before, after = rendered(site), rendered(Site.load(written(tmp_path, pool={BEFORE: [NOTIFY]})))
+    assert {path.parent.name for path in after if after[path] != before[path]} == {"argo-workflows", "capi-rollout"}
+
+
+@pytest.mark.parametrize(
+    ("hook", "error"),
+    [
+        ({"name": "a"}, "exactly one of python, container and templateRef"),
+        (NOTIFY | MINE, "exactly one of"),
+        (MINE | {"name": "a" * 41}, "at most 40"),
+        (MINE | {"python": "mine.py"}, "expected FILE:ATTRIBUTE"),
+        (MINE | {"python": {"file": "a"}}, "expected FILE:ATTRIBUTE"),
+        (MINE | {"with": {"version": 1.1}}, "quote it"),
+        (MINE | {"with": {"machine": "a"}}, "provided by the run"),
+        (MINE | {"wiht": {}}, "unknown key"),
+        (MINE | {"inputs": ["machine"]}, "only for a templateRef"),
+        (MINE | {"timeout": "0s"}, "10s to 24h"),
+        (MINE | {"retries": -1}, "0 or more"),
+        (MINE | {"serviceAccountName": metadata.RUNNER}, "belongs to the orchestrator"),
+        (DRAIN | {"serviceAccountName": "ops"}, "set it in the referenced template"),
+        (DRAIN | {"inputs": ["mashine"]}, "machine"),
+        (NOTIFY | {"container": {"image": "a", "env": [{"name": "A"}]}}, "value and valueFrom"),
+        (NOTIFY | {"container": {"image": "a", "comand": []}}, "command"),
+    ],
+)
+def test_a_mistake_is_reported_at_its_place(hook: Any, error: str, tmp_path: Path) -> None:
+    with pytest.raises(SiteError, match=rf"rollout.yaml:\d+: hooks.beforeMachine\[0\].*{error}"):
+        Site.load(written(tmp_path, {BEFORE: [hook]}))
+
+
+@pytest.mark.parametrize(
+    ("given", "error"),
+    [
+        ({"top": {BEFORE: [NOTIFY]}, "enforce": False}, "hooks: needs enforce: true"),
+        ({"pool": {BEFORE: [NOTIFY]}, "enforce": False}, r"workers\[0\].hooks: needs enforce: true"),
+        ({"top": {BEFORE: [NOTIFY, NOTIFY]}}, "listed more than once"),
+        (
+            {"top": {BEFORE: [NOTIFY]}, "pool": {BEFORE: [NOTIFY | {"retries": 0}]}},
+            r"notify is defined differently at hooks.beforeMachine\[0\]",
+        ),
+    ],
+)
+def test_a_mistake_between_levels_is_reported(given: Any, error: str, tmp_path: Path) -> None:
+    with pytest.raises(SiteError, match=error):
+        Site.load(written(tmp_path, **given))
+
+
+def test_every_account_of_the_orchestrator_is_reserved(rich_site: Site) -> None:
+    assert {account for *_, holders in rbac.grants(rich_site) for account in holders} == RESERVED_ACCOUNTS
+
+
+def test_hook_accounts_may_only_report_results_and_only_the_default_is_created(tmp_path: Path) -> None:
+    site = Site.load(written(tmp_path, {BEFORE: [NOTIFY | {"serviceAccountName": "rook"}]}))
+    created = {each["metadata"]["name"] for each in rbac.build(site) if each["kind"] == "ServiceAccount"}
+    assert created - RESERVED_ACCOUNTS == {"capi-rollout-hook"}
+    for account in ("rook", "capi-rollout-hook"):
+        rules = [rule for _, _, rules, holders in rbac.grants(site) if account in holders for rule in rules]
+        assert [rule.resources for rule in rules] == [("workflowtaskresults",)]
+
+
+def test_with_hooks_returns_a_copy(site: Site) -> None:
+    changed = site.with_hooks(after_rollout=[Hook(**NOTIFY)], cluster="default/homelab")
+    assert parse_hooks(changed.own_parameters(changed.clusters[0])["hooks"]) == {"": {"afterRollout": ("notify",)}}
+    assert not site.has_hooks
+
+
+@pytest.mark.parametrize(
+    ("given", "error"),
+    [
+        ({"cluster": "other"}, "expected one of default/homelab"),
+        ({"pool": "other"}, "lists no pool 'other'"),
+        ({"after_machine": [3]}, "has no name"),
+        ({"after_machine": Hook(**NOTIFY)}, "expected a list"),
+    ],
+)
+def test_with_hooks_reports_a_mistake(given: Any, error: str, site: Site) -> None:
+    with pytest.raises(SiteError, match=error):
+        site.with_hooks(**given)
+
+
+def test_with_hooks_needs_enforce_mode(watch_site: Site) -> None:
+    with pytest.raises(SiteError, match="needs enforce: true"):
+        watch_site.with_hooks(before_machine=[Hook(**NOTIFY)])

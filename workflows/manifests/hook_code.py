@@ -1,0 +1,138 @@
+"""Import a `python` hook and build its Argo template. No other module executes the user's code."""
+
+import inspect
+import linecache
+import sys
+import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stdout
+from copy import copy
+from pathlib import Path
+from threading import RLock
+from types import ModuleType
+from typing import Any
+
+from hera.shared import global_config
+from hera.workflows import InlineScriptConstructor, RunnerScriptConstructor, Script, models
+
+from workflows.manifests.hook_source import Unusable, program
+from workflows.manifests.isolated import isolated
+from workflows.manifests.metadata import Manifest
+from workflows.site.hooks import Hook
+from workflows.yamls.hints import did_you_mean
+
+_IMPORTING = RLock()
+
+
+class Loader:
+    """Builds the hooks of one site, and imports each file once. `image` is for hooks that name none."""
+
+    def __init__(self, folder: Path, image: str) -> None:
+        self._folder, self._image = folder, image
+        self._modules: dict[Path, ModuleType] = {}
+
+    @isolated
+    def load(self, hook: Hook) -> tuple[Manifest, Any]:
+        """Return the template, and its function if the source was generated from one. Raises Unusable."""
+        from_file = isinstance(hook.python, str)
+        found = _unwrapped(self._attribute(hook.python) if from_file else hook.python)
+        if not (isinstance(found, Script) and callable(found.source)):
+            return _built(found), None
+        function, script = found.source, copy(found)
+        script.source = program(function, hook.with_)
+        if isinstance(script.constructor, RunnerScriptConstructor):
+            script.args = None
+        script.constructor = InlineScriptConstructor()
+        if not from_file and _has_default_image(found):
+            script.image = self._image
+        return _built(script), function
+
+    def _attribute(self, location: str) -> Any:
+        file, _, name = location.rpartition(":")
+        path = (self._folder / file).absolute()
+        if path not in self._modules:
+            self._modules[path] = _imported(path, self._image)
+        known = vars(self._modules[path])
+        if name not in known:
+            hint = did_you_mean(name, list(known))
+            raise Unusable(f"{file} defines no {name}{hint}".rstrip("?"), "correct the name after the colon")
+        return known[name]
+
+
+def _imported(path: Path, image: str) -> ModuleType:
+    try:
+        source = path.read_bytes()
+    except OSError as error:
+        advice = "correct the path, which is relative to the config file"
+        raise Unusable(f"{path} cannot be read ({error.strerror})", advice) from error
+    module = ModuleType(f"capi_rollout_hook_{path.stem}")
+    module.__file__ = str(path)
+    linecache.cache.pop(str(path), None)
+    try:
+        with _IMPORTING, _fresh_hera(image), _as_a_script(module, path.parent), redirect_stdout(sys.stderr):
+            exec(compile(source, path, "exec", dont_inherit=True), vars(module))  # noqa: S102 - leaves no __pycache__
+    except (Exception, SystemExit) as error:
+        lines = [each.lineno for each in traceback.extract_tb(error.__traceback__) if each.filename == str(path)]
+        where = f"{path}:{lines[-1]}" if lines else path
+        advice = "fix the file; imports that only the pod needs belong inside the function"
+        raise Unusable(f"importing {where} raised {type(error).__name__}: {error}", advice) from error
+    return module
+
+
+@contextmanager
+def _fresh_hera(image: str) -> Iterator[None]:
+    """Hide the caller's `global_config` from the file, and discard what the file sets there."""
+    before = vars(global_config)
+    global_config.__dict__ = vars(type(global_config)())
+    global_config.image = image
+    try:
+        yield
+    finally:
+        global_config.__dict__ = before
+
+
+@contextmanager
+def _as_a_script(module: ModuleType, folder: Path) -> Iterator[None]:
+    """Let the file import its siblings, and forget them afterwards: another folder may use the same names."""
+    path, loaded, no_bytecode = list(sys.path), set(sys.modules), sys.dont_write_bytecode
+    sys.path.insert(0, str(folder))
+    sys.modules[module.__name__], sys.dont_write_bytecode = module, True
+    try:
+        yield
+    finally:
+        sys.path[:], sys.dont_write_bytecode = path, no_bytecode
+        for name in set(sys.modules) - loaded:
+            file = Path(getattr(sys.modules[name], "__file__", None) or "")
+            if file.parent == folder or file.is_relative_to(folder / name.partition(".")[0]):
+                del sys.modules[name]
+
+
+def _unwrapped(found: Any) -> Any:
+    """Return the Script of a `@script` function, which Hera keeps only in a closure."""
+    if not (inspect.isfunction(found) and hasattr(found, "wrapped_function")):
+        return found
+    cells = (cell.cell_contents for cell in found.__closure__ or ())
+    if (script := next((each for each in cells if isinstance(each, Script)), None)) is None:
+        raise Unusable("it has a decorator besides @script, which would not be exported", "remove that decorator")
+    return script
+
+
+def _has_default_image(script: Script) -> bool:
+    """Hera has already filled in its default, so look at whether the decorator names the image."""
+    assert callable(script.source)
+    decorator = inspect.getsource(script.source).partition(f"def {script.source.__name__}")[0]
+    return script.image in (global_config.image, type(global_config)().image) and "image=" not in decorator
+
+
+def _built(found: Any) -> Manifest:
+    if inspect.isclass(found) or not (isinstance(found, models.Template) or hasattr(found, "_build_template")):
+        advice = "decorate a function with @script(), or name an object such as hera.workflows.Container"
+        raise Unusable(f"it is of type {type(found).__name__}, not a Hera template", advice)
+    if hasattr(found, "_build_persistent_volume_claims") and found._build_persistent_volume_claims():
+        advice = "create the claim yourself and use ExistingVolume, or use EphemeralVolume"
+        raise Unusable("its Volume would create a PersistentVolumeClaim for every run", advice)
+    try:
+        template = found if isinstance(found, models.Template) else found._build_template()
+        return template.model_dump(mode="json", by_alias=True, exclude_none=True)
+    except Exception as error:
+        raise Unusable(f"Hera cannot build it ({type(error).__name__}: {error})", "fix the template") from error

@@ -1,0 +1,161 @@
+"""Turn a hook's function into a program that receives its values as text.
+
+Hera's inline constructor pastes parameters into the source and parses them as JSON: `1.10` becomes 1.1, and a quote
+ends the literal. This program decodes them from one environment variable instead.
+"""
+
+import ast
+import dis
+import inspect
+import re
+import textwrap
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from types import CodeType
+from typing import Any
+
+from guards.hooks import VALUES
+
+VARIABLE = "ROLLOUT_VALUES"
+"""Base64 of a JSON object with all VALUES."""
+
+_HEAD = "from __future__ import annotations\n\n\n"
+"""Annotations are never evaluated, so the program needs none of their imports."""
+_RUN = """
+
+def _run_hook(hook):
+    import base64, json, os
+
+    values = json.loads(base64.b64decode(os.environ["{variable}"]))
+    stdout = open(os.dup(1), "w", encoding="utf-8")
+{redirect}    result = hook({arguments})
+    if result is not None:
+        print(result if isinstance(result, str) else json.dumps(result), file=stdout)
+    stdout.close()
+
+
+_run_hook({name})
+"""
+_REDIRECT = "    os.dup2(2, 1)  # only the return value is the result; other output goes to the log\n"
+_REWRITTEN = re.compile(r"\{\{|\$\$")
+"""Argo reads `{{` as a tag. It passes the source in an environment variable, where Kubernetes reduces `$$` to `$`."""
+
+
+class Unusable(Exception):
+    """A hook cannot become a template."""
+
+    def __init__(self, cause: str, advice: str) -> None:
+        super().__init__(f"{cause}. Nothing was written. Next: {advice}")
+
+
+def unknown_input(name: str) -> Unusable:
+    return Unusable(
+        f"its parameter {name} is not a value of the run, is not in `with`, and has no default",
+        f"add it to `with`, give it a default, or rename it to one of {', '.join(VALUES)}",
+    )
+
+
+def program(function: Callable[..., Any], constants: Mapping[str, str]) -> str:
+    """Return a Python program that calls the function and prints what it returns. Raises Unusable."""
+    function = inspect.unwrap(function)
+    text, node = _definition(function)
+    if outside := sorted(_outside_names(function, compile(_HEAD + text, "<hook>", "exec")) - {node.name}):
+        raise Unusable(
+            f"it uses {', '.join(outside)} from outside the function, but only the function is exported",
+            "move the imports and definitions into the function, or pass constants in `with`",
+        )
+    lines = "".join(f"\n        {argument}," for argument in _arguments(function, constants))
+    run = _RUN.format(
+        variable=VARIABLE,
+        redirect=_REDIRECT if _returns_a_value(node) else "",
+        arguments=lines and f"{lines}\n    ",
+        name=node.name,
+    )
+    return _escaped(_HEAD + text + run)
+
+
+def accepts(function: Callable[..., Any], name: str) -> bool:
+    parameters = inspect.signature(function).parameters
+    return name in parameters or any(each.kind is each.VAR_KEYWORD for each in parameters.values())
+
+
+def _definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef]:
+    """Return the source without its decorator. It is not regenerated, so comments and formatting stay."""
+    try:
+        lines, _ = inspect.getsourcelines(function)
+        wrapper = ["if True:\n"] if lines[0][0].isspace() else []
+        outer = ast.parse("".join(wrapper + lines)).body[0]
+    except (OSError, TypeError, SyntaxError) as error:
+        raise Unusable(f"its source cannot be read ({error})", "define it with `def` in a file") from error
+    node = outer.body[0] if isinstance(outer, ast.If) else outer
+    if not isinstance(node, ast.FunctionDef) or inspect.isgeneratorfunction(function):
+        raise Unusable("it is a lambda, a coroutine or a generator", "use an ordinary function")
+    if len(node.decorator_list) > 1:
+        raise Unusable("it has a decorator besides @script, which would not be exported", "remove that decorator")
+    text = "".join((wrapper + lines)[node.lineno - 1 :]).rstrip() + "\n"
+    if not wrapper:
+        return text, node
+    node.decorator_list = []
+    dedented = textwrap.dedent(text)  # may change a multi-line string
+    return (dedented if _means(dedented, ast.dump(ast.Module([node], []))) else wrapper[0] + text), node
+
+
+def _outside_names(function: Callable[..., Any], code: CodeType) -> set[str]:
+    known = {*function.__globals__, *function.__code__.co_freevars} - {"__name__"}
+    steps = list(dis.get_instructions(code))
+    used = {step.argval for step in steps if step.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
+    used -= {step.argval for step in steps if step.opname == "STORE_NAME"}
+    inner = (_outside_names(function, each) for each in code.co_consts if isinstance(each, CodeType))
+    return (used & known).union(*inner)
+
+
+def _arguments(function: Callable[..., Any], constants: Mapping[str, str]) -> Iterator[str]:
+    for name, parameter in inspect.signature(function).parameters.items():
+        if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
+            raise Unusable(f"its parameter {name} is positional", "declare it so that it can be passed by keyword")
+        needed = parameter.default is parameter.empty and parameter.kind is not parameter.VAR_KEYWORD
+        if needed and name not in VALUES and name not in constants:
+            raise unknown_input(name)
+    yield from (f'{name}=values["{name}"]' for name in VALUES if accepts(function, name))
+    for name, text in constants.items():
+        if accepts(function, name):
+            named = name in inspect.signature(function).parameters
+            yield f"{name}={text!a}" if named else f"**{{{name!a}: {text!a}}}"
+
+
+def _returns_a_value(node: ast.AST) -> bool:
+    """Return whether the function itself, not one nested in it, has a `return` with a value."""
+    return any(
+        bool(child.value and ast.unparse(child.value) != "None")
+        if isinstance(child, ast.Return)
+        else not isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef) and _returns_a_value(child)
+        for child in ast.iter_child_nodes(node)
+    )
+
+
+def _escaped(source: str) -> str:
+    """Respell each pair of _REWRITTEN in the first way that leaves the syntax tree unchanged."""
+    tree = ast.dump(ast.parse(source))
+    while found := _REWRITTEN.search(source):
+        candidates = (source[: found.start()] + each + source[found.end() :] for each in _spellings(found[0][0]))
+        if (respelled := next((each for each in candidates if _means(each, tree)), None)) is None:
+            line = source.splitlines()[source.count("\n", 0, found.start())].strip()
+            raise Unusable(f"Argo would rewrite {found[0]} in `{line}`", "write it without the doubled character")
+        source = respelled
+    return source
+
+
+def _spellings(char: str) -> Iterator[str]:
+    escape = f"\\x{ord(char):02x}"
+    yield f"{char} {char}"  # code or a comment
+    yield char + escape  # a string
+    yield escape  # a literal brace in an f-string
+    for quote in ('"', "'", '"""', "'''"):  # a raw string is split in two
+        yield from (f"{char}{quote} {prefix}{quote}{char}" for prefix in ("r", "rb", "rf"))
+        yield f'{quote} "{char}" rf{quote}'
+
+
+def _means(source: str, tree: str) -> bool:
+    with suppress(SyntaxError):
+        return ast.dump(ast.parse(source)) == tree
+    return False

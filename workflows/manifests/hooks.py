@@ -1,0 +1,228 @@
+"""The templates of the user's hooks: a Steps template for each phase, and one template for each hook."""
+
+import re
+from collections.abc import Iterable, Iterator
+
+from guards.durations import format_duration
+from guards.hooks import CALL, VALUES, Phase
+from workflows.manifests.hook_code import Loader
+from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, unknown_input
+from workflows.manifests.key_order import names_first
+from workflows.manifests.metadata import Manifest
+from workflows.manifests.pinning import UNLIMITED
+from workflows.site import Site, SiteError
+from workflows.site.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
+
+PREFIX = "hook-"
+ENCODED = "rollout-values"
+"""The input that carries all values of one hook as base64, which neither Argo nor Kubernetes rewrites."""
+REFERENCED = "referenced"
+"""The step that calls a `templateRef`."""
+
+_CALLS = f"fromJSON(fromBase64(inputs.parameters.{CALL} == '' ? 'e30=' : inputs.parameters.{CALL}))"
+"""`e30=` is base64 of an empty JSON object."""
+_POD_KINDS = ("script", "container", "containerSet", "resource", "data")
+
+
+def templates(site: Site) -> list[Manifest]:
+    """Return the templates to append after `pinned`. Imports the hook files unless the site forbids it.
+
+    Raises:
+        SiteError: A hook cannot be imported or used.
+    """
+    loader = Loader(site.hook_files.folder, site.image.reference) if site.hook_files.importable else None
+    found = []
+    for phase in Phase:
+        if hooks := site.hooks_in(phase):
+            own = [_template(phase, hook, loader) for hook in hooks]
+            found += [_phase(phase, zip(hooks, own, strict=True)), *own]
+    return [names_first(each) for each in found]
+
+
+def workflow_fields(site: Site) -> Manifest:
+    """Return the fields to merge into the spec last. A referenced template inherits both."""
+    hooks = [hook for phase in Phase for hook in site.hooks_in(phase)]
+    limits = [hook.seconds for hook in hooks if hook.template_ref]
+    defaults = {"templateDefaults": {"activeDeadlineSeconds": max(limits)}} if limits else {}
+    return {"serviceAccountName": HOOK_ACCOUNT, **defaults} if hooks else {}
+
+
+def without_code(site: Site, template: Manifest) -> Manifest:
+    """Return a WorkflowTemplate without the parts that only an import of the hook files can tell."""
+    names = {_name(phase, hook) for phase in Phase for hook in site.hooks_in(phase) if hook.python is not None}
+
+    def reduced(each: Manifest) -> Manifest:
+        if each.get("name") in names:
+            return {"name": each["name"]}
+        if "steps" not in each:
+            return each
+        steps = [[s | {"arguments": {}} if s.get("template") in names else s for s in group] for group in each["steps"]]
+        return each | {"steps": steps}
+
+    spec = template["spec"]
+    return template | {"spec": spec | {"templates": list(map(reduced, spec.get("templates", [])))}}
+
+
+def _name(phase: Phase, hook: Hook) -> str:
+    return f"{PREFIX}{phase.template}-{hook.name}"
+
+
+def _phase(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
+    steps = [_step(hook, template) for hook, template in hooks]
+    if phase is Phase.AFTER_ROLLOUT:
+        steps = [step | {"continueOn": {"failed": True, "error": True}} for step in steps]
+    results = [_result(step["name"], step["name"]) for step in steps]
+    return {
+        "name": phase.template,
+        "inputs": _inputs([CALL]),
+        **({"outputs": {"parameters": results}} if phase is Phase.BEFORE_MACHINE else {}),
+        "failFast": False,
+        "steps": [[step] for step in steps],
+    }
+
+
+def _step(hook: Hook, template: Manifest) -> Manifest:
+    """Each argument also resolves for a hook that is not in the call: Argo substitutes it before `when`."""
+    own = f"{_CALLS}['{hook.name}']"
+    known = {name: f"{{{{={own}?.{name} ?? ''}}}}" for name in VALUES}
+    known |= {ENCODED: f"{{{{=toBase64(toJson({own}))}}}}"} | hook.with_
+    given = {each["name"]: known[each["name"]] for each in _parameters(template) if each["name"] in known}
+    return {
+        "name": hook.name,
+        "template": template["name"],
+        "when": f"{{{{='{hook.name}' in {_CALLS}}}}}",
+        **({"arguments": {"parameters": _pairs(given)}} if given else {}),
+    }
+
+
+def _result(name: str, step: str) -> Manifest:
+    """Argo captures stdout only if it finds `steps['STEP'].outputs.result` spelled like this. Errors give `default`."""
+    outputs = f"steps['{step}'].outputs"
+    expression = f"{outputs}?.parameters?.result ?? {outputs}.result ?? ''"
+    return {"name": name, "valueFrom": {"expression": expression, "default": ""}}
+
+
+def _template(phase: Phase, hook: Hook, loader: Loader | None) -> Manifest:
+    name = {"name": _name(phase, hook)}
+    if hook.template_ref:
+        return name | _reference(phase, hook)
+    if hook.container:
+        return name | _with_policy(hook, _container(hook))
+    if loader is None:
+        return name
+    try:
+        return _with_policy(hook, _python(hook, loader)) | name
+    except Unusable as error:
+        where = f" ({hook.python})" if isinstance(hook.python, str) else ""
+        raise SiteError(f"{phase} hook {hook.name}{where}: {error}") from error
+
+
+def _reference(phase: Phase, hook: Hook) -> Manifest:
+    """A step cannot have a retry strategy, so a Steps template wraps it."""
+    assert hook.template_ref
+    names = list(dict.fromkeys((*hook.inputs, *hook.with_)))
+    step = {"name": REFERENCED, "templateRef": hook.template_ref.model_dump(by_alias=True, exclude_defaults=True)}
+    if names:
+        step["arguments"] = {"parameters": _pairs({name: _input(name) for name in names})}
+    return {
+        **({"inputs": _inputs(names)} if names else {}),
+        **({"outputs": {"parameters": [_result("result", REFERENCED)]}} if phase is Phase.BEFORE_MACHINE else {}),
+        "failFast": False,
+        "retryStrategy": _retry(hook),
+        "steps": [[step]],
+    }
+
+
+def _container(hook: Hook) -> Manifest:
+    assert hook.container
+    container = hook.container.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+    names = [*VALUES, *hook.with_]
+    env = {f"ROLLOUT_{name.upper().replace('-', '_')}": _input(name) for name in names} | {VARIABLE: _input(ENCODED)}
+    container["env"] = [*_pairs(env), *container.get("env", [])]
+    return {"inputs": _inputs([*names, ENCODED]), "container": container}
+
+
+def _python(hook: Hook, loader: Loader) -> Manifest:
+    template, function = loader.load(hook)
+    _require_pod(template)
+    _require_account(hook, template)
+    declared = {each["name"]: each for each in _parameters(template)}
+    for name, parameter in declared.items():
+        if name not in (*VALUES, *hook.with_) and not parameter.keys() & {"default", "value", "valueFrom"}:
+            raise unknown_input(name)
+    if unused := [name for name in hook.with_ if name not in declared and not (function and accepts(function, name))]:
+        raise Unusable(f"it has no parameter {', '.join(unused)}", "correct or remove the key in `with`")
+    if function:
+        added = [{"name": name} for name in ("machine", ENCODED) if name not in declared]
+        template["inputs"] = template.get("inputs", {}) | {"parameters": [*added, *declared.values()]}
+        template["script"]["env"] = [*_pairs({VARIABLE: _input(ENCODED)}), *template["script"].get("env", [])]
+    return template
+
+
+def _require_pod(template: Manifest) -> None:
+    if template.keys() & {"steps", "dag"}:
+        raise Unusable(
+            "it is a Steps or DAG template, whose sub-templates cannot be included",
+            "list its steps as separate hooks, or install it as a WorkflowTemplate and use templateRef",
+        )
+    if not template.keys() & set(_POD_KINDS):
+        raise Unusable(
+            "it runs no pod of its own, so the hook's ServiceAccount and timeout cannot apply",
+            "use a Script, Container, ContainerSet, Resource or Data template",
+        )
+
+
+def accounts_in(template: Manifest) -> Iterator[str]:
+    """Yield the ServiceAccounts that a template names for its pod or its executor."""
+    yield from filter(None, (each.get("serviceAccountName") for each in (template, template.get("executor") or {})))
+    yield from re.findall(r"""serviceAccount(?:Name)?["']?\s*:\s*["']?([^\s"',}]+)""", template.get("podSpecPatch", ""))
+
+
+def _require_account(hook: Hook, template: Manifest) -> None:
+    """RBAC and `doctor` know only the account in the config file, so the template must agree with it."""
+    for account in accounts_in(template):
+        if account in RESERVED_ACCOUNTS:
+            advice = "create a ServiceAccount for the hook, and set it as the hook's serviceAccountName"
+            raise Unusable(f"it names the ServiceAccount {account}, which belongs to the orchestrator", advice)
+        if account != hook.account:
+            advice = f"set the hook's serviceAccountName to {account}, or remove it from the template"
+            raise Unusable(f"it names the ServiceAccount {account}, but the hook has {hook.account}", advice)
+
+
+def _with_policy(hook: Hook, template: Manifest) -> Manifest:
+    """Add account, timeout and retries. The template's own limits stay unless the hook sets them."""
+    limits: Manifest = {"activeDeadlineSeconds": hook.seconds, "retryStrategy": _retry(hook)}
+    if "timeout" not in hook.model_fields_set and template.keys() & {"activeDeadlineSeconds", "timeout"}:
+        del limits["activeDeadlineSeconds"]
+    else:
+        # Argo replaces the pod's deadline with `timeout`, so the controller's default must not fill that in.
+        limits["timeout"] = f"{hook.seconds}s"
+    if "retries" not in hook.model_fields_set and "retryStrategy" in template:
+        del limits["retryStrategy"]
+    for kind in template.keys() & {"script", "container"}:
+        if "securityContext" not in template:  # with the Workflow's, this meets the restricted Pod Security Standard
+            restricted = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
+            template[kind].setdefault("securityContext", restricted)
+    pins = {"serviceAccountName": hook.account, "automountServiceAccountToken": True, "daemon": False}
+    return pins | {key: value for key, value in template.items() if value != {} and key != "daemon"} | limits
+
+
+def _retry(hook: Hook) -> Manifest:
+    backoff = {"duration": "5s", "factor": "2", "cap": "1m", "maxDuration": format_duration(UNLIMITED)}
+    return {"limit": str(hook.retries), "retryPolicy": "Always", "backoff": backoff}
+
+
+def _parameters(template: Manifest) -> list[Manifest]:
+    return list(template.get("inputs", {}).get("parameters", []))
+
+
+def _inputs(names: Iterable[str]) -> Manifest:
+    return {"parameters": [{"name": name} for name in names]}
+
+
+def _input(name: str) -> str:
+    return f"{{{{inputs.parameters.{name}}}}}"
+
+
+def _pairs(values: dict[str, str]) -> list[Manifest]:
+    return [{"name": name, "value": value} for name, value in values.items()]

@@ -1,0 +1,143 @@
+"""How the hooks of the site, its clusters and their pools add up."""
+
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+from pydantic import ValidationError
+from pydantic_core import InitErrorDetails
+
+from guards.canary import pool_key
+from guards.hooks import Phase
+from guards.parameters import Scope
+from workflows.site.clusters import Cluster, Pool
+from workflows.site.hooks import Hook, Hooks
+
+_Location = tuple[str | int, ...]
+
+
+@dataclass(frozen=True)
+class HookFiles:
+    """Where the files of `python` hooks are, and whether building the template may import them."""
+
+    folder: Path = field(default=Path(), compare=False)
+    importable: bool = True
+
+
+def _pools(cluster: Cluster) -> Iterator[tuple[_Location, str, Pool]]:
+    if cluster.control_plane:
+        yield ("controlPlane",), str(Scope.CONTROL_PLANE), cluster.control_plane
+    for number, pool in enumerate(cluster.workers):
+        yield ("workers", number), pool_key(Scope.WORKERS, pool.name), pool
+
+
+def _levels(site: Any) -> Iterator[tuple[_Location, Hooks]]:
+    yield ("hooks",), site.hooks
+    for index, cluster in enumerate(site.clusters):
+        yield ("clusters", index, "hooks"), cluster.hooks
+        yield from ((("clusters", index, *path, "hooks"), pool.hooks) for path, _, pool in _pools(cluster))
+
+
+def _names(phase: Phase, *levels: Hooks) -> list[str]:
+    return list(dict.fromkeys(hook.name for level in levels for hook in level.of(phase)))
+
+
+def hooks_parameter(site: Any, cluster: Cluster) -> str:
+    """Return the run parameter `hooks` of an enforced cluster; empty if it has none."""
+    levels = {"": (site.hooks, cluster.hooks)} | {key: (pool.hooks,) for _, key, pool in _pools(cluster)}
+    known = {
+        key: {phase: names for phase in Phase if (names := _names(phase, *hooks))}
+        for key, hooks in levels.items()
+        if any(hooks)
+    }
+    return json.dumps(known, separators=(",", ":")) if known else ""
+
+
+def in_order(site: Any, phase: Phase) -> tuple[Hook, ...]:
+    """Return each hook of a phase once, in an order that agrees with every pool's. Raises ValueError if none does."""
+    left = {hook.name: hook for _, level in _levels(site) for hook in level.of(phase)}
+    if not left:
+        return ()
+    pairs = {
+        pair
+        for cluster in site.clusters
+        for own in (Hooks(), *(pool.hooks for _, _, pool in _pools(cluster)))
+        for pair in pairwise(_names(phase, site.hooks, cluster.hooks, own))
+    }
+    ordered = []
+    while left:
+        blocked = {later for earlier, later in pairs if earlier in left}
+        if (name := next((name for name in left if name not in blocked), None)) is None:
+            raise ValueError(
+                f"the {phase} hooks {', '.join(left)} are listed in contradictory orders; "
+                "use one order in all clusters and pools, or different names"
+            )
+        ordered.append(left.pop(name))
+    return tuple(ordered)
+
+
+def require_valid_hooks(site: Any) -> None:
+    """Raise a ValidationError at each repeated or redefined name, and for a phase that has no order."""
+    errors = [
+        InitErrorDetails(type="value_error", loc=path, input=None, ctx={"error": ValueError(text)})
+        for path, text in _mistakes(site)
+    ]
+    if errors:
+        raise ValidationError.from_exception_data("Site", errors)
+
+
+def _mistakes(site: Any) -> Iterator[tuple[_Location, str]]:
+    first: dict[tuple[Phase, str], tuple[_Location, Hook]] = {}
+    for path, level in _levels(site):
+        for phase, number, hook in level.each():
+            here = (*path, phase.value, number)
+            there, other = first.setdefault((phase, hook.name), (here, hook))
+            if any(hook.name == each.name for each in level.of(phase)[:number]):
+                yield here, f"{hook.name} is listed more than once; give each {phase} hook its own name"
+            elif dict(hook) != dict(other):
+                where = "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in there)[1:]
+                yield here, f"{hook.name} is defined differently at {where}; hooks add up, so rename one of them"
+    for phase in Phase:
+        try:
+            in_order(site, phase)
+        except ValueError as error:
+            yield (), str(error)
+
+
+def as_hook(given: Any) -> Hook:
+    """Return a Hook for a function or a Hera template, named after it."""
+    if isinstance(given, Hook):
+        return given
+    name = getattr(given, "__name__", None) or getattr(given, "name", None)
+    if not isinstance(name, str):
+        raise ValueError(f"{given!r} has no name; pass Hook(name=..., python=...)")
+    return Hook(name=name.replace("_", "-").strip("-").lower(), python=given)
+
+
+def changes(site: Any, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
+    """Return the fields of the site that change when hooks are appended to one level. Raises ValueError."""
+    if cluster is None and pool is None:
+        return {"hooks": site.hooks + hooks}
+    found = [each for each in site.clusters if cluster in (None, each.name, f"{each.namespace}/{each.name}")]
+    if len(found) != 1:
+        known = ", ".join(f"{each.namespace}/{each.name}" for each in site.clusters)
+        raise ValueError(f"cluster is {cluster!r}, expected one of {known}")
+    changed = Cluster.model_validate(dict(found[0]) | _of_cluster(found[0], hooks, pool))
+    return {"clusters": tuple(changed if each is found[0] else each for each in site.clusters)}
+
+
+def _of_cluster(cluster: Cluster, hooks: Hooks, name: str | None) -> dict[str, Any]:
+    def extended(pool: Pool) -> Pool:
+        return pool.model_copy(update={"hooks": pool.hooks + hooks})
+
+    if name is None:
+        return {"hooks": cluster.hooks + hooks}
+    if any(pool.name == name for pool in cluster.workers):
+        return {"workers": tuple(extended(pool) if pool.name == name else pool for pool in cluster.workers)}
+    if cluster.control_plane and name in (Scope.CONTROL_PLANE, cluster.control_plane.name):
+        return {"control_plane": extended(cluster.control_plane)}
+    known = ", ".join(pool.name for _, _, pool in _pools(cluster)) or "none"
+    raise ValueError(f"cluster {cluster.name} lists no pool {name!r}; its pools: {known}")

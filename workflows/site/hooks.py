@@ -1,0 +1,178 @@
+"""One level's `hooks` in the config file. Nothing here imports a hook's code. Docstrings become the reference."""
+
+import re
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Annotated, Any
+
+from pydantic import AfterValidator, Field, WithJsonSchema, model_validator
+
+from guards.durations import parse_duration
+from guards.hooks import VALUES, Phase
+from workflows.site.forms import NOT_BLANK, Name, Part
+from workflows.site.pods import ObjectName
+from workflows.yamls.hints import did_you_mean
+
+HOOK_ACCOUNT = "capi-rollout-hook"
+"""The default ServiceAccount of hooks. It may only write Argo's task results."""
+RESERVED_ACCOUNTS = frozenset(
+    f"capi-rollout-{name}" for name in ("runner", "remediator", "sensor", "event-source", "backstop")
+)
+"""The orchestrator's ServiceAccounts. Each can write permits or start a run that does."""
+LONGEST_NAME = 40
+"""With its prefix, the name of a hook's template stays within 63 characters."""
+LOCATION = r"^[^:]+\.py:[A-Za-z_][A-Za-z0-9_]*$"
+
+
+def _short(name: str) -> str:
+    if len(name) > LONGEST_NAME:
+        raise ValueError(f"{len(name)} characters, expected at most {LONGEST_NAME}")
+    return name
+
+
+def _code(given: Any) -> Any:
+    if isinstance(given, dict | list | int | float) or (isinstance(given, str) and not re.fullmatch(LOCATION, given)):
+        raise ValueError(f"seen {given!r}, expected FILE:ATTRIBUTE, such as hooks/rook.py:record")
+    return given
+
+
+def _constants(given: dict[str, str]) -> dict[str, str]:
+    for key in given:
+        if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_-]*", key):
+            raise ValueError(f"seen the key {key!r}, expected letters, digits, underscores and hyphens")
+        if key.lower().replace("-", "_") in (*VALUES, "values"):
+            raise ValueError(f"{key} is provided by the run; choose another name")
+    return given
+
+
+def _value(name: str) -> str:
+    if name not in VALUES:
+        hint = did_you_mean(name, list(VALUES)) or f", expected one of {', '.join(VALUES)}"
+        raise ValueError(f"{name} is not a value of the run{hint}")
+    return name
+
+
+def _not_reserved(name: str) -> str:
+    if name in RESERVED_ACCOUNTS:
+        raise ValueError(f"{name} belongs to the orchestrator; create a ServiceAccount for the hook, or remove the key")
+    return name
+
+
+def _usable_timeout(text: str) -> str:
+    if not timedelta(seconds=10) <= parse_duration(text) <= timedelta(days=1):
+        raise ValueError(f"{text!r} is out of range, expected 10s to 24h")
+    return text
+
+
+class HookEnv(Part):
+    """An environment variable of a hook's container."""
+
+    name: Annotated[str, Field(pattern=NOT_BLANK)]
+    """Name of the variable."""
+    value: str | None = None
+    """Its value. Set this or `valueFrom`."""
+    value_from: dict[str, Any] | None = None
+    """A Kubernetes `EnvVarSource`, such as `secretKeyRef`."""
+
+    @model_validator(mode="after")
+    def _has_one_source(self) -> "HookEnv":
+        if (self.value is None) == (self.value_from is None):
+            raise ValueError("expected exactly one of value and valueFrom")
+        return self
+
+
+class HookContainer(Part):
+    """A container that runs as a hook."""
+
+    image: Annotated[str, Field(pattern=NOT_BLANK)]
+    """The image, with its tag or digest."""
+    command: tuple[str, ...] = Field(default=(), strict=False)
+    """The entrypoint. Without it, Argo looks it up in the image's registry."""
+    args: tuple[str, ...] = Field(default=(), strict=False)
+    """Arguments of the entrypoint."""
+    env: tuple[HookEnv, ...] = Field(default=(), strict=False)
+    """Further environment variables."""
+
+
+class TemplateRef(Part):
+    """A template of another WorkflowTemplate."""
+
+    name: ObjectName
+    """Name of the WorkflowTemplate in `argo.namespace`."""
+    template: Annotated[str, Field(pattern=NOT_BLANK)]
+    """Name of the template within it."""
+    cluster_scope: bool = False
+    """Refer to a ClusterWorkflowTemplate."""
+
+
+class Hook(Part):
+    """A step of your own in an enforced rollout: one entry under `hooks`, or an argument of `Site.with_hooks`.
+
+    The keyword arguments are the keys of the config file in snake case, with `with_` for `with`. `python` also takes
+    the `@script` function or the Hera template itself: `Hook(name="rook", python=record, timeout="5m")`.
+    An invalid argument raises `ValueError`.
+    """
+
+    name: Annotated[Name, AfterValidator(_short)]
+    """Name of the step, up to 40 characters. A phase and a name have one definition in the whole file."""
+    python: Annotated[Any, AfterValidator(_code), WithJsonSchema({"type": "string", "pattern": LOCATION})] = None
+    """`FILE:ATTRIBUTE` of a Hera `@script` function or template, relative to the config file. Only `export` imports
+    it, also with `--check`. Set one of `python`, `container` and `templateRef`."""
+    container: HookContainer | None = None
+    """A container. It gets every value and `with` as environment variables, such as `ROLLOUT_MACHINE`."""
+    template_ref: TemplateRef | None = None
+    """A template that is installed separately."""
+    inputs: tuple[Annotated[str, AfterValidator(_value)], ...] = Field(default=(), strict=False)
+    """With `templateRef`: the values that the template declares as inputs, such as `machine`."""
+    with_: Annotated[dict[str, str], AfterValidator(_constants)] = Field(default={}, alias="with")
+    """Constant text for further inputs."""
+    service_account_name: Annotated[ObjectName, AfterValidator(_not_reserved)] | None = None
+    """A ServiceAccount of yours in `argo.namespace`. The default, `capi-rollout-hook`, may only report results."""
+    timeout: Annotated[str, AfterValidator(_usable_timeout)] = "10m"
+    """Time limit of each attempt. All `templateRef` hooks share the longest of their limits."""
+    retries: Annotated[int, Field(ge=0, le=20)] = 2
+    """Further attempts after a failure, a timeout or a lost pod."""
+
+    @model_validator(mode="after")
+    def _is_consistent(self) -> "Hook":
+        if sum(kind is not None for kind in (self.python, self.container, self.template_ref)) != 1:
+            raise ValueError("expected exactly one of python, container and templateRef")
+        if self.inputs and not self.template_ref:
+            raise ValueError("inputs is only for a templateRef; other hooks get their values without it")
+        if self.template_ref and self.service_account_name:
+            raise ValueError("serviceAccountName cannot apply to a templateRef; set it in the referenced template")
+        return self
+
+    @property
+    def account(self) -> str:
+        return self.service_account_name or HOOK_ACCOUNT
+
+    @property
+    def seconds(self) -> int:
+        return int(parse_duration(self.timeout).total_seconds())
+
+
+class Hooks(Part):
+    """Steps of your own, by phase. Each list runs in order."""
+
+    before_rollout: tuple[Hook, ...] = Field(default=(), strict=False)
+    """Before the first machine of a run."""
+    before_machine: tuple[Hook, ...] = Field(default=(), strict=False)
+    """Before each machine is removed."""
+    after_machine: tuple[Hook, ...] = Field(default=(), strict=False)
+    """After each machine has been replaced."""
+    after_rollout: tuple[Hook, ...] = Field(default=(), strict=False)
+    """At the end of a run, also after a failure or a stop. A failed hook does not skip the others."""
+
+    def of(self, phase: Phase) -> tuple[Hook, ...]:
+        found: tuple[Hook, ...] = getattr(self, phase.name.lower())
+        return found
+
+    def each(self) -> Iterator[tuple[Phase, int, Hook]]:
+        return ((phase, number, hook) for phase in Phase for number, hook in enumerate(self.of(phase)))
+
+    def __bool__(self) -> bool:
+        return any(map(self.of, Phase))
+
+    def __add__(self, other: "Hooks") -> "Hooks":
+        return Hooks.model_validate({phase.value: self.of(phase) + other.of(phase) for phase in Phase})
