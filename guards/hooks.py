@@ -64,3 +64,16 @@ def encode_call(calls: Mapping[str, Mapping[str, str]]) -> str:
     """Return base64 of a JSON object: hook name -> all VALUES. Argo cannot mistake any of it for a template tag."""
     complete = {name: {key: values.get(key, "") for key in VALUES} for name, values in calls.items()}
     return base64.b64encode(json.dumps(complete, separators=(",", ":")).encode()).decode() if calls else ""
+
+
+def names_in_call(call: str) -> tuple[str, ...]:
+    """Return the hooks that a result of `encode_call` names; none if it is anything else."""
+    try:
+        return tuple(dict(json.loads(base64.b64decode(call))))
+    except (ValueError, TypeError):
+        return ()
+
+
+def pool_name(key: str) -> str:
+    """Return the value `pool` for a pool key."""
+    return key.rpartition("/")[2]

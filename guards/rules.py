@@ -17,7 +17,7 @@ RuleId = Literal[
     "soak", "no-window",
     "check",
     "approval",
-    "replacement", "scale-down", "suspended", "R-data", "R-successor",
+    "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not documented below."""
 
@@ -182,6 +182,7 @@ GATE = {
     "suspended": "somebody has suspended the Workflow in Argo",
     "soak": "the last replacement has not been available for the soak time yet",
     "check": "a health check does not pass, or has not passed for `stableFor` yet",
+    "hook": "a hook of yours has not succeeded yet, or has failed",
     "approval": "the run is suspended until a person approves the spec",
     "back-off": "the controller has not retried since the permit was granted; no timeout for up to 17 minutes",
     "delete-machine": "an unavailable machine needs the `delete-machine` annotation to be removed first",

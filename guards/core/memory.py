@@ -11,6 +11,7 @@ from enum import IntEnum
 from typing import Any
 
 from guards.core.model import Strategy
+from guards.core.rounds import Display, Round
 from guards.core.verdict import Wait
 from guards.parameters import Scope
 
@@ -129,6 +130,8 @@ class WorkflowState:
     """Somebody has used Argo's Suspend. Unlike the other fields, this is read at each poll."""
     has_slot: bool = False
     """The run holds a slot of `maxConcurrentClusters`."""
+    display: Display = field(default_factory=Display)
+    """Read again while a permit or a hook is awaited."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,6 +219,11 @@ class Memory:
     """`Kind name` of a pool -> how long its last replacements took. The next run takes these over."""
     observes: bool = passing(default=False)
     """This is a CLI command, which repeats the run's `waits` and evaluates none itself."""
+
+    # rounds (guards.core.rollout.agenda)
+    rounds: tuple[Round, ...] = lasting(server_time=True, default=())
+    rounds_ended: bool = lasting(default=False)
+    """The step is about to exit, and announces no further round."""
 
     # what is told and counted
     replaced: int = lasting(moves=True, default=0)

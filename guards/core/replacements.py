@@ -18,6 +18,18 @@ class Cause(StrEnum):
     """No run saw the departure."""
 
 
+@dataclass(frozen=True, slots=True)
+class Departure:
+    """What the `afterMachine` hooks are told about a Machine that no longer exists. Unknown values are empty."""
+
+    machine: str
+    node: str = ""
+    addresses: str = ""
+    version: str = ""
+    prepared: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """The name of a `beforeMachine` hook -> its result."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Replacement:
     """One replica, from the permit for its machine until its successor has passed the soak time and the checks."""
@@ -45,6 +57,10 @@ class Replacement:
     """The last transition of the successor's NodeReady condition that is known not to follow a Ready Node."""
     available_at: datetime | None = None
     """When the soak time and `stableFor` start; None while the successor is missing or unavailable."""
+    permitted: Departure | None = None
+    """With `afterMachine` hooks: the Machine that has a permit and has not departed yet."""
+    pending: tuple[Departure, ...] = ()
+    """The departed Machines whose `afterMachine` hooks have not succeeded."""
     waiting_for: str = ""
     """For people. No decision reads it."""
 

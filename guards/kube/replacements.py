@@ -5,9 +5,9 @@ from datetime import datetime
 
 from pydantic.alias_generators import to_camel
 
-from guards.core.replacements import Cause, Records, Replacement
+from guards.core.replacements import Cause, Departure, Records, Replacement
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe, flag, instant, mapping, required, text
+from guards.kube.fields import describe, flag, instant, items, mapping, required, text
 from guards.kube.ports import Object
 
 
@@ -39,7 +39,17 @@ def _replacement(item: Object, name: str, entry: Object) -> Replacement:
         was_ready=flag(entry, "wasReady"),
         node_changed_at=instant(entry, "nodeChangedAt"),
         available_at=instant(entry, "availableAt"),
+        permitted=_departure(permitted) if (permitted := mapping(entry, "permitted")) else None,
+        pending=tuple(map(_departure, items(entry, "pending"))),
         waiting_for=text(entry, "waitingFor"),
+    )
+
+
+def _departure(entry: Object) -> Departure:
+    prepared = mapping(entry, "prepared")
+    node, addresses, version = (text(entry, name) for name in ("node", "addresses", "version"))
+    return Departure(
+        required(entry, "machine"), node, addresses, version, {name: text(prepared, name) for name in prepared}
     )
 
 
@@ -52,12 +62,16 @@ def record_fields(records: Records) -> Object:
     }
 
 
-def _entry(record: Replacement) -> Object:
+def _entry(record: Replacement | Departure) -> Object:
     values = {to_camel(each.name): getattr(record, each.name) for each in fields(record) if each.name != "name"}
     return {key: _plain(value) for key, value in values.items() if value}
 
 
 def _plain(value: object) -> object:
+    if isinstance(value, tuple):
+        return list(map(_plain, value))
+    if isinstance(value, Departure):
+        return _entry(value)
     return timestamp(value) if isinstance(value, datetime) else str(value) if isinstance(value, str) else value
 
 

@@ -7,6 +7,7 @@ from datetime import datetime
 from guards.core.gate import commands
 from guards.core.gate.checks import check_wait, checks_of, is_failing, why_not_skipped
 from guards.core.gate.health import unchanged_for
+from guards.core.gate.hooks import after_hooks, lacking, most_open, wait_for
 from guards.core.gate.order import living
 from guards.core.gate.records import is_guarded, open_replacements, other_replacements, soak_of
 from guards.core.gate.removals import Loss, Removal, loss_of
@@ -36,7 +37,7 @@ def counted_against(look: Look, pool: Pool, removal: Removal) -> list[Replacemen
 def holding(look: Look, pool: Pool, removal: Removal) -> list[Replacement]:
     """Return the open replacements if they leave no room for this removal."""
     others = counted_against(look, pool, removal)
-    return others if len(others) + len(with_data(removal)) > look.parameters.max_concurrent_unavailable else []
+    return others if len(others) + len(with_data(removal)) > most_open(look) else []
 
 
 def with_data(removal: Removal) -> list[Machine]:
@@ -52,6 +53,18 @@ def soak(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
     for record in open_replacements(look):
         if record.available_at is None and (since := serving.get(record.successor)):
             yield from soak_of(look, replace(record, available_at=since))
+
+
+def hooks_after(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Yield the pending hooks of the replacements that hold this removal."""
+    for record in holding(look, pool, removal):
+        yield from after_hooks(look, record)
+
+
+def hooks_before(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Yield the hooks that must succeed first, for the very machines that would go now."""
+    for machine in with_data(removal):
+        yield from wait_for(lacking(look, key_of(pool), machine.name))
 
 
 def health_checks(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:

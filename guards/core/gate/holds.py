@@ -15,6 +15,7 @@ from guards.core.gate.data_safety import (
     with_data,
 )
 from guards.core.gate.health import is_stable
+from guards.core.gate.hooks import most_open
 from guards.core.gate.order import living
 from guards.core.gate.records import is_guarded, open_replacements, pool_of
 from guards.core.gate.removals import Loss, Removal, removals
@@ -226,11 +227,11 @@ def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
 def _open_replacement(request: Request) -> Iterator[Finding]:
     """A replacement whose successor is available holds through deliberate waits instead: its soak time and checks."""
     look, pool, removal = request.look, request.pool, request.removal
-    limit, guarded = look.parameters.max_concurrent_unavailable, is_guarded(look, key_of(pool))
+    limit, guarded = most_open(look), is_guarded(look, key_of(pool))
     if guarded and len(going := with_data(removal)) > limit:
         yield Finding(
             "scale-down",
-            f"Cluster API would remove {len(going)} machines in one write, and the soak time and checks allow "
+            f"Cluster API would remove {len(going)} machines in one write, and the soak time, checks or hooks allow "
             f"{limit} at a time. Set replicas to {len(living(look.snapshot.machines_in(pool)))} in git, submit, and "
             f"scale down after the rollout; to remove them together: {commands.override(look, going[0])}",
         )

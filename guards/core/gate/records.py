@@ -7,6 +7,7 @@ from datetime import timedelta
 from guards.canary import parse_canary
 from guards.core.gate.checks import check_wait, checks_of, is_failing, longest_stable_for
 from guards.core.gate.health import changed_at
+from guards.core.gate.hooks import after_hooks, has_machine_hooks, is_due, with_pending_hooks
 from guards.core.gate.roster import key_of
 from guards.core.gate.tracking import tracked
 from guards.core.gate.versions import waits_for_control_plane
@@ -29,7 +30,8 @@ def open_replacements(look: Look) -> tuple[Replacement, ...]:
 
 
 def _records(look: Look) -> Records:
-    found = ((each, _waiting_for(look, each)) for each in tracked(look).replacements)
+    current = (with_pending_hooks(look, each) for each in tracked(look).replacements)
+    found = ((each, _waiting_for(look, each)) for each in current)
     still_open = (replace(each, waiting_for=what) for each, what in found if what)
     return replace(tracked(look), replacements=tuple(sorted(still_open, key=lambda r: (r.opened_at, r.name))))
 
@@ -42,12 +44,14 @@ def _waiting_for(look: Look, record: Replacement) -> str:
         return f"the deletion of {record.departed}"
     if awaits_control_plane(look, record):
         return "the control plane's new version, before which Cluster API creates no worker"
-    if record.available_at is None:
+    if record.available_at is None and not is_due(look, record):
         return f"{record.successor} to become available" if record.successor else "a new Machine"
     return ", ".join(map(_subject, closing_waits_of(look, record)))
 
 
 def _subject(wait: Wait) -> str:
+    if wait.rule == "hook":
+        return wait.reason.removeprefix("waiting for ")
     if wait.rule == "soak":
         return f"the soak time until {wait.until:%Y-%m-%d %H:%M:%S} UTC"
     name = " ".join(wait.reason.split()[:2])
@@ -55,8 +59,10 @@ def _subject(wait: Wait) -> str:
 
 
 def closing_waits_of(look: Look, record: Replacement) -> Iterator[Wait]:
-    """Yield the soak time and the checks that a replacement with an available successor has yet to pass."""
-    if record.available_at is not None:
+    """Yield the hooks that are due, or the soak time and the checks that follow them once the successor is available."""
+    if record.pending:
+        yield from after_hooks(look, record) if record.available_at or is_due(look, record) else ()
+    elif record.available_at is not None:
         yield from soak_of(look, record)
         checks = checks_of(look, [record.pool])
         yield from filter(None, (check_wait(look, check, record.available_at, record.name) for check in checks))
@@ -64,14 +70,15 @@ def closing_waits_of(look: Look, record: Replacement) -> Iterator[Wait]:
 
 def soak_of(look: Look, record: Replacement) -> Iterator[Wait]:
     """Yield the rest of the successor's soak time."""
-    time, since = _soak_time(look, record.pool), record.available_at
+    time, since = soak_time(look, record.pool), record.available_at
     if since and not record.scale_down and (soaked := age(since, look)) < time:
         seen = f"{record.successor} became available at {since:%H:%M:%S} UTC"
         until = look.snapshot.server_time + time - soaked
         yield Wait("soak", f"{pool_of(look, record) or record.pool} soaks for {format_duration(time)}", seen, until)
 
 
-def _soak_time(look: Look, key: str) -> timedelta:
+def soak_time(look: Look, key: str) -> timedelta:
+    """Return the soak time of the pool with this key."""
     known = parse_canary(look.parameters.canary)
     settings = known.get(key) or known.get("")
     return settings.soak if settings else timedelta(0)
@@ -82,13 +89,13 @@ def has_overrun(look: Look, record: Replacement) -> bool:
     successor = next((m for m in look.snapshot.machines_of(record.scope) if m.name == record.successor), None)
     if successor is None or not record.was_ready or (pool := pool_of(look, record)) is None:
         return False
-    waits = pool.min_ready + max(_soak_time(look, record.pool), longest_stable_for(look, pool))
+    waits = pool.min_ready + max(soak_time(look, record.pool), longest_stable_for(look, pool))
     return age(changed_at(successor), look) > look.progress_timeout(record.scope) + waits
 
 
 def is_guarded(look: Look, key: str) -> bool:
-    """Return whether a soak time or a check applies to the pool with this key."""
-    return bool(_soak_time(look, key) or checks_of(look, [key]))
+    """Return whether a soak time, a check or a hook for each machine applies to the pool with this key."""
+    return bool(soak_time(look, key) or checks_of(look, [key])) or has_machine_hooks(look, key)
 
 
 def pool_of(look: Look, record: Replacement) -> Pool | None:

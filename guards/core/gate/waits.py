@@ -6,7 +6,7 @@ from dataclasses import replace
 from guards.core.gate import commands
 from guards.core.gate.canary import approval
 from guards.core.gate.checks import is_failing
-from guards.core.gate.data_safety import health_checks, skips_the_queue, soak
+from guards.core.gate.data_safety import health_checks, hooks_after, hooks_before, skips_the_queue, soak
 from guards.core.gate.records import closing_waits_of, pool_of
 from guards.core.gate.removals import Loss, Removal
 from guards.core.gate.windows import window
@@ -26,8 +26,9 @@ def suspended_in_argo(look: Look, _pool: Pool, _removal: Removal) -> Iterator[Wa
 
 
 ALWAYS: tuple[Feature, ...] = (suspended_in_argo,)
-FOR_DATA: tuple[Feature, ...] = (soak, health_checks)
+FOR_DATA: tuple[Feature, ...] = (hooks_after, soak, health_checks)
 SCHEDULED: tuple[Feature, ...] = (approval, window)
+LAST: tuple[Feature, ...] = (hooks_before,)
 """In the order in which they are waited for. Nobody is asked for an approval before the waits above it have ended."""
 
 
@@ -38,6 +39,7 @@ def waits(look: Look, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
         return tuple(each for each in look.memory.waits if each.pool == subject and each.before)
     features = ALWAYS + (() if removal.loss is Loss.NOTHING else FOR_DATA)
     features += () if skips_the_queue(look, removal) else SCHEDULED
+    features += () if removal.loss is Loss.NOTHING else LAST
     return tuple(replace(each, pool=subject, before=before) for find in features for each in find(look, pool, removal))
 
 

@@ -82,6 +82,15 @@ def _status() -> Manifest:
 
 
 def _replacement() -> Manifest:
+    departure = _object(
+        "What the afterMachine hooks are told about a Machine.",
+        ("machine",),
+        machine=_NOT_EMPTY,
+        node=_TEXT,
+        addresses=_TEXT,
+        version=_TEXT,
+        prepared=_map("By beforeMachine hook, its result.", _TEXT),
+    )
     return _object(
         "One replica, from its permit until its successor has passed the soak time and the checks.",
         ("pool", "openedAt"),
@@ -97,6 +106,8 @@ def _replacement() -> Manifest:
         wasReady=_FLAG | {"description": "The successor has been Ready, or that cannot be ruled out."},
         nodeChangedAt=_TIME,
         availableAt=_TIME | {"description": "The start of the soak time and of stableFor."},
+        permitted=departure,
+        pending={"type": "array", "items": departure, "description": "Their afterMachine hooks have yet to succeed."},
         waitingFor=_TEXT,
     )
 

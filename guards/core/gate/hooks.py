@@ -1,0 +1,134 @@
+"""What hooks mean for a permit and for a replacement record."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from guards.core.gate.accounting import expected_to_go, gate_of
+from guards.core.gate.checks import ROUTINE
+from guards.core.gate.roster import key_of
+from guards.core.look import Look, is_hidden
+from guards.core.model import Machine, Pool, Ready
+from guards.core.replacements import Departure, Replacement
+from guards.core.rounds import HookRun, Round
+from guards.core.verdict import Wait
+from guards.hooks import Phase, hooks_of, parse_hooks
+
+AROUND_A_MACHINE = (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE)
+
+
+def has_machine_hooks(look: Look, key: str) -> bool:
+    """Return whether a hook runs before or after each machine of the pool with this key."""
+    return any(hooks_of(look.parameters.hooks, phase, [key]) for phase in AROUND_A_MACHINE)
+
+
+def most_open(look: Look) -> int:
+    """Return how many replacements may be open. The Workflow runs the hooks of one machine at a time."""
+    serial = any(has_machine_hooks(look, key) for key in parse_hooks(look.parameters.hooks))
+    return 1 if serial else look.parameters.max_concurrent_unavailable
+
+
+def round_of(look: Look, machine: str) -> Round | None:
+    """Return the machine's unfinished round."""
+    return next((each for each in look.memory.rounds if each.machine == machine and not each.finished), None)
+
+
+def run_of(look: Look, machine: str, phase: Phase) -> HookRun | None:
+    """Return the hooks that have finished in the machine's unfinished round. Those of an earlier one do not count."""
+    current = round_of(look, machine)
+    runs = look.memory.workflow.display.hooks if current else ()
+    return next((each for each in runs if current and (each.round, each.phase) == (current.number, phase)), None)
+
+
+def _has_succeeded(look: Look, machine: str, phase: Phase) -> bool:
+    return (run := run_of(look, machine, phase)) is not None and not run.failure
+
+
+def lacking(look: Look, key: str, machine: str) -> dict[Phase, tuple[str, ...]]:
+    """Return the hooks that must still succeed before the machine gets a permit."""
+    runs = (each for each in look.memory.workflow.display.hooks if each.phase is Phase.BEFORE_ROLLOUT)
+    done = {name for each in runs if not each.failure for name in each.names}
+    once = tuple(name for name in hooks_of(look.parameters.hooks, Phase.BEFORE_ROLLOUT, [key]) if name not in done)
+    prepared = _has_succeeded(look, machine, Phase.BEFORE_MACHINE)
+    each_time = () if prepared else hooks_of(look.parameters.hooks, Phase.BEFORE_MACHINE, [key])
+    found = {Phase.BEFORE_ROLLOUT: once, Phase.BEFORE_MACHINE: each_time}
+    return {phase: names for phase, names in found.items() if names}
+
+
+def wait_for(hooks: Mapping[Phase, tuple[str, ...]]) -> Iterator[Wait]:
+    """Yield one wait for these hooks, if there are any."""
+    if hooks:
+        what = " and ".join(f"{phase} ({', '.join(names)})" for phase, names in hooks.items())
+        yield Wait("hook", f"waiting for the hooks {what}", key=ROUTINE)
+
+
+def after_hooks(look: Look, record: Replacement) -> Iterator[Wait]:
+    """Yield a wait while the record's `afterMachine` hooks have not succeeded."""
+    names = hooks_of(look.parameters.hooks, Phase.AFTER_MACHINE, [record.pool])
+    return wait_for({Phase.AFTER_MACHINE: names} if record.pending else {})
+
+
+def successor_of(look: Look, record: Replacement) -> Machine | None:
+    """Return the record's successor, if it exists."""
+    return _machine(look, record.successor)
+
+
+def is_due(look: Look, record: Replacement) -> bool:
+    """Return whether pending hooks may start: the Machine is gone, and the Node of its successor is Ready."""
+    if not record.pending or record.gone_at is None or (successor := successor_of(look, record)) is None:
+        return bool(record.pending) and record.gone_at is not None and record.scale_down
+    return successor.node_ready is Ready.TRUE and not (is_hidden(successor) or successor.updating)
+
+
+def departure_of(look: Look, name: str) -> Departure:
+    """Return what is known of a Machine now, with the results of its `beforeMachine` hooks."""
+    if (machine := _machine(look, name)) is None:
+        return Departure(machine=name)
+    run = run_of(look, name, Phase.BEFORE_MACHINE)
+    prepared = {hook: result for hook, result in run.results.items() if result} if run and not run.failure else {}
+    return Departure(name, machine.node, ",".join(machine.addresses), machine.version, prepared)
+
+
+def with_pending_hooks(look: Look, record: Replacement) -> Replacement:
+    """Keep the values for the `afterMachine` hooks from the permit until they have succeeded for that Machine."""
+    if not hooks_of(look.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
+        return replace(record, permitted=None, pending=())
+    stored = next((each for each in gate_of(look.snapshot).records.replacements if each.name == record.name), None)
+    pending, permitted = (stored.pending, stored.permitted) if stored else ((), None)
+    name = _just_departed(record, stored)
+    if name and all(each.machine != name for each in pending):
+        pending += (permitted if permitted and permitted.machine == name else departure_of(look, name),)
+    left = tuple(each for each in pending if not _has_succeeded(look, each.machine, Phase.AFTER_MACHINE))
+    restarted = pending and not left and record.available_at  # the soak time and the checks follow the hooks
+    return replace(
+        record,
+        permitted=_permitted(look, record, permitted),
+        pending=left,
+        available_at=look.snapshot.server_time if restarted else record.available_at,
+    )
+
+
+def _just_departed(record: Replacement, stored: Replacement | None) -> str:
+    """A successor that has never been Ready leaves nothing behind, so it adds no hooks to the pending ones."""
+    if stored and stored.departed_at:
+        is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
+        if is_same or not stored.was_ready:
+            return ""
+    return record.departed or (record.successor if record.in_place else "")
+
+
+def _permitted(look: Look, record: Replacement, stored: Departure | None) -> Departure | None:
+    """A revoked permit can still be used after its round has ended, so stored results are kept."""
+    pool = next((pool for pool in look.snapshot.pools if key_of(pool) == record.pool), None)
+    name = record.successor if record.departed_at else record.name
+    if pool is None or not _is_expected(look, pool, name):
+        return None
+    now = departure_of(look, name)
+    return stored if stored and stored.machine == name and not now.prepared else now
+
+
+def _is_expected(look: Look, pool: Pool, name: str) -> bool:
+    return any(machine.name == name for machine in expected_to_go(look, pool))
+
+
+def _machine(look: Look, name: str) -> Machine | None:
+    return next((machine for machine in look.snapshot.machines if machine.name == name), None)

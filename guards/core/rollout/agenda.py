@@ -1,0 +1,180 @@
+"""The rounds of a step: which machines the Workflow names, what each waits for, and which hooks it is to run."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.gate.checks import checks_of
+from guards.core.gate.data_safety import with_data
+from guards.core.gate.hooks import departure_of, is_due, lacking, round_of, successor_of
+from guards.core.gate.plan import plan
+from guards.core.gate.records import open_replacements, soak_of, soak_time
+from guards.core.gate.roster import key_of
+from guards.core.gate.tracking import tracked
+from guards.core.look import Look, age
+from guards.core.replacements import Departure, Replacement
+from guards.core.rounds import Round
+from guards.hooks import Phase, encode_call, hooks_of, pool_name
+from guards.parameters import Scope
+from guards.stages import Stage
+
+KEPT = 100
+"""The most rounds that wait for their node. The Lease has no room for more."""
+SOON = timedelta(seconds=3)
+
+
+def with_rounds(look: Look, step: Scope) -> Look:
+    """Move each unfinished round on, and start one for each machine that needs it."""
+    display = look.memory.workflow.display
+    if not display.active:
+        return look
+    wanted = {each.machine: each for each in (*_of_records(look), *_of_removals(look, step))}
+    rounds = [each if each.finished else _moved(look, each, wanted.get(each.machine)) for each in look.memory.rounds]
+    for each in sorted(wanted.values(), key=lambda each: not each.stage.runs_hooks):
+        rounds = _make_way(rounds, each)
+        unfinished = [other.machine for other in rounds if not other.finished]
+        too_early = unfinished and each.stage is Stage.CHECK_BEFORE
+        if each.machine not in unfinished and not (too_early or display.full):
+            number = max([display.shown, *(other.number for other in rounds)]) + 1
+            rounds.append(replace(each, number=number, stages=_stages(look, each), since=look.snapshot.server_time))
+    current = [each for each in rounds if each.number >= display.shown or not each.finished]
+    return look.remembering(rounds=tuple(current[-KEPT:]), rounds_ended=False)
+
+
+def without_rounds(look: Look, why: str) -> Look:
+    """End the rounds with their step."""
+    if not look.memory.workflow.display.active:
+        return look
+    rounds = tuple(each if each.finished else _ended(each, why) for each in look.memory.rounds)
+    return look.remembering(rounds=rounds, rounds_ended=True)
+
+
+def next_look(look: Look) -> timedelta:
+    """Return how soon to read the Workflow again. Nothing announces the end of a hook."""
+    running = (each.since for each in look.memory.rounds if each.stage.runs_hooks and not each.finished and each.since)
+    return min((max(age(since, look) / 4, SOON) for since in running), default=timedelta.max)
+
+
+def _of_records(look: Look) -> Iterator[Round]:
+    for record in open_replacements(look):
+        if record.departed_at is None:
+            continue
+        shown = [each.machine for each in look.memory.rounds if each.record == record.name and not each.finished]
+        pending = {each.machine: each for each in record.pending}
+        for machine in dict.fromkeys([*shown, *pending]) or [_latest(look, record)]:
+            due = machine in pending and is_due(look, record)
+            calls = {Phase.AFTER_MACHINE: _after(look, record, pending[machine])} if due else {}
+            stage = Stage.FINISH if due else Stage.REPLACE if machine in pending else _waits_for(look, record, machine)
+            yield Round(0, machine, record.pool, stage, record=record.name, calls=calls)
+
+
+def _latest(look: Look, record: Replacement) -> str:
+    return record.departed if round_of(look, record.departed) else record.name
+
+
+def _waits_for(look: Look, record: Replacement, machine: str) -> Stage:
+    if record.available_at is None or record.pending:
+        current = round_of(look, machine)
+        return Stage.AVAILABLE if current and current.stage is Stage.FINISH else Stage.REPLACE
+    return Stage.SOAK if any(soak_of(look, record)) else Stage.CHECK
+
+
+def _of_removals(look: Look, step: Scope) -> Iterator[Round]:
+    """One machine is prepared at a time, and only once the hooks that clean up after others have run."""
+    may_prepare = not any(is_due(look, record) for record in open_replacements(look))
+    pending = ((turn, removal) for turn in plan(look) for removal in turn.removals)
+    for turn, removal in sorted(pending, key=lambda each: not each[1].is_repair):
+        key, waits = key_of(turn.pool), [each for each in turn.waits if each.before == str(removal)]
+        in_step = removal.free or turn.pool.scope in look.up_to(step)
+        for machine in with_data(removal) if in_step else ():
+            if removal in turn.allowed:
+                yield Round(0, machine.name, key, Stage.REPLACE)
+            elif any(each.rule == "check" for each in waits) and not any(each.suspends for each in waits):
+                yield Round(0, machine.name, key, Stage.CHECK_BEFORE)
+            elif may_prepare and {each.rule for each in waits} == {"hook"}:
+                if calls := _before(look, key, machine.name):
+                    may_prepare = False
+                    yield Round(0, machine.name, key, Stage.PREPARE, calls=calls)
+
+
+def _moved(look: Look, current: Round, wanted: Round | None) -> Round:
+    name = current.record or _record_of(look, current.machine)
+    if name and all(each.name != name for each in open_replacements(look)):
+        return _ended(current, "")
+    if wanted is None:
+        chosen = (m.name for turn in plan(look) for removal in turn.removals for m in removal.machines)
+        stays = name or current.machine in chosen
+        return replace(current, record=name) if stays else _ended(current, "Cluster API no longer removes it next")
+    if wanted.stage.rank > current.stage.rank:
+        return replace(current, stage=wanted.stage, calls=wanted.calls, since=look.snapshot.server_time, record=name)
+    if wanted.stage.runs_hooks and wanted.stage is not current.stage:
+        return _ended(current, "its hooks run in a new round")
+    return replace(current, record=name)
+
+
+def _record_of(look: Look, machine: str) -> str:
+    """Return the name of the replacement in which the machine has departed. It may close at this very poll."""
+    for record in tracked(look).replacements:
+        if record.departed_at and machine in (record.name, record.departed, record.in_place and record.successor):
+            return record.name
+    return ""
+
+
+def _make_way(rounds: list[Round], first: Round) -> list[Round]:
+    """The Workflow shows one round at a time. End those that would keep hooks waiting, or that will not come next."""
+    if first.stage is Stage.CHECK_BEFORE:
+        return rounds
+    ahead = [each for each in rounds if not each.finished]
+    ahead = ahead[: next((place for place, each in enumerate(ahead) if each.machine == first.machine), len(ahead))]
+    in_the_way = [
+        each
+        for each in ahead
+        if each.stage is Stage.CHECK_BEFORE or (first.stage.runs_hooks and each.stage is not Stage.FINISH)
+    ]
+    return [_ended(each, f"{first.machine} goes first") if each in in_the_way else each for each in rounds]
+
+
+def _ended(current: Round, abandoned: str) -> Round:
+    stage = current.stage if abandoned else Stage.DONE
+    return Round(current.number, current.machine, current.pool, stage, abandoned=abandoned)
+
+
+def _stages(look: Look, new: Round) -> tuple[Stage, ...]:
+    configured = {
+        Stage.CHECK_BEFORE: new.stage is Stage.CHECK_BEFORE,
+        Stage.AVAILABLE: hooks_of(look.parameters.hooks, Phase.AFTER_MACHINE, [new.pool]),
+        Stage.SOAK: soak_time(look, new.pool),
+        Stage.CHECK: checks_of(look, [new.pool]),
+    }
+    return tuple(stage for stage, applies in configured.items() if applies)
+
+
+def _before(look: Look, key: str, machine: str) -> dict[Phase, str]:
+    values = _values(look, key, departure_of(look, machine))
+    return {phase: encode_call(dict.fromkeys(names, values)) for phase, names in lacking(look, key, machine).items()}
+
+
+def _after(look: Look, record: Replacement, departure: Departure) -> str:
+    successor = successor_of(look, record)
+    values = _values(look, record.pool, departure)
+    values |= {"successor": successor.name, "successor_node": successor.node} if successor else {}
+    before = hooks_of(look.parameters.hooks, Phase.BEFORE_MACHINE, [record.pool])
+    last = next((departure.prepared[name] for name in reversed(before) if name in departure.prepared), "")
+    names = hooks_of(look.parameters.hooks, Phase.AFTER_MACHINE, [record.pool])
+    results = {name: departure.prepared.get(name, "" if name in before else last) for name in names}
+    return encode_call({name: values | {"prepared": result} for name, result in results.items()})
+
+
+def _values(look: Look, key: str, departure: Departure) -> dict[str, str]:
+    cluster = look.snapshot.cluster
+    return {
+        "cluster": cluster.name,
+        "namespace": cluster.namespace,
+        "run": look.parameters.workflow_name,
+        "pool": pool_name(key),
+        "machine": departure.machine,
+        "node": departure.node,
+        "addresses": departure.addresses,
+        "old_version": departure.version,
+        "new_version": next((pool.version for pool in look.snapshot.pools if key_of(pool) == key), ""),
+    }

@@ -1,0 +1,88 @@
+"""The nodes of rounds and hooks in the run's own Workflow."""
+
+import json
+from collections.abc import Iterator
+
+from guards.core.rounds import Display, HookRun
+from guards.hooks import CALL, LONGEST_RESULT, Phase, names_in_call
+from guards.kube.argo.event_output import output
+from guards.kube.fields import items, text
+from guards.kube.ports import Object
+from guards.parameters import SCOPES
+from guards.stages import MACHINE, ROUND, ROUNDS
+
+FULL = 900_000
+"""Bytes of a Workflow whose nodes are compressed. Argo fails one of 1 MiB, and the last steps need room too."""
+PHASES = {phase.template: phase for phase in Phase}
+_BAD = ("Failed", "Error")
+
+
+def display_of(workflow: Object, nodes: Object) -> Display:
+    """Return what the Workflow shows of the rounds. `nodes` are its nodes by id. Raises Malformed."""
+    running = {text(node, "templateName") for node in nodes.values() if text(node, "phase") in ("Pending", "Running")}
+    stored = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
+    # Argo creates the rounds together with the step, whose pod can start before either node is stored.
+    expected = running.isdisjoint(SCOPES) and any(text(each, "name") == ROUNDS for each in stored)
+    return Display(
+        active=expected or ROUNDS in running,
+        shown=max(map(_number, _of_template(nodes, MACHINE)), default=0),
+        hooks=tuple(hook_runs(nodes)),
+        full=bool(text(workflow, "status", "compressedNodes")) and len(json.dumps(workflow)) > FULL,
+    )
+
+
+def pools_shown(nodes: Object) -> list[str]:
+    """Return the keys of the pools that have had a round."""
+    return sorted({input_of(node, "pool") for node in _of_template(nodes, MACHINE)})
+
+
+def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
+    """Return the node of the step that runs beside the rounds with this id; empty until Argo has stored it."""
+    groups = {text(node, "boundaryID") for node in _of_template(nodes, ROUNDS) if input_of(node, "id") == sequence}
+    beside = (node for node in nodes.values() if text(node, "boundaryID") in groups and text(node, "type") == "Retry")
+    return next((node for node in beside if text(node, "templateName") == step), {})
+
+
+def hook_runs(nodes: Object) -> Iterator[HookRun]:
+    """Yield the phases that have finished. Those of `afterRollout` belong to no round."""
+    for node_id, node in nodes.items():
+        phase = PHASES.get(text(node, "templateName"))
+        if phase is None or text(node, "type") != "Steps" or text(node, "phase") not in ("Succeeded", *_BAD):
+            continue
+        names = names_in_call(input_of(node, CALL))
+        results = {name: output(node, name) for name in names}
+        yield HookRun(
+            round=_number(nodes.get(text(node, "boundaryID"), {})),
+            phase=phase,
+            names=names,
+            failure=_failure(nodes, node_id, phase),
+            results={name: value for name, value in results.items() if len(value.encode()) <= LONGEST_RESULT},
+        )
+
+
+def _failure(nodes: Object, node_id: str, phase: Phase) -> str:
+    """The steps of `afterRollout` continue after a failure, so its own node does not tell."""
+    node = nodes[node_id]
+    if text(node, "phase") not in _BAD and phase is not Phase.AFTER_ROLLOUT:
+        return ""
+    inside = [each for each in nodes.values() if text(each, "name").startswith(f"{text(node, 'name')}[")]
+    steps = (each for each in inside if text(each, "boundaryID") == node_id and text(each, "type") != "StepGroup")
+    failed = (each for each in steps if text(each, "phase") in _BAD and not text(each, "name").endswith(")"))
+    if (hook := next(failed, None)) is None:
+        return f"{phase} hooks failed ({text(node, 'message')})" if text(node, "phase") in _BAD else ""
+    pods = (each for each in inside if text(each, "name").startswith(text(hook, "name")) and each["type"] == "Pod")
+    last = max(pods, key=lambda each: text(each, "startedAt"), default=hook)
+    return f"{phase} hook {text(hook, 'name').rpartition('.')[2]} failed ({text(last, 'message') or 'no message'})"
+
+
+def _of_template(nodes: Object, name: str) -> list[Object]:
+    return [node for node in nodes.values() if text(node, "templateName") == name and text(node, "type") == "Steps"]
+
+
+def _number(node: Object) -> int:
+    return int(number) if (number := input_of(node, ROUND)).isdecimal() else 0
+
+
+def input_of(node: Object, name: str) -> str:
+    """Return an input parameter of a node; empty if it has none of this name."""
+    return next((text(row, "value") for row in items(node, "inputs", "parameters") if text(row, "name") == name), "")

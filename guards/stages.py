@@ -1,0 +1,37 @@
+"""What the steps and the WorkflowTemplate share about rounds. A round shows one replacement and runs its hooks."""
+
+from enum import StrEnum
+
+ROUNDS = "rounds"
+"""The Steps template that repeats ROUND beside the step `control-plane` or `workers`."""
+ROUND = "round"
+"""The Steps template of one round, the verb of its pods, and the global output that extends ROUNDS."""
+MACHINE = "machine"
+"""The Steps template that is named after the round's Machine."""
+NEXT, STAGE = "next", "stage"
+"""The Script templates that wait for the next round, and for the end of a stage."""
+CONCLUDE = "conclude"
+"""The step that closes the gate and works out the call of the `afterRollout` hooks."""
+
+
+class Stage(StrEnum):
+    """What a round waits for, in order. The value is the name of its node."""
+
+    CHECK_BEFORE = "check-before"
+    PREPARE = "prepare"
+    """The `beforeRollout` and `beforeMachine` hooks, which have nodes of their own."""
+    REPLACE = "replace"
+    FINISH = "finish"
+    """The `afterMachine` hooks."""
+    AVAILABLE = "become-available"
+    SOAK = "soak"
+    CHECK = "check"
+    DONE = "done"
+
+    @property
+    def rank(self) -> int:
+        return list(Stage).index(self)
+
+    @property
+    def runs_hooks(self) -> bool:
+        return self in (Stage.PREPARE, Stage.FINISH)
