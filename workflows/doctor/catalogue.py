@@ -17,6 +17,7 @@ from workflows.doctor.checks import (
     installed,
     programs,
     providers,
+    referenced,
     scheduling,
     trigger,
 )
@@ -45,6 +46,7 @@ def _accounts(facts: Facts) -> Iterator[Row]:
 def _template(facts: Facts) -> Iterator[Row]:
     yield from installed.template(facts, template.build(facts.site.without_imports()))
     yield from installed.config_maps(facts, [*settings.semaphore(facts.site), *settings.config_maps(facts.site)])
+    yield from referenced.templates(facts)
 
 
 _DEPLOYMENTS = "kubectl get deployments -A -o wide"
@@ -109,7 +111,8 @@ CHECKS = (
     ),
     Check(
         "template",
-        "the WorkflowTemplate and its ConfigMaps match what this release exports from rollout.yaml",
+        "the WorkflowTemplate and its ConfigMaps match what this release exports from rollout.yaml; "
+        "each `templateRef` hook exists and uses none of the orchestrator's ServiceAccounts",
         "kubectl get workflowtemplates -A",
         _template,
     ),

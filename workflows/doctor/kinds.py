@@ -11,6 +11,7 @@ POD = Kind("Pod", "", "pods", ("v1",))
 DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
 EVENT_BUS = Kind("EventBus", ARGO, "eventbus", ("v1alpha1",))
 CRON_WORKFLOW = Kind("CronWorkflow", ARGO, "cronworkflows", ("v1alpha1",))
+CLUSTER_TEMPLATE = Kind("ClusterWorkflowTemplate", ARGO, "clusterworkflowtemplates", ("v1alpha1",))
 _ADMISSION = "admissionregistration.k8s.io"
 POLICY = Kind("ValidatingAdmissionPolicy", _ADMISSION, "validatingadmissionpolicies", ("v1",))
 BINDING = Kind("ValidatingAdmissionPolicyBinding", _ADMISSION, "validatingadmissionpolicybindings", ("v1",))
@@ -20,6 +21,7 @@ EVERYWHERE = ""
 
 __all__ = [
     "BINDING",
+    "CLUSTER_TEMPLATE",
     "CONFIG_MAP",
     "CRON_WORKFLOW",
     "DEPLOYMENT",

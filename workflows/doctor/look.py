@@ -5,6 +5,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 
+from guards.hooks import Phase
 from guards.kube.access import (
     CLUSTER,
     LEASE,
@@ -27,6 +28,7 @@ from workflows.doctor.controllers import IMAGE, config_map_of, container_of
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import (
     BINDING,
+    CLUSTER_TEMPLATE,
     CONFIG_MAP,
     CRON_WORKFLOW,
     DEPLOYMENT,
@@ -120,6 +122,7 @@ def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
     yield from {(POLICY, EVERYWHERE, policy_name(cluster.namespace)) for cluster in site.enforced}
     yield from ((ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)) for cluster in site.enforced)
     yield WORKFLOW_TEMPLATE_KIND, argo, WORKFLOW_TEMPLATE
+    yield from {(kind, namespace, name) for kind, namespace, name, _ in references(site)}
     if site.events.enabled:
         yield EVENT_BUS, argo, site.events.event_bus.name
         yield from ((kind, argo, name) for kind, name in trigger_parts(site))
@@ -156,6 +159,17 @@ def trigger_parts(site: Site) -> list[tuple[Kind, str]]:
     """The Sensors and EventSources of the site. The first of each is asked for even if none is exported."""
     found = dict.fromkeys([(SENSOR.name, TRIGGER), *names(site), (EVENT_SOURCE.name, TRIGGER)])
     return [(SENSOR if kind == SENSOR.name else EVENT_SOURCE, name) for kind, name in found]
+
+
+def references(site: Site) -> dict[tuple[Kind, str, str, str], str]:
+    """Return (kind, namespace, name, template) -> the name of a hook that refers to it."""
+    places = {True: (CLUSTER_TEMPLATE, EVERYWHERE), False: (WORKFLOW_TEMPLATE_KIND, site.argo.namespace)}
+    return {
+        (*places[ref.cluster_scope], ref.name, ref.template): hook.name
+        for phase in Phase
+        for hook in site.hooks_in(phase)
+        if (ref := hook.template_ref)
+    }
 
 
 def accounts(site: Site) -> tuple[str, ...]:

@@ -34,7 +34,9 @@ NOT_BLANK = r"\S"
 CHECKED_CLUSTER = r"^(workload|management)$"
 GROUP_VERSION = f"^({OBJECT_NAME[1:-1]}/)?{API_VERSION[1:]}"
 RESOURCE = r"^[a-z][-a-z0-9]{0,62}$"
+LOCATION = r"^[^:]+\.py:[A-Za-z_][A-Za-z0-9_]*$"
 FORMS = {
+    LOCATION: "FILE:ATTRIBUTE, such as hooks/rook.py:record",
     CHECKED_CLUSTER: "workload or management",
     GROUP_VERSION: "an API version like ceph.rook.io/v1 or v1",
     RESOURCE: "a resource name like cephclusters",

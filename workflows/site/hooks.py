@@ -9,7 +9,7 @@ from pydantic import AfterValidator, Field, WithJsonSchema, model_validator
 
 from guards.durations import parse_duration
 from guards.hooks import VALUES, Phase
-from workflows.site.forms import NOT_BLANK, Name, Part
+from workflows.site.forms import FORMS, LOCATION, NOT_BLANK, Name, Part
 from workflows.site.pods import ObjectName
 from workflows.yamls.hints import did_you_mean
 
@@ -21,7 +21,6 @@ RESERVED_ACCOUNTS = frozenset(
 """The orchestrator's ServiceAccounts. Each can write permits or start a run that does."""
 LONGEST_NAME = 40
 """With its prefix, the name of a hook's template stays within 63 characters."""
-LOCATION = r"^[^:]+\.py:[A-Za-z_][A-Za-z0-9_]*$"
 
 
 def _short(name: str) -> str:
@@ -32,7 +31,7 @@ def _short(name: str) -> str:
 
 def _code(given: Any) -> Any:
     if isinstance(given, dict | list | int | float) or (isinstance(given, str) and not re.fullmatch(LOCATION, given)):
-        raise ValueError(f"seen {given!r}, expected FILE:ATTRIBUTE, such as hooks/rook.py:record")
+        raise ValueError(f"seen {given!r}, expected {FORMS[LOCATION]}")
     return given
 
 

@@ -16,7 +16,7 @@ from hera.workflows import Container, Steps, Workflow, script
 
 from guards.hooks import VALUES, Phase
 from tests.authoring.hooked import DRAIN, MINE, NOTIFY, by_name, complete, written
-from workflows import Hook, Site, SiteError
+from workflows import Hook, Site, SiteError, hera_workflow_template
 from workflows.manifests import hooks
 
 BEFORE = "beforeMachine"
@@ -216,3 +216,9 @@ def test_argo_accepts_every_kind_of_hook(tool: Callable[[str], str], tmp_path: P
     command = [tool("argo"), "lint", "--offline", "--strict", "--no-color", str(tmp_path / "lint")]
     done = subprocess.run(command, capture_output=True, text=True)
     assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
+
+
+def test_the_hera_object_has_the_same_content(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("workflows.template.build", complete)
+    site = Site.load(written(tmp_path, {BEFORE: [MINE, NOTIFY, DRAIN]}, PLAIN))
+    assert hera_workflow_template(site).to_dict() == complete(site)

@@ -120,7 +120,7 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     ),
     "unknown key of the site": (
         lambda d: d.update(holidays=[]),
-        "holidays: unknown key, expected one of argo, image, clusters, enforce, soak, approval, checks, "
+        "holidays: unknown key, expected one of argo, image, clusters, enforce, soak, approval, checks, hooks, "
         "maxConcurrentClusters, controlPlaneProvider, "
         "controlPlaneServiceAccount, parameters, podTemplate, "
         "remediation, notify, events, windows, bundle, backstop, monitoring, secrets, defaults",

@@ -1,0 +1,17 @@
+"""The hooks that a run would execute, by name."""
+
+from collections.abc import Iterator
+
+from guards.hooks import Phase, parse_hooks
+from workflows.status.insight import Insight, Level
+
+
+def hook_insights(parameter: str) -> Iterator[Insight]:
+    """Yield one line for the run parameter `hooks` of the config file, if it names any."""
+    levels = parse_hooks(parameter)
+    names = {
+        phase: [f"{name} ({pool})" if pool else name for pool, own in levels.items() for name in own.get(phase, ())]
+        for phase in Phase
+    }
+    if listed := "; ".join(f"{phase} {', '.join(found)}" for phase, found in names.items() if found):
+        yield Insight(level=Level.INFO, what=f"hooks: {listed}")
