@@ -16,6 +16,7 @@ VERBS = {
     "preflight": "check whether the cluster can be rolled out safely",
     "control-plane": "supervise the control plane until every machine is up to date and stable",
     "workers": "supervise the MachineDeployments until every machine is up to date and stable",
+    "wait": "watch the cluster while a run waits for a window, a check or an approval",
     "report": "print the result of a Workflow and exit with its code",
     "backstop": "start runs for missed trigger events (takes only --namespaces, --workflow-namespace, --instance-id)",
 }

@@ -83,6 +83,14 @@ class Gatekeeper:
             return _waiting(verdict, Finding("gate", f"no permit is granted: {self._problem}"), self._delay)
         return verdict
 
+    def keep_closed(self, look: Look) -> None:
+        """Store the records and the message of a waiting run. A failed write is repeated at the next poll."""
+        gate = gate_of(look.snapshot)
+        if self.session.fence.held and not gate.missing:
+            with self._retried():
+                self._write(look, narrowed(look, ()) if outstanding(look.snapshot) else gate.permits, {})
+            self._publish_attention(look.memory.held_since)
+
     def _reconcile(self, look: Look) -> bool:
         """Write at most once. Return True if a permit waits only for fresh lists."""
         permits, active = wanted(look, self.session.step), set(outstanding(look.snapshot))

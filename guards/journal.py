@@ -54,6 +54,7 @@ class Journal:
         self._replaced: int | None = None
         self._updated: int | None = None
         self._result: Result | None = None
+        self._release: str | None = None
         self._lock = threading.Lock()
 
     @classmethod
@@ -89,6 +90,15 @@ class Journal:
                 self._outputs.mkdir(parents=True, exist_ok=True)
             for name, value in figures.items():
                 _write(self._outputs / name, str(value))
+
+    def release(self, approval: str) -> None:
+        """Name the approval node that the end of the `wait` step releases; empty for none."""
+        self._release = approval
+
+    @property
+    def released(self) -> str:
+        """The output `released`. An attempt that Argo retries leaves the approval node open."""
+        return (self._release or "") if self._result and self._result.exit not in RETRIED else ""
 
     def end(self, now: datetime, result: Result) -> Result:
         """The last word, everywhere it is looked for; the one that stands, when there was one before."""
@@ -154,7 +164,9 @@ class Journal:
             _write(self._outputs / "summary", result.text_within(OUTPUT_LIMIT))
             for name, value in _suspension(result).items():
                 _write(self._outputs / name, value)
-            size = -1 if result.exit in RETRIED or result.suspension else 0
+            if waited := self._release is not None:
+                _write(self._outputs / suspension.RELEASED, self.released)
+            size = -1 if result.exit in RETRIED or result.suspension or waited else 0
             _write(self._outputs / "timeline", self._timelines[size].text())
             _write(self._outputs / event_log.OUTPUT, self._events[size].text())
 

@@ -7,6 +7,7 @@ Alertmanager keeps alerts in memory only, so it is also sent what it has already
 """
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -93,9 +94,9 @@ class Notifier:
         self._sent_at: dict[str, datetime] = {}
         """By message id, when this pod last sent it."""
 
-    def after_look(self, look: Look, verdict: Verdict) -> Look:
+    def after_look(self, look: Look, verdict: Verdict, first: Iterable[Message] = ()) -> Look:
         """Tell what is new. The look remembers it."""
-        for message in news(look, verdict, self._session.step, self._session.fence.ledger.acts):
+        for message in (*first, *news(look, verdict, self._session.step, self._session.fence.ledger.acts)):
             if self._not_before is not None and look.now < self._not_before:
                 break
             look = self._tell(look, message)

@@ -2,6 +2,8 @@
 
 QUEUE = "queue"
 """The template that holds a slot of the semaphore, and the step that calls it."""
+QUEUES = (QUEUE, f"{QUEUE}-control-plane", f"{QUEUE}-workers")
+"""The templates that hold a slot: one for the whole run in earlier releases, now one for each scope."""
 ENFORCED = "enforced"
 """Output of preflight: 1 in enforce mode, 0 in watch mode."""
 SEMAPHORE, LIMIT = "capi-rollout-semaphore", "maxConcurrentClusters"

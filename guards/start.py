@@ -20,6 +20,7 @@ from guards.naming import NOTIFY_FOLDER, TALOS_FOLDER, talosconfig_key
 from guards.notify import Receiver
 from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters
 from guards.steps import Environment, run_step
+from guards.suspension import WAIT
 from guards.talos.ports import TalosMachines
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
         return int(run_backstop(client, client, journal, parameters).exit)
     machines = _machines(command.verb, parameters, client, stop)
     environment = Environment(client, client, journal, machines, _receiver(parameters))
-    if command.verb in SCOPES and parameters.checks:
+    if command.verb in (*SCOPES, WAIT) and parameters.checks:
         environment = replace(environment, readings=partial(_monitor(parameters, client).follow, stop))
     return int(run_step(command.verb, environment, parameters).exit)
 

@@ -1,4 +1,4 @@
-"""The workflow's steps (preflight, control-plane, workers, report), callable from a pod, a shell or Python."""
+"""The workflow's steps (preflight, control-plane, workers, wait, report), callable from a pod, a shell or Python."""
 
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
@@ -45,6 +45,8 @@ from guards.parameters import Parameters, Remediate, Scope
 from guards.revocation import revoke_all
 from guards.run import Poller, supervise
 from guards.semaphore import ENFORCED
+from guards.standby import WaitSession, own_workflow, stand_by
+from guards.suspension import WAIT
 from guards.talos.ports import BadCredential, NoCredential, TalosMachines
 
 if TYPE_CHECKING:
@@ -118,6 +120,26 @@ def run_workers(environment: Environment, parameters: Parameters) -> Result:
     return _supervised(environment, parameters, Scope.WORKERS)
 
 
+def run_wait(environment: Environment, parameters: Parameters) -> Result:
+    """Watch while the run waits. The decision `roll` starts the step that has asked for the wait again."""
+    if not (parameters.enforce and parameters.workflow_uid):
+        return Result(Exit.USAGE, "wait runs only in a Workflow in enforce mode")
+    _introduce(environment, parameters, "watches while the run waits, grants no permit")
+    poller = _poller(environment, parameters)
+    own_workflow(poller)
+    first, ledger = _first_look(environment, parameters, poller), _peek(environment, parameters, poller)[0]
+    if stored := poller.reachable(lambda: _stored_result(environment, parameters, WAIT, ledger)):
+        return stored
+    if not is_under_way(ledger, parameters.workflow_uid):
+        # `argo retry` deletes the attempt that has released the approval node, so this one releases it again.
+        return Result(Exit.DONE, "the Lease has no state of this run, so its step starts again", Decision.ROLL)
+    scope, receiver = Scope(ledger.progress_step), environment.receiver
+    session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
+    poller.reachable(session.take_up)
+    notifier = Notifier(environment.clock, environment.journal, receiver, session) if receiver else None
+    return stand_by(poller, first, session, notifier)
+
+
 def run_report(environment: Environment, parameters: Parameters) -> Result:
     """How our Workflow ended, read from its own nodes, and told on the Cluster too.
 
@@ -159,6 +181,7 @@ STEPS: dict[str, Callable[[Environment, Parameters], Result]] = {
     "preflight": run_preflight,
     "control-plane": run_control_plane,
     "workers": run_workers,
+    WAIT: run_wait,
     "report": run_report,
 }
 
@@ -169,8 +192,8 @@ _LEADS = {Exit.FORBIDDEN: "not permitted:", Exit.CONTRACT: "incompatible:", Exit
 def run_step(verb: str, environment: Environment, parameters: Parameters) -> Result:
     """Run one step to completion and return its result.
 
-    `verb` is "preflight", "control-plane", "workers" or "report"; any other raises `KeyError`. "control-plane" and
-    "workers" block until their machines are replaced or a rule fails, which can take hours of `environment.clock`.
+    `verb` is "preflight", "control-plane", "workers", "wait" or "report"; any other raises `KeyError`. "control-plane"
+    and "workers" block until their machines are replaced or a rule fails, which can take hours of `environment.clock`.
 
     Kubernetes API errors are returned as a `Result`, not raised. `Result.sentence` ends with the commands that pause
     the rollout, if there are any; `Result.reason` is the message without them.
@@ -293,13 +316,13 @@ def _workflow_state(environment: Environment, parameters: Parameters, poller: Po
     return WorkflowState(suspensions.approved(workflow), suspensions.can_suspend(workflow), has_slot=has_slot)
 
 
-def _stored_result(environment: Environment, parameters: Parameters, scope: Scope, ledger: Ledger) -> Result | None:
+def _stored_result(environment: Environment, parameters: Parameters, step: str, ledger: Ledger) -> Result | None:
     """The verdict of an earlier pod of this step, which died between putting it on record and its last word."""
     last = ledger.outcome
     if last is None or last.exit is None or not has_ended(ledger, parameters.workflow_uid):
         return None
     workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    again = retried(workflow, str(scope))  # else a person has asked for a new try: `argo retry`
+    again = retried(workflow, step)  # else a person has asked for a new try: `argo retry`
     return Result(Exit(last.exit), last.sentence, commands=last.commands) if again else None
 
 

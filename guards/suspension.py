@@ -1,10 +1,14 @@
 """Names that the steps and the WorkflowTemplate share for suspending a run."""
 
 APPROVAL, WINDOW = "wait-for-approval", "wait-for-window"
-"""The Suspend templates. The first lasts until a person resumes it; the second has a duration."""
+"""The Suspend templates. The first lasts until a person resumes it. Only earlier releases have the second."""
+WAIT, WAITING = "wait", "waiting"
+"""The step that watches during a wait, and the Steps template that runs it beside APPROVAL."""
 CONTINUE = "continue"
-"""The step that starts the next round after a suspension."""
+"""The step that starts a scope again after a wait."""
 
 SUSPEND, REASON, KEY = OUTPUTS = ("suspend", "reason", "key")
 """Outputs of a step. `suspend` is empty, INDEFINITE, or a duration."""
 INDEFINITE = "indefinite"
+RELEASED = "released"
+"""Output of WAIT: the `id` of the APPROVAL node that must end without approving anything."""

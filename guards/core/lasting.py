@@ -27,6 +27,12 @@ def suspended(memory: Memory, wait: Wait, now: datetime) -> Memory:
     return Memory(**carried, suspensions=memory.suspensions + 1, suspended_until=wait.until or now + UNANSWERED)
 
 
+def handed_back(memory: Memory, now: datetime) -> Memory:
+    """Return what the `wait` step leaves to the next pod, which may be its own retry."""
+    kept = suspended(memory, Wait("next", "", until=now), now)
+    return replace(kept, suspensions=memory.suspensions, suspended_approval=memory.suspended_approval)
+
+
 def lasting_part(memory: Memory) -> Memory:
     """All that a restarted pod could not learn again: of milestones only those of machines on their way, or down."""
     kept: dict[str, Any] = {one.name: getattr(memory, one.name) for one in fields(Memory) if one.metadata["lasting"]}

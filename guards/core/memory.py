@@ -203,6 +203,8 @@ class Memory:
     suspensions: int = lasting(default=0)
     suspended_until: datetime | None = lasting(server_time=True, default=None)
     """Set while the run is suspended: when its next pod is due."""
+    suspended_approval: str = lasting(default="")
+    """The id of the approval node during which Argo's Suspend was set (guards.core.rollout.standby)."""
     never_ready: frozenset[str] = passing(default=frozenset())
     """The successors that the latest poll knew never to have been Ready (guards.core.gate.tracking)."""
     control_plane_size: int = lasting(default=0)

@@ -12,7 +12,7 @@ from guards.text import cut, printable
 
 
 class Decision(StrEnum):
-    """The outcome of preflight. The Workflow continues only on ROLL."""
+    """The outcome of preflight or of a wait. The Workflow continues only on ROLL."""
 
     ROLL = "roll"
     SUPERSEDED = "superseded"
@@ -75,6 +75,27 @@ class Wait:
     def finding(self) -> Finding:
         held = f"{self.before} is held" if self.before else "all machines are up to date"
         return Finding(self.rule, f"{held}: {self.text}", self.pool)
+
+
+@dataclass(frozen=True, slots=True)
+class Approval:
+    """The Suspend node in which a run asks for approval."""
+
+    id: str
+    key: str
+    resumed: bool = False
+    rejected: bool = False
+    """Somebody has failed this node without stopping the Workflow."""
+    void: bool = False
+    """It approves nothing, however it ends."""
+
+    @property
+    def pending(self) -> bool:
+        return not (self.resumed or self.rejected or self.void)
+
+    @property
+    def given(self) -> bool:
+        return self.resumed and not self.void
 
 
 @dataclass(frozen=True, slots=True)

@@ -119,7 +119,7 @@ class Cluster(Simulation):
 
 
 class Run:
-    """One Workflow. Every step fails the test if the judge objects to a permit."""
+    """One Workflow, without the `wait` step. Every step fails the test if the judge objects to a permit."""
 
     def __init__(self, cluster: Cluster, **parameters: str) -> None:
         cluster.runs.append(self)
@@ -130,7 +130,7 @@ class Run:
         }  # fmt: skip
         self.parameters = Parameters.model_validate(defaults | parameters)
         self.nodes: dict[str, dict] = {}
-        self.log, self.sentence = "", ""
+        self.log, self.sentence, self.released = "", "", ""
         self.exit: int | None = None
         self.suspension: Wait | None = None
         self.suspensions: list[Wait] = []
@@ -201,10 +201,13 @@ class Run:
             self.cluster.advance(10)
         raise AssertionError(f"{verb} never finishes")
 
+    def node_name(self, verb: str) -> str:
+        return f"{self.name}{'[2].continue' * len(self.suspensions)}[0].roll[0].{verb}"
+
     def step(self, verb: str) -> Result:
         cluster, output = self.cluster, StringIO()
         node = {"type": "Pod", "templateName": verb, "phase": "Running", "startedAt": f"{cluster.now():%FT%TZ}"}
-        node["name"] = f"{self.name}{'[2].continue' * len(self.suspensions)}[0].roll[0].{verb}"
+        node["name"] = self.node_name(verb)
         self.nodes[str(len(self.nodes))] = node
         self.publish()
         talos = SimulatedTalos(cluster) if cluster.remediator else None
@@ -220,6 +223,8 @@ class Run:
             assert not cluster.judge.violations, cluster.judge.violations
         outputs = {"summary": result.sentence, "decision": str(result.decision or "")}
         outputs |= {"suspend": "yes"} if result.suspension else {}
+        self.released = world.journal.released
+        outputs |= {"released": self.released} if verb == "wait" else {}
         node["outputs"] = {"parameters": [{"name": name, "value": value} for name, value in outputs.items()]}
         node["phase"] = "Failed" if result.exit else "Succeeded"
         node["message"] = f"main: Error (exit code {int(result.exit)}): {result.sentence}" if result.exit else ""

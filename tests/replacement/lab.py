@@ -47,10 +47,10 @@ class Lab(Observed):
 
     # Runs
 
-    def start(self, **parameters: str) -> Run:
+    def start(self, kind: type[Run] = Run, **parameters: str) -> Run:
         """Create a Workflow with this cluster's checks, without executing it."""
         defaults = {"repairAfter": f"{REPAIR}s"} | ({"checks": encode([*self.checks])} if self.checks else {})
-        return Run(self, **{key: value for key, value in (defaults | parameters).items() if value is not None})
+        return kind(self, **{key: value for key, value in (defaults | parameters).items() if value is not None})
 
     def run(self, seconds: float = HOUR, until: Callable[[], object] = lambda: False, **parameters: str) -> Run:
         """The pod is lost after `seconds`, or once `until` holds. A parameter that is None keeps its default."""

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.gate.watched import WatchedRun
 from tests.replacement.lab import APPROVAL, HOUR, Lab, canary
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
@@ -71,12 +72,11 @@ def test_resume_after_a_suspend_during_the_first_machine_approves_nothing():
     run.resume().succeeded()
 
 
-@pytest.mark.xfail(strict=True, reason="no pod sees the Suspend, so its Resume counts as the approval")
 def test_resume_after_a_suspend_during_the_wait_for_approval_approves_nothing():
     lab = Lab("w")
-    run = lab.run(**APPROVAL)
-    lab.set_suspend(True)
-    lab.advance(600)
-    lab.set_suspend(False)
-    run.resume(100)
+    run = lab.start(WatchedRun, **APPROVAL)
+    lab.at(200, lambda: lab.set_suspend(True))
+    lab.at(800, lambda: (lab.set_suspend(False), run.approve()))
+    run.execute(1000)
+    assert [each.rule for each in run.suspensions] == ["approval", "approval"]
     assert lab.grants == []

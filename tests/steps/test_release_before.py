@@ -37,12 +37,12 @@ def sent(verb: str, folder: Path) -> Path:
 
 
 def test_all_of_its_steps_are_recorded() -> None:
-    assert list(RECORDED["steps"]) == list(STEPS)
+    assert list(RECORDED["steps"]) == [verb for verb in STEPS if verb != "wait"]
     assert all(step["command"] == ["python", "-m", "guards", verb] for verb, step in RECORDED["steps"].items())
     assert all(step["source"] == "{{inputs.parameters}}" for step in RECORDED["steps"].values())
 
 
-@pytest.mark.parametrize("verb", STEPS)
+@pytest.mark.parametrize("verb", RECORDED["steps"])
 def test_what_it_sends_is_understood(verb: str, tmp_path: Path) -> None:
     parameters = read_command([verb, str(sent(verb, tmp_path))], {"CAPI_ROLLOUT_NODE_NAME": "w-1"}).parameters
 
@@ -51,7 +51,7 @@ def test_what_it_sends_is_understood(verb: str, tmp_path: Path) -> None:
     assert (parameters.workflow_name, parameters.workflow_uid) == ("run", "uid-1")
 
 
-@pytest.mark.parametrize("verb", STEPS)
+@pytest.mark.parametrize("verb", RECORDED["steps"])
 def test_what_it_collects_is_written(verb: str, tmp_path: Path) -> None:
     Journal(io.StringIO(), outputs=tmp_path).end(NOW, Result(Exit.DONE, "done", Decision.ROLL))
 

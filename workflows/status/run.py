@@ -12,7 +12,7 @@ from guards.kube.argo.queue import waiting_since
 from guards.kube.argo.workflow import is_suspended, nodes_of, read_steps
 from guards.kube.fields import annotation, created, instant, items, label, required, text
 from guards.kube.ports import Object
-from guards.semaphore import QUEUE
+from guards.semaphore import QUEUE, QUEUES
 from guards.text import printable
 from workflows.status.outcome import result_of
 from workflows.terminal.person import SUBMITTED_BY
@@ -65,7 +65,7 @@ class Run:
     in_queue: datetime | None = None
     """Since when it has been waiting for a slot of maxConcurrentClusters."""
     suspended_in_argo: bool = False
-    """`spec.suspend` is set. That is independent of `suspension`, which is a Suspend node of the run's own."""
+    """`spec.suspend` is set. That is independent of `suspension`, which is a wait of the run's own."""
     shutdown: str = ""
     """`spec.shutdown`: Stop or Terminate."""
 
@@ -74,8 +74,13 @@ class Run:
         return self.result is None
 
     @property
+    def has_pod(self) -> bool:
+        """False during a wait under the WorkflowTemplate of an earlier release."""
+        return self.suspension is None or self.suspension.watched
+
+    @property
     def suspended_for(self) -> SuspendedFor | None:
-        """A run that gives up its slot uses the Suspend node of maintenance windows, with the rule `check`."""
+        """A run that gives up its slot waits as for a maintenance window, with the rule `check`."""
         if self.suspended_in_argo:
             return SuspendedFor.MANUAL
         if self.suspension is None:
@@ -90,7 +95,7 @@ def read_run(workflow: Object) -> Run:
     phase = text(workflow, "status", "phase") or "Pending"
     busy = [step for step in read_steps(workflow) if step.phase in ("Running", "Pending")]
     pending = (node for node in nodes_of(workflow) if text(node, "phase") == "Pending")
-    pods = [text(node, "message") for node in pending if text(node, "templateName") != QUEUE]
+    pods = [text(node, "message") for node in pending if text(node, "templateName") not in QUEUES]
     blocked = [message for message in pods if message and message not in STARTING]
     given, result = dict(_parameters(workflow)), result_of(workflow)
     suspension = None if result else suspensions.active(workflow)
@@ -105,7 +110,7 @@ def read_run(workflow: Object) -> Run:
         began_at=instant(workflow, "status", "startedAt"),
         ended_at=instant(workflow, "status", "finishedAt"),
         phase=phase,
-        step=busy[-1].name if busy else suspension.step if suspension else QUEUE if in_queue else "",
+        step=suspension.step if suspension else busy[-1].name if busy else QUEUE if in_queue else "",
         waits=blocked[-1] if blocked else text(workflow, "status", "message") if phase == "Pending" else "",
         result=result,
         replaced=replaced(workflow) if result else None,

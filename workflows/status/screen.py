@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
 from guards.durations import format_duration
+from guards.suspension import WAIT
 from guards.text import printable
 from workflows.status.document import MachineStatus, PoolStatus, RunStatus, Status
 from workflows.status.insight import Insight, Level
@@ -59,6 +60,8 @@ def _run(run: RunStatus, now: datetime) -> str:
 def activity(run: RunStatus) -> str:
     """Return the run's step, unless that name would be misleading."""
     suspended = {SuspendedFor.MANUAL: "suspended in Argo", SuspendedFor.CHECK: "suspended for a check"}
+    if run.step == WAIT:
+        suspended[SuspendedFor.WINDOW] = "suspended for a window"
     return (run.suspended_for and suspended.get(run.suspended_for)) or run.step or run.phase.lower()
 
 

@@ -1,4 +1,4 @@
-"""Insights about a suspended run: why it is suspended, and what has changed since. It has no pod to notice that."""
+"""Insights about a suspended run: why it is suspended, and what it misses if it waits without a pod."""
 
 from collections.abc import Iterator
 
@@ -40,12 +40,17 @@ def without_its_slot(now: Situation) -> Iterator[Insight]:
     """Yield when a run that has given up its slot evaluates its checks again."""
     if (run := now.live) is None or run.suspension is None or run.suspended_for is not SuspendedFor.CHECK:
         return
+    what = f"Run {run.name} has given up its slot, because a check keeps failing"
+    if run.has_pod:
+        impact = "It keeps evaluating its checks, and queues for a slot again once they pass."
+        yield Insight(level=Level.INFO, rule="check", what=what, since=run.suspension.since, impact=impact)
+        return
     until = now.ledger.progress.suspended_until if now.ledger.progress else None
     when = f"at {until:%Y-%m-%d %H:%M} UTC" if until else "later"
     yield Insight(
         level=Level.INFO,
         rule="check",
-        what=f"Run {run.name} has given up its slot, because a check keeps failing",
+        what=what,
         since=run.suspension.since,
         impact=f"No check is evaluated until it queues for a slot again, {when} or when you resume it.",
         commands=(resume_command(run, now.namespace),),
@@ -62,15 +67,16 @@ def behind_a_suspension(now: Situation) -> Iterator[Insight]:
     def warning(what: str, impact: str) -> Insight:
         return Insight(level=Level.WARNING, what=what, since=suspension.since, impact=impact, commands=restart)
 
-    if suspension.needs_approval and suspension.spec != spec_id(now.look.snapshot):
+    outdated = suspension.needs_approval and suspension.spec != spec_id(now.look.snapshot)
+    if outdated and not suspension.watched:
         what = f"The spec has changed since {name} asked for approval of {suspension.spec}"
         yield warning(what, "Resuming approves nothing. Stop it, so that the next run rolls out the new spec.")
-    if suspension.needs_approval and now.queued:
+    if suspension.needs_approval and now.queued and not (outdated and suspension.watched):
         what = f"{few(run.name for run in now.queued)} cannot start while {name} waits for approval"
         yield warning(what, "Approve that run, or stop it.")
     look = now.in_run_scope
     candidates = (each for turn in plan(look) for each in (turn.removals if turn.waits else turn.allowed))
     repairs = [str(each) for each in candidates if skips_the_queue(look, each)]
-    if repairs and now.live.suspended_for is not SuspendedFor.CHECK:
+    if repairs and not suspension.watched and now.live.suspended_for is not SuspendedFor.CHECK:
         what = f"{few(repairs)} needs no approval or window to be replaced, but {name} is suspended"
         yield warning(what, "A new run replaces it as soon as the checks allow, and then waits again.")

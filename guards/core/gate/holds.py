@@ -134,13 +134,19 @@ def needs_control_plane_run(look: Look) -> Iterator[Finding]:
             yield Finding("new-run", f"{pool} must roll first; unless the trigger has queued a run: {submit}")
 
 
+def has_new_template(look: Look, pool: Pool) -> bool:
+    """Return whether a commit during the run has outdated workers of the pool, which only a new run may replace."""
+    pinned = look.memory.pinned
+    if pool.scope is not Scope.WORKERS or not pinned or pool.from_topology:
+        return False
+    changed = pool.uid not in pinned or pinned[pool.uid].template != pool.template
+    return changed and any(m.outdated and is_ready(m) for m in living(look.snapshot.machines_in(pool)))
+
+
 def _template_changed(request: Request) -> Iterator[Finding]:
     """The same commit may change the control plane one sync wave later. The topology controller changes it first."""
-    look, pool, pinned = request.look, request.pool, request.look.memory.pinned
-    if pool.scope is not Scope.WORKERS or not pinned or pool.from_topology:
-        return
-    changed = pool.uid not in pinned or pinned[pool.uid].template != pool.template
-    if changed and any(m.outdated and is_ready(m) for m in living(look.snapshot.machines_in(pool))):
+    look = request.look
+    if has_new_template(look, request.pool):
         submit = commands.cli(look, "submit")
         yield Finding("new-run", f"its template changed during this run; unless the trigger has queued a run: {submit}")
 

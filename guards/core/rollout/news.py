@@ -129,6 +129,11 @@ def _way_out(look: Look, wait: Wait) -> str:
     )
 
 
+def urgent_message(look: Look, key: str, text: str, *commands: str) -> Message:
+    """Return a message that pages a person, once for each `key`."""
+    return _message(look.parameters, look.now, Event.WAITING, key, text, *commands)
+
+
 def last_message(parameters: Parameters, result: Result, now: datetime) -> Message:
     """How the run ended. The step that ended it and the report at its end give this message the same id."""
     if result.exit is Exit.DONE:

@@ -1,23 +1,26 @@
-"""The Suspend nodes of a Workflow: what it waits for now, and what people have approved by resuming it."""
+"""The waits of a Workflow: what it waits for now, and what people have approved by resuming it."""
 
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.core.verdict import Wait
-from guards.kube.argo.workflow import nodes_of
-from guards.kube.fields import instant, items, text
+from guards.core.verdict import Approval, Wait
+from guards.kube.argo.event_output import output
+from guards.kube.argo.workflow import nodes_of, position
+from guards.kube.fields import instant, items, mapping, text
 from guards.kube.ports import Object
-from guards.suspension import APPROVAL, WINDOW
+from guards.suspension import APPROVAL, INDEFINITE, RELEASED, SUSPEND, WAIT, WAITING, WINDOW
 
 
 @dataclass(frozen=True, slots=True)
 class Suspension:
-    """An active Suspend node."""
+    """An active Suspend node, or the `wait` step while it waits for a window or a check."""
 
     step: str
     reason: str
     key: str
     since: datetime | None
+    watched: bool = False
+    """The `wait` step runs meanwhile. Templates of earlier releases have none."""
 
     @property
     def needs_approval(self) -> bool:
@@ -30,32 +33,75 @@ class Suspension:
 
 
 def is_active(node: Object) -> bool:
-    """Return whether the node is one of our waits and has not ended."""
+    """Return whether the node is one of our Suspend nodes and has not ended."""
     return _is_wait(node) and text(node, "phase") == "Running"
 
 
 def active(workflow: Object) -> Suspension | None:
     """Return what the run is suspended for, unless it is being stopped. Raises Malformed."""
-    node = next(filter(is_active, nodes_of(workflow)), None)
-    if node is None or text(workflow, "spec", "shutdown"):
+    if text(workflow, "spec", "shutdown"):
         return None
-    return Suspension(
-        text(node, "templateName"), _input(node, "reason"), _input(node, "key"), instant(node, "startedAt")
-    )
+    nodes, released = nodes_of(workflow), _released(workflow)
+    for node in nodes:
+        if is_active(node) and _input(node, "id") not in released:
+            return _suspension(text(node, "templateName"), node, watched=bool(_input(node, "id")))
+    running = (node for node in nodes if _is_waiting(node) and text(node, "phase") == "Running")
+    timed = next((node for node in running if _input(node, SUSPEND) != INDEFINITE), None)
+    return _suspension(WAIT, timed, watched=True) if timed else None
 
 
-def approved(workflow: Object) -> frozenset[str]:
-    """Return the stops that were resumed. Nodes that `argo resubmit --memoized` has copied name another run."""
-    uid = text(workflow, "metadata", "uid")
-    asked = (node for node in nodes_of(workflow) if _is_wait(node) and text(node, "templateName") == APPROVAL)
-    resumed = (node for node in asked if text(node, "phase") == "Succeeded" and _input(node, "run") == uid)
+def _suspension(step: str, node: Object, *, watched: bool) -> Suspension:
+    return Suspension(step, _input(node, "reason"), _input(node, "key"), instant(node, "startedAt"), watched)
+
+
+def approved(workflow: Object, without: str = "") -> frozenset[str]:
+    """Return the stops that a person has resumed. `without`: the id of one more node that approves nothing."""
+    void = _released(workflow).union(filter(None, [without]))
+    asked = (node for node in nodes_of(workflow) if _is_approval(node) and not _is_copy(node, workflow))
+    resumed = (node for node in asked if text(node, "phase") == "Succeeded" and _input(node, "id") not in void)
     return frozenset(stop for node in resumed for stop in _input(node, "key").split())
 
 
+def requested(workflow: Object) -> Approval | None:
+    """Return the approval node of the latest wait; None if that has none. Raises Malformed."""
+    nodes = nodes_of(workflow)
+    inside = text(max(filter(_is_waiting, nodes), key=position, default={}), "name") + "["
+    node = next((each for each in nodes if _is_approval(each) and text(each, "name").startswith(inside)), None)
+    if node is None:
+        return None
+    phase = text(node, "phase")
+    return Approval(
+        _input(node, "id"),
+        _input(node, "key"),
+        resumed=phase == "Succeeded",
+        rejected=phase in ("Failed", "Error") and not text(workflow, "spec", "shutdown"),
+        void=_input(node, "id") in _released(workflow) or _is_copy(node, workflow),
+    )
+
+
 def can_suspend(workflow: Object) -> bool:
-    """Return False if the WorkflowTemplate has no Suspend node: it would take a suspended step for a finished one."""
-    templates = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
-    return not templates or any(text(each, "name") == WINDOW for each in templates)
+    """Return False if the WorkflowTemplate cannot wait: it would take a suspended step for a finished one."""
+    names = {text(each, "name") for each in items(workflow, "status", "storedWorkflowTemplateSpec", "templates")}
+    return not names or WINDOW in names or names >= {WAIT, WAITING}
+
+
+def _released(workflow: Object) -> set[str]:
+    """The global output keeps the latest id when `argo retry` deletes the attempt that wrote it."""
+    attempts = (node for node in nodes_of(workflow) if text(node, "templateName") == WAIT)
+    return {output(each, RELEASED) for each in (*attempts, mapping(workflow, "status"))} - {""}
+
+
+def _is_copy(node: Object, workflow: Object) -> bool:
+    """Nodes that `argo resubmit --memoized` has copied name another run."""
+    return _input(node, "run") != text(workflow, "metadata", "uid")
+
+
+def _is_waiting(node: Object) -> bool:
+    return text(node, "type") == "Steps" and text(node, "templateName") == WAITING
+
+
+def _is_approval(node: Object) -> bool:
+    return _is_wait(node) and text(node, "templateName") == APPROVAL
 
 
 def _is_wait(node: Object) -> bool:

@@ -4,11 +4,10 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
-from itertools import product
 
 from guards.kube.argo.event_output import output
 from guards.kube.argo.queue import stays
-from guards.kube.argo.workflow import STEPS, oldest_first, pods_of, rounds
+from guards.kube.argo.workflow import executions, oldest_first, pods_of
 from guards.kube.fields import created, text
 from guards.kube.ports import Object
 
@@ -19,13 +18,12 @@ NOTHING = "(no timeline: Argo collects no outputs of a pod that was killed; its 
 
 def lines(workflow: Object, uid: str) -> Iterator[str]:
     """Step by step, attempt by attempt, oldest first: a heading, then what the attempt said. None of another `uid`."""
-    for nodes, step in product(rounds(workflow) if text(workflow, "metadata", "uid") == uid else [], STEPS):
-        attempts = [node for node in nodes if text(node, "templateName") == step]
+    for step, attempts in executions(workflow) if text(workflow, "metadata", "uid") == uid else ():
         pods = oldest_first(node for node in attempts if text(node, "type") == "Pod")
         for number, node in enumerate(pods, 1):
             yield _heading(f"{step}, attempt {number} of {len(pods)}", node)
             yield from said_by(node)
-        if attempts and not pods:
+        if not pods:
             yield _heading(step, attempts[0])
     for each in stays(workflow) if text(workflow, "metadata", "uid") == uid else ():
         yield f"--- queue, {each.since:%Y-%m-%dT%H:%M:%SZ}, {each}"

@@ -1,4 +1,4 @@
-"""How our own Workflow ended, read from its nodes: the exit hook's view of the three steps."""
+"""How our own Workflow ended, read from its nodes: the exit hook's view of the steps."""
 
 import base64
 import gzip
@@ -8,7 +8,6 @@ import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import timedelta
-from itertools import product
 
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
@@ -19,14 +18,15 @@ from guards.kube.errors import KubeError, Malformed, NotFound
 from guards.kube.fields import describe, flag, instant, items, mapping, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
-from guards.semaphore import QUEUE
-from guards.suspension import CONTINUE, SUSPEND
+from guards.semaphore import QUEUES
+from guards.suspension import SUSPEND, WAIT
 
-STEPS = ("preflight", "control-plane", "workers")
+STEPS = ("preflight", "control-plane", "workers", WAIT)
 SETTLE = timedelta(seconds=30)
 """The controller writes the nodes it has just finished within this time, else the outcome is unknown."""
 
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
+_INDEX = re.compile(r"\[(\d+)\]")
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _BAD = ("Failed", "Error")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
@@ -46,6 +46,7 @@ class Step:
     decision: str
     node: Object = field(default_factory=dict, compare=False, repr=False)
     """The last attempt."""
+    pods: int = field(default=0, compare=False)
 
 
 def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Result:
@@ -104,7 +105,7 @@ def _added_step_failure(workflow: Object) -> Result | None:
 
 def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
     """Return the nodes that ask for a slot of the semaphore. A run in watch mode skips them."""
-    return [node for node in nodes if text(node, "templateName") == QUEUE and text(node, "type") == "Steps"]
+    return [node for node in nodes if text(node, "templateName") in QUEUES and text(node, "type") == "Steps"]
 
 
 def without_slot(workflow: Object) -> Result | None:
@@ -121,29 +122,56 @@ def without_slot(workflow: Object) -> Result | None:
 
 def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
     steps = read_steps(workflow)
-    for step in steps:
-        if step.phase in _BAD:
-            return _failure(step)
+    if failed := next((step for step in steps if step.phase in _BAD), None):
+        result = _failure(failed)
+        by_stop = text(workflow, "spec", "shutdown") and result.exit in (Exit.INTERRUPTED, Exit.BUG)
+        return _stopped_while_waiting(parameters) if failed.name == WAIT and by_stop else result
     if not steps or any(step.phase not in _GOOD for step in steps):
         return None
+    if yielded := next((step for step in steps if step.decision == Decision.SUPERSEDED), None):
+        return Result(Exit.DONE, yielded.summary, Decision.SUPERSEDED)
     if any(output(step.node, SUSPEND) for step in steps):
-        stopped = "the run was stopped while it was suspended, so the rollout stays held"
-        again = f"--cluster {parameters.cluster_name} --cluster-namespace {parameters.cluster_namespace}"
-        return Result(Exit.INTERRUPTED, f"{stopped}; next: python -m workflows submit {again}")
-    if steps[0].name == "preflight" and steps[0].decision in _NOTHING_TO_DO:
-        return Result(Exit.DONE, steps[0].summary, Decision(steps[0].decision))
-    through = [step.summary for step in steps if step.phase == "Succeeded" and step.name != "preflight"]
-    return Result(Exit.DONE, " · ".join(filter(None, through))) if through else None
+        return _stopped_while_waiting(parameters)
+    return _of_finished([step for step in steps if step.phase == "Succeeded"])
+
+
+def _of_finished(steps: list[Step]) -> Result | None:
+    """A preflight can also follow the control plane. If it finds the workers converged, the rollout is complete."""
+    for index, step in enumerate(steps):
+        if step.name == "preflight" and step.decision in _NOTHING_TO_DO:
+            if index and step.decision == Decision.CONVERGED:
+                return Result(Exit.DONE, " · ".join(each.summary for each in steps[: index + 1]))
+            return Result(Exit.DONE, step.summary, Decision(step.decision))
+    if not steps or steps[-1].name == "preflight":
+        return None
+    return Result(Exit.DONE, " · ".join(step.summary for step in steps if step.summary and step.name != "preflight"))
+
+
+def _stopped_while_waiting(parameters: Parameters) -> Result:
+    stopped = "the run was stopped while it was suspended, so the rollout stays held"
+    again = f"--cluster {parameters.cluster_name} --cluster-namespace {parameters.cluster_namespace}"
+    return Result(Exit.INTERRUPTED, f"{stopped}; next: python -m workflows submit {again}")
 
 
 def read_steps(workflow: Object) -> list[Step]:
-    """The steps of the latest round that this Workflow has nodes for, in their order."""
-    found, nodes = [], (rounds(workflow) or [[]])[-1]
-    for name in STEPS:
-        attempts_of_step = [node for node in nodes if text(node, "templateName") == name]
-        if attempts_of_step:
-            found.append(_step(name, attempts_of_step))
+    """Return the executions that still count, oldest first.
+
+    A preflight starts the run again. Inside the workers' scope it starts only that scope again.
+    """
+    found: list[Step] = []
+    for name, nodes in executions(workflow):
+        step = _step(name, nodes)
+        if name == "preflight":
+            outside = [each for each in found if _is_of_workers(step) and not _is_of_workers(each)]
+            found = [each for each in outside if each.name != name or each.phase in _BAD]
+        elif any(each.name == name for each in found):
+            found = [each for each in found if each.name not in (name, WAIT)]
+        found.append(step)
     return found
+
+
+def _is_of_workers(step: Step) -> bool:
+    return "].workers[" in text(step.node, "name")
 
 
 def attempts(workflow: Object, steps: Iterable[str]) -> int:
@@ -152,26 +180,30 @@ def attempts(workflow: Object, steps: Iterable[str]) -> int:
 
 
 def retried(workflow: Object, step: str) -> bool:
-    """Return whether the step has had more than one pod in the latest round."""
-    nodes = (rounds(workflow) or [[]])[-1]
-    return sum(text(node, "type") == "Pod" and text(node, "templateName") == step for node in nodes) > 1
+    """Return whether the step's latest execution has had more than one pod."""
+    return any(each.name == step and each.pods > 1 for each in read_steps(workflow))
 
 
-def rounds(workflow: Object) -> list[list[Object]]:
-    """Return the nodes of the steps by round, oldest first. A new round follows each suspension, and the queue."""
-    found: dict[tuple[int, bool], list[Object]] = {}
+def position(node: Object) -> tuple[int, ...]:
+    """Return the indices in the node's path. They sort the nodes in the order in which Argo runs them."""
+    return tuple(map(int, _INDEX.findall(text(node, "name"))))
+
+
+def executions(workflow: Object) -> list[tuple[str, list[Object]]]:
+    """Return the step and the nodes of each execution, oldest first. A step is executed again after each wait."""
+    found: dict[tuple[tuple[int, ...], int], list[Object]] = {}
     for node in nodes_of(workflow):
-        if text(node, "templateName") in STEPS:
-            path = text(node, "name")
-            found.setdefault((path.count(f"].{CONTINUE}"), f"].{QUEUE}[" in path), []).append(node)
-    return [found[number] for number in sorted(found)]
+        name = text(node, "templateName")
+        optional = name in ("preflight", WAIT) and text(node, "phase") in ("Skipped", "Omitted")
+        if name in STEPS and text(node, "type") not in ("Steps", "StepGroup", "Suspend") and not optional:
+            found.setdefault((position(node), STEPS.index(name)), []).append(node)
+    return [(STEPS[key[1]], found[key]) for key in sorted(found)]
 
 
 def pods_of(workflow: Object) -> Iterator[tuple[str, Object]]:
     """Yield the step and the node of each attempt, oldest first. The exit hook is not among them."""
-    for nodes, step in product(rounds(workflow), STEPS):
-        pods = (node for node in nodes if text(node, "type") == "Pod" and text(node, "templateName") == step)
-        yield from ((step, pod) for pod in oldest_first(pods))
+    for step, nodes in executions(workflow):
+        yield from ((step, pod) for pod in oldest_first(nodes) if text(pod, "type") == "Pod")
 
 
 def nodes_of(workflow: Object) -> list[Object]:
@@ -244,6 +276,7 @@ def _step(name: str, nodes: list[Object]) -> Step:
         summary=outputs.get("summary", ""),
         decision=outputs.get("decision", ""),
         node=last,
+        pods=sum(text(node, "type") == "Pod" for node in nodes),
     )
 
 

@@ -1,0 +1,209 @@
+"""The decision of the `wait` step: keep waiting behind the closed gate, continue the rollout, or end the run."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from guards.core.gate import commands
+from guards.core.gate.accounting import is_open
+from guards.core.gate.findings import summary, ways_out
+from guards.core.gate.health import is_down, is_stable, unchanged_for
+from guards.core.gate.holds import has_new_template
+from guards.core.gate.order import living
+from guards.core.gate.plan import dead_end, wanted
+from guards.core.gate.transitions import next_deadline
+from guards.core.look import Look
+from guards.core.memory import Memory
+from guards.core.model import Machine, Pool
+from guards.core.rollout.attention import REMINDER, held_for, next_reminder
+from guards.core.rollout.breach import breaches
+from guards.core.rollout.configuration import budget_left, may_be_starting
+from guards.core.rollout.counts import budgets, spare
+from guards.core.rollout.done import unfinished
+from guards.core.rollout.midrun import changed, refusal
+from guards.core.rollout.news import Message, urgent_message
+from guards.core.rollout.remarks import remarks
+from guards.core.rollout.sight import is_unreachable
+from guards.core.rollout.waiting import only_waits, unclosed, with_waits
+from guards.core.verdict import Approval, Decision, Finding, Verdict
+from guards.core.wording import few, with_causes
+from guards.exits import Exit
+from guards.naming import PATIENCE
+from guards.parameters import Scope
+
+POLL = timedelta(seconds=45)
+"""The time between polls without a watch event. `pollInterval` does not apply, because a wait can last for days."""
+TRIGGER_TIME = timedelta(seconds=30)
+"""After a change of the spec, the time for the trigger to start its run and for the next sync wave to be applied."""
+
+
+@dataclass(frozen=True, slots=True)
+class Standby:
+    """What the `wait` step knows besides the poll."""
+
+    step: Scope
+    """The step that waits."""
+    approval: Approval | None
+    """None if the run asks for none."""
+    spec_since: datetime
+    """When this pod first saw the current specs."""
+    newer_run: str = ""
+    """The unfinished Workflow that the trigger has started for the control plane's new generation."""
+
+
+def note_suspend(memory: Memory, approval: Approval | None, *, suspended: bool) -> Memory:
+    """Remember Argo's Suspend while the approval is pending: the Resume that lifts it also completes the node."""
+    if approval is None or not approval.pending:
+        return memory
+    return replace(memory, suspended_approval=approval.id if suspended else "")
+
+
+def checked(approval: Approval | None, memory: Memory) -> Approval | None:
+    """Return the approval, marked as void if it was given by a Resume that lifted a Suspend."""
+    if approval and approval.resumed and approval.id == memory.suspended_approval:
+        return replace(approval, void=True)
+    return approval
+
+
+def while_waiting(look: Look, step: Scope) -> Look:
+    """Record the current waits. All time in this step is waiting time, and any other hold may need a person."""
+    before, after = look.memory, with_waits(look, step)
+    held_since = after.memory.held_since
+    if not after.memory.waits and (_is_blocked(after) or not wanted(after, step)):
+        held_since = before.held_since or look.snapshot.server_time
+    return after.remembering(
+        waiting_since=before.waiting_since or look.now, waited=before.waited, held_since=held_since
+    )
+
+
+def new_control_plane(look: Look) -> Pool | None:
+    """Return the control plane if its generation has changed since the run pinned it."""
+    pools, pinned = look.snapshot.pools_of(Scope.CONTROL_PLANE), look.memory.pinned
+    return next((pool for pool in pools if pool.generation != pinned[pool.uid].generation), None)
+
+
+def _permit_is_due(look: Look, standby: Standby) -> Iterator[str]:
+    if permits := wanted(look, standby.step):
+        yield f"{few(map(str, permits))} can get a permit"
+
+
+def _approval_has_ended(_look: Look, standby: Standby) -> Iterator[str]:
+    if standby.approval and standby.approval.given:
+        yield "the approval was given"
+    if standby.approval and standby.approval.void:
+        yield "the request for approval is void: a Resume that lifts Argo's Suspend approves nothing"
+
+
+def _other_approval_is_needed(look: Look, standby: Standby) -> Iterator[str]:
+    """A flapping machine changes which pool is next, and must not restart the step each time."""
+    found, asked = only_waits(look, standby.step), standby.approval.key if standby.approval else ""
+    needed = next((each for each in found if each.rule == "approval"), None)
+    recent = (m for m in look.snapshot.machines if unchanged_for(m, look) < look.parameters.repair_after)
+    if not found or any(m.node and not is_stable(m, look) for m in recent):
+        return
+    if needed is None and asked and found[0].rule == "window":
+        yield "the approval is no longer needed"
+    if needed is found[0] and needed.key != asked:  # the step asks only after soak time and checks
+        yield f"another approval is needed ({needed.seen})"
+
+
+def _nothing_is_left(look: Look, standby: Standby) -> Iterator[str]:
+    if not unfinished(look.snapshot, look.up_to(standby.step)) and not unclosed(look, standby.step):
+        yield "no machine is left to replace"
+
+
+REASONS_TO_ROLL: tuple[Callable[[Look, Standby], Iterator[str]], ...] = (
+    _approval_has_ended,
+    _permit_is_due,
+    _other_approval_is_needed,
+    _nothing_is_left,
+)
+"""Why the step has work again. It must not suspend for the same wait while one of these holds, or the run spins."""
+
+
+def decide(look: Look, standby: Standby) -> tuple[Verdict, Decision | None]:
+    """Judge one poll. The step ends only on fresh lists of every kind."""
+    findings, counts = (*breaches(look), *remarks(look)), tuple(each.line() for each in budgets(look))
+    if (end := _end(look, standby)) and look.snapshot.whole:
+        return replace(end[0], findings=findings, counts=counts), end[1]
+    asked = standby.approval.key if standby.approval and standby.approval.pending else None
+    shown = next((each for each in look.memory.waits if each.key == asked), None)
+    within = timedelta(0) if end else _look_within(look, standby)
+    text = f"{standby.step}: waiting, no permit is granted"
+    return Verdict(None, text, findings, within, counts, relist=bool(end), suspension=shown), None
+
+
+def _end(look: Look, standby: Standby) -> tuple[Verdict, Decision | None] | None:
+    cluster = look.snapshot.cluster
+    if cluster.deleting or cluster.uid != look.memory.cluster_uid:
+        return refusal(list(changed(look)), look.snapshot), None
+    if look.memory.workflow.suspended:  # Argo would start nothing after this pod
+        return None
+    if standby.newer_run and (pool := new_control_plane(look)):
+        text = f"{pool} is at generation {pool.generation}, which {standby.newer_run} rolls out"
+        return Verdict(
+            Exit.DONE, f"superseded: Cluster {cluster.namespace}/{cluster.name}: {text}"
+        ), Decision.SUPERSEDED
+    if _left_for_the_trigger(look, standby):
+        return None
+    if moved := list(changed(look)):
+        return refusal(moved, look.snapshot), None
+    if final := next(_needs_another_run(look, standby), None) or dead_end(look, standby.step):
+        return Verdict(Exit.REFUSED, str(final)), None
+    reason = next((each for find in REASONS_TO_ROLL for each in find(look, standby)), None)
+    if reason is None or _is_blocked(look):
+        return None
+    return Verdict(Exit.DONE, f"{standby.step} continues: {reason}"), Decision.ROLL
+
+
+def _is_blocked(look: Look) -> bool:
+    """Return whether the preflight after the wait would fail the run for something that may pass."""
+    return any(breaches(look)) or any(budget_left(look)) or bool(look.blocking_pauses) or is_unreachable(look.snapshot)
+
+
+def _left_for_the_trigger(look: Look, standby: Standby) -> timedelta:
+    workers, pinned = look.snapshot.pools_of(Scope.WORKERS), look.memory.pinned
+    if new_control_plane(look) or any(pool.template != pinned[pool.uid].template for pool in workers):
+        return max(standby.spec_since + TRIGGER_TIME - look.now, timedelta(0))
+    return timedelta(0)
+
+
+def _needs_another_run(look: Look, standby: Standby) -> Iterator[Finding]:
+    submit = commands.cli(look, "submit")
+    for pool in look.snapshot.pools:
+        if has_new_template(look, pool) and not is_open(look.snapshot, pool) and pool not in look.parked:
+            yield Finding("new-run", f"its template changed while this run waited; next: {submit}", str(pool))
+    if standby.approval and standby.approval.rejected:
+        yield Finding("approval", f"the approval node was failed, so the rollout stays held; next: {submit}")
+
+
+def _look_within(look: Look, standby: Standby) -> timedelta:
+    ends = [each.until - look.snapshot.server_time for each in look.memory.waits if each.until]
+    ends += [_left_for_the_trigger(look, standby) / 2 or POLL, next_reminder(look), next_deadline(look)]
+    return max(min(POLL, *ends), timedelta(seconds=5))
+
+
+def alarms(look: Look) -> Iterator[Message]:
+    """Yield what would fail or time out a step. Behind the closed gate it is only reported."""
+    check = commands.kubectl(look, "get machines")
+    down = [m for m in living(look.snapshot.machines) if is_down(m, look) and _should_serve(m, look)]
+    for machine in down:
+        text = with_causes(f"Machine {machine.name} is unavailable while the run waits", [machine])
+        yield urgent_message(look, f"down {machine.uid} {_failed_on(machine)}", text, check)
+    if (over := list(breaches(look))) and (down or look.snapshot.whole):  # a cached pool may hide a scale change
+        text = f"{'; '.join(map(str, (*over, *ways_out(look))))}. The run keeps waiting, and grants no permit."
+        yield urgent_message(look, f"budget {max(map(_failed_on, down), default='')}", text, check)
+    if not look.memory.waits and held_for(look) >= PATIENCE:
+        since, days = look.memory.held_since, held_for(look) // REMINDER
+        why = "; ".join(map(str, (*over, *budget_left(look)))) or summary(look)
+        text = f"Held since {since:%Y-%m-%d %H:%M} UTC. {why}"
+        yield urgent_message(look, f"held {since} {days}", text, commands.cli(look, "explain"))
+
+
+def _should_serve(machine: Machine, look: Look) -> bool:
+    return not may_be_starting(machine, look) and machine.uid not in spare(look)
+
+
+def _failed_on(machine: Machine) -> str:
+    """Only the day, so that a flapping machine is reported once a day."""
+    return f"{machine.ready_since or machine.created_at:%F}"

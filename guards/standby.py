@@ -1,0 +1,146 @@
+"""The loop of the `wait` step. It keeps watching while the run waits, and neither grants a permit nor remediates."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.gate import commands
+from guards.core.gate.canary import spec_id
+from guards.core.lasting import handed_back
+from guards.core.ledger import LastRun
+from guards.core.look import Look
+from guards.core.memory import Memory
+from guards.core.model import Snapshot
+from guards.core.rollout import report
+from guards.core.rollout.changes import Observed, changes, observe
+from guards.core.rollout.fold import advance
+from guards.core.rollout.news import waiting
+from guards.core.rollout.standby import Standby, alarms, checked, decide, new_control_plane, note_suspend, while_waiting
+from guards.core.verdict import Approval, Decision, Finding, Result, Verdict
+from guards.exits import Exit
+from guards.gatekeeper import Gatekeeper
+from guards.kube.access import WORKFLOW
+from guards.kube.argo import suspensions
+from guards.kube.argo.workflow import is_suspended
+from guards.kube.capi.events import announce_wait
+from guards.kube.errors import NotFound
+from guards.kube.fields import text
+from guards.kube.lease.fence import FINISHED
+from guards.kube.ports import Object
+from guards.lease_session import LeaseSession
+from guards.naming import triggered_workflow
+from guards.notify import Notifier
+from guards.run import Poller
+
+TRIGGER_WATCH = timedelta(minutes=5)
+"""For so long after a commit each poll looks for the triggered run; later only those that list everything."""
+
+
+class WaitSession(LeaseSession):
+    """Holds the Lease for the step that waits."""
+
+    def hand_back(self, look: Look) -> None:
+        """Store what the next pod needs. The time until it starts is waiting time too."""
+        self._store_last(replace(self.ledger(look), progress=handed_back(look.memory, look.snapshot.server_time)))
+
+    def _outcome(self, look: Look, result: Result | None) -> LastRun:
+        """No rollout has failed in a wait, so the next run needs no `--acknowledge`."""
+        outcome = super()._outcome(look, result)
+        return replace(outcome, generations={}) if result else outcome
+
+
+def own_workflow(poller: Poller) -> Object:
+    """Read the run's Workflow. Until an approval proves valid, every final exit releases its node."""
+    parameters, cluster = poller.observer.parameters, poller.observer.cluster
+    workflow = poller.reachable(lambda: cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))
+    approval = suspensions.requested(workflow)
+    poller.journal.release(approval.id if approval else "")
+    return workflow
+
+
+def stand_by(poller: Poller, first: Snapshot, session: WaitSession, notifier: Notifier | None) -> Result:
+    """Watch until the session's step has work again, or the run must end."""
+    cluster, journal = poller.observer.cluster, poller.journal
+    gatekeeper = Gatekeeper(cluster, poller.clock, journal, session)
+    memory, snapshot = session.begin(first), first
+    spec, spec_since = spec_id(first), first.taken_at
+    announced: set[str] = set()
+    recorded: dict[str, Observed] | None = None
+    while True:
+        workflow = own_workflow(poller)
+        memory, approval = _with_workflow(memory, workflow)
+        look = while_waiting(advance(memory, snapshot, session.parameters), session.step)
+        before, recorded = recorded, observe(look)
+        journal.record(changes(look.now, before, recorded), look.memory.replaced, look.memory.updated_machines)
+        if spec != spec_id(snapshot):
+            spec, spec_since = spec_id(snapshot), look.now
+        newer = _newer_run(poller, look) if snapshot.whole or look.now - spec_since < TRIGGER_WATCH else ""
+        verdict, decision = decide(look, Standby(session.step, approval, spec_since, newer))
+        session.renew_and_store(look)
+        if lost := session.fence.lost:
+            why = Finding("fence", f"{lost}, so this run can grant no permit; next: {commands.cli(look, 'submit')}")
+            verdict, decision = replace(verdict, exit=Exit.REFUSED, sentence=str(why), suspension=None), None
+        gatekeeper.keep_closed(look)
+        journal.say(look.now, *report.lines(verdict))
+        journal.progress(*report.progress(look))
+        if decision and approval and approval.given:
+            journal.release("")
+        if decision:
+            session.hand_back(look)
+            return Result(Exit.DONE, verdict.sentence, decision, look.now)
+        if verdict.exit is not None:
+            return _fail(gatekeeper.finish(look, verdict), session, look, notifier)
+        urgent = list(alarms(look))
+        for message in (each for each in (*urgent, *waiting(look, verdict, session.step)) if each.id not in announced):
+            announce_wait(cluster, poller.clock, look, message)
+            announced.add(message.id)
+        if notifier is not None:
+            look = notifier.after_look(look, verdict, urgent)
+        _rest(poller, session, look, verdict.look_within, workflow)
+        memory, snapshot = look.memory, poller.look(whole=verdict.relist)
+
+
+def _with_workflow(memory: Memory, workflow: Object) -> tuple[Memory, Approval | None]:
+    suspended, requested = is_suspended(workflow), suspensions.requested(workflow)
+    memory = note_suspend(memory, requested, suspended=suspended)
+    approved = suspensions.approved(workflow, without=memory.suspended_approval)
+    state = replace(memory.workflow, approved=approved, suspended=suspended)
+    return replace(memory, workflow=state), checked(requested, memory)
+
+
+def _newer_run(poller: Poller, look: Look) -> str:
+    if (pool := new_control_plane(look)) is None:
+        return ""
+    name, cluster = triggered_workflow(pool.name, pool.uid, pool.generation), poller.observer.cluster
+
+    def will_run() -> bool:
+        try:
+            newer = cluster.get(WORKFLOW, look.parameters.workflow_namespace, name)
+        except NotFound:
+            return False
+        return text(newer, "status", "phase") not in FINISHED and not text(newer, "spec", "shutdown")
+
+    return name if poller.reachable(will_run) else ""
+
+
+def _fail(verdict: Verdict, session: WaitSession, look: Look, notifier: Notifier | None) -> Result:
+    sentence = verdict.sentence + session.summary_of_acts()
+    result = Result(Exit.REFUSED, sentence, Decision.REFUSED, look.now, verdict.commands)
+    result = replace(result, sentence=sentence + session.finish(look, result))
+    if notifier is not None:
+        notifier.end(look, result)
+    return result
+
+
+def _rest(poller: Poller, session: WaitSession, look: Look, period: timedelta, workflow: Object) -> None:
+    """Wait for `period` or the next change. A pending approval is read at each renewal of the Lease."""
+    known = suspensions.requested(workflow), is_suspended(workflow)
+    while period > timedelta(0):
+        part = min(period, session.renew_every)
+        if poller.wait(part):
+            return
+        period -= part
+        session.renew_and_store(look)
+        if period and known[0] and known[0].pending:
+            workflow = own_workflow(poller)
+            if (suspensions.requested(workflow), is_suspended(workflow)) != known:
+                return

@@ -1,0 +1,273 @@
+"""The `wait` step: a run that waits for a window, a check or an approval keeps watching."""
+
+import pytest
+
+from guards.core.verdict import Decision
+from guards.kube.access import WORKFLOW
+from guards.kube.argo import suspensions, timelines
+from guards.kube.argo.workflow import pods_of, read_steps
+from guards.naming import triggered_workflow
+from guards.simulator import faults, permits
+from tests.gate.harness import LEASE
+from tests.gate.watched import WatchedRun
+from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR, REPAIR, Lab
+
+WINDOW = {"windows": CLOSED_WINDOW}
+SOON = {"windows": "mon 00:20 6h"}
+both_waits = pytest.mark.parametrize("wait", [WINDOW, APPROVAL], ids=["window", "approval"])
+
+
+class Watched(Lab):
+    def start(self, **parameters) -> WatchedRun:
+        return super().start(kind=WatchedRun, **parameters)
+
+    @property
+    def last(self) -> WatchedRun:
+        return self.runs[-1]
+
+    @property
+    def workflow(self) -> dict:
+        return self.get(WORKFLOW, "argo", self.last.name)
+
+    def trigger(self, phase: str = "Pending") -> None:
+        name = triggered_workflow("cp", self.control_plane.uid, self.control_plane.generation)
+        self.put_workflow(name, name, phase)
+
+    def resume(self) -> None:
+        """`argo resume` lifts the Suspend and completes the Suspend node in one write."""
+        self.workflow_spec = {}
+        self.last.approve()
+
+    def pages(self, words: str) -> list:
+        return [each for each in self.messages if each.urgent and words in each.text]
+
+
+def ends(run: WatchedRun) -> list[Decision | None]:
+    return [result.decision for _, result in run.waits]
+
+
+def test_rolls_when_the_window_opens():
+    lab = Watched("cp", "w")
+    run = lab.run(**SOON)
+    run.succeeded()
+    assert (ends(run), 1200 <= lab.grants[0].at < 1220) == ([Decision.ROLL], True)
+    assert (run.report.exit, run.report.decision, run.report.sentence.count("up to date")) == (0, None, 2)
+
+
+@pytest.mark.parametrize("queue", [False, True])
+def test_rolls_within_15_seconds_of_the_approval(queue):
+    lab = Watched("w")
+    lab.at(301, lambda: lab.last.approve())
+    run = lab.run(queue=queue, **APPROVAL)
+    run.succeeded()
+    assert (ends(run), 301 <= run.waits[0][0] <= 317) == ([Decision.ROLL], True)
+    assert [step.name for step in read_steps(lab.workflow)] == ["control-plane", "preflight", "workers"]
+    assert [step for step, _ in pods_of(lab.workflow)][-4:] == ["workers", "wait", "preflight", "workers"]
+    assert any(line.startswith("--- wait, attempt 1") for line in timelines.lines(lab.workflow, run.name))
+    assert run.report.sentence.startswith("control-plane: all 3 machines")
+
+
+def test_approval_before_a_closed_window_costs_one_more_wait():
+    lab = Watched("w")
+    lab.at(300, lambda: lab.last.approve())
+    run = lab.run(900, **APPROVAL, **WINDOW)
+    assert ([each.rule for each in run.suspensions], lab.grants) == (["approval", "window"], [])
+
+
+@both_waits
+def test_repairs_a_worker_that_dies_and_waits_again(wait):
+    lab = Watched("w")
+    lab.at(300, lambda: faults.not_ready(lab, "w-2"))
+    run = lab.run(1200, **wait)
+    assert (lab.permitted, ends(run), len(run.suspensions)) == (["w-2"], [Decision.ROLL], 2)
+    assert 300 + REPAIR <= lab.grants[0].at < 300 + REPAIR + 60
+    assert (len(lab.pages("w-2 is unavailable")), suspensions.approved(lab.workflow)) == (1, frozenset())
+
+
+@both_waits
+def test_pages_for_a_broken_worker_that_a_check_holds(wait):
+    lab = Watched("w")
+    lab.check(lambda: lab.seconds < 300)
+    lab.at(300, lambda: faults.not_ready(lab, "w-2"))
+    run = lab.run(300 + REPAIR + 60, **wait)
+    assert (run.waits, lab.grants, len(lab.pages("it is broken"))) == ([], [], 1)
+
+
+@both_waits
+def test_exceeded_budget_is_reported_once_and_ends_nothing(wait):
+    lab = Watched("w")
+    lab.at(300, lambda: [faults.not_ready(lab, name) for name in ("w-1", "w-2")])
+    run = lab.run(1200, **wait)
+    assert (run.exit, run.waits, lab.grants, len(lab.pages("[G2]"))) == (None, [], [], 1)
+
+
+@pytest.mark.thorough
+def test_hold_that_outlasts_the_window_opening_sets_the_alert():
+    lab = Watched("w")
+    lab.at(300, lambda: faults.not_ready(lab, "cp-2"))
+    run = lab.run(HOUR + 400, **SOON)
+    assert (run.exit, run.waits, lab.alerting, len(lab.pages("Held since"))) == (None, [], True, 1)
+
+
+@both_waits
+@pytest.mark.parametrize("pools", [["cp"], ["w", "cp"]])
+def test_yields_to_the_triggered_run(wait, pools):
+    lab = Watched("w")
+    for index, pool in enumerate(pools):
+        lab.at(300 + 10 * index, lambda pool=pool: lab.commit(pool))
+    lab.at(315, lab.trigger)
+    run = lab.run(**wait)
+    assert (run.report.exit, run.report.decision, run.waits[0][0] < 345) == (0, Decision.SUPERSEDED, True)
+    assert (lab.grants, suspensions.approved(lab.workflow)) == ([], frozenset())
+    assert [each.event for each in lab.messages if each.event in ("finished", "failed")] == []
+
+
+def test_keeps_waiting_for_the_window_if_the_triggered_run_has_ended():
+    lab = Watched("cp")
+    lab.at(300, lambda: (lab.commit("cp"), lab.trigger("Failed")))
+    assert lab.run(900, **WINDOW).waits == []
+
+
+def test_asks_again_after_a_control_plane_commit_without_a_trigger():
+    lab = Watched("w")
+    lab.at(300, lambda: lab.commit("cp"))
+    run = lab.run(1500, **APPROVAL)
+    assert (330 <= run.waits[0][0] < 345, sorted(lab.permitted)) == (True, ["cp-1", "cp-2", "cp-3"])
+    assert len({each.key for each in run.suspensions}) == len(run.suspensions) == 2
+
+
+@pytest.mark.parametrize(("pool", "wait"), [("cp", WINDOW), ("w", WINDOW), ("w", APPROVAL)])
+def test_workers_commit_ends_the_run_and_the_next_one_starts(pool, wait):
+    lab = Watched(pool)
+    lab.at(300, lambda: lab.commit("w"))
+    run = lab.run(**wait)
+    run.refused("new-run")
+    assert (run.waits[0][0] < 345, run.report.exit, len(lab.pages("submit"))) == (True, 3, 1)
+    assert lab.run(100, **wait).suspension
+
+
+@both_waits
+def test_scaling_is_no_commit(wait):
+    lab = Watched("w")
+    lab.at(300, lambda: lab.scale("w", 4))
+    run = lab.run(900, **wait)
+    assert (run.waits, lab.pages("")) == ([], [])
+
+
+@both_waits
+def test_revert_converges_at_the_preflight(wait):
+    lab = Watched("w")
+    lab.at(300, lambda: lab.revert("w"))
+    run = lab.run(scope="workers", **wait)
+    assert (ends(run), run.report.exit, run.report.decision) == ([Decision.ROLL], 0, Decision.CONVERGED)
+
+
+@both_waits
+def test_hold_annotation_ends_the_run(wait):
+    lab = Watched("w")
+    lab.at(300, lab.hold)
+    run = lab.run(**wait)
+    run.refused("hold")
+    assert (run.report.exit, suspensions.approved(lab.workflow)) == (3, frozenset())
+
+
+def test_deleted_cluster_ends_the_run_and_releases_the_approval():
+    lab = Watched("w")
+    lab.at(300, lambda: lab.remove(lab.cluster))
+    run = lab.run(**APPROVAL)
+    assert (bool(run.exit), suspensions.approved(lab.workflow)) == (True, frozenset())
+
+
+def test_failed_approval_node_ends_the_run():
+    lab = Watched("w")
+    lab.at(300, lambda: (lab.last.approval.update(phase="Failed"), lab.last.publish()))
+    lab.run(**APPROVAL).refused("approval")
+
+
+@both_waits
+def test_stop_during_the_wait(wait):
+    lab = Watched("w")
+    run = lab.run(300, **wait)
+    active = suspensions.active(lab.workflow)
+    assert (active.watched, active.needs_approval) == (True, wait is APPROVAL)
+    lab.workflow_spec = {"shutdown": "Stop"}
+    run.fail_pod()
+    result = run.step("report")
+    assert (result.exit, "stopped while it was suspended" in result.sentence) == (75, True)
+
+
+@pytest.mark.parametrize("wait", [SOON, APPROVAL], ids=["window", "approval"])
+def test_killed_pod_keeps_waiting_and_the_time_counts_for_nothing(wait):
+    lab = Watched("w")
+    lab.at(300, lab.kill_pod)
+    lab.at(1200, lambda: lab.last.approval and lab.last.approve())
+    run = lab.run(deadline="10m", **wait)
+    run.succeeded()
+    assert (ends(run), lab.grants[0].at >= 1200) == ([Decision.ROLL], True)
+    assert sum(each.event == "held" for each in lab.messages) == 1
+
+
+def test_resume_that_lifts_a_suspend_is_remembered_by_the_next_pod():
+    lab = Watched("w")
+    lab.at(300, lambda: lab.set_suspend(True))
+    lab.at(330, lab.kill_pod)
+    lab.once(lambda: any(node["phase"] == "Failed" for node in lab.runs and lab.last.nodes.values()), lab.resume)
+    run = lab.run(600, **APPROVAL)
+    assert (lab.grants, [each.rule for each in run.suspensions]) == ([], ["approval", "approval"])
+
+
+def test_approval_counts_after_the_suspend_alone_was_lifted():
+    lab = Watched("w")
+    lab.at(300, lambda: lab.set_suspend(True))
+    lab.at(400, lambda: lab.set_suspend(False))
+    lab.at(500, lab.resume)
+    lab.run(**APPROVAL).succeeded()
+
+
+def test_argo_retry_does_not_turn_a_released_node_into_an_approval():
+    lab = Watched("w")
+    lab.at(300, lab.hold)
+    run = lab.run(**APPROVAL)
+    run.nodes = {key: node for key, node in run.nodes.items() if node["phase"] != "Failed"}
+    run.path = next(node["name"] for node in run.nodes.values() if node["templateName"] == "waiting") + "[0].watch"
+    run.step("wait")
+    run.publish()
+    assert suspensions.approved(lab.workflow) == frozenset()
+
+
+@pytest.mark.thorough
+def test_check_that_gave_up_the_slot_is_still_evaluated():
+    lab = Watched("w")
+    lab.check(lambda: lab.seconds > 2 * HOUR)
+    run = lab.run(3 * HOUR, queue=True)
+    run.succeeded()
+    assert (ends(run), lab.grants[0].at < 2 * HOUR + 120) == ([Decision.ROLL], True)
+
+
+@pytest.mark.thorough
+def test_approval_is_reminded_within_the_hour_and_daily():
+    lab = Watched("w")
+    lab.suspended_for = 2 * DAY
+    lab.at(HOUR, lambda: first.append(len(lab.pages("approval"))))
+    first: list[int] = []
+    lab.run(DAY + HOUR, **APPROVAL)
+    assert (first, len(lab.pages("approval")), lab.alerting) == ([1], 2, True)
+
+
+@both_waits
+def test_idle_cost_and_a_current_lease(wait):
+    lab, counts, renewals = Watched("w"), [], []
+
+    def count(body, send):
+        renewals.append(body["metadata"]["name"])
+        return send()
+
+    lab.around_write = count
+    for seconds in (300, 1500):
+        lab.at(seconds, lambda: counts.append((lab.requests, renewals.count(LEASE))))
+    lab.run(1510, **wait)
+    requests, renewed = ((after - before) / 20 for before, after in zip(*counts, strict=True))
+    print(f"per minute: {requests - renewed} requests, {renewed} renewals")
+    assert (requests - renewed <= 12, renewed <= 4.1) == (True, True)
+    assert lab.find("Lease", LEASE).body["spec"]["renewTime"][:16] == f"{lab.now():%FT%R}"
+    assert "is held" in permits.status(lab)["message"]
