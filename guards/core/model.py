@@ -283,6 +283,8 @@ class Snapshot(Facts):
     """How far the API server's clock is ahead of `taken_at`: its timestamps are compared with both together."""
     whole: bool = False
     """Every kind was listed for this look."""
+    after_failure: bool = False
+    """The poll before this one failed."""
     restored: str = ""
     """What has gone back in time since the run began, if anything has: the management cluster was restored."""
     gate: Gate | None = None

@@ -248,10 +248,10 @@ JOINED = failed("w-1", 50, created_at=ago(200))
         (JOINED, ago(50), {}, True),
         (JOINED, ago(60), {}, False),
         (replace(JOINED, node_ready_since=None), None, {}, False),
-        (replace(JOINED, created_at=ago(70)), None, {}, True),
-        (replace(JOINED, created_at=ago(71)), None, {}, False),
-        (JOINED, ago(60), watched(20), True),
-        (JOINED, ago(60), watched(21), False),
+        (replace(JOINED, created_at=ago(85)), None, {}, True),
+        (replace(JOINED, created_at=ago(86)), None, {}, False),
+        (JOINED, ago(60), watched(35), True),
+        (JOINED, ago(60), watched(36), False),
         (JOINED, ago(60), watched(1, "w-2"), False),
         (replace(JOINED, paused=True), ago(50), {}, False),
         (replace(JOINED, was_paused=True), ago(50), {}, False),
@@ -267,6 +267,11 @@ def test_a_successor_counts_as_never_ready_only_with_proof(
     assert never_ready(poll) == ({"w-1"} if is_new else set())
     assert only(poll).was_ready is not is_new
     assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
+
+
+def test_a_failed_poll_ends_the_watch() -> None:
+    poll = look(JOINED, W_2, W_3, records=[NEW], **watched(5))
+    assert never_ready(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])

@@ -54,14 +54,15 @@ def test_successor_that_served_between_runs_is_not_free(pool, how, node_seen):
 
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
-def test_successor_that_was_ready_during_a_management_outage_is_not_free(pool):
+@pytest.mark.parametrize("seconds", [25, 90])
+def test_successor_that_was_ready_during_a_management_outage_is_not_free(pool, seconds):
     lab, new = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
-    lab.plan(new, ready=15)
+    lab.plan(new, boot=60, ready=15)
 
     def outage():
-        faults.cut_management(lab, 90)
-        lab.after(80, faults.not_ready, lab, new)
+        faults.cut_management(lab, seconds)
+        lab.after(seconds - 5, faults.not_ready, lab, new)
         lab.after(100, lab.revert, pool)
 
     lab.once(lambda: lab.machine(new) and lab.machine(new).node, lambda: lab.after(5, outage))

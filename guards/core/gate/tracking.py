@@ -12,8 +12,8 @@ from guards.core.model import Machine, Ready
 from guards.core.replacements import Cause, Records, Replacement
 from guards.parameters import required_of
 
-WATCH_EVERY, LONGEST_GAP = timedelta(seconds=10), timedelta(seconds=20)
-"""A successor that has not been Ready yet is polled this often. In a longer gap its Node may have been Ready."""
+WATCH_EVERY, LONGEST_GAP = timedelta(seconds=30), timedelta(seconds=35)
+"""A successor that has not been Ready yet is polled at least this often. In a longer gap its Node may have been Ready."""
 
 
 def tracked(look: Look) -> Records:
@@ -150,5 +150,5 @@ def _may_have_been_ready(look: Look, record: Replacement, successor: Machine) ->
     if reconnected or cluster.paused or successor.paused or successor.was_paused:
         return True  # Cluster API has not followed the Node all the time, so no condition proves anything
     unchanged = since is not None and (since == record.node_changed_at or since <= successor.created_at + LONGEST_GAP)
-    confirmed = look.memory.never_ready.get(successor.name)
+    confirmed = None if look.snapshot.after_failure else look.memory.never_ready.get(successor.name)
     return not (unchanged or (confirmed is not None and look.now - confirmed <= LONGEST_GAP))

@@ -63,6 +63,8 @@ class Observer:
     """The one that read the control plane last. It is tried first, until everything is listed again."""
     _generation: int | None = None
     """Of the control plane, at the last look."""
+    _unfinished: bool = False
+    """The latest poll has raised an error."""
     _listings: Listings = field(init=False)
     _infrastructure: Infrastructure = field(init=False)
 
@@ -74,6 +76,7 @@ class Observer:
     def look(self, changed: Iterable[Kind] = ()) -> Snapshot:
         """The Cluster now. `changed`: the kinds that a watch has announced since the last look."""
         now = self.clock.now()
+        after_failure, self._unfinished = self._unfinished, True
         if self._whole_at is None or now - self._whole_at >= RELIST_ALL:
             self._listings.forget(self.kinds)
             self._infrastructure.ask_again()
@@ -89,6 +92,9 @@ class Observer:
         snapshot = with_exemptions(snapshot, self.parameters)
         if self._denied:
             snapshot = replace(snapshot, notes=(*snapshot.notes, self._denied))
+        if after_failure:
+            snapshot = replace(snapshot, after_failure=True)
+        self._unfinished = False
         return replace(snapshot, whole=whole, restored=self.cluster.went_back(), gate=gate, readings=self.readings())
 
     @property
