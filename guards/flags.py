@@ -13,13 +13,24 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 from pydantic.alias_generators import to_snake
 
 from guards.exits import Exit
-from guards.parameters import BACKSTOP_KNOBS, CONTRACT, KNOBS, BackstopParameters, Knob, Parameters
+from guards.parameters import (
+    BACKSTOP_KNOBS,
+    CONTRACT,
+    KNOBS,
+    ROUND_KNOBS,
+    BackstopParameters,
+    Knob,
+    Parameters,
+    RoundParameters,
+)
 
 VERBS = {
     "preflight": "check whether the cluster can be rolled out safely",
     "control-plane": "supervise the control plane until every machine is up to date and stable",
     "workers": "supervise the MachineDeployments until every machine is up to date and stable",
     "wait": "watch the cluster while a run waits for a window, a check or an approval",
+    "round": "stand for one stage of a replacement in Argo's graph (takes only a parameter file)",
+    "conclude": "close the gate, and output the call of the afterRollout hooks",
     "report": "print the result of a Workflow and exit with its code",
     "backstop": "start runs for missed trigger events (takes only --namespaces, --workflow-namespace, --instance-id)",
 }
@@ -56,8 +67,8 @@ class Command:
     """What to do, and how to reach the management cluster (None: as kubectl would find it)."""
 
     verb: str
-    parameters: Parameters | BackstopParameters
-    """BackstopParameters for the verb `backstop`."""
+    parameters: Parameters | BackstopParameters | RoundParameters
+    """The verbs `backstop` and `round` have their own."""
     kubeconfig: str | None
     context: str | None
 
@@ -71,6 +82,9 @@ def read_command(argv: list[str], environment: Mapping[str, str]) -> Command:
     """Raises BadInput; argparse itself leaves with SystemExit(0) on --help."""
     given = vars(_parser().parse_args(argv))
     verb = given["verb"]
+    if verb == "round":
+        own = read_file(Path(given["file"])) if given["file"] else {}
+        return Command(verb, _read(own, RoundParameters, ROUND_KNOBS), given["kubeconfig"], given["context"])
     knobs = BACKSTOP_KNOBS if verb == "backstop" else KNOBS
     foreign = [knob.flag for knob in _FLAGS if given[knob.field] is not None and knob.field not in _fields(knobs)]
     if foreign:

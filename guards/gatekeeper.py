@@ -21,7 +21,8 @@ from guards.core.wording import few
 from guards.exits import Exit
 from guards.journal import Journal
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.workflow import is_suspended, why_not_running
+from guards.kube.argo.rounds import display_of
+from guards.kube.argo.workflow import is_suspended, nodes_by_id, why_not_running
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.kube.errors import Forbidden, KubeError
@@ -54,15 +55,17 @@ class Gatekeeper:
     _unpermitted: set[str] = field(default_factory=set)
 
     def with_workflow(self, look: Look) -> Look:
-        """Note whether the Workflow is suspended in Argo. If it cannot be read, the last answer stands."""
+        """Note Argo's Suspend and the hooks that have finished. If the Workflow cannot be read, the last answer stands."""
         known, parameters = look.memory.workflow, look.parameters
         could_move = any(turn.allowed or turn.waits for turn in plan(look)) and not self._problem
-        if not (known.suspended or could_move or outstanding(look.snapshot)):
+        in_hooks = any(each.stage.runs_hooks and not each.finished for each in look.memory.rounds)
+        if not (known.suspended or could_move or in_hooks or outstanding(look.snapshot)):
             return look
         with suppress(KubeError):
-            now = is_suspended(self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))
-            if now != known.suspended:
-                return replace(look, memory=replace(look.memory, workflow=replace(known, suspended=now)))
+            workflow = self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+            now = replace(known, suspended=is_suspended(workflow), display=display_of(workflow, nodes_by_id(workflow)))
+            if now != known:
+                return replace(look, memory=replace(look.memory, workflow=now))
         return look
 
     def after_look(self, look: Look, verdict: Verdict) -> Verdict:

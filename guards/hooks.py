@@ -38,7 +38,7 @@ VALUES = {
     "successor_node": "`afterMachine`: the successor's Node.",
     "prepared": "`afterMachine`: what the `beforeMachine` hook of the same name returned; without one, the last result "
     "that is not empty.",
-    "outcome": "`afterRollout`: `succeeded`, `failed` or `stopped`.",
+    "outcome": "`afterRollout`: `succeeded`, `failed`, `stopped` or `superseded`.",
 }
 """The inputs that a hook may declare. Each is text, and empty where it does not apply or is unknown."""
 

@@ -18,6 +18,7 @@ from guards import event_log, suspension
 from guards.core.history import Ended, Event, Reported
 from guards.core.verdict import RULE, Finding, Result
 from guards.exits import RETRIED
+from guards.stages import display_name
 from guards.text import printable
 from guards.timeline import OF_A_RETRIED_ATTEMPT, OF_A_RUN, Timeline
 
@@ -85,11 +86,15 @@ class Journal:
 
     def count(self, figures: Mapping[str, int]) -> None:
         """Numeric outputs, for Argo's metrics and conditions."""
+        self.outputs({name: str(value) for name, value in figures.items()})
+
+    def outputs(self, values: Mapping[str, str]) -> None:
+        """Write output parameters."""
         if self._outputs is not None:
             with suppress(OSError):
                 self._outputs.mkdir(parents=True, exist_ok=True)
-            for name, value in figures.items():
-                _write(self._outputs / name, str(value))
+            for name, value in values.items():
+                _write(self._outputs / name, value)
 
     def release(self, approval: str) -> None:
         """Name the approval node that the end of the `wait` step releases; empty for none."""
@@ -177,7 +182,8 @@ def _suspension(result: Result) -> dict[str, str]:
         return {}
     duration = f"{math.ceil(result.resume_in.total_seconds())}s" if result.resume_in else suspension.INDEFINITE
     reason, key = (re.sub(r"\{(?=\{)", "{ ", text) for text in (printable(str(wait.finding), LINE_LIMIT), wait.key))
-    return {suspension.SUSPEND: duration, suspension.REASON: reason, suspension.KEY: key}
+    title = display_name(f"{wait.before or 'rollout'}-waits-for-{wait.rule}")
+    return {suspension.SUSPEND: duration, suspension.REASON: reason, suspension.KEY: key, suspension.TITLE: title}
 
 
 def _write(path: Path, content: str) -> None:

@@ -17,6 +17,7 @@ from guards.canary import parse_canary
 from guards.check_specs import decode
 from guards.durations import parse_duration
 from guards.hooks import parse_hooks
+from guards.stages import Stage
 from guards.windows import parse_windows
 
 CONTRACT = "1"
@@ -334,6 +335,25 @@ class BackstopParameters(BaseModel):
     contract: str = Field(CONTRACT, description="Contract version of the WorkflowTemplate.")
 
 
+class RoundParameters(BaseModel):
+    """The parameters of a pod in a round (`round`). An invalid value raises `pydantic.ValidationError`."""
+
+    model_config = ConfigDict(
+        frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True, defer_build=True
+    )
+
+    cluster_name: Name
+    cluster_namespace: Name
+    scope: Scope
+    round: Count = Field(description="With a stage, the number of the round; otherwise its position in the sequence.")
+    sequence: str = Field(description="The id of the rounds that this one belongs to.")
+    stage: Stage | None = Field(None, description="The stage to wait in. Without one, wait for the next round.")
+    contract: str = CONTRACT
+    workflow_name: OptionalName
+    workflow_namespace: OptionalName
+    workflow_uid: str
+
+
 @dataclass(frozen=True, slots=True)
 class Knob:
     """One row of the parameter table. `default` is workflow text, None where a value is required."""
@@ -383,3 +403,6 @@ ASKED = tuple(knob for knob in KNOBS if not knob.own)
 
 BACKSTOP_KNOBS = _knobs(BackstopParameters)
 """What the verb `backstop` takes instead."""
+
+ROUND_KNOBS = _knobs(RoundParameters)
+"""What the verb `round` takes. Only the WorkflowTemplate calls it, so it has no flags."""

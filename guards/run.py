@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 from guards.core.look import Look
 from guards.core.model import Snapshot
 from guards.core.rollout import report
+from guards.core.rollout.agenda import with_rounds, without_rounds
 from guards.core.rollout.changes import Observed, changes, observe
 from guards.core.rollout.decide import decide
 from guards.core.rollout.fold import advance
@@ -129,7 +130,7 @@ def supervise(
         look = advance(memory, snapshot, poller.observer.parameters)
         if look.memory.progress != memory.progress:
             poller.observer.pace.forgive()
-        look = with_waits(gatekeeper.with_workflow(look) if gatekeeper else look, scope)
+        look = with_waits(with_rounds(gatekeeper.with_workflow(look), scope) if gatekeeper else look, scope)
         before, recorded = recorded, observe(look)
         poller.journal.record(changes(look.now, before, recorded), look.memory.replaced, look.memory.updated_machines)
         verdict = decide(look, scope)
@@ -139,11 +140,12 @@ def supervise(
             look, verdict = remediator.after_look(look, verdict)
         if gatekeeper is not None and verdict.exit is not None:
             verdict = gatekeeper.finish(look, verdict)
-        session.renew_and_store(look)  # what this look has taught is stored before its verdict counts
+        ending = without_rounds(look, verdict.sentence) if verdict.exit is not None else None
+        session.renew_and_store(ending or look)  # what this look has taught is stored before its verdict counts
         poller.journal.say(look.now, *report.lines(verdict))
         poller.journal.progress(*report.progress(look))
-        if verdict.exit is not None:
-            return _end(verdict, session, look, notifier)
+        if ending is not None:
+            return _end(verdict, session, ending, notifier)
         for message in (each for each in waiting(look, verdict, scope) if each.id not in announced):
             announce_wait(poller.observer.cluster, poller.clock, look, message)
             announced.add(message.id)

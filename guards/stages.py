@@ -1,5 +1,6 @@
 """What the steps and the WorkflowTemplate share about rounds. A round shows one replacement and runs its hooks."""
 
+import re
 from enum import StrEnum
 
 ROUNDS = "rounds"
@@ -10,6 +11,8 @@ MACHINE = "machine"
 """The Steps template that is named after the round's Machine."""
 NEXT, STAGE = "next", "stage"
 """The Script templates that wait for the next round, and for the end of a stage."""
+NUMBER, POOL, STAGES = "number", "pool", "stages"
+"""Outputs of NEXT besides MACHINE, and inputs of MACHINE."""
 CONCLUDE = "conclude"
 """The step that closes the gate and works out the call of the `afterRollout` hooks."""
 
@@ -35,3 +38,8 @@ class Stage(StrEnum):
     @property
     def runs_hooks(self) -> bool:
         return self in (Stage.PREPARE, Stage.FINISH)
+
+
+def display_name(text: str) -> str:
+    """Return a name that Argo accepts for a node. A long one keeps its end, which tells Machines apart."""
+    return re.sub(r"[^A-Za-z0-9.-]+", "-", text)[-63:].strip(".-").rjust(2, "0")

@@ -15,10 +15,12 @@ from guards.journal import Journal
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.connect import connect
+from guards.kube.argo.progress import NODE_ID, count_as_one
 from guards.kube.errors import NotConfigured
 from guards.naming import NOTIFY_FOLDER, TALOS_FOLDER, talosconfig_key
 from guards.notify import Receiver
-from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters
+from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters, RoundParameters
+from guards.rounds import run_round
 from guards.steps import Environment, run_step
 from guards.suspension import WAIT
 from guards.talos.ports import TalosMachines
@@ -56,11 +58,17 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
         from guards.backstop import run_backstop
 
         return int(run_backstop(client, client, journal, parameters).exit)
+    if isinstance(parameters, RoundParameters):
+        return int(run_round(client, client, journal, parameters).exit)
     machines = _machines(command.verb, parameters, client, stop)
     environment = Environment(client, client, journal, machines, _receiver(parameters))
     if command.verb in (*SCOPES, WAIT) and parameters.checks:
         environment = replace(environment, readings=partial(_monitor(parameters, client).follow, stop))
-    return int(run_step(command.verb, environment, parameters).exit)
+    result = run_step(command.verb, environment, parameters)
+    if parameters.enforce and command.verb in (*SCOPES, WAIT) and result.exit is Exit.DONE and NODE_ID in os.environ:
+        journal.progress(1, 1)
+        count_as_one(client, parameters.workflow_namespace, os.environ[NODE_ID])
+    return int(result.exit)
 
 
 def _machines(verb: str, parameters: Parameters, client: Client, stop: threading.Event) -> TalosMachines | None:

@@ -20,6 +20,7 @@ from guards.core.verdict import Decision, Result
 from guards.durations import format_duration
 from guards.exits import Exit
 from guards.gatekeeper import why_not_live
+from guards.hooks import CALL, Phase, encode_call, hooks_of
 from guards.journal import Journal
 from guards.kube.access import CLUSTER, MACHINE, READ, WORKFLOW, Kind
 from guards.kube.api.permissions import (
@@ -30,7 +31,8 @@ from guards.kube.api.permissions import (
     used_kinds,
 )
 from guards.kube.argo import suspensions, timelines
-from guards.kube.argo.workflow import nodes_of, queue_nodes, result_of_run, retried
+from guards.kube.argo.rounds import display_of, pools_shown
+from guards.kube.argo.workflow import nodes_by_id, queue_nodes, result_of_run, retried
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.events import announce_end
 from guards.kube.capi.observe import Observer
@@ -45,6 +47,7 @@ from guards.parameters import Parameters, Remediate, Scope
 from guards.revocation import revoke_all
 from guards.run import Poller, supervise
 from guards.semaphore import ENFORCED
+from guards.stages import CONCLUDE
 from guards.standby import WaitSession, own_workflow, stand_by
 from guards.suspension import WAIT
 from guards.talos.ports import BadCredential, NoCredential, TalosMachines
@@ -140,6 +143,25 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     return stand_by(poller, first, session, notifier)
 
 
+def run_conclude(environment: Environment, parameters: Parameters) -> Result:
+    """Close the gate, and output the call of the `afterRollout` hooks of the pools that have had a round."""
+    cluster, clock = environment.cluster, environment.clock
+    result = result_of_run(cluster, clock, parameters)
+    failed = revoke_all(cluster, clock, parameters, result.sentence) if parameters.enforce else ""
+    workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+    pools = pools_shown(nodes_by_id(workflow))
+    names = hooks_of(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools else ()
+    outcome = "stopped" if text(workflow, "spec", "shutdown") else "failed" if result.exit else "succeeded"
+    values = {
+        "cluster": parameters.cluster_name,
+        "namespace": parameters.cluster_namespace,
+        "run": parameters.workflow_name,
+        "outcome": "superseded" if result.decision is Decision.SUPERSEDED else outcome,
+    }
+    environment.journal.outputs({CALL: encode_call(dict.fromkeys(names, values))})
+    return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(names) or 'none'}{failed}")
+
+
 def run_report(environment: Environment, parameters: Parameters) -> Result:
     """How our Workflow ended, read from its own nodes, and told on the Cluster too.
 
@@ -182,6 +204,7 @@ STEPS: dict[str, Callable[[Environment, Parameters], Result]] = {
     "control-plane": run_control_plane,
     "workers": run_workers,
     WAIT: run_wait,
+    CONCLUDE: run_conclude,
     "report": run_report,
 }
 
@@ -304,16 +327,17 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
 
 def _workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
     """Approvals exist only as resumed nodes of the run's own Workflow, which no pod may write."""
-    if not (
-        parameters.enforce
-        and parameters.workflow_uid
-        and (parameters.canary or parameters.windows or parameters.checks)
-    ):
+    if not (parameters.enforce and parameters.workflow_uid):
         return WorkflowState()
     namespace, name = parameters.workflow_namespace, parameters.workflow_name
     workflow = poller.reachable(lambda: environment.cluster.get(WORKFLOW, namespace, name))
-    has_slot = bool(queue_nodes(nodes_of(workflow)))
-    return WorkflowState(suspensions.approved(workflow), suspensions.can_suspend(workflow), has_slot=has_slot)
+    nodes = nodes_by_id(workflow)
+    return WorkflowState(
+        suspensions.approved(workflow),
+        suspensions.can_suspend(workflow),
+        has_slot=bool(queue_nodes(nodes.values())),
+        display=display_of(workflow, nodes),
+    )
 
 
 def _stored_result(environment: Environment, parameters: Parameters, step: str, ledger: Ledger) -> Result | None:

@@ -7,8 +7,8 @@ WAIT, WAITING = "wait", "waiting"
 CONTINUE = "continue"
 """The step that starts a scope again after a wait."""
 
-SUSPEND, REASON, KEY = OUTPUTS = ("suspend", "reason", "key")
-"""Outputs of a step. `suspend` is empty, INDEFINITE, or a duration."""
+SUSPEND, REASON, KEY, TITLE = OUTPUTS = ("suspend", "reason", "key", "title")
+"""Outputs of a step. `suspend` is empty, INDEFINITE, or a duration. `title` names the node of the wait."""
 INDEFINITE = "indefinite"
 RELEASED = "released"
 """Output of WAIT: the `id` of the APPROVAL node that must end without approving anything."""

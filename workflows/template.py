@@ -1,6 +1,7 @@
 """The WorkflowTemplate `capi-rollout-orchestrator`: preflight, control plane, workers, and a report at the end."""
 
 import os
+from collections.abc import Sequence
 from typing import Any
 
 from hera.workflows import models
@@ -8,16 +9,22 @@ from hera.workflows.parameter import Parameter
 
 from guards import suspension
 from guards.durations import parse_duration
+from guards.hooks import CALL, Phase
 from guards.naming import RUN_KEPT, WORKFLOW_TEMPLATE, instance_labels, run_metadata
 from guards.parameters import ASKED, SCOPES, Knob, Scope
-from guards.semaphore import ENFORCED, LIMIT, QUEUE, SEMAPHORE
+from guards.semaphore import ENFORCED
+from guards.stages import CONCLUDE
+from workflows.manifests import hooks, scopes
+from workflows.manifests.expressions import TOLERATED, output_of, pasted
 from workflows.manifests.isolated import Script, Step, Steps, Suspend, WorkflowTemplate, isolated
 from workflows.manifests.key_order import in_reading_order
 from workflows.manifests.metadata import PART_OF, RUNNER, Manifest
 from workflows.manifests.metrics import FIGURES, METRICS
 from workflows.manifests.pinning import UNLIMITED, pinned
+from workflows.manifests.rounds import rounds
 from workflows.manifests.run_defaults import default_of, differs
-from workflows.manifests.steps import of_the_run, output, pod, step, stored_timeline, summary, timeline
+from workflows.manifests.scopes import AGAIN, DECISION
+from workflows.manifests.steps import EXPECTS_MORE, of_the_run, output, pod, step, stored_timeline, summary, timeline
 from workflows.site import Site
 from workflows.site.model import as_site
 
@@ -38,14 +45,17 @@ ENFORCE_MODE = (
 NAMED = 20
 """The most enforced clusters that the description names."""
 
+FINISH = "finish"
+"""The exit handler of a site with `afterRollout` hooks."""
+
 CLUSTER = "{{workflow.parameters.clusterNamespace}}/{{workflow.parameters.clusterName}}"
 
 # Parameters are text pasted into an expression: unquoted, `control-plane` is a subtraction.
 # A preflight whose pod was lost has no outputs at all; a plain reference to them would make Argo wait for ever.
 ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
-IS_ENFORCED = f"'{{{{=steps.preflight.outputs?.parameters?.{ENFORCED} ?? '1'}}}}'"
-WATCH = "watch"
 CONTROL_PLANE_DONE = "'{{steps.control-plane.status}}' in ('Succeeded', 'Skipped')"
+STILL_ROLLING = pasted(f"({output_of(Scope.CONTROL_PLANE, DECISION)}) in ['', 'roll']")
+"""After a wait, the control plane can find the run superseded."""
 
 
 def _value_of(name: str) -> str:
@@ -61,113 +71,79 @@ def build(site: Site | str | os.PathLike[str]) -> Manifest:
     """Return the WorkflowTemplate `capi-rollout-orchestrator` as a new dict, with the content that `export` writes."""
     site = as_site(site)
     with _workflow_template(site) as template:
-        if site.suspends:
-            _rounds(site)
-        else:
-            with Steps(name="rollout") as rollout:
-                _work(site, rollout)
-                _not_terminated()
-        if site.max_concurrent_clusters:
-            _queue_and_watch(site)
-        _report(site)
-    return in_reading_order(pinned(template.to_dict(), RUN_KEPT))
+        preflight = _preflight(site)
+        control_plane, workers = _scopes(site, preflight)
+        not_terminated = Suspend(name="not-terminated", duration="1s")
+        _exit_handler(site)
+
+        with Steps(name="rollout"):
+            _call("preflight", preflight)
+            _call("control-plane", control_plane, ROLL, without(Scope.WORKERS))
+            _call("workers", workers, ROLL, without(Scope.CONTROL_PLANE), *_control_plane_done(site))
+            # `argo terminate` skips the exit handler, and a shutdown fails every Suspend node. Without this step a
+            # run that was terminated in mid-rollout would be Succeeded.
+            Step(name="not-terminated", template=not_terminated)
+    return in_reading_order(_with_hooks(site, pinned(template.to_dict(), RUN_KEPT)))
 
 
-def _work(site: Site, steps: Steps) -> None:
-    """Add all that needs a pod to a list of steps. With a limit, preflight decides whether the run has to queue."""
-    _preflight(site)
-    if not site.max_concurrent_clusters:
-        _scopes(site, ROLL)
-        return
-    with steps.parallel():
-        Step(name=QUEUE, template=QUEUE, when=f"{ROLL} && {IS_ENFORCED} != '0'")
-        Step(name=WATCH, template=WATCH, when=f"{ROLL} && {IS_ENFORCED} == '0'")
+def _call(name: str, template: Script | Steps, *conditions: str) -> None:
+    """Add a step whose failure does not end the list: the report gives the run its exit code and message."""
+    mode = {ENFORCED: pasted(output_of("preflight", ENFORCED, "1")), AGAIN: "false"}
+    arguments = mode if isinstance(template, Steps) else None
+    Step(name=name, template=template, arguments=arguments, when=" && ".join(conditions) or None, continue_on=TOLERATED)
 
 
-def _queue_and_watch(site: Site) -> None:
-    """Argo releases the slot when its template ends, however it ends."""
-    slot = models.SemaphoreRef(config_map_key_ref=models.ConfigMapKeySelector(name=SEMAPHORE, key=LIMIT))
-    with Steps(
-        name=QUEUE, outputs=_passed_on(site, *SCOPES), synchronization=models.Synchronization(semaphores=[slot])
-    ):
-        _call("preflight")  # again: the cluster may have changed in the meantime
-        _scopes(site, ROLL)
-    with Steps(name=WATCH):
-        _scopes(site, defined=True)
-
-
-def _preflight(site: Site) -> None:
-    mode = [output(ENFORCED, "1")] if site.max_concurrent_clusters else []
-    _call(step(site, "preflight", output("decision", "unknown"), *mode, summary(), timeline(), tells=False))
-
-
-def _scopes(site: Site, *conditions: str, defined: bool = False) -> None:
-    """Add control-plane and workers to the current list of steps, and their templates unless those are `defined`."""
-    suspends = site.suspends
-
-    def supervising(verb: str) -> Script | str:
-        if defined:
-            return verb
-        waits = (output(name, "") for name in suspension.OUTPUTS if suspends)
-        return step(site, verb, summary(), timeline(), *waits, acts=True)
-
-    _call(supervising("control-plane"), *conditions, without(Scope.WORKERS))
-    not_suspended = [f"'{{{{={_output_of(Scope.CONTROL_PLANE, suspension.SUSPEND)}}}}}' == ''"] if suspends else []
-    _call(supervising("workers"), *conditions, without(Scope.CONTROL_PLANE), CONTROL_PLANE_DONE, *not_suspended)
-
-
-def _output_of(step_name: str, name: str) -> str:
-    """An expression that is also valid for a step that was skipped or has lost its pod."""
-    return f"steps['{step_name}'].outputs?.parameters?.{name} ?? ''"
-
-
-def _passed_on(site: Site, *steps: str) -> list[Parameter] | None:
-    """Return the outputs that ask for a suspension, taken from the one of these steps that has them."""
-    either = {name: " + ".join(f"({_output_of(each, name)})" for each in steps) for name in suspension.OUTPUTS}
-    outputs = [
-        Parameter(name=name, value_from=models.ValueFrom(expression=expression, default=""))
-        for name, expression in either.items()
-    ]
-    return outputs if site.suspends else None
-
-
-def _roll(site: Site) -> Steps:
-    """Everything that needs a pod or a slot. It has ended while the run is suspended."""
-    sources = (QUEUE,) if site.max_concurrent_clusters else SCOPES
-    with Steps(name="roll", outputs=_passed_on(site, *sources)) as roll:
-        _work(site, roll)
-    return roll
-
-
-def _rounds(site: Site) -> None:
-    """Roll, wait without a pod if a step asks for that, and start again."""
-    suspend, reason, key = (f"{{{{steps.roll.outputs.parameters.{name}}}}}" for name in suspension.OUTPUTS)
-    roll = _roll(site)
-    approval = Suspend(name=suspension.APPROVAL, inputs=_named("reason", "key", "run"))
-    window = Suspend(
-        name=suspension.WINDOW, inputs=_named("reason", "duration"), duration="{{inputs.parameters.duration}}"
+def _control_plane_done(site: Site) -> tuple[str, ...]:
+    return (
+        (CONTROL_PLANE_DONE, STILL_ROLLING) if site.suspends or site.max_concurrent_clusters else (CONTROL_PLANE_DONE,)
     )
-    with Steps(name="rollout") as rollout:
-        Step(name="roll", template=roll)
-        with rollout.parallel():
-            Step(
-                name=suspension.APPROVAL,
-                template=approval,
-                when=f"'{suspend}' == '{suspension.INDEFINITE}'",
-                arguments={"reason": reason, "key": key, "run": "{{workflow.uid}}"},
-            )
-            Step(
-                name=suspension.WINDOW,
-                template=window,
-                when=f"'{suspend}' != '{suspension.INDEFINITE}' && '{suspend}' != ''",
-                arguments={"reason": reason, "duration": suspend},
-            )
-        Step(name=suspension.CONTINUE, template="rollout", when=f"'{suspend}' != ''")
-        _not_terminated(when=f"'{suspend}' == ''")
 
 
-def _named(*names: str) -> list[Parameter]:
-    return [Parameter(name=name) for name in names]
+def _preflight(site: Site) -> Script:
+    mode = [output(ENFORCED, "1")] if site.enforced else []
+    return step(site, "preflight", output(DECISION, "unknown"), *mode, summary(), timeline(), tells=False)
+
+
+def _scopes(site: Site, preflight: Script) -> Sequence[Script | Steps]:
+    """In watch mode a scope is one pod. In enforce mode that pod runs beside a round for each machine."""
+    more = EXPECTS_MORE if site.enforced else {}
+    supervisors = [
+        step(site, scope, summary(), timeline(), *_asks_to_wait(site), acts=True, **more) for scope in SCOPES
+    ]
+    if not site.enforced:
+        return supervisors
+    shared = scopes.Shared(preflight, rounds(site), scopes.waiting(site) if site.suspends else None)
+    return [scopes.scope(site, each, shared) for each in supervisors]
+
+
+def _asks_to_wait(site: Site) -> list[Parameter]:
+    return [output(name, "") for name in suspension.OUTPUTS if site.suspends]
+
+
+def _exit_handler(site: Site) -> None:
+    """Only the exit handler runs after `argo stop`, so the `afterRollout` hooks are part of it."""
+    figures = [output(name, "0") for name in FIGURES]
+    stored = [stored_timeline()] if site.argo.artifacts else []
+    report = step(site, "report", of_the_run(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS)
+    if not site.hooks_in(Phase.AFTER_ROLLOUT):
+        return
+    conclude, call = step(site, CONCLUDE, output(CALL, ""), tells=False), output_of(CONCLUDE, CALL)
+    with Steps(name=FINISH, title=FINISH):
+        Step(name=CONCLUDE, template=conclude, continue_on=TOLERATED)
+        Step(
+            name=Phase.AFTER_ROLLOUT.template,
+            template=Phase.AFTER_ROLLOUT.template,
+            arguments={CALL: pasted(call)},
+            when=pasted(f"({call}) != ''"),
+            continue_on=TOLERATED,
+        )
+        Step(name="report", template=report)
+
+
+def _with_hooks(site: Site, template: Manifest) -> Manifest:
+    spec = template["spec"]
+    templates = [*spec["templates"], *hooks.templates(site)]
+    return template | {"spec": spec | {"templates": templates} | hooks.workflow_fields(site)}
 
 
 def _title_and_description(site: Site) -> tuple[str, str]:
@@ -189,7 +165,7 @@ def _workflow_template(site: Site) -> WorkflowTemplate:
         annotations={"workflows.argoproj.io/title": title, "workflows.argoproj.io/description": description},
         entrypoint="rollout",
         arguments=[_argument(knob, site) for knob in ASKED],
-        hooks={"exit": models.LifecycleHook(template="report")},
+        hooks={"exit": models.LifecycleHook(template=FINISH if site.hooks_in(Phase.AFTER_ROLLOUT) else "report")},
         synchronization=models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=CLUSTER)]),
         workflow_metadata=models.WorkflowMetadata(
             **run_metadata(_value_of("clusterName"), _value_of("clusterNamespace"), _value_of("scope"))
@@ -217,29 +193,3 @@ def _argument(knob: Knob, site: Site) -> Parameter:
     if choices:
         given["enum"] = list(choices)
     return Parameter(name=knob.name, description=meaning, **given)
-
-
-def _call(script: Script | str, *conditions: str) -> None:
-    """A step of the list. Its failure does not end the list: the report gives the run its exit code and sentence."""
-    Step(
-        name=script if isinstance(script, str) else str(script.name),
-        template=script,
-        when=" && ".join(conditions) or None,
-        continue_on=models.ContinueOn(failed=True, error=True),
-    )
-
-
-def _report(site: Site) -> None:
-    """The exit hook. Constructing it adds it to the template."""
-    figures = [output(name, "0") for name in FIGURES]
-    stored = [stored_timeline()] if site.argo.artifacts else []
-    step(site, "report", of_the_run(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS)
-
-
-def _not_terminated(when: str | None = None) -> None:
-    """One second without a pod, that must succeed.
-
-    `argo terminate` skips the exit hook, and the steps before let the list go on after a failure: without this step a
-    run that was shot down in mid-roll would be Succeeded. A shutdown fails every suspended node.
-    """
-    Step(name="not-terminated", template=Suspend(name="not-terminated", duration="1s"), when=when)

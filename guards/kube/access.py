@@ -5,7 +5,7 @@ listed here cannot happen.
 """
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 
 CAPI = "cluster.x-k8s.io"
@@ -50,6 +50,7 @@ TALOS_CONFIG = Kind("TalosConfig", BOOTSTRAP, "talosconfigs", ("v1alpha3",))
 TALOS_CONFIG_TEMPLATE = Kind("TalosConfigTemplate", BOOTSTRAP, "talosconfigtemplates", ("v1alpha3",))
 WORKFLOW = Kind("Workflow", ARGO, "workflows", ("v1alpha1",))
 WORKFLOW_TEMPLATE_KIND = Kind("WorkflowTemplate", ARGO, "workflowtemplates", WORKFLOW.versions)
+TASK_RESULT = Kind("WorkflowTaskResult", ARGO, "workflowtaskresults", WORKFLOW.versions)
 LEASE = Kind("Lease", COORDINATION, "leases", ("v1",))
 EVENT = Kind("Event", EVENTS, "events", ("v1",))
 ROLLOUT_PERMIT = Kind("RolloutPermit", GATE, "rolloutpermits", ("v1alpha1",))
@@ -144,7 +145,7 @@ def cluster_rules(
 _RESULTS = Rule(ARGO, ("workflowtaskresults",), ("create", "patch"))
 """What every pod of a Workflow needs: its executor reports through them."""
 
-RUN_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get",)))
+RUN_RULES = (replace(_RESULTS, verbs=(*_RESULTS.verbs, "get", "update")), Rule(ARGO, (WORKFLOW.plural,), ("get",)))
 """What the steps need in the namespace their Workflow runs in: Argo's results, and a look at the own Workflow."""
 
 SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)

@@ -7,10 +7,12 @@ Nothing global is modified, so other threads are unaffected.
 
 from collections.abc import Callable
 from contextvars import Context
+from dataclasses import dataclass
 from functools import wraps
 from typing import ParamSpec, TypeVar
 
 from hera import workflows as hera
+from hera.workflows import models
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -26,13 +28,28 @@ def isolated(build: Callable[P, T]) -> Callable[P, T]:
     return run
 
 
-class Script(hera.Script): ...
+def display_name(title: str) -> dict[str, str]:
+    """Return the annotation that names a node. Argo fails the node unless the name has 2 to 63 of [A-Za-z0-9.-]."""
+    return {"workflows.argoproj.io/display-name": title}
+
+
+@dataclass(kw_only=True)
+class Script(hera.Script):
+    title: str = ""
 
 
 class Step(hera.Step): ...
 
 
-class Steps(hera.Steps): ...
+@dataclass(kw_only=True)
+class Steps(hera.Steps):
+    title: str = ""
+    """The name of the node. Hera's `annotations` are those of a pod; Argo reads the template's own."""
+
+    def _build_template(self) -> models.Template:
+        template = super()._build_template()
+        template.annotations = display_name(self.title) if self.title else None
+        return template
 
 
 class Suspend(hera.Suspend): ...

@@ -26,7 +26,7 @@ from guards.exits import RETRIED
 from guards.naming import NOTIFY_FOLDER, TALOS_FOLDER, settings_name
 from guards.parameters import ASKED, CONTRACT, ENV_PREFIX, KNOBS
 from workflows.manifests import checks, settings
-from workflows.manifests.isolated import Script
+from workflows.manifests.isolated import Script, display_name
 from workflows.manifests.metadata import REMEDIATOR
 from workflows.manifests.run_defaults import site_values
 from workflows.site import Site
@@ -51,6 +51,10 @@ RETRY = RetryStrategy(
 """Lost pods and interrupted steps start again; what a guard decided is never asked twice."""
 
 
+EXPECTS_MORE: dict[str, Any] = {"annotations": {"workflows.argoproj.io/progress": "0/1000"}}
+"""Argo's progress counts only the pods that exist. Until it reports its own figure, this pod stands for the others."""
+
+
 class _Verb(ScriptConstructor):
     """Runs a verb of `guards`; the image needs no Hera."""
 
@@ -58,9 +62,8 @@ class _Verb(ScriptConstructor):
         return "{{inputs.parameters}}"
 
     def transform_template_post_build(self, instance: HeraScript, template: models.Template) -> models.Template:
-        # The exit hook would be shown as `<workflow>.onExit`. Hera's `annotations` are the pod's; Argo reads the
-        # template's own. It turns the node into an error unless the name has 2 to 63 of [A-Za-z0-9.-].
-        template.annotations = {"workflows.argoproj.io/display-name": str(instance.name)}
+        # Without a name, the exit handler would be shown as `<workflow>.onExit`.
+        template.annotations = display_name(getattr(instance, "title", "") or str(instance.name))
         return template
 
 
@@ -69,6 +72,7 @@ def step(
     verb: str,
     *outputs: Parameter | Artifact,
     acts: bool = False,
+    evaluates: bool = False,
     tells: bool = True,
     retried: bool = True,
     **more: Any,
@@ -76,7 +80,7 @@ def step(
     """The template of one verb.
 
     `acts`: gets the account and credentials of the remediation, where it is enabled. `tells`: gets the URLs of
-    those who are told how a run goes, where the site has some.
+    those who are told how a run goes, where the site has some. `evaluates`: gets the Secrets of the health checks.
     """
     remediates = acts and site.remediation.enabled
     return script(
@@ -88,7 +92,7 @@ def step(
             _tmp(),
             *([_talos(site)] if remediates else []),
             *(_receivers(site) if tells else []),
-            *(_of_checks(site) if acts else []),
+            *(_of_checks(site) if acts or evaluates else []),
         ],
         service_account_name=REMEDIATOR if remediates else None,
         retry_strategy=RETRY if retried else None,

@@ -60,7 +60,8 @@ def scenario_play(name: str, seed: int, api: str, overrides: Mapping[str, str]) 
 
 
 def run_parameters(given: Mapping[str, str]) -> Parameters:
-    """The parameters of a run; one that remediates or grants permits gets an identity."""
+    """The parameters of a run; one that remediates or grants permits gets an identity. Hooks are not simulated."""
+    given = {name: value for name, value in given.items() if name != "hooks"}
     parameters = Parameters.model_validate(given)
     if acts(parameters) or parameters.enforce:
         return Parameters.model_validate({"nodeName": NODE, **RUN, **given})

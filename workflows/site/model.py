@@ -320,11 +320,21 @@ class Site(Part):
         return canary_parameter(self, cluster, pools)
 
     @property
+    def has_checks(self) -> bool:
+        """Whether a health check applies to any enforced cluster."""
+        return any(checks_of(self, each) for each in self.enforced)
+
+    @property
+    def soaks(self) -> bool:
+        """Whether a soak time applies to any enforced cluster."""
+        return any(each.soak for cluster in self.enforced for each in parse_canary(self._canary_of(cluster)).values())
+
+    @property
     def suspends(self) -> bool:
         """Whether a run can be suspended: for an approval, until a maintenance window, or to give up its slot."""
         settings = (each for cluster in self.enforced for each in parse_canary(self._canary_of(cluster)).values())
         windows = any(self.windows if each.windows is None else each.windows for each in self.enforced)
-        yields = bool(self.max_concurrent_clusters) and any(checks_of(self, each) for each in self.enforced)
+        yields = bool(self.max_concurrent_clusters) and (self.has_checks or self.soaks)
         return windows or yields or any(each.after_first_machine or each.before_workers for each in settings)
 
     @property

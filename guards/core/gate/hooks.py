@@ -32,6 +32,11 @@ def round_of(look: Look, machine: str) -> Round | None:
     return next((each for each in look.memory.rounds if each.machine == machine and not each.finished), None)
 
 
+def is_in_hooks(look: Look) -> bool:
+    """Return whether the Workflow has been asked to run hooks, and they are not known to have finished."""
+    return any(each.stage.runs_hooks and not each.finished for each in look.memory.rounds)
+
+
 def run_of(look: Look, machine: str, phase: Phase) -> HookRun | None:
     """Return the hooks that have finished in the machine's unfinished round. Those of an earlier one do not count."""
     current = round_of(look, machine)

@@ -59,7 +59,7 @@ def _subject(wait: Wait) -> str:
 
 
 def closing_waits_of(look: Look, record: Replacement) -> Iterator[Wait]:
-    """Yield the hooks that are due, or the soak time and the checks that follow them once the successor is available."""
+    """Yield the hooks that are due; after them, the soak time and the checks of an available successor."""
     if record.pending:
         yield from after_hooks(look, record) if record.available_at or is_due(look, record) else ()
     elif record.available_at is not None:

@@ -8,7 +8,7 @@ from guards.core.gate.checks import checks_of
 from guards.core.gate.data_safety import with_data
 from guards.core.gate.hooks import departure_of, is_due, lacking, round_of, successor_of
 from guards.core.gate.plan import plan
-from guards.core.gate.records import open_replacements, soak_of, soak_time
+from guards.core.gate.records import awaits_control_plane, open_replacements, soak_of, soak_time
 from guards.core.gate.roster import key_of
 from guards.core.gate.tracking import tracked
 from guards.core.look import Look, age
@@ -17,6 +17,7 @@ from guards.core.rounds import Round
 from guards.hooks import Phase, encode_call, hooks_of, pool_name
 from guards.parameters import Scope
 from guards.stages import Stage
+from guards.text import printable
 
 KEPT = 100
 """The most rounds that wait for their node. The Lease has no room for more."""
@@ -45,7 +46,7 @@ def without_rounds(look: Look, why: str) -> Look:
     """End the rounds with their step."""
     if not look.memory.workflow.display.active:
         return look
-    rounds = tuple(each if each.finished else _ended(each, why) for each in look.memory.rounds)
+    rounds = tuple(each if each.finished else _ended(each, printable(why, 200)) for each in look.memory.rounds)
     return look.remembering(rounds=rounds, rounds_ended=True)
 
 
@@ -57,7 +58,7 @@ def next_look(look: Look) -> timedelta:
 
 def _of_records(look: Look) -> Iterator[Round]:
     for record in open_replacements(look):
-        if record.departed_at is None:
+        if record.departed_at is None or awaits_control_plane(look, record):
             continue
         shown = [each.machine for each in look.memory.rounds if each.record == record.name and not each.finished]
         pending = {each.machine: each for each in record.pending}
@@ -85,22 +86,23 @@ def _of_removals(look: Look, step: Scope) -> Iterator[Round]:
     pending = ((turn, removal) for turn in plan(look) for removal in turn.removals)
     for turn, removal in sorted(pending, key=lambda each: not each[1].is_repair):
         key, waits = key_of(turn.pool), [each for each in turn.waits if each.before == str(removal)]
+        only_hooks = {each.rule for each in waits} == {"hook"}
         in_step = removal.free or turn.pool.scope in look.up_to(step)
         for machine in with_data(removal) if in_step else ():
             if removal in turn.allowed:
                 yield Round(0, machine.name, key, Stage.REPLACE)
             elif any(each.rule == "check" for each in waits) and not any(each.suspends for each in waits):
                 yield Round(0, machine.name, key, Stage.CHECK_BEFORE)
-            elif may_prepare and {each.rule for each in waits} == {"hook"}:
-                if calls := _before(look, key, machine.name):
-                    may_prepare = False
-                    yield Round(0, machine.name, key, Stage.PREPARE, calls=calls)
+            elif may_prepare and only_hooks and (calls := _before(look, key, machine.name)):
+                may_prepare = False
+                yield Round(0, machine.name, key, Stage.PREPARE, calls=calls)
 
 
 def _moved(look: Look, current: Round, wanted: Round | None) -> Round:
     name = current.record or _record_of(look, current.machine)
-    if name and all(each.name != name for each in open_replacements(look)):
-        return _ended(current, "")
+    record = next((each for each in open_replacements(look) if each.name == name), None)
+    if name and (record is None or awaits_control_plane(look, record)):
+        return _ended(current, f"it waits for {record.waiting_for}" if record else "")
     if wanted is None:
         chosen = (m.name for turn in plan(look) for removal in turn.removals for m in removal.machines)
         stays = name or current.machine in chosen

@@ -25,7 +25,14 @@ def held_since(look: Look, waits: Iterable[Wait], *, moving: bool) -> datetime |
     waits, since = tuple(waits), look.memory.held_since
     if any(_was_approved(look, each) for each in look.memory.waits):
         since = None
-    if any(map(may_need_a_person, waits)) or _has_overrun(look) or restarted(look, waits) or any(manual_repairs(look)):
+    in_hooks = any(each.stage.runs_hooks and not each.finished for each in look.memory.rounds)
+    if (
+        in_hooks
+        or any(map(may_need_a_person, waits))
+        or _has_overrun(look)
+        or restarted(look, waits)
+        or any(manual_repairs(look))
+    ):
         return since or look.snapshot.server_time
     return None if moving or _without_checks(waits) else since
 

@@ -12,6 +12,7 @@ from guards.core.gate.records import open_replacements
 from guards.core.gate.tracking import WATCH_EVERY
 from guards.core.gate.transitions import next_deadline
 from guards.core.look import AFTER_UPDATE, Look
+from guards.core.rollout.agenda import next_look
 from guards.core.rollout.attention import next_reminder
 from guards.core.rollout.brake import pause_commands
 from guards.core.rollout.breach import SUSTAINED_BREACHES, breaches, workers_breaches
@@ -20,6 +21,7 @@ from guards.core.rollout.counts import budgets, handover_ends_in, other_budget
 from guards.core.rollout.deletions import deletion_findings
 from guards.core.rollout.done import ROLLED, done_since, unfinished
 from guards.core.rollout.exemptions import left_to_delete
+from guards.core.rollout.hooks import hook_failure
 from guards.core.rollout.midrun import changed, refusal
 from guards.core.rollout.pins import is_replacing
 from guards.core.rollout.remarks import remarks
@@ -58,7 +60,7 @@ def _judge(look: Look, scope: Scope) -> Verdict:
         return _look_at_everything("workers: checking a budget violation")
     if why := cannot_judge(look):
         return Verdict(Exit.TIMED_OUT, why, findings)
-    if end := dead_end(look, scope):
+    if end := hook_failure(look, scope) or dead_end(look, scope):
         return Verdict(Exit.REFUSED, str(end)) if look.snapshot.whole else _look_at_everything(str(end), findings)
     if all(done_since(look, each) for each in look.up_to(scope)) and not unclosed(look, scope):
         return _done(look, scope, findings)
@@ -180,7 +182,7 @@ def _causes(look: Look, scopes: tuple[Scope, ...]) -> list[Finding | str]:
 
 def _look_within(look: Look, scope: Scope) -> timedelta:
     """`pollInterval`, or less when a deadline of a guard falls before that."""
-    candidates = [look.parameters.poll_interval, max(next_reminder(look), timedelta(seconds=1))]
+    candidates = [look.parameters.poll_interval, next_look(look), max(next_reminder(look), timedelta(seconds=1))]
     if look.parameters.max_remediations:
         candidates.append(OFTEN)
     if look.memory.never_ready:

@@ -11,9 +11,11 @@ from guards.core.model import Pool, Snapshot
 from guards.core.rollout.brake import pause_commands
 from guards.core.rollout.breach import breaches
 from guards.core.rollout.configuration import AT_EVERY_POLL, configuration
+from guards.core.rollout.hooks import hook_failure
 from guards.core.rollout.pins import is_bystander
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
+from guards.parameters import Scope
 
 
 def changed(look: Look) -> Iterator[Finding]:
@@ -41,7 +43,8 @@ def supervised(look: Look) -> dict[str, int]:
 
     So the next run may begin, unless too much was down.
     """
-    is_another = look.memory.pinned and (any(changed(look)) or dead_end(look)) and not any(breaches(look))
+    final = dead_end(look) or hook_failure(look, Scope.WORKERS)
+    is_another = look.memory.pinned and (any(changed(look)) or final) and not any(breaches(look))
     return {} if is_another else generations(replace(look.snapshot, pools=look.pools))
 
 

@@ -20,6 +20,7 @@ from guards.core.rollout.breach import breaches
 from guards.core.rollout.configuration import budget_left, may_be_starting
 from guards.core.rollout.counts import budgets, spare
 from guards.core.rollout.done import unfinished
+from guards.core.rollout.hooks import due_hooks
 from guards.core.rollout.midrun import changed, refusal
 from guards.core.rollout.news import Message, urgent_message
 from guards.core.rollout.remarks import remarks
@@ -87,6 +88,10 @@ def _permit_is_due(look: Look, standby: Standby) -> Iterator[str]:
         yield f"{few(map(str, permits))} can get a permit"
 
 
+def _hooks_are_due(look: Look, standby: Standby) -> Iterator[str]:
+    yield from (f"the hooks of {machine} are due" for machine in due_hooks(look, standby.step))
+
+
 def _approval_has_ended(_look: Look, standby: Standby) -> Iterator[str]:
     if standby.approval and standby.approval.given:
         yield "the approval was given"
@@ -115,6 +120,7 @@ def _nothing_is_left(look: Look, standby: Standby) -> Iterator[str]:
 REASONS_TO_ROLL: tuple[Callable[[Look, Standby], Iterator[str]], ...] = (
     _approval_has_ended,
     _permit_is_due,
+    _hooks_are_due,
     _other_approval_is_needed,
     _nothing_is_left,
 )

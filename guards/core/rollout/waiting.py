@@ -18,6 +18,7 @@ from guards.core.replacements import Replacement
 from guards.core.rollout.attention import held_for, held_since, restarted, stable_at
 from guards.core.rollout.counts import spare
 from guards.core.rollout.done import unfinished
+from guards.core.rollout.hooks import due_hooks
 from guards.core.rollout.stall import awaited
 from guards.core.verdict import Wait
 from guards.naming import PATIENCE
@@ -74,6 +75,8 @@ def suspension(look: Look, step: Scope) -> Wait | None:
     found, memory = only_waits(look, step), look.memory
     if not found or counted(look) or not (look.parameters.workflow_uid and memory.workflow.can_suspend):
         return None
+    if any(due_hooks(look, step)):
+        return None
     if memory.workflow.suspended:  # Argo would start the Suspend node only after Resume
         return None
     if manual := next((each for each in found if each.suspends and each.until is None), None):
@@ -83,7 +86,8 @@ def suspension(look: Look, step: Scope) -> Wait | None:
     if memory.held_since and held_for(look) < PATIENCE and any(each.rule == "check" for each in found):
         return None  # only a pod can see whether the check recovers or needs a person
     soon = look.snapshot.server_time + SHORTEST_SUSPENSION
-    timed = (each for each in found if each.suspends and each.until and each.until >= soon)
+    in_a_round = any(each.record and not each.finished for each in memory.rounds)  # its soak time or checks come first
+    timed = (each for each in found if each.suspends and each.until and each.until >= soon and not in_a_round)
     return next(timed, None) or blocks_the_fleet(look, step) if memory.suspensions < MOST_SUSPENSIONS else None
 
 

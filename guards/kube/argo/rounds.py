@@ -9,7 +9,7 @@ from guards.kube.argo.event_output import output
 from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.parameters import SCOPES
-from guards.stages import MACHINE, ROUND, ROUNDS
+from guards.stages import MACHINE, NEXT, NUMBER, POOL, ROUNDS
 
 FULL = 900_000
 """Bytes of a Workflow whose nodes are compressed. Argo fails one of 1 MiB, and the last steps need room too."""
@@ -25,15 +25,23 @@ def display_of(workflow: Object, nodes: Object) -> Display:
     expected = running.isdisjoint(SCOPES) and any(text(each, "name") == ROUNDS for each in stored)
     return Display(
         active=expected or ROUNDS in running,
-        shown=max(map(_number, _of_template(nodes, MACHINE)), default=0),
+        shown=shown(nodes),
         hooks=tuple(hook_runs(nodes)),
         full=bool(text(workflow, "status", "compressedNodes")) and len(json.dumps(workflow)) > FULL,
     )
 
 
+def shown(nodes: Object) -> int:
+    """Return the highest number of a round that the Workflow has taken up."""
+    chosen = (
+        node for node in nodes.values() if (text(node, "templateName"), text(node, "phase")) == (NEXT, "Succeeded")
+    )
+    return max((_number(output(node, NUMBER)) for node in chosen), default=0)
+
+
 def pools_shown(nodes: Object) -> list[str]:
     """Return the keys of the pools that have had a round."""
-    return sorted({input_of(node, "pool") for node in _of_template(nodes, MACHINE)})
+    return sorted({input_of(node, POOL) for node in _of_template(nodes, MACHINE)})
 
 
 def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
@@ -52,7 +60,7 @@ def hook_runs(nodes: Object) -> Iterator[HookRun]:
         names = names_in_call(input_of(node, CALL))
         results = {name: output(node, name) for name in names}
         yield HookRun(
-            round=_number(nodes.get(text(node, "boundaryID"), {})),
+            round=_number(input_of(nodes.get(text(node, "boundaryID"), {}), NUMBER)),
             phase=phase,
             names=names,
             failure=_failure(nodes, node_id, phase),
@@ -79,8 +87,8 @@ def _of_template(nodes: Object, name: str) -> list[Object]:
     return [node for node in nodes.values() if text(node, "templateName") == name and text(node, "type") == "Steps"]
 
 
-def _number(node: Object) -> int:
-    return int(number) if (number := input_of(node, ROUND)).isdecimal() else 0
+def _number(value: str) -> int:
+    return int(value) if value.isdecimal() else 0
 
 
 def input_of(node: Object, name: str) -> str:

@@ -6,19 +6,22 @@ import json
 import re
 import zlib
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
-from guards.core.verdict import Decision, Result
+from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
+from guards.hooks import Phase
 from guards.kube import legacy
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.event_output import end_of, output
+from guards.kube.argo.rounds import hook_runs
 from guards.kube.errors import KubeError, Malformed, NotFound
 from guards.kube.fields import describe, flag, instant, items, mapping, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.semaphore import QUEUES
+from guards.stages import CONCLUDE, ROUNDS
 from guards.suspension import SUSPEND, WAIT
 
 STEPS = ("preflight", "control-plane", "workers", WAIT)
@@ -27,6 +30,8 @@ SETTLE = timedelta(seconds=30)
 
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _INDEX = re.compile(r"\[(\d+)\]")
+_OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
+"""The paths of the nodes in a round, whose failure the step beside it judges, and in the exit handler."""
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _BAD = ("Failed", "Error")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
@@ -78,7 +83,25 @@ def judge(workflow: Object, parameters: Parameters) -> Result | None:
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
         return Result(Exit.BUG, f"Workflow {parameters.workflow_name} was recreated with another UID")
     result = without_slot(workflow) or _of_steps(workflow, parameters)
-    return (_added_step_failure(workflow) or result) if result is None or result.exit is Exit.DONE else result
+    if result is None or result.exit is Exit.DONE:
+        result = _added_step_failure(workflow) or result
+    return result and _with_after_rollout(workflow, result)
+
+
+def _with_after_rollout(workflow: Object, result: Result) -> Result:
+    """Add the failure of an `afterRollout` hook, or of the step that starts them."""
+    nodes = nodes_by_id(workflow)
+    failures = [each.failure for each in hook_runs(nodes) if each.phase is Phase.AFTER_ROLLOUT and each.failure]
+    ended = ((text(node, "templateName"), text(node, "type"), text(node, "phase")) for node in nodes.values())
+    if any(name == CONCLUDE and kind == "Retry" and phase in _BAD for name, kind, phase in ended):
+        failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
+    if not failures:
+        return result
+    logs = f"argo logs -n {text(workflow, 'metadata', 'namespace')} {text(workflow, 'metadata', 'name')}"
+    failure = Finding("hook", f"{failures[0]}; check: {logs}")
+    if result.exit is Exit.DONE:
+        return Result(Exit.REFUSED, f"{result.sentence}; but {failure}")
+    return replace(result, sentence=f"{result.reason.rstrip('.')}; also, {failure}")
 
 
 def _added_step_failure(workflow: Object) -> Result | None:
@@ -95,6 +118,7 @@ def _added_step_failure(workflow: Object) -> Result | None:
         and text(node, "type") in _DOES_WORK
         and text(node, "templateName") not in STEPS
         and node_id not in attempt_ids
+        and not _OURS.search(text(node, "name"))
     )
     if not failed:
         return None

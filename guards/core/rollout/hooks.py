@@ -1,0 +1,48 @@
+"""What hooks mean for a step: it has work while one is due, and fails when one has failed or cannot run."""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.gate.hooks import is_due, run_of
+from guards.core.gate.plan import plan
+from guards.core.gate.records import open_replacements
+from guards.core.look import Look
+from guards.core.verdict import Finding
+from guards.hooks import Phase
+from guards.parameters import Scope
+
+
+def due_hooks(look: Look, step: Scope) -> Iterator[str]:
+    """Yield each machine for which nothing but hooks is awaited."""
+    yield from (each.machine for record in open_replacements(look) if is_due(look, record) for each in record.pending)
+    for turn in plan(look):
+        for removal in turn.removals:
+            rules = {each.rule for each in turn.waits if each.before == str(removal)}
+            if rules == {"hook"} and (removal.free or turn.pool.scope in look.up_to(step)):
+                yield str(removal)
+
+
+def hook_failure(look: Look, step: Scope) -> Finding | None:
+    """Return why the step cannot go on. The next run starts the hooks again."""
+    if not look.parameters.hooks or not look.parameters.workflow_uid:
+        return None
+    submit, display = commands.cli(look, "submit"), look.memory.workflow.display
+    logs = f"argo logs -n {look.parameters.workflow_namespace} {look.parameters.workflow_name}"
+    running = [each for each in look.memory.rounds if not each.finished]
+    for current in running:
+        for run in (run_of(look, current.machine, phase) for phase in Phase):
+            if run and run.failure and run.phase is not Phase.AFTER_MACHINE:
+                text = f"{run.failure}, so {current.machine} gets no permit; check: {logs}; then: {submit}"
+                return Finding("hook", text)
+            if run and run.failure and current.record:
+                return Finding(
+                    "hook",
+                    f"{run.failure}, so the replacement of {current.machine} stays open; check: {logs}; to repeat the "
+                    f"hook: {submit}; if you have done its work: {commands.close(look, current.record)}",
+                )
+    if (machine := next(due_hooks(look, step), None)) and not display.active:
+        why = "this Workflow has no active rounds in which to run them"
+        return Finding("hook", f"{machine} needs hooks, but {why}; check: {logs}; then: {submit}")
+    if machine and display.full and not any(each.stage.runs_hooks for each in running):
+        return Finding("new-run", f"this Workflow has no room for the hooks of {machine}; to continue: {submit}")
+    return None

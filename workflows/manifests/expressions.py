@@ -1,0 +1,35 @@
+"""Small pieces of Argo's template syntax."""
+
+from hera.workflows import models
+from hera.workflows.parameter import Parameter
+
+TOLERATED = models.ContinueOn(failed=True, error=True)
+
+
+def pasted(expression: str) -> str:
+    """Return the tag that Argo replaces with the value of an expression."""
+    return f"{{{{={expression}}}}}"
+
+
+def output_of(step: str, name: str, default: str = "") -> str:
+    """Return an expression that is also valid for a step that was skipped or has lost its pod.
+
+    A plain reference to an output that does not exist makes Argo wait for ever.
+    """
+    return f"steps['{step}'].outputs?.parameters?.['{name}'] ?? '{default}'"
+
+
+def inputs(*names: str) -> list[Parameter]:
+    """Return required input parameters."""
+    return [Parameter(name=name) for name in names]
+
+
+def given(*names: str) -> dict[str, str]:
+    """Return the arguments that pass these inputs on."""
+    return {name: f"{{{{inputs.parameters.{name}}}}}" for name in names}
+
+
+def outputs(**expressions: str) -> list[Parameter]:
+    """Return the output parameters of a Steps template."""
+    sources = {name: models.ValueFrom(expression=expression, default="") for name, expression in expressions.items()}
+    return [Parameter(name=name, value_from=source) for name, source in sources.items()]

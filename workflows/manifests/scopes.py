@@ -1,0 +1,135 @@
+"""The templates of one scope in enforce mode: its step beside the rounds, the fleet's queue, and the waits."""
+
+from dataclasses import dataclass
+
+from hera.workflows import models
+
+from guards import suspension
+from guards.semaphore import ENFORCED, LIMIT, QUEUE, SEMAPHORE
+from guards.stages import ROUNDS
+from guards.suspension import APPROVAL, CONTINUE, INDEFINITE, KEY, REASON, RELEASED, SUSPEND, TITLE, WAIT, WAITING
+from workflows.manifests.expressions import given, inputs, output_of, outputs, pasted
+from workflows.manifests.isolated import Script, Step, Steps, Suspend
+from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timeline
+from workflows.site import Site
+
+AGAIN, DECISION = "again", "decision"
+"""An input: whether the scope continues after a wait. An output: `roll`, unless the run has no more to do."""
+
+
+@dataclass(frozen=True)
+class Shared:
+    """The templates that both scopes call."""
+
+    preflight: Script
+    rounds: Steps
+    waiting: Steps | None
+
+
+def scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
+    """Return the template that rolls out the supervisor's scope, however often it has to wait."""
+    work = _work(site, supervisor, shared)
+    if not (shared.waiting or site.max_concurrent_clusters):
+        return work
+    name, first = f"roll-{supervisor.name}", QUEUE if site.max_concurrent_clusters else "roll"
+    last = _decision_of(*([CONTINUE, WAIT] if shared.waiting else []), first)
+    with Steps(name=name, inputs=inputs(ENFORCED, AGAIN), outputs=outputs(decision=last)) as roll:
+        with roll.parallel():
+            Step(name=first, template=work, arguments=given(ENFORCED, AGAIN), when=_in_mode(site, "!="))
+            if site.max_concurrent_clusters:  # a run in watch mode holds nothing, so it must not queue
+                Step(name="watch", template=supervisor, when=_in_mode(site, "=="))
+        if shared.waiting:
+            asked = {each: pasted(output_of(first, each)) for each in suspension.OUTPUTS}
+            Step(
+                name=WAIT,
+                template=shared.waiting,
+                arguments=asked | {"id": f"{{{{steps.{first}.id}}}}"},
+                when=pasted(f"({output_of(first, SUSPEND)}) != ''"),
+            )
+            Step(
+                name=CONTINUE,
+                template=name,
+                arguments=given(ENFORCED) | {AGAIN: "true"},
+                when=pasted(f"steps.{WAIT}.status == 'Succeeded' && ({output_of(WAIT, DECISION)}) == 'roll'"),
+            )
+    return roll
+
+
+def _in_mode(site: Site, comparison: str) -> str | None:
+    return f"'{{{{inputs.parameters.{ENFORCED}}}}}' {comparison} '0'" if site.max_concurrent_clusters else None
+
+
+def _decision_of(*steps: str) -> str:
+    """Return an expression for the decision of the first of these steps that has run."""
+    return (
+        "".join(f"steps['{name}'].status == 'Succeeded' ? ({output_of(name, DECISION)}) : " for name in steps)
+        + "'roll'"
+    )
+
+
+def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
+    """All that needs a slot. Argo releases the slot when this template ends, however it ends."""
+    queues = bool(site.max_concurrent_clusters)
+    checks_again = queues or shared.waiting is not None  # the cluster may have changed in the meantime
+    decision = _decision_of(*(["preflight"] if checks_again else []))
+    rolls = pasted(f"({decision}) == 'roll'")
+    asked = {name: output_of("supervise", name) for name in suspension.OUTPUTS if shared.waiting}
+    slot = models.SemaphoreRef(config_map_key_ref=models.ConfigMapKeySelector(name=SEMAPHORE, key=LIMIT))
+    with Steps(
+        name=f"{QUEUE if queues else 'supervise'}-{supervisor.name}",
+        inputs=inputs(ENFORCED, AGAIN),
+        outputs=outputs(decision=decision, **asked),
+        synchronization=models.Synchronization(semaphores=[slot]) if queues else None,
+    ) as work:
+        if checks_again:
+            Step(
+                name="preflight",
+                template=shared.preflight,
+                when=None if queues else f"{{{{inputs.parameters.{AGAIN}}}}}",
+            )
+        with work.parallel():
+            Step(name="supervise", template=supervisor, when=rolls if checks_again else None)
+            Step(
+                name=ROUNDS,
+                template=shared.rounds,
+                arguments={
+                    "id": "{{steps.preflight.id}}" if checks_again else str(supervisor.name),
+                    "scope": supervisor.name,
+                },
+                when=pasted(f"inputs.parameters.{ENFORCED} != '0' && ({decision}) == 'roll'"),
+            )
+    return work
+
+
+def waiting(site: Site) -> Steps:
+    """Return the template of a wait: a pod that keeps watching, beside the node that a person resumes to approve.
+
+    No pod may write the Workflow. The pod ends an approval that is no longer needed by a global output.
+    """
+    released = output(RELEASED, "")
+    released.global_name = RELEASED
+    watch = step(
+        site, WAIT, output(DECISION, "unknown"), released, summary(), timeline(), evaluates=True, **EXPECTS_MORE
+    )
+    approval = Suspend(
+        name=APPROVAL,
+        inputs=inputs(REASON, KEY, "run", "id"),
+        duration=pasted(f"workflow.outputs?.parameters?.{RELEASED} == inputs.parameters.id ? '0s' : ''"),
+    )
+    with (
+        Steps(
+            name=WAITING,
+            inputs=inputs(*suspension.OUTPUTS, "id"),
+            outputs=outputs(decision=output_of("watch", DECISION)),
+            title=f"{{{{inputs.parameters.{TITLE}}}}}",
+        ) as wait,
+        wait.parallel(),
+    ):
+        Step(name="watch", template=watch)
+        Step(
+            name=APPROVAL,
+            template=approval,
+            arguments=given(REASON, KEY, "id") | {"run": "{{workflow.uid}}"},
+            when=f"'{{{{inputs.parameters.{SUSPEND}}}}}' == '{INDEFINITE}'",
+        )
+    return wait
