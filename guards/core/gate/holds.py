@@ -5,15 +5,23 @@ from dataclasses import dataclass
 
 from guards.core.gate import commands
 from guards.core.gate.accounting import counted, gate_of, is_open, overridden, remaining, unavailable, usable_by
-from guards.core.gate.data_safety import counted_against, holding, skips_the_queue, stranded_replicas, with_data
+from guards.core.gate.data_safety import (
+    blocked_replicas,
+    counted_against,
+    holding,
+    skips_the_queue,
+    stranded_replicas,
+    stranded_workers,
+    with_data,
+)
 from guards.core.gate.health import is_stable
 from guards.core.gate.order import living
-from guards.core.gate.records import is_guarded
+from guards.core.gate.records import is_guarded, open_replacements, pool_of
 from guards.core.gate.removals import Loss, Removal, removals
 from guards.core.gate.roster import key_of
 from guards.core.gate.successors import no_successor, unfinished_control_plane
 from guards.core.gate.windows import no_window
-from guards.core.look import Look, is_hidden, is_in_update, is_ready
+from guards.core.look import Look, is_hidden, is_in_update, is_paused, is_ready
 from guards.core.model import Pool, Ready
 from guards.core.verdict import Finding
 from guards.core.wording import few, names
@@ -115,6 +123,14 @@ def _control_plane_first(request: Request) -> Iterator[Finding]:
     for pool in look.snapshot.pools_of(Scope.CONTROL_PLANE):
         if removals(look, pool) or unavailable(look, pool) or pool.pending:
             yield Finding("order", "the control plane goes first")
+    yield from _control_plane_unsettled(look)
+    yield from unfinished_control_plane(look)
+
+
+def _control_plane_unsettled(look: Look) -> Iterator[Finding]:
+    for pool in look.snapshot.pools_of(Scope.CONTROL_PLANE):
+        if (count := len(look.snapshot.machines_in(pool))) < pool.replicas:
+            yield Finding("order", f"waiting for the control plane ({count} of {pool.replicas} machines exist)")
         if doubts := [*pool.unknown, *pool.held_up, *([] if pool.etcd_healthy else ["etcd health is not reported"])]:
             yield Finding("order", f"{pool} has not settled: {few(doubts)}")
     # Machines of a control plane whose kind is not read still tell whether it is at rest.
@@ -123,7 +139,6 @@ def _control_plane_first(request: Request) -> Iterator[Finding]:
         yield Finding("order", f"waiting for the control plane ({names(moving)})")
     if updating := [m for m in machines if is_in_update(m, look)]:
         yield Finding("order", f"waiting for the in-place update of {names(updating)}")
-    yield from unfinished_control_plane(look)
 
 
 def needs_control_plane_run(look: Look) -> Iterator[Finding]:
@@ -206,14 +221,12 @@ def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
 
 
 def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
-    """Under a shared budget the control plane cannot go before an unavailable worker."""
+    """Under a shared budget the control plane cannot go before an unavailable worker, but must be healthy."""
     look = request.look
     if look.parameters.budget_scope is not BudgetScope.CLUSTER:
         yield from _control_plane_first(request)
-        return
-    down = [m for m in look.snapshot.machines_of(Scope.CONTROL_PLANE) if not is_ready(m) or m.leaving]
-    if down and request.pool.scope is Scope.WORKERS:
-        yield Finding("order", f"waiting for the control plane ({names(down)})")
+    elif request.pool.scope is Scope.WORKERS:
+        yield from _control_plane_unsettled(look)
 
 
 def _open_replacement(request: Request) -> Iterator[Finding]:
@@ -224,17 +237,40 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
         yield Finding(
             "scale-down",
             f"Cluster API would remove {len(going)} machines in one write, and the soak time and checks allow "
-            f"{limit} at a time. Restore the replicas in git, submit, and scale down after the rollout; to remove "
-            f"them together: {commands.override(look, going[0])}",
+            f"{limit} at a time. Set replicas to {len(living(look.snapshot.machines_in(pool)))} in git, submit, and "
+            f"scale down after the rollout; to remove them together: {commands.override(look, going[0])}",
         )
     for record in holding(look, pool, removal):
+        own = pool_of(look, record)
+        if pool.scope is Scope.CONTROL_PLANE and own and record.successor in stranded_workers(look, own):
+            yield Finding(
+                "cycle",
+                f"{record} is open, and {record.successor} can be replaced only after the control plane's upgrade. "
+                "Revert the control plane's version, or for one machine: "
+                f"{commands.override(look, removal.machines[0])}",
+            )
         if record.available_at is None:
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
     others = {each.name for each in counted_against(look, pool, removal)}
     earlier = [m for p, each in request.allowed if guarded or is_guarded(look, key_of(p)) for m in with_data(each)]
     opening = [m for m in earlier if m.name not in others]
-    if opening and len(others) + len(opening) + len(with_data(removal)) > limit:
+    count = len(others) + len(opening) + len(with_data(removal))
+    if opening and count > limit:
         yield Finding("replacement", f"the replacement of {names(opening)} comes first")
+    rolling = [each for each in _about_to_remove(request) if guarded or is_guarded(look, key_of(each))]
+    if rolling and count + len(rolling) > limit:
+        yield Finding("replacement", f"{few(map(str, rolling))} is open and rolls without permits")
+
+
+def _about_to_remove(request: Request) -> Iterator[Pool]:
+    """Yield the open pools that can start a replacement at any moment. One that is in a replacement has a record."""
+    look = request.look
+    busy = {each.pool for each in open_replacements(look) if each.available_at is None}
+    for pool in look.snapshot.pools:
+        outranked = request.removal.loss is Loss.BROKEN and request.pool.scope is Scope.CONTROL_PLANE
+        idle = pool.exempt or is_paused(pool) or key_of(pool) in busy or blocked_replicas(look, pool)
+        if is_open(look.snapshot, pool) and removals(look, pool) and not (idle or outranked):
+            yield pool
 
 
 def _no_usable_window(request: Request) -> Iterator[Finding]:
