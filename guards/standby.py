@@ -6,7 +6,7 @@ from datetime import timedelta
 from guards.core.gate import commands
 from guards.core.gate.canary import spec_id
 from guards.core.lasting import handed_back
-from guards.core.ledger import LastRun
+from guards.core.ledger import LastRun, is_under_way
 from guards.core.look import Look
 from guards.core.memory import Memory
 from guards.core.model import Snapshot
@@ -20,7 +20,8 @@ from guards.exits import Exit
 from guards.gatekeeper import Gatekeeper
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import suspensions
-from guards.kube.argo.workflow import is_suspended
+from guards.kube.argo.event_output import output
+from guards.kube.argo.workflow import is_suspended, read_steps
 from guards.kube.capi.events import announce_wait
 from guards.kube.errors import NotFound
 from guards.kube.fields import text
@@ -29,7 +30,9 @@ from guards.kube.ports import Object
 from guards.lease_session import LeaseSession
 from guards.naming import triggered_workflow
 from guards.notify import Notifier
+from guards.parameters import Scope
 from guards.run import Poller
+from guards.suspension import SUSPEND
 
 TRIGGER_WATCH = timedelta(minutes=5)
 """For so long after a commit each poll looks for the triggered run; later only those that list everything."""
@@ -57,11 +60,21 @@ def own_workflow(poller: Poller) -> Object:
     return workflow
 
 
+def waiting_scope(workflow: Object) -> Scope:
+    """Return the scope whose step has asked for the wait. It may have done so before it got the Lease."""
+    asked = any(step.name == Scope.WORKERS and output(step.node, SUSPEND) for step in read_steps(workflow))
+    return Scope.WORKERS if asked else Scope.CONTROL_PLANE
+
+
 def stand_by(poller: Poller, first: Snapshot, session: WaitSession, notifier: Notifier | None) -> Result:
     """Watch until the session's step has work again, or the run must end."""
     cluster, journal = poller.observer.cluster, poller.journal
     gatekeeper = Gatekeeper(cluster, poller.clock, journal, session)
     memory, snapshot = session.begin(first), first
+    if not is_under_way(session.fence.ledger, session.parameters.workflow_uid):
+        # `argo retry` deletes the attempt that has released the node, and the Lease remembers no Suspend.
+        earlier = suspensions.requested(own_workflow(poller))
+        memory = replace(memory, suspended_approval=earlier.id if earlier and earlier.resumed else "")
     spec, spec_since = spec_id(first), first.taken_at
     announced: set[str] = set()
     recorded: dict[str, Observed] | None = None

@@ -45,7 +45,7 @@ from guards.parameters import Parameters, Remediate, Scope
 from guards.revocation import revoke_all
 from guards.run import Poller, supervise
 from guards.semaphore import ENFORCED
-from guards.standby import WaitSession, own_workflow, stand_by
+from guards.standby import WaitSession, own_workflow, stand_by, waiting_scope
 from guards.suspension import WAIT
 from guards.talos.ports import BadCredential, NoCredential, TalosMachines
 
@@ -126,16 +126,15 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
         return Result(Exit.USAGE, "wait runs only in a Workflow in enforce mode")
     _introduce(environment, parameters, "watches while the run waits, grants no permit")
     poller = _poller(environment, parameters)
-    own_workflow(poller)
+    workflow = own_workflow(poller)
     first, ledger = _first_look(environment, parameters, poller), _peek(environment, parameters, poller)[0]
     if stored := poller.reachable(lambda: _stored_result(environment, parameters, WAIT, ledger)):
         return stored
-    if not is_under_way(ledger, parameters.workflow_uid):
-        # `argo retry` deletes the attempt that has released the approval node, so this one releases it again.
-        return Result(Exit.DONE, "the Lease has no state of this run, so its step starts again", Decision.ROLL)
-    scope, receiver = Scope(ledger.progress_step), environment.receiver
+    under_way, receiver = is_under_way(ledger, parameters.workflow_uid), environment.receiver
+    scope = Scope(ledger.progress_step) if under_way else waiting_scope(workflow)
     session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
-    poller.reachable(session.take_up)
+    if under_way:
+        poller.reachable(session.take_up)
     notifier = Notifier(environment.clock, environment.journal, receiver, session) if receiver else None
     return stand_by(poller, first, session, notifier)
 

@@ -18,6 +18,7 @@ from guards.simulator import faults
 from guards.steps import Environment, run_step
 from tests.cli.conftest import ROOT
 from tests.cli.enforced import FIRST, Enforced
+from tests.gate.watched import inputs
 from tests.status.world import RUN, node, parameters, put, run
 from workflows.status.outcome import Follower
 
@@ -84,6 +85,46 @@ def test_a_queued_run_and_a_repair_are_not_blocked_silently(lab: Enforced) -> No
     assert not any(broken in each["what"] for each in warnings(lab)), "it may only be rebooting"
     lab.person.advance(600)
     assert any(broken in each["what"] and " stop " in each["commands"][0] for each in warnings(lab))
+
+
+def watch(lab: Enforced, key: str, suspend: str, reason: str) -> None:
+    """Replace the run's nodes with those of the `wait` step."""
+    path, uid = f"{RUN}[2].workers[1].wait", stored(lab)["metadata"]["uid"]
+    group = {"name": path, "type": "Steps", "templateName": "waiting", "phase": "Running"}
+    nodes = {
+        "0": node("workers", "Succeeded") | {"name": f"{RUN}[2].workers[0].supervise[1].workers"},
+        "1": group | {"inputs": inputs(reason=reason, key=key, suspend=suspend)},
+        "2": node("wait", "Running") | {"name": f"{path}[0].watch"},
+    }
+    if suspend == "indefinite":
+        asked = {"name": f"{path}[0].wait-for-approval", "type": "Suspend", "templateName": "wait-for-approval"}
+        nodes["3"] = asked | {"phase": "Running", "inputs": inputs(reason=reason, key=key, run=uid, id="first")}
+    lab.person.update(WORKFLOW, "argo", stored(lab) | {"status": {"phase": "Running", "nodes": nodes}})
+
+
+def test_it_approves_beside_the_wait_step(lab: Enforced) -> None:
+    key = suspend(lab)
+    watch(lab, key, "indefinite", "held [approval]")
+    faults.not_ready(lab.person, lab.outdated(FIRST)[0])
+    lab.person.advance(720)
+    assert not any("needs no approval" in each["what"] for each in warnings(lab))
+    assert lab.document("status")["run"]["suspendedFor"] == "approval"
+    assert lab.cli("approve").exit_code == 0
+    assert (approved(stored(lab)), stored(lab)["status"]["nodes"]["2"]["phase"]) == ({key}, "Running")
+
+
+@pytest.mark.parametrize("rule", ["window", "check"])
+def test_a_wait_without_a_suspend_node_is_shown(lab: Enforced, rule: str) -> None:
+    watch(lab, suspend(lab), "3600s", f"held [{rule}]")
+    assert lab.document("status")["run"]["suspendedFor"] == rule
+    assert f"suspended for a {rule}" in lab.cli("status").stdout
+    told: list[str] = []
+    follower = Follower(lab.person, lab.person, "argo", RUN, stored(lab)["metadata"]["uid"], told.append)
+    follower.to_the_end(timedelta(seconds=30))
+    assert [line.endswith(f"[{rule}]") for line in told] == [True]
+    assert lab.cli("approve").exit_code == 3
+    assert lab.cli("stop").exit_code == 0
+    assert stored(lab)["spec"]["shutdown"] == "Stop"
 
 
 def test_waiting_for_the_run_prints_the_command_once(lab: Enforced) -> None:

@@ -224,15 +224,48 @@ def test_approval_counts_after_the_suspend_alone_was_lifted():
     lab.run(**APPROVAL).succeeded()
 
 
-def test_argo_retry_does_not_turn_a_released_node_into_an_approval():
+@both_waits
+def test_does_not_spin_while_a_dead_run_still_has_the_lease(wait):
     lab = Watched("w")
-    lab.at(300, lab.hold)
+    lab.run(100, **wait).publish("Failed")
+    run = lab.run(600, scope="workers", **wait)
+    assert (run.waits, lab.find("Lease", LEASE).body["spec"]["holderIdentity"]) == ([], "argo/run-2/run-2")
+
+
+@both_waits
+def test_deleted_lease_ends_the_run(wait):
+    lab = Watched("w")
+    lab.at(300, lambda: lab.remove(lab.find("Lease", LEASE)))
+    lab.run(**wait).refused("fence")
+
+
+def test_worker_that_dies_while_the_control_plane_waits_is_repaired_alone():
+    lab = Watched("cp", "w")
+    lab.at(300, lambda: faults.not_ready(lab, "w-2"))
+    run = lab.run(1200, **WINDOW)
+    assert (lab.permitted, ends(run), run.exit) == (["w-2"], [Decision.ROLL], None)
+
+
+def test_short_outage_at_the_window_opening_delays_the_step():
+    lab = Watched("w")
+    lab.at(1190, lambda: [faults.not_ready(lab, name) for name in ("cp-1", "cp-2")])
+    run = lab.run(1290, **SOON)
+    assert (run.waits, lab.grants) == ([], [])
+
+
+@pytest.mark.parametrize("another_run", [False, True])
+def test_argo_retry_does_not_turn_a_released_node_into_an_approval(another_run):
+    lab = Watched("w")
+    lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**APPROVAL)
+    if another_run:
+        lab.at(lab.seconds + 100, lambda: lab.revert("w"))
+        lab.run(**APPROVAL)
     run.nodes = {key: node for key, node in run.nodes.items() if node["phase"] != "Failed"}
     run.path = next(node["name"] for node in run.nodes.values() if node["templateName"] == "waiting") + "[0].watch"
     run.step("wait")
     run.publish()
-    assert suspensions.approved(lab.workflow) == frozenset()
+    assert suspensions.approved(lab.get(WORKFLOW, "argo", run.name)) == frozenset()
 
 
 @pytest.mark.thorough

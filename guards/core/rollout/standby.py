@@ -91,7 +91,7 @@ def _approval_has_ended(_look: Look, standby: Standby) -> Iterator[str]:
     if standby.approval and standby.approval.given:
         yield "the approval was given"
     if standby.approval and standby.approval.void:
-        yield "the request for approval is void: a Resume that lifts Argo's Suspend approves nothing"
+        yield "the approval node has ended without an approval, for example by a Resume that lifted Argo's Suspend"
 
 
 def _other_approval_is_needed(look: Look, standby: Standby) -> Iterator[str]:
