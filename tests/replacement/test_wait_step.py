@@ -162,6 +162,21 @@ def test_revert_converges_at_the_preflight(wait):
     assert (ends(run), run.report.exit, run.report.decision) == ([Decision.ROLL], 0, Decision.CONVERGED)
 
 
+def test_control_plane_stays_finished_when_the_workers_converge_after_their_wait():
+    lab = Watched("cp", "w")
+    lab.at(900, lambda: lab.revert("w"))
+    report = lab.run(**APPROVAL).report
+    assert (report.exit, report.decision) == (0, None)
+    assert report.sentence.startswith("control-plane: all 3 machines")
+    assert "converged" in report.sentence
+
+
+@pytest.mark.parametrize(("names", "can"), [("wait waiting", True), ("wait-for-window", True), ("wait", False)])
+def test_only_a_template_that_waits_can_suspend(names, can):
+    stored = {"templates": [{"name": name} for name in ("workers", *names.split())]}
+    assert suspensions.can_suspend({"status": {"storedWorkflowTemplateSpec": stored}}) is can
+
+
 @both_waits
 def test_hold_annotation_ends_the_run(wait):
     lab = Watched("w")

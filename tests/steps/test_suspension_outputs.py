@@ -21,3 +21,11 @@ def test_a_wait_never_ends_early_and_its_text_is_no_template(
     assert [(tmp_path / name).read_text() for name in ("suspend", "key")] == [suspend, "spec:workers"]
     assert "workflow.uid" in (reason := (tmp_path / "reason").read_text())
     assert "{{" not in reason
+
+
+@pytest.mark.parametrize("code", Exit)
+def test_only_a_final_exit_releases_the_approval_node(tmp_path: Path, code: Exit) -> None:
+    journal = Journal(io.StringIO(), outputs=tmp_path)
+    journal.release("first")
+    journal.end(NOON, Result(code, ""))
+    assert (tmp_path / "released").read_text() == ("" if code in (Exit.UNREACHABLE, Exit.INTERRUPTED) else "first")
