@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from guards.core.gate import commands
 from guards.core.gate.accounting import gate_of, outstanding, unpermitted
 from guards.core.gate.findings import summary
+from guards.core.gate.hooks import is_in_hooks
 from guards.core.gate.plan import current_sets, plan, wanted
 from guards.core.gate.records import records
 from guards.core.gate.transitions import granted, narrowed, replacement_events
@@ -55,11 +56,10 @@ class Gatekeeper:
     _unpermitted: set[str] = field(default_factory=set)
 
     def with_workflow(self, look: Look) -> Look:
-        """Note Argo's Suspend and the hooks that have finished. If the Workflow cannot be read, the last answer stands."""
+        """Note Argo's Suspend and finished hooks. If the Workflow cannot be read, the last answer stands."""
         known, parameters = look.memory.workflow, look.parameters
         could_move = any(turn.allowed or turn.waits for turn in plan(look)) and not self._problem
-        in_hooks = any(each.stage.runs_hooks and not each.finished for each in look.memory.rounds)
-        if not (known.suspended or could_move or in_hooks or outstanding(look.snapshot)):
+        if not (known.suspended or could_move or is_in_hooks(look) or outstanding(look.snapshot)):
             return look
         with suppress(KubeError):
             workflow = self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)

@@ -1,4 +1,4 @@
-"""The verb `round`: a pod that stands for one stage of a round in Argo's graph. It reads the Lease and decides nothing."""
+"""The verb `round`: a pod that stands for one stage of a round in Argo's graph. It only reads the Lease."""
 
 from collections.abc import Iterator
 from contextlib import suppress

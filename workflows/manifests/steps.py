@@ -67,7 +67,7 @@ class _Verb(ScriptConstructor):
         return template
 
 
-def step(
+def step(  # noqa: PLR0913 - one switch for each kind of Secret
     site: Site,
     verb: str,
     *outputs: Parameter | Artifact,

@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 
 from guards.core.gate.checks import is_failing
 from guards.core.gate.findings import manual_repairs
+from guards.core.gate.hooks import is_in_hooks
 from guards.core.gate.records import has_overrun, open_replacements
 from guards.core.look import Look
 from guards.core.verdict import Wait
@@ -25,14 +26,8 @@ def held_since(look: Look, waits: Iterable[Wait], *, moving: bool) -> datetime |
     waits, since = tuple(waits), look.memory.held_since
     if any(_was_approved(look, each) for each in look.memory.waits):
         since = None
-    in_hooks = any(each.stage.runs_hooks and not each.finished for each in look.memory.rounds)
-    if (
-        in_hooks
-        or any(map(may_need_a_person, waits))
-        or _has_overrun(look)
-        or restarted(look, waits)
-        or any(manual_repairs(look))
-    ):
+    open_ended = any(map(may_need_a_person, waits)) or is_in_hooks(look)  # a hook's pod may never be scheduled
+    if open_ended or _has_overrun(look) or restarted(look, waits) or any(manual_repairs(look)):
         return since or look.snapshot.server_time
     return None if moving or _without_checks(waits) else since
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.hooks import is_due, run_of
+from guards.core.gate.hooks import is_due, is_in_hooks, run_of
 from guards.core.gate.plan import plan
 from guards.core.gate.records import open_replacements
 from guards.core.look import Look
@@ -28,8 +28,7 @@ def hook_failure(look: Look, step: Scope) -> Finding | None:
         return None
     submit, display = commands.cli(look, "submit"), look.memory.workflow.display
     logs = f"argo logs -n {look.parameters.workflow_namespace} {look.parameters.workflow_name}"
-    running = [each for each in look.memory.rounds if not each.finished]
-    for current in running:
+    for current in (each for each in look.memory.rounds if not each.finished):
         for run in (run_of(look, current.machine, phase) for phase in Phase):
             if run and run.failure and run.phase is not Phase.AFTER_MACHINE:
                 text = f"{run.failure}, so {current.machine} gets no permit; check: {logs}; then: {submit}"
@@ -43,6 +42,6 @@ def hook_failure(look: Look, step: Scope) -> Finding | None:
     if (machine := next(due_hooks(look, step), None)) and not display.active:
         why = "this Workflow has no active rounds in which to run them"
         return Finding("hook", f"{machine} needs hooks, but {why}; check: {logs}; then: {submit}")
-    if machine and display.full and not any(each.stage.runs_hooks for each in running):
+    if machine and display.full and not is_in_hooks(look):
         return Finding("new-run", f"this Workflow has no room for the hooks of {machine}; to continue: {submit}")
     return None

@@ -16,7 +16,7 @@ def lines(verdict: Verdict) -> list[str | Finding]:
 
 
 def progress(look: Look) -> tuple[int, int]:
-    """Return the step's share of the Workflow's progress. Beside rounds, it stands for the pods that are yet to come."""
+    """Return the step's share of the Workflow's progress. Beside rounds, it stands for the pods yet to come."""
     through, total = _machines(look)
     if not (look.memory.workflow.display.active or look.memory.rounds_ended):
         return through, total

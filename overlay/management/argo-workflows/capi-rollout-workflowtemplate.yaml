@@ -131,28 +131,6 @@ spec:
   automountServiceAccountToken: true
   onExit: report
   templates:
-  - name: rollout
-    steps:
-    - - name: preflight
-        template: preflight
-        continueOn:
-          error: true
-          failed: true
-    - - name: control-plane
-        template: control-plane
-        continueOn:
-          error: true
-          failed: true
-        when: "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll' && '{{workflow.parameters.scope}}' != 'workers'"
-    - - name: workers
-        template: workers
-        continueOn:
-          error: true
-          failed: true
-        when: "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll' && '{{workflow.parameters.scope}}' != 'control-plane' && '{{steps.control-plane.status}}' in ('Succeeded', 'Skipped')"
-    - - name: not-terminated
-        template: not-terminated
-    failFast: false
   - name: preflight
     annotations:
       workflows.argoproj.io/display-name: preflight
@@ -215,6 +193,10 @@ spec:
         valueFrom:
           default: unknown
           path: /tmp/outputs/decision
+      - name: enforced
+        valueFrom:
+          default: "1"
+          path: /tmp/outputs/enforced
       - name: summary
         valueFrom:
           default: "no summary: the step ended before it could write one"
@@ -328,6 +310,9 @@ spec:
         value: "{{workflow.namespace}}"
       - name: workflowUid
         value: "{{workflow.uid}}"
+    metadata:
+      annotations:
+        workflows.argoproj.io/progress: "0/1000"
     outputs:
       parameters:
       - name: summary
@@ -443,6 +428,9 @@ spec:
         value: "{{workflow.namespace}}"
       - name: workflowUid
         value: "{{workflow.uid}}"
+    metadata:
+      annotations:
+        workflows.argoproj.io/progress: "0/1000"
     outputs:
       parameters:
       - name: summary
@@ -505,6 +493,300 @@ spec:
     daemon: false
     timeout: "8760h"
     activeDeadlineSeconds: "31536000"
+  - name: next
+    annotations:
+      workflows.argoproj.io/display-name: next
+    inputs:
+      parameters:
+      - name: round
+      - name: sequence
+      - name: scope
+      - name: clusterName
+        value: "{{workflow.parameters.clusterName}}"
+      - name: clusterNamespace
+        value: "{{workflow.parameters.clusterNamespace}}"
+      - name: contract
+        value: "1"
+      - name: workflowName
+        value: "{{workflow.name}}"
+      - name: workflowNamespace
+        value: "{{workflow.namespace}}"
+      - name: workflowUid
+        value: "{{workflow.uid}}"
+    outputs:
+      parameters:
+      - name: machine
+        valueFrom:
+          default: ""
+          path: /tmp/outputs/machine
+      - name: number
+        valueFrom:
+          default: ""
+          path: /tmp/outputs/number
+      - name: pool
+        valueFrom:
+          default: ""
+          path: /tmp/outputs/pool
+      - name: stages
+        valueFrom:
+          default: ""
+          path: /tmp/outputs/stages
+      - name: round
+        globalName: round
+        valueFrom:
+          default: "{{inputs.parameters.sequence}} {{inputs.parameters.round}}"
+          path: /tmp/outputs/round
+    retryStrategy:
+      backoff:
+        cap: "2m"
+        duration: "5s"
+        factor: "2"
+        maxDuration: "8760h"
+      expression: "lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [-1, 69, 75, 137, 143]"
+      limit: "50"
+      retryPolicy: Always
+    script:
+      command:
+      - python
+      - "-m"
+      - guards
+      - round
+      env:
+      - name: CAPI_ROLLOUT_NODE_NAME
+        valueFrom:
+          fieldRef:
+            fieldPath: spec.nodeName
+      image: registry.example.org/capi-rollout/guards:0.2.0
+      imagePullPolicy: IfNotPresent
+      resources:
+        limits:
+          memory: "256Mi"
+        requests:
+          cpu: "50m"
+          memory: "96Mi"
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities:
+          drop:
+          - ALL
+        readOnlyRootFilesystem: true
+      source: "{{inputs.parameters}}"
+      volumeMounts:
+      - name: tmp
+        mountPath: /tmp
+    volumes:
+    - name: tmp
+      emptyDir:
+        medium: Memory
+        sizeLimit: "16Mi"
+    serviceAccountName: capi-rollout-runner
+    automountServiceAccountToken: true
+    daemon: false
+    timeout: "8760h"
+    activeDeadlineSeconds: "31536000"
+  - name: stage
+    annotations:
+      workflows.argoproj.io/display-name: "{{inputs.parameters.stage}}"
+    inputs:
+      parameters:
+      - name: round
+      - name: sequence
+      - name: scope
+      - name: stage
+      - name: clusterName
+        value: "{{workflow.parameters.clusterName}}"
+      - name: clusterNamespace
+        value: "{{workflow.parameters.clusterNamespace}}"
+      - name: contract
+        value: "1"
+      - name: workflowName
+        value: "{{workflow.name}}"
+      - name: workflowNamespace
+        value: "{{workflow.namespace}}"
+      - name: workflowUid
+        value: "{{workflow.uid}}"
+    retryStrategy:
+      backoff:
+        cap: "2m"
+        duration: "5s"
+        factor: "2"
+        maxDuration: "8760h"
+      expression: "lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [-1, 69, 75, 137, 143]"
+      limit: "50"
+      retryPolicy: Always
+    script:
+      command:
+      - python
+      - "-m"
+      - guards
+      - round
+      env:
+      - name: CAPI_ROLLOUT_NODE_NAME
+        valueFrom:
+          fieldRef:
+            fieldPath: spec.nodeName
+      image: registry.example.org/capi-rollout/guards:0.2.0
+      imagePullPolicy: IfNotPresent
+      resources:
+        limits:
+          memory: "256Mi"
+        requests:
+          cpu: "50m"
+          memory: "96Mi"
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities:
+          drop:
+          - ALL
+        readOnlyRootFilesystem: true
+      source: "{{inputs.parameters}}"
+      volumeMounts:
+      - name: tmp
+        mountPath: /tmp
+    volumes:
+    - name: tmp
+      emptyDir:
+        medium: Memory
+        sizeLimit: "16Mi"
+    serviceAccountName: capi-rollout-runner
+    automountServiceAccountToken: true
+    daemon: false
+    timeout: "8760h"
+    activeDeadlineSeconds: "31536000"
+  - name: machine
+    annotations:
+      workflows.argoproj.io/display-name: "{{inputs.parameters.machine}}"
+    inputs:
+      parameters:
+      - name: machine
+      - name: number
+      - name: pool
+      - name: stages
+      - name: id
+      - name: scope
+    steps:
+    - - name: replace
+        template: stage
+        arguments:
+          parameters:
+          - name: stage
+            value: replace
+          - name: round
+            value: "{{inputs.parameters.number}}"
+          - name: sequence
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+    failFast: false
+  - name: round
+    annotations:
+      workflows.argoproj.io/display-name: "round-{{inputs.parameters.position}}"
+    inputs:
+      parameters:
+      - name: position
+      - name: id
+      - name: scope
+    steps:
+    - - name: next
+        template: next
+        arguments:
+          parameters:
+          - name: round
+            value: "{{inputs.parameters.position}}"
+          - name: sequence
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+    - - name: machine
+        template: machine
+        arguments:
+          parameters:
+          - name: machine
+            value: "{{=steps['next'].outputs?.parameters?.['machine'] ?? ''}}"
+          - name: number
+            value: "{{=steps['next'].outputs?.parameters?.['number'] ?? ''}}"
+          - name: pool
+            value: "{{=steps['next'].outputs?.parameters?.['pool'] ?? ''}}"
+          - name: stages
+            value: "{{=steps['next'].outputs?.parameters?.['stages'] ?? ''}}"
+          - name: id
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+        when: "{{=(steps['next'].outputs?.parameters?.['machine'] ?? '') != ''}}"
+    failFast: false
+  - name: rounds
+    inputs:
+      parameters:
+      - name: id
+      - name: scope
+    parallelism: 1
+    steps:
+    - - name: round
+        template: round
+        arguments:
+          parameters:
+          - name: position
+            value: "{{item}}"
+          - name: id
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+        continueOn:
+          error: true
+          failed: true
+        withSequence:
+          end: "{{=(workflow.outputs?.parameters?.round ?? '') startsWith inputs.parameters.id + ' ' ? sprig.trimPrefix(inputs.parameters.id + ' ', workflow.outputs?.parameters?.round ?? '') : '1'}}"
+          start: "1"
+    failFast: false
+  - name: supervise-control-plane
+    inputs:
+      parameters:
+      - name: enforced
+      - name: again
+    outputs:
+      parameters:
+      - name: decision
+        valueFrom:
+          default: ""
+          expression: "'roll'"
+    steps:
+    - - name: supervise
+        template: control-plane
+      - name: rounds
+        template: rounds
+        arguments:
+          parameters:
+          - name: id
+            value: control-plane
+          - name: scope
+            value: control-plane
+        when: "{{=inputs.parameters.enforced != '0' && ('roll') == 'roll'}}"
+    failFast: false
+  - name: supervise-workers
+    inputs:
+      parameters:
+      - name: enforced
+      - name: again
+    outputs:
+      parameters:
+      - name: decision
+        valueFrom:
+          default: ""
+          expression: "'roll'"
+    steps:
+    - - name: supervise
+        template: workers
+      - name: rounds
+        template: rounds
+        arguments:
+          parameters:
+          - name: id
+            value: workers
+          - name: scope
+            value: workers
+        when: "{{=inputs.parameters.enforced != '0' && ('roll') == 'roll'}}"
+    failFast: false
   - name: not-terminated
     suspend:
       duration: "1s"
@@ -684,3 +966,37 @@ spec:
       backoff:
         duration: "1s"
         maxDuration: "8760h"
+  - name: rollout
+    steps:
+    - - name: preflight
+        template: preflight
+        continueOn:
+          error: true
+          failed: true
+    - - name: control-plane
+        template: supervise-control-plane
+        arguments:
+          parameters:
+          - name: enforced
+            value: "{{=steps['preflight'].outputs?.parameters?.['enforced'] ?? '1'}}"
+          - name: again
+            value: "false"
+        continueOn:
+          error: true
+          failed: true
+        when: "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll' && '{{workflow.parameters.scope}}' != 'workers'"
+    - - name: workers
+        template: supervise-workers
+        arguments:
+          parameters:
+          - name: enforced
+            value: "{{=steps['preflight'].outputs?.parameters?.['enforced'] ?? '1'}}"
+          - name: again
+            value: "false"
+        continueOn:
+          error: true
+          failed: true
+        when: "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll' && '{{workflow.parameters.scope}}' != 'control-plane' && '{{steps.control-plane.status}}' in ('Succeeded', 'Skipped')"
+    - - name: not-terminated
+        template: not-terminated
+    failFast: false

@@ -142,6 +142,49 @@ spec:
                       type: string
                       format: date-time
                       description: The start of the soak time and of stableFor.
+                    permitted:
+                      type: object
+                      description: What the afterMachine hooks are told about a Machine.
+                      required:
+                      - machine
+                      properties:
+                        machine:
+                          type: string
+                          minLength: 1
+                        node:
+                          type: string
+                        addresses:
+                          type: string
+                        version:
+                          type: string
+                        prepared:
+                          type: object
+                          description: By beforeMachine hook, its result.
+                          additionalProperties:
+                            type: string
+                    pending:
+                      type: array
+                      items:
+                        type: object
+                        description: What the afterMachine hooks are told about a Machine.
+                        required:
+                        - machine
+                        properties:
+                          machine:
+                            type: string
+                            minLength: 1
+                          node:
+                            type: string
+                          addresses:
+                            type: string
+                          version:
+                            type: string
+                          prepared:
+                            type: object
+                            description: By beforeMachine hook, its result.
+                            additionalProperties:
+                              type: string
+                      description: Their afterMachine hooks have yet to succeed.
                     waitingFor:
                       type: string
               roster:

@@ -38,6 +38,8 @@ rules:
   verbs:
   - create
   - patch
+  - get
+  - update
 - apiGroups:
   - argoproj.io
   resources:
