@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from guards.core.gate.records import (
+    awaits_control_plane,
     closing_waits_of,
     has_overrun,
     is_guarded,
@@ -151,3 +152,14 @@ def test_whom_a_record_holds(
     assert len(open_replacements(poll)) == 1
     assert bool(other_replacements(poll, [machine(going)])) is holds
     assert bool(other_replacements(poll, [machine(going)], broken=True)) is holds_broken
+
+
+@pytest.mark.parametrize(
+    ("outdated", "was_ready", "awaits"), [("w-1", False, True), ("w-1", True, False), ("w-2", False, False)]
+)
+def test_an_outdated_successor_that_was_never_ready_awaits_the_control_plane(
+    outdated: str, was_ready: bool, awaits: bool
+) -> None:
+    workers = [failed(name, 50, outdated=("version",) if name == outdated else ()) for name in ("w-1", "w-2")]
+    record = succeeded("w-0", "w-1", was_ready=was_ready)
+    assert awaits_control_plane(look(*BEHIND, *workers, pools=UPGRADING), record) is awaits

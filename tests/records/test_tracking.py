@@ -80,7 +80,7 @@ def test_the_roster_lists_live_pools_and_an_unsupported_control_plane_but_no_del
             unpermitted("w-1", successor="w-1", in_place=True, was_ready=True, gone_at=NOON),
         ),
         (
-            [failed("w-1", 5, updating="running"), W_2, W_3],
+            [failed("w-1", 5, updating="running", created_at=ago(10)), W_2, W_3],
             {"records": [opened("w-1")]},
             succeeded("w-1", "w-1", departed="", departed_at=NOON, gone_at=NOON, in_place=True),
         ),
