@@ -1,0 +1,41 @@
+"""The hook of tests/cluster/gate/hooked.py. Only the function runs in the pod."""
+
+from hera.workflows import script
+
+
+@script()
+def note(phase, suffix, **values):
+    import json
+    import os
+    import ssl
+    import sys
+    import time
+    import urllib.error
+    import urllib.request
+    from pathlib import Path
+
+    account = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+    server = f"https://{os.environ['KUBERNETES_SERVICE_HOST']}:{os.environ['KUBERNETES_SERVICE_PORT']}"
+
+    def get(path):
+        headers = {"Authorization": f"Bearer {(account / 'token').read_text()}"}
+        context = ssl.create_default_context(cafile=account / "ca.crt")
+        try:
+            request = urllib.request.Request(server + path, headers=headers)  # noqa: S310
+            return json.load(urllib.request.urlopen(request, context=context))  # noqa: S310
+        except urllib.error.HTTPError as error:
+            return {"code": error.code}
+
+    def order():
+        return get(f"/api/v1/namespaces/{values['namespace']}/configmaps/orders").get("data", {}).get(phase)
+
+    permit = get(
+        f"/apis/capi-rollout.github.io/v1alpha1/namespaces/{values['namespace']}/rolloutpermits/capi-rollout-lab"
+    )
+    told = values | {"phase": phase, "at": time.time(), "permitAccess": permit.get("code", 200)}
+    print("told:", json.dumps(told), file=sys.stderr, flush=True)
+    while order() == "hang":
+        time.sleep(1)
+    if order() == "fail":
+        sys.exit(7)
+    return f"{values['machine']} {suffix}"
