@@ -9,6 +9,7 @@ from pathlib import Path
 import typer
 
 from guards import exits, rules
+from guards.hooks import VALUES
 from guards.parameters import ASKED, KNOBS, Knob
 from workflows import site
 from workflows.cli import app
@@ -50,6 +51,11 @@ def parameters(page: str) -> str:
 def enforce(page: str) -> str:
     """Return the page with the current rules of enforce mode."""
     return _with_rows(page, "| Rule | Meaning |\n|---|---|\n", rules.GATE)
+
+
+def hooks(page: str) -> str:
+    """Return the page with the values that hooks receive."""
+    return _with_rows(page, "| Value | Meaning |\n|---|---|\n", VALUES)
 
 
 def gitops(page: str) -> str:
@@ -94,6 +100,7 @@ PAGES: dict[str, Callable[[str], str]] = {
     "docs/operate.md": operate,
     "docs/parameters.md": parameters,
     "docs/enforce.md": enforce,
+    "docs/hooks.md": hooks,
     "docs/verify.md": gitops,
     "docs/doctor.md": install,
     "docs/cli.md": lambda _: cli_reference(typer.main.get_command(app)),
