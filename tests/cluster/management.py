@@ -173,7 +173,10 @@ class Run:
 
     @property
     def message(self) -> str:
-        return str(self.workflow().get("status", {}).get("message", ""))
+        """The Workflow's message; that of its report if the exit handler has several steps."""
+        said = str(self.workflow().get("status", {}).get("message", ""))
+        reports = [node.get("message", "") for node in self.nodes("report") if node["type"] == "Pod"]
+        return str(reports[-1]) if said.startswith("child ") and reports else said
 
     def ended(self, seconds: float = 300) -> "Run":
         """Wait until the Workflow has ended."""

@@ -76,7 +76,7 @@ def nodes(run: Run, template: str) -> list[Object]:
 
 
 def is_queued(run: Run) -> bool:
-    return any("synchronizationStatus" in node for node in nodes(run, "queue"))
+    return any("synchronizationStatus" in node for node in nodes(run, "queue-workers"))
 
 
 @contextmanager

@@ -35,7 +35,3 @@ def calls(lab: Lab, run: Run) -> list[Object]:
     """Return what each hook pod of the run was told, oldest first."""
     found = [json.loads(each) for each in re.findall(r"^told: (.*)$", lab.log(run), re.MULTILINE)]
     return sorted(found, key=lambda each: each["at"])
-
-
-def graph(lab: Lab, run: Run) -> str:
-    return lab.management.run("argo", "get", "--no-color", "-n", lab.namespace, run.name).stdout

@@ -40,6 +40,7 @@ class Lab:
     nudges: bool = True
     """Whether waiting for a run includes running the command that it prints to skip a controller's back-off."""
     _nudged: set[str] = field(default_factory=set)
+    _final_logs: dict[str, str] = field(default_factory=dict)
 
     @property
     def seen(self) -> Verdict:
@@ -112,11 +113,18 @@ class Lab:
     def log(self, run: Run | None = None) -> str:
         """Return the logs of all pods of a run, or of all runs."""
         labels, parts = f"workflows.argoproj.io/workflow={run.name}" if run else "", []
-        pods = [each["metadata"] for each in self.management.list("pods", self.namespace, labels)]
-        for pod in sorted(pods, key=lambda each: each["creationTimestamp"]):
+        pods = self.management.list("pods", self.namespace, labels)
+        for pod in sorted(pods, key=lambda each: each["metadata"]["creationTimestamp"]):
+            name, uid = pod["metadata"]["name"], pod["metadata"]["uid"]
             with suppress(AssertionError):  # not started yet
-                parts.append(f"--- {pod['name']}\n{self.management.api.log(pod['name'], self.namespace, 'main')}")
+                log = self._final_logs.get(uid) or self.management.api.log(name, self.namespace, "main")
+                if pod["status"]["phase"] in ENDED:
+                    self._final_logs[uid] = log
+                parts.append(f"--- {name}\n{log}")
         return "".join(parts)
+
+    def graph(self, run: Run) -> str:
+        return self.management.run("argo", "get", "--no-color", "-n", self.namespace, run.name).stdout
 
     def printed(self, run: Run, pattern: str) -> str:
         """Wait for a match in the log of a run, and return it."""
@@ -168,6 +176,7 @@ class Lab:
         """Lines for the report of a failed test."""
         yield self.log()
         yield self.kubectl("get", f"{self.control_planes},machinesets,machines,workflows")
+        yield from (self.graph(run) for run in self.runs())
         yield json.dumps(self.seen.status)
         yield from map(str, sorted([*self.seen.grants, *self.seen.departures], key=lambda each: each.at))
 

@@ -9,6 +9,7 @@ def note(phase, suffix, **values):
     import os
     import ssl
     import sys
+    import threading
     import time
     import urllib.error
     import urllib.request
@@ -21,8 +22,8 @@ def note(phase, suffix, **values):
         headers = {"Authorization": f"Bearer {(account / 'token').read_text()}"}
         context = ssl.create_default_context(cafile=account / "ca.crt")
         try:
-            request = urllib.request.Request(server + path, headers=headers)  # noqa: S310
-            return json.load(urllib.request.urlopen(request, context=context))  # noqa: S310
+            request = urllib.request.Request(server + path, headers=headers)
+            return json.load(urllib.request.urlopen(request, context=context))
         except urllib.error.HTTPError as error:
             return {"code": error.code}
 
@@ -35,7 +36,7 @@ def note(phase, suffix, **values):
     told = values | {"phase": phase, "at": time.time(), "permitAccess": permit.get("code", 200)}
     print("told:", json.dumps(told), file=sys.stderr, flush=True)
     while order() == "hang":
-        time.sleep(1)
+        threading.Event().wait(1)
     if order() == "fail":
         sys.exit(7)
     return f"{values['machine']} {suffix}"

@@ -30,7 +30,7 @@ def asked(lab: Lab, run: Run, times: int) -> Object:
         return next((each for each in nodes if each["phase"] == "Running"), None) if len(nodes) == times else None
 
     found = lab.until(run, f"approval request {times}", node, 500, 2)
-    assert not any(pod["status"]["phase"] == "Running" for pod in lab.management.list("pods", lab.namespace))
+    lab.printed(run, r"watches while the run waits")
     assert lab.seen.outstanding == []
     return {row["name"]: row["value"] for row in found["inputs"]["parameters"]}
 
@@ -49,6 +49,7 @@ def test_soak_and_approval_outlast_killed_pods_and_the_deadline(new_lab: NewLab,
     kill(lab, run, "workers")
 
     inputs = asked(lab, run, 1)
+    kill(lab, run, "wait")
     asked_at = time.monotonic()
     assert "[approval]" in inputs["reason"]
     assert "[approval]" in lab.seen.status["message"]
@@ -71,15 +72,14 @@ def test_soak_and_approval_outlast_killed_pods_and_the_deadline(new_lab: NewLab,
     assert {"soak", "approval"} <= {mark["rule"] for mark in report["marks"]}
 
 
-def test_an_approval_does_not_cover_a_later_commit(new_lab: NewLab, server: Server) -> None:
+def test_an_approval_does_not_cover_a_later_commit(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings={"approval": {"beforeWorkers": True}})
     lab.commit(1, WEB)
     run = lab.submit("workers")
     asked(lab, run, 1)
     lab.commit(2, WEB)
     assert lab.management.workflows("approve", "--site", str(lab.site)).returncode == 3
-    resume(server, run)
-    lab.finish(run, 3, "new-run")
+    lab.finish(run, 3, "new-run")  # by itself, so that the next run does not queue behind it
     assert lab.seen.grants == []
 
     run = lab.submit("all")

@@ -55,7 +55,7 @@ def test_only_a_run_at_work_has_a_slot(management: Management, tmp_path: Path) -
         site.until("the first departure", lambda: first.seen.departures)
 
         idle = site.submit(second)
-        assert (site.exit_of(idle), nodes(idle, "queue")) == (0, [])
+        assert (site.exit_of(idle), nodes(idle, "queue-workers")) == (0, [])
 
         second.commit(1, WEB)
         canary.commit(1, WEB)
