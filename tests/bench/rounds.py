@@ -1,0 +1,109 @@
+"""The cost of rounds at Argo's default requeue time: `scripts/bench --rounds`. Prints figures and judges nothing."""
+
+import base64
+import gzip
+import json
+import os
+import random
+import re
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from datetime import datetime, timedelta
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
+
+from ci.cluster import argo, lifecycle, network, pods, processes
+from ci.cluster.settings import KUBECONFIG
+from guards.kube.argo.rounds import FULL
+from tests.bench.gate import cycles, seconds
+from tests.bench.gate_load import requests_per_minute
+from tests.bench.table import Row
+from tests.cluster.gate.hooked import hooks
+from tests.cluster.gate.lab import CP, WEB, Lab
+from tests.cluster.gate.provision import provisioned
+from tests.cluster.management import Management, Object, wait_for
+
+WORKERS, MACHINES = 4, 300
+TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
+
+
+@contextmanager
+def default_requeue_time() -> Iterator[None]:
+    def restart(program: processes.Program) -> None:
+        with lifecycle.alone():
+            processes.stop(*(each for each in processes.records() if each.name == program.name))
+            processes.run(program)
+
+    restart(replace(argo.controller(), env={"LEADER_ELECTION_DISABLE": "true"}))
+    try:
+        yield
+    finally:
+        restart(argo.controller())
+
+
+def size_with(workflow: Object, machines: int) -> int:
+    """Return the stored size of the Workflow with copies of its second round, each with other ids, names and times."""
+    status, dice = workflow["status"], random.Random(0)
+    own = {key: node for key, node in status["nodes"].items() if ".round(1:2)" in node["name"]}
+    (machine,) = (node["displayName"] for node in own.values() if node.get("templateName") == "machine")
+    nodes, results = dict(status["nodes"]), dict(status.get("taskResultsCompletionStatus", {}))
+    for number in range(WORKERS, machines):
+        suffix = "".join(dice.choices("bcdfghjklmnpqrstvwxz2456789", k=5))
+        text = json.dumps(own).replace("(1:2)", f"({number}:{number + 1})").replace(machine, machine[:-5] + suffix)
+        for key in own:
+            text = text.replace(key, f"{workflow['metadata']['name']}-{dice.getrandbits(32)}")
+        shift = timedelta(seconds=1200 * number + dice.randrange(600))
+        copy = json.loads(TIME.sub(lambda at, by=shift: f"{datetime.fromisoformat(at[0]) + by:%FT%TZ}", text))
+        nodes |= copy
+        results |= {key: True for key, node in copy.items() if node["type"] == "Pod"}
+    packed = gzip.compress(json.dumps(nodes, sort_keys=True, separators=(",", ":")).encode(), 6)
+    stored = {
+        "nodes": None,
+        "compressedNodes": base64.b64encode(packed).decode(),
+        "taskResultsCompletionStatus": results,
+    }
+    return len(json.dumps(workflow | {"status": status | stored}))
+
+
+def room(what: str, workflow: Object) -> Row:
+    size = size_with(workflow, MACHINES)
+    each = (size - size_with(workflow, MACHINES // 3)) / (MACHINES - MACHINES // 3)
+    fit = MACHINES + int((FULL - size) / each)
+    return Row(f"Workflow of {MACHINES} machines {what}", f"{size / 1000:.0f} kB; {fit} fit", f"{FULL // 1000} kB")
+
+
+def rollouts(plain: Lab, hooked: Lab, ungated: Lab) -> Iterator[Row]:
+    for lab in (plain, hooked):
+        lab.commit(1, WEB)
+    first, second = plain.submit("workers"), hooked.submit("workers")
+    ungated.commit(1, WEB)
+    wait_for("the ungated rollout", lambda: ungated.available(WEB, 1) == WORKERS, 400)
+    plain.finish(first)
+    hooked.finish(second)
+    without = median(cycles(ungated.seen, WEB))
+    for what, lab, run, target in (("without hooks", plain, first, "30 s"), ("with two hooks", hooked, second, "-")):
+        each = median(cycles(lab.seen, WEB))
+        yield Row(f"added per machine {what}", f"{each - without:.1f} s ({each:.1f} - {without:.1f})", target)
+        yield Row("  Ready to next permit", seconds([g.at - g.recovered_at for g in lab.seen.grants[1:]]))
+        yield room(what, run.workflow())
+    yield Row("load average over 5 minutes", f"{os.getloadavg()[1]:.1f}")
+
+
+def bench() -> Iterator[Row]:
+    image, pools = pods.step_image(), {CP: 1, WEB: WORKERS}
+    with default_requeue_time(), network.inside(), ExitStack() as stack:
+        folders = [Path(stack.enter_context(TemporaryDirectory())) for _ in range(3)]
+        management = Management(KUBECONFIG, folders[0], image.reference, image.manifest, image.archive)
+        options = [{}, {"settings": hooks("beforeMachine", "afterMachine")}, {"enforce": False}]
+        labs = (provisioned(management, folder, pools, **each) for folder, each in zip(folders, options, strict=True))
+        plain, hooked, ungated = map(stack.enter_context, labs)
+        yield from rollouts(plain, hooked, ungated)
+        yield from requests_per_minute(plain)
+
+
+if __name__ == "__main__":
+    print(Row("", "measured", "target"))
+    for row in bench():
+        print(row, flush=True)
