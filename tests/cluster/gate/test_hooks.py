@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.cluster import network
 from tests.cluster.gate.faults import permits_unused
 from tests.cluster.gate.hooked import AWKWARD, calls, direct, hooks
 from tests.cluster.gate.lab import CP, ENDED, WEB, Lab, NewLab, version
@@ -68,7 +69,8 @@ def test_hooks_surround_each_machine(new_lab: NewLab) -> None:
 @pytest.mark.deep
 @pytest.mark.cluster("events")
 def test_a_triggered_run_of_an_installed_wheel_runs_the_hooks(new_lab: NewLab, tmp_path: Path) -> None:
-    programs = install_wheel(tmp_path)
+    with network.outside():
+        programs = install_wheel(tmp_path)
 
     def roll() -> tuple[Lab, Run]:
         lab = new_lab({CP: 3, WEB: 3}, triggered=True)
