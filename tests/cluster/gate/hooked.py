@@ -10,6 +10,7 @@ from tests.cluster.management import Object, Run
 PHASES = ("beforeRollout", "beforeMachine", "afterMachine", "afterRollout")
 AWKWARD = """1.10 '''"\\ {{workflow.name}} $(HOME) $$"""
 """Follows the Machine's name in the result of the `beforeMachine` hook."""
+_TOLD: dict[tuple[str, str], set[str]] = {}
 FILE = Path(__file__).with_name("lab_hooks.py")
 
 
@@ -32,6 +33,7 @@ def direct(lab: Lab, **orders: str) -> None:
 
 
 def calls(lab: Lab, run: Run) -> list[Object]:
-    """Return what each hook pod of the run was told, oldest first."""
-    found = [json.loads(each) for each in re.findall(r"^told: (.*)$", lab.log(run), re.MULTILINE)]
-    return sorted(found, key=lambda each: each["at"])
+    """Return what each hook pod of the run was told, oldest first. That includes pods deleted since an earlier call."""
+    lines = _TOLD.setdefault((lab.namespace, run.name), set())
+    lines.update(re.findall(r"^told: (.*)$", lab.log(run), re.MULTILINE))
+    return sorted(map(json.loads, lines), key=lambda each: each["at"])
