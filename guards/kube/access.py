@@ -148,6 +148,9 @@ _RESULTS = Rule(ARGO, ("workflowtaskresults",), ("create", "patch"))
 RUN_RULES = (replace(_RESULTS, verbs=(*_RESULTS.verbs, "get", "update")), Rule(ARGO, (WORKFLOW.plural,), ("get",)))
 """What the steps need in the namespace their Workflow runs in: Argo's results, and a look at the own Workflow."""
 
+HOOK_RULES = (_RESULTS,)
+"""What the pod of a hook needs."""
+
 SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)
 """What the Sensor needs in the run namespace."""
 

@@ -9,6 +9,7 @@ from guards.kube.access import (
     BACKSTOP_RUN_RULES,
     BACKSTOP_VERBS,
     EVENT_SOURCE_VERBS,
+    HOOK_RULES,
     RUN_RULES,
     SENSOR_RULES,
     Rule,
@@ -33,9 +34,6 @@ from workflows.site.hooks import HOOK_ACCOUNT
 
 RUN_ROLE = "capi-rollout-run"
 """What every step needs beside its own Workflow, in the run namespace."""
-
-HOOK_RULES = tuple(rule for rule in RUN_RULES if rule.resources == ("workflowtaskresults",))
-"""What Argo's executor needs in the pod of a hook."""
 
 CLUSTERS_PER_ROLE = 500
 """A Role names the Lease of each cluster once, and its RolloutPermit twice."""
