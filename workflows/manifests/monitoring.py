@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from guards.naming import PATIENCE, attention_lease_name, binding_name, lease_name
 from guards.parameters import Scope
+from guards.suspension import WAIT
 from workflows.manifests.admission.policy import submit_command
 from workflows.manifests.metadata import Manifest, manifest, metadata
 from workflows.manifests.metrics import ACTS, DOWN, MACHINES, RUNS, SECONDS
@@ -122,9 +123,24 @@ def _held(site: Site, cluster: Cluster) -> Manifest:
 
 
 def _unless_queued(site: Site) -> str:
-    """A queued run renews no Lease. While as many runs poll as there are slots, no other cluster could roll out."""
+    """A queued run renews no Lease. While every slot has a run that polls, no other cluster could roll out."""
     limit = site.max_concurrent_clusters
-    return f"\nunless on () count(count by (namespace, lease) (abs({RENEWED}) < 300)) >= {limit}" if limit else ""
+    polling = f"abs({RENEWED}) < 300" + (f" unless on (namespace, lease) ({_waiting(site)})" if site.suspends else "")
+    return f"\nunless on () count(count by (namespace, lease) ({polling})) >= {limit}" if limit else ""
+
+
+def _waiting(site: Site) -> str:
+    """Select the Leases whose holder has a `wait` pod, which renews the Lease without a slot.
+
+    The holder is NAMESPACE/WORKFLOW/UID, and Argo names a pod WORKFLOW-TEMPLATE-HASH.
+    """
+    namespace, pod = site.argo.namespace, f"(.+)-{WAIT}-[0-9]+"
+    holders = f'kube_lease_owner{{lease=~"{lease_name(".+")}"}}'
+    pods = f'kube_pod_status_phase{{namespace="{namespace}",pod=~"{pod}",phase="Running"}} == 1'
+    return (
+        f'label_replace({holders}, "run", "$1", "lease_holder", "{namespace}/(.+)/.+")'
+        f' and on (run) label_replace({pods}, "run", "$1", "pod", "{pod}")'
+    )
 
 
 def _alert(name: str, expression: str, lasting: str, summary: str, next_command: str) -> Manifest:

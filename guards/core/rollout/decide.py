@@ -65,7 +65,7 @@ def _judge(look: Look, scope: Scope) -> Verdict:
     if all(done_since(look, each) for each in look.up_to(scope)) and not unclosed(look, scope):
         return _done(look, scope, findings)
     if wait := suspension(look, scope):
-        queue = "" if wait.until else "; newer runs stay queued until this one is resumed or stopped"
+        queue = "" if wait.until else "; a run that you submit meanwhile stays queued"
         suspended = Verdict(Exit.DONE, f"suspended: {wait.finding}{queue}", findings, suspension=wait)
         return suspended if look.snapshot.whole else _look_at_everything(f"{scope}: suspending", findings)
     if not look.memory.workflow.suspended and not counted(look) and (wait := blocks_the_fleet(look, scope)):

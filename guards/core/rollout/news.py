@@ -85,7 +85,7 @@ def _held(look: Look, verdict: Verdict) -> Iterator[Message]:
         if wait.urgent or (manual and wait != verdict.suspension):
             continue
         text = str(replace(wait, command="").finding)
-        text += ". Newer runs of this cluster stay queued until this one is resumed or stopped." if manual else ""
+        text += ". A run that you submit for this cluster meanwhile stays queued." if manual else ""
         key = f"{wait.rule} {wait.key or f'{wait.pool} {wait.before}'}"
         yield _message(look.parameters, look.now, Event.HELD, key, text, *filter(None, [wait.command]))
 

@@ -108,14 +108,29 @@ WITH_TWO_SLOTS = {
     "a wait takes no slot": (POLLS | {HELD_SINCE: "0+60x180"}, {"30m": [HELD]}),
     "a suspended run has none": (POLLS | {OTHER % "b": "999999x180"}, {"30m": [HELD]}),
 }
+HOLDER = 'kube_lease_owner{namespace="default",lease="capi-rollout-%s",lease_holder="argo/run-%s/4f1c"}'
+POD = 'kube_pod_status_phase{namespace="argo",pod="%s-2166136261",phase="Running"}'
+BOTH_POLL = POLLS | {OTHER % "b": "0+60x180"} | {HOLDER % (name, name): "1x180" for name in "ab"}
+WITH_WAITS = WITH_TWO_SLOTS | {
+    "a run polls in its wait step": (BOTH_POLL | {POD % "run-b-wait": "1x180"}, {"30m": [HELD]}),
+    "its wait ends": (BOTH_POLL | {POD % "run-b-wait": "1x40 0x140"}, {"39m": [HELD], "42m": []}),
+    "it rolls out": (BOTH_POLL | {POD % "run-b-workers": "1x180"}, {"30m": []}),
+    "another workflow waits": (BOTH_POLL | {POD % "backup-wait": "1x180"}, {"30m": []}),
+    "a third run waits": (
+        BOTH_POLL | {OTHER % "c": "0+60x180", HOLDER % ("c", "c"): "1x180", POD % "run-c-wait": "1x180"},
+        {"30m": []},
+    ),
+}
+LIMITED = {"max_concurrent_clusters": 2}
+WINDOWED = LIMITED | {"windows": ("sat 22:00 6h UTC",)}
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("limit", "situations"), [(None, SITUATIONS), (2, WITH_TWO_SLOTS)])
+@pytest.mark.parametrize(("keys", "situations"), [({}, SITUATIONS), (LIMITED, WITH_TWO_SLOTS), (WINDOWED, WITH_WAITS)])
 def test_every_alert_speaks_when_it_must(
-    promtool: str, site: Site, parsed: Callable[[Site], Any], tmp_path: Path, limit: int | None, situations: Any
+    promtool: str, site: Site, parsed: Callable[[Site], Any], tmp_path: Path, keys: dict[str, Any], situations: Any
 ) -> None:
-    monitored = parsed(site.model_copy(update={"monitoring": True, "max_concurrent_clusters": limit}))
+    monitored = parsed(site.model_copy(update={"monitoring": True, **keys}))
     (tmp_path / "rules.yaml").write_text(yaml.safe_dump(monitored[RULES][0]["spec"]))
     tests = [
         {
