@@ -1,27 +1,19 @@
-"""Add your own steps to a run: an etcd snapshot first, a storage check between the pools, a smoke test last.
+"""Add your own steps in Python: an etcd snapshot before the rollout, and a storage check after each machine.
 
     python -m examples.own_steps | kubectl apply -f -
-    argo submit -n argo --from workflowtemplate/rollout-with-own-steps -p clusterName=homelab
 
-The result is the orchestrator's WorkflowTemplate under another name, so it keeps the cluster's mutex, the
-ServiceAccounts, the parameters and the exit code. A Workflow that only calls the steps with `templateRef` loses these.
+This prints the orchestrator's own WorkflowTemplate, so triggered and manual runs execute the hooks. It needs the
+ServiceAccount of the hooks too: to write all manifests, call `workflows.export(with_own_steps(site))` instead.
 
-In enforce mode, machines are held until a step permits their removal, so the snapshot comes first, and a failed step of
-yours stops the rollout. In watch mode, Cluster API starts at the commit, and a failed step only ends the monitoring.
-The Sensor and the backstop start the original template, without your steps: disable them if the steps are mandatory.
+Hooks need enforce mode. In watch mode Cluster API starts at the commit, and waits for no step.
 """
 
-from typing import Any
+import sys
 
 import yaml
-from hera.workflows import Container, ExistingVolume, SecretVolume, models
+from hera.workflows import Container, ExistingVolume, SecretVolume, script
 
-from workflows import Site, hera_workflow_template
-
-
-def shell(name: str, command: str) -> Container:
-    return Container(name=name, image="busybox:1.37", command=["sh", "-ec", command])
-
+from workflows import Hook, Site, workflow_template
 
 SNAPSHOT = Container(  # the Secret `etcd-backup` holds `config`, a talosconfig of the role os:etcd:backup
     name="etcd-snapshot",
@@ -33,28 +25,26 @@ SNAPSHOT = Container(  # the Secret `etcd-backup` holds `config`, a talosconfig 
         ExistingVolume(name="backup", claim_name="etcd-backup", mount_path="/backup"),
     ],
 )
-STORAGE = shell("storage", "wget -qO- http://rook-ceph-mgr.rook-ceph:9283/metrics | grep '^ceph_health_status 0'")
-SMOKE_TEST = shell("smoke-test", "wget -qO- http://podinfo.default:9898/healthz")
-
-OWN = {
-    "control-plane": (SNAPSHOT, "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"),
-    "workers": (STORAGE, "'{{steps.control-plane.status}}' == 'Succeeded'"),
-    "not-terminated": (SMOKE_TEST, "'{{steps.workers.status}}' == 'Succeeded'"),
-}
-"""Existing step -> the step to insert before it, and its `when` condition."""
 
 
-def build(site: Site) -> dict[str, Any]:
-    template = hera_workflow_template(site)
-    template.name = "rollout-with-own-steps"
-    rollout = next(each for each in template.templates if each.name == template.entrypoint)
-    for place, (own, when) in OWN.items():
-        index = [parallel.root[0].name for parallel in rollout.steps].index(place)
-        step = models.WorkflowStep(name=own.name, template=own.name, when=when)
-        rollout.steps.insert(index, models.ParallelSteps(root=[step]))
-        template.templates.append(own)
-    return template.to_dict()
+@script()
+def ceph_is_healthy(machine: str) -> None:
+    from urllib.request import urlopen
+
+    with urlopen("http://rook-ceph-mgr.rook-ceph:9283/metrics", timeout=10) as metrics:
+        if b"\nceph_health_status 0" not in metrics.read():
+            raise SystemExit(f"Ceph is not healthy after the replacement of {machine}")
+
+
+def with_own_steps(site: Site) -> Site:
+    storage = Hook(name="storage", python=ceph_is_healthy, timeout="1m", retries=10)
+    return site.with_hooks(before_rollout=[SNAPSHOT], after_machine=[storage])
 
 
 if __name__ == "__main__":
-    print(yaml.safe_dump(build(Site.load("rollout.yaml")), sort_keys=False))
+    site = Site.load("rollout.yaml")
+    if site.enforced:
+        site = with_own_steps(site)
+    else:
+        print("Hooks need enforce mode: set `enforce: true`. This template has none.", file=sys.stderr)
+    print(yaml.safe_dump(workflow_template(site), sort_keys=False))

@@ -15,6 +15,8 @@ NUMBER, POOL, STAGES = "number", "pool", "stages"
 """Outputs of NEXT besides MACHINE, and inputs of MACHINE."""
 CONCLUDE = "conclude"
 """The step that closes the gate and works out the call of the `afterRollout` hooks."""
+REFERENCED = "referenced"
+"""The step that calls the `templateRef` of a hook."""
 
 
 class Stage(StrEnum):

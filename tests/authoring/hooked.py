@@ -8,7 +8,6 @@ import yaml
 
 from workflows.manifests import hooks
 from workflows.site import Site
-from workflows.template import build
 
 EXAMPLE = Path(__file__).parents[2] / "rollout.yaml"
 IMPORTS = "from hera.workflows import *\nfrom hera.shared import global_config\n"
@@ -35,10 +34,3 @@ def written(folder: Path, top: Any = None, code: str = "", cluster: Any = None, 
 
 def by_name(site: Site | Path) -> dict[str, Any]:
     return {each["name"]: each for each in hooks.templates(site if isinstance(site, Site) else Site.load(site))}
-
-
-def complete(site: Site) -> dict[str, Any]:
-    """The WorkflowTemplate with the templates and fields of the hooks."""
-    template = build(site)
-    every = {each["name"]: each for each in template["spec"]["templates"]} | by_name(site)
-    return template | {"spec": template["spec"] | hooks.workflow_fields(site) | {"templates": list(every.values())}}

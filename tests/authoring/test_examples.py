@@ -1,5 +1,6 @@
 """The examples run as their first lines say, and give what they gave before."""
 
+import os
 import subprocess
 import sys
 from collections.abc import Callable
@@ -8,6 +9,9 @@ from typing import Any
 
 import pytest
 import yaml
+
+from tests.compat.programs import own_steps as earlier
+from workflows import Site, workflow_template
 
 GOLDEN = Path(__file__).with_name("examples")
 
@@ -22,9 +26,34 @@ def own_steps(repository: Path) -> str:
     return said(repository, "own_steps")
 
 
+@pytest.fixture(scope="module")
+def inserted_steps(site: Site) -> str:
+    """The example of earlier releases, which edits the entrypoint."""
+    return yaml.safe_dump(earlier.build(site))
+
+
 @pytest.mark.thorough
-def test_own_steps_are_put_in_and_nothing_of_ours_is_lost(own_steps: str, template: dict[str, Any]) -> None:
-    built, added = yaml.safe_load(own_steps), yaml.safe_load((GOLDEN / "own_steps.yaml").read_text())
+def test_own_steps_are_hooks_of_the_original_template(own_steps: str, template: dict[str, Any]) -> None:
+    built = yaml.safe_load(own_steps)
+    hooks = [each["name"] for each in built["spec"]["templates"] if each["name"].startswith("hook-")]
+    assert hooks == ["hook-before-rollout-etcd-snapshot", "hook-after-machine-storage"]
+    assert built["metadata"] == template["metadata"]
+
+
+@pytest.mark.thorough
+def test_own_steps_need_enforce_mode(repository: Path, tmp_path: Path) -> None:
+    site = yaml.safe_load((repository / "rollout.yaml").read_text()) | {"enforce": False}
+    (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(site))
+    command = [sys.executable, str(repository / "examples/own_steps.py")]
+    environment = os.environ | {"PYTHONPATH": str(repository)}
+    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=True)
+    assert "Hooks need enforce mode" in done.stderr
+    assert yaml.safe_load(done.stdout) == workflow_template(tmp_path / "rollout.yaml")
+
+
+@pytest.mark.thorough
+def test_own_steps_are_put_in_and_nothing_of_ours_is_lost(inserted_steps: str, template: dict[str, Any]) -> None:
+    built, added = yaml.safe_load(inserted_steps), yaml.safe_load((GOLDEN / "own_steps.yaml").read_text())
     own = {each["name"] for each in added["templates"]}
     templates = built["spec"]["templates"]
     assert [each for each in templates if each["name"] in own] == added["templates"]
@@ -49,7 +78,7 @@ def test_one_run_follows_another(one_after_another: str) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("example", ["own_steps", "one_after_another"])
+@pytest.mark.parametrize("example", ["own_steps", "inserted_steps", "one_after_another"])
 def test_argo_finds_nothing_to_complain_about(
     example: str, request: pytest.FixtureRequest, tool: Callable[[str], str], tmp_path: Path
 ) -> None:

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.authoring.hooked import DRAIN, MINE, NOTIFY, complete, written
+from tests.authoring.hooked import DRAIN, MINE, NOTIFY, written
 from tests.cli.conftest import Run
 from tests.cli.fakeapi import kubeconfig
 from tests.cli.installation import Installation
 from tests.verify.trees import committed
-from workflows import Site, template
+from workflows import Site
 
 pytestmark = pytest.mark.thorough
 
@@ -29,11 +29,6 @@ HOOKS = {"beforeMachine": [MINE | {"serviceAccountName": "rook"}, DRAIN], "after
 def ops(*templates: Any) -> dict[str, Any]:
     head = {"apiVersion": "argoproj.io/v1alpha1", "kind": "WorkflowTemplate"}
     return head | {"metadata": {"name": "ops", "namespace": "argo"}, "spec": {"templates": list(templates)}}
-
-
-@pytest.fixture(autouse=True)
-def _template_has_hooks(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(template, "build", complete)
 
 
 @pytest.fixture

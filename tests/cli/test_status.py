@@ -136,6 +136,11 @@ STOPPED = {
     "at work": (run("Running", node("workers", "Running")), "Stop", "stopping"),
     "queued": (run("Pending"), "Terminate", "queue"),
     "without an image": (run("Running", node("preflight", "Pending", "ErrImagePull")), "Terminate", "could not start"),
+    "a hook without an image": (
+        run("Running", node("workers", "Running"), node("hook-before-machine-drain", "Pending", "ImagePullBackOff")),
+        "Stop",
+        "stopping",
+    ),
 }
 
 

@@ -5,9 +5,9 @@ import sys
 
 import pytest
 
-from examples import own_steps
 from tests.cluster.labs import labs, newer, roll
 from tests.cluster.management import SITE, Management, Run
+from tests.compat.programs import own_steps
 from workflows import Site
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]

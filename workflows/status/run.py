@@ -1,5 +1,6 @@
 """A Workflow of ours, as far as people want to know of it."""
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
@@ -9,16 +10,22 @@ from guards.core.verdict import Result
 from guards.kube.argo import suspensions
 from guards.kube.argo.history import replaced, updated
 from guards.kube.argo.queue import waiting_since
-from guards.kube.argo.workflow import is_suspended, nodes_of, read_steps
+from guards.kube.argo.rounds import PHASES
+from guards.kube.argo.workflow import STEPS, is_suspended, nodes_by_id, nodes_of, read_steps
 from guards.kube.fields import annotation, created, instant, items, label, required, text
 from guards.kube.ports import Object
 from guards.semaphore import QUEUE, QUEUES
+from guards.stages import CONCLUDE
 from guards.text import printable
-from workflows.status.outcome import result_of
+from workflows.status.outcome import REPORT, result_of
 from workflows.terminal.person import SUBMITTED_BY
 
 STARTING = ("ContainerCreating", "PodInitializing")
 """What the pod of every step says for a second or two."""
+ESSENTIAL = (*STEPS, CONCLUDE, REPORT)
+"""If one of these pods cannot start, that of the exit handler probably cannot either."""
+HOOK = re.compile(rf"\]\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
+"""The phase and the name of a hook in the path of a node."""
 CREATOR = tuple(f"workflows.argoproj.io/creator{by}" for by in ("-preferred-username", "-email", ""))
 """Labels in which Argo's server says who was logged in, the most readable first."""
 
@@ -68,6 +75,8 @@ class Run:
     """`spec.suspend` is set. That is independent of `suspension`, which is a wait of the run's own."""
     shutdown: str = ""
     """`spec.shutdown`: Stop or Terminate."""
+    cannot_start: bool = False
+    """`waits` is about a step without which the run does nothing, not about a hook or a round."""
 
     @property
     def live(self) -> bool:
@@ -94,9 +103,8 @@ def read_run(workflow: Object) -> Run:
     """Raises Malformed."""
     phase = text(workflow, "status", "phase") or "Pending"
     busy = [step for step in read_steps(workflow) if step.phase in ("Running", "Pending")]
-    pending = (node for node in nodes_of(workflow) if text(node, "phase") == "Pending")
-    pods = [text(node, "message") for node in pending if text(node, "templateName") not in QUEUES]
-    blocked = [message for message in pods if message and message not in STARTING]
+    essential = [node for node in nodes_of(workflow) if _is_blocked(node) and text(node, "templateName") in ESSENTIAL]
+    blocked = essential or list(filter(_is_blocked, nodes_by_id(workflow).values()))
     given, result = dict(_parameters(workflow)), result_of(workflow)
     suspension = None if result else suspensions.active(workflow)
     in_queue = None if result else waiting_since(workflow)
@@ -111,7 +119,7 @@ def read_run(workflow: Object) -> Run:
         ended_at=instant(workflow, "status", "finishedAt"),
         phase=phase,
         step=suspension.step if suspension else busy[-1].name if busy else QUEUE if in_queue else "",
-        waits=blocked[-1] if blocked else text(workflow, "status", "message") if phase == "Pending" else "",
+        waits=_why(blocked[-1]) if blocked else text(workflow, "status", "message") if phase == "Pending" else "",
         result=result,
         replaced=replaced(workflow) if result else None,
         parameters=given,
@@ -120,7 +128,18 @@ def read_run(workflow: Object) -> Run:
         in_queue=in_queue,
         suspended_in_argo=result is None and is_suspended(workflow),
         shutdown=text(workflow, "spec", "shutdown"),
+        cannot_start=bool(essential),
     )
+
+
+def _is_blocked(node: Object) -> bool:
+    pending = text(node, "phase") == "Pending" and text(node, "templateName") not in QUEUES
+    return pending and text(node, "message") not in ("", *STARTING)
+
+
+def _why(node: Object) -> str:
+    hook, message = HOOK.search(text(node, "name")), text(node, "message")
+    return f"{PHASES[hook[1]]} hook {hook[2]}: {message}" if hook else message
 
 
 def _creator(workflow: Object) -> str:

@@ -64,11 +64,11 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     """Have Argo end it, as `argo stop` does; how it ends, in words.
 
     One that waits for the lock is terminated: Argo stops it only when its turn has come. So is one whose pod cannot
-    start: its report would not start either, and the lock would be kept for days.
+    start: its report would not start either, and the lock would be kept for days. A hook's pod does not count.
 
     Argo ignores a shutdown while `spec.suspend` is set, so the same write removes it. No Suspend node is resumed.
     """
-    terminate = run.waits or run.phase == "Pending" or run.shutdown == "Terminate"
+    terminate = run.cannot_start or run.phase == "Pending" or run.shutdown == "Terminate"
     shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}
     if run.in_queue:
         shutdown["activeDeadlineSeconds"] = 1  # a shutdown alone does not end the wait for a semaphore
@@ -80,7 +80,7 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     edit(cluster, WORKFLOW, namespace, run.name, stopped)
     if run.phase == "Pending" or run.in_queue:
         return "was removed from the queue"
-    if run.waits:
+    if run.cannot_start:
         return "was terminated without a report: its pod could not start"
     if terminate:
         return "was terminated earlier, and ends without a report"

@@ -21,7 +21,7 @@ from guards.kube.fields import describe, flag, instant, items, mapping, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.semaphore import QUEUES
-from guards.stages import CONCLUDE, ROUNDS
+from guards.stages import CONCLUDE, REFERENCED, ROUNDS
 from guards.suspension import SUSPEND, WAIT
 
 STEPS = ("preflight", "control-plane", "workers", WAIT)
@@ -32,6 +32,8 @@ _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _INDEX = re.compile(r"\[(\d+)\]")
 _OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
 """The paths of the nodes in a round, whose failure the step beside it judges, and in the exit handler."""
+_IN_REFERENCE = re.compile(rf"\]\.{REFERENCED}[\[.(]")
+"""The paths of the nodes of another WorkflowTemplate, whose templates may have the same names as ours."""
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _BAD = ("Failed", "Error")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
@@ -231,8 +233,8 @@ def pods_of(workflow: Object) -> Iterator[tuple[str, Object]]:
 
 
 def nodes_of(workflow: Object) -> list[Object]:
-    """Return the values of `nodes_by_id`. Raises Malformed."""
-    return list(nodes_by_id(workflow).values())
+    """Return the values of `nodes_by_id`, without the nodes inside a `templateRef` hook. Raises Malformed."""
+    return [node for node in nodes_by_id(workflow).values() if not _IN_REFERENCE.search(text(node, "name"))]
 
 
 def nodes_by_id(workflow: Object) -> Object:

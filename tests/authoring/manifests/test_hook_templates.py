@@ -15,9 +15,10 @@ from hera.shared import global_config
 from hera.workflows import Container, Steps, Workflow, script
 
 from guards.hooks import VALUES, Phase
-from tests.authoring.hooked import DRAIN, MINE, NOTIFY, by_name, complete, written
+from tests.authoring.hooked import DRAIN, MINE, NOTIFY, by_name, written
 from workflows import Hook, Site, SiteError, hera_workflow_template
 from workflows.manifests import hooks
+from workflows.template import build
 
 BEFORE = "beforeMachine"
 LEAF = "hook-before-machine-mine"
@@ -184,7 +185,7 @@ def test_a_referenced_template_inherits_the_hook_account_and_the_longest_timeout
     site = Site.load(written(tmp_path, given))
     fields = {"serviceAccountName": "capi-rollout-hook", "templateDefaults": {"activeDeadlineSeconds": 3600}}
     assert hooks.workflow_fields(site) == fields
-    ours = [each for each in complete(site)["spec"]["templates"] if "script" in each]
+    ours = [each for each in build(site)["spec"]["templates"] if "script" in each]
     assert {(each["serviceAccountName"], each["activeDeadlineSeconds"]) for each in ours} == {
         ("capi-rollout-runner", "31536000")
     }
@@ -211,14 +212,13 @@ def test_argo_accepts_every_kind_of_hook(tool: Callable[[str], str], tmp_path: P
         "spec": {"templates": [drain | {"container": {"image": "ops:1"}}]},
     }
     (tmp_path / "lint").mkdir()
-    for name, document in {"ops": ops, "rollout": complete(site)}.items():
+    for name, document in {"ops": ops, "rollout": build(site)}.items():
         (tmp_path / "lint" / f"{name}.yaml").write_text(yaml.safe_dump(document))
     command = [tool("argo"), "lint", "--offline", "--strict", "--no-color", str(tmp_path / "lint")]
     done = subprocess.run(command, capture_output=True, text=True)
     assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
 
 
-def test_the_hera_object_has_the_same_content(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("workflows.template.build", complete)
+def test_the_hera_object_has_the_same_content(tmp_path: Path) -> None:
     site = Site.load(written(tmp_path, {BEFORE: [MINE, NOTIFY, DRAIN]}, PLAIN))
-    assert hera_workflow_template(site).to_dict() == complete(site)
+    assert hera_workflow_template(site).to_dict() == build(site)

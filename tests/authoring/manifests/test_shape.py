@@ -1,0 +1,93 @@
+"""What the WorkflowTemplate has in common under every configuration."""
+
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from guards.hooks import Phase
+from guards.semaphore import QUEUES
+from tests.authoring.hooked import EXAMPLE, NOTIFY
+from tests.authoring.reading import STEPS, Template, names, part, steps
+from tests.compat.programs import own_steps
+from workflows.site import Site
+from workflows.template import build
+
+SITE = yaml.safe_load(EXAMPLE.read_text())
+WATCHED = SITE["clusters"][0] | {"name": "lab", "namespace": "lab", "overlay": None, "enforce": False}
+FEATURES: dict[str, dict[str, Any]] = {
+    "enforce": {},
+    "mixed": {"clusters": [*SITE["clusters"], WATCHED]},
+    "window": {"windows": ["sat 22:00 6h"]},
+    "approval": {"approval": {"beforeWorkers": True}},
+    "soak": {"soak": "10m"},
+    "check": {"checks": [{"name": "up", "prometheus": {"url": "http://prometheus:9090", "query": "up == 1"}}]},
+    "limit": {"maxConcurrentClusters": 2},
+    "hooks": {"hooks": {phase.value: [NOTIFY] for phase in Phase}},
+    "remediation": {"remediation": {"enabled": True}},
+}
+CONFIGS = FEATURES | {
+    "watch": {"enforce": False},
+    "limit and window": FEATURES["limit"] | FEATURES["window"],
+    "everything": {key: value for keys in FEATURES.values() for key, value in keys.items()},
+}
+
+
+@pytest.fixture(scope="module", params=CONFIGS)
+def configured(request: pytest.FixtureRequest) -> Site:
+    return Site.model_validate(SITE | CONFIGS[request.param])
+
+
+@pytest.fixture(scope="module")
+def built(configured: Site) -> Template:
+    return build(configured)
+
+
+def test_the_top_level_has_the_same_steps(built: Template) -> None:
+    assert names(steps(built)) == [*STEPS, "not-terminated"]
+
+
+def test_every_pod_names_its_service_account(built: Template) -> None:
+    """With hooks, the Workflow's own ServiceAccount is that of the hooks."""
+    for pod in (each for each in built["spec"]["templates"] if each.keys() & {"script", "container"}):
+        acts = pod["name"] in ("control-plane", "workers")
+        ours = {"capi-rollout-runner", *(["capi-rollout-remediator"] if acts else [])}
+        assert pod["serviceAccountName"] in ({"capi-rollout-hook"} if pod["name"].startswith("hook-") else ours)
+
+
+def test_only_the_queues_hold_the_semaphore(configured: Site, built: Template) -> None:
+    holders = [each["name"] for each in built["spec"]["templates"] if "synchronization" in each]
+    assert holders == (["queue-control-plane", "queue-workers"] if configured.max_concurrent_clusters else [])
+    assert set(holders) <= set(QUEUES)
+    assert "semaphores" not in built["spec"]["synchronization"]
+
+
+def test_every_template_is_called(built: Template) -> None:
+    spec = built["spec"]
+    called = {step["template"] for each in spec["templates"] for group in each.get("steps", []) for step in group}
+    assert sorted(names(spec["templates"])) == sorted({spec["entrypoint"], spec["onExit"], *called})
+
+
+def test_every_step_gets_the_same_inputs(built: Template) -> None:
+    """`applied_values` takes the settings from the first template that has them."""
+    pods = [each for each in built["spec"]["templates"] if "script" in each and each["name"] not in ("next", "stage")]
+    assert all(each["inputs"] == part(built, "preflight")["inputs"] for each in pods)
+
+
+def test_watch_mode_has_one_pod_for_each_step(watch_site: Site) -> None:
+    built = build(watch_site)
+    assert sorted(names(built["spec"]["templates"])) == sorted([*STEPS, "not-terminated", "report", "rollout"])
+    assert all(step["template"] == step["name"] and "arguments" not in step for step in steps(built))
+
+
+@pytest.mark.thorough
+def test_argo_accepts_it_with_and_without_inserted_steps(
+    configured: Site, built: Template, tool: Callable[[str], str], tmp_path: Path
+) -> None:
+    (tmp_path / "all.yaml").write_text(yaml.safe_dump_all([built, own_steps.build(configured)]))
+    command = [tool("argo"), "lint", "--offline", "--strict", "--no-color", str(tmp_path / "all.yaml")]
+    done = subprocess.run(command, capture_output=True, text=True)
+    assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr

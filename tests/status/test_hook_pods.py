@@ -1,0 +1,48 @@
+"""The pods of hooks and rounds in a Workflow, as the CLI reads them."""
+
+from typing import Any
+
+import pytest
+
+from guards.kube.argo.workflow import read_steps
+from tests.status.world import node, run
+from workflows.status.run import Run, read_run
+
+MACHINE = "run[1].control-plane[0].rounds[0].round(0:1)[1].machine"
+REFERENCED = f"{MACHINE}[0].before-machine[0].drain(0)[0].referenced"
+
+
+def beside_the_step(*pods: dict[str, Any]) -> dict[str, Any]:
+    workflow = run("Running", node("control-plane", "Running"), *pods)
+    workflow["metadata"] |= {"uid": "u", "creationTimestamp": "2026-01-05T00:00:00Z"}
+    return workflow
+
+
+def blocked(template: str, path: str) -> Run:
+    return read_run(beside_the_step(node(template, "Pending", "ImagePullBackOff") | {"name": path}))
+
+
+@pytest.mark.parametrize(
+    ("template", "path", "hook"),
+    [
+        ("hook-after-machine-rook", f"{MACHINE}[2].after-machine[0].rook(0)", "afterMachine hook rook: "),
+        ("hook-after-rollout-mail", "run.onExit[1].after-rollout[0].mail(1)", "afterRollout hook mail: "),
+        ("", REFERENCED, "beforeMachine hook drain: "),
+        ("wait", f"{REFERENCED}[0].wait", "beforeMachine hook drain: "),
+        ("stage", f"{MACHINE}[1].replace(0)", ""),
+    ],
+)
+def test_a_pod_beside_the_step_is_shown_but_does_not_rule_out_a_report(template: str, path: str, hook: str) -> None:
+    found = blocked(template, path)
+    assert (found.step, found.waits, found.cannot_start) == ("control-plane", f"{hook}ImagePullBackOff", False)
+
+
+@pytest.mark.parametrize("template", ["preflight", "workers", "wait", "conclude", "report"])
+def test_a_step_without_a_pod_cannot_start(template: str) -> None:
+    assert blocked(template, f"run[2].{template}(0)").cannot_start
+
+
+@pytest.mark.parametrize("template", ["preflight", "workers", "wait"])
+def test_a_referenced_template_may_use_the_names_of_our_steps(template: str) -> None:
+    foreign = node(template, "Failed") | {"name": f"{REFERENCED}[0].{template}"}
+    assert [step.name for step in read_steps(beside_the_step(foreign))] == ["control-plane"]
