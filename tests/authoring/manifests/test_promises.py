@@ -51,7 +51,7 @@ def test_lost_steps_start_again(template: Template) -> None:
 
 def test_every_output_has_a_default(template: Template) -> None:
     wanted = {
-        "preflight": ["decision", "summary", "timeline", "events"],
+        "preflight": ["decision", "enforced", "summary", "timeline", "events"],
         "control-plane": ["summary", "timeline", "events"],
         "workers": ["summary", "timeline", "events"],
         "report": ["summary", "timeline", "replaced", "down", "acts", "events"],
@@ -115,7 +115,8 @@ def test_parameters_are_data(template: Template) -> None:
 
 def test_tags_only_where_they_are_data(template: Template) -> None:
     allowed = {"value", "when", "source", "annotations", "labels", "mutexes"}
-    assert not [path for path, text in texts(template) if "{{" in text and not allowed & set(path)]
+    others = {path[-2:] for path, text in texts(template) if "{{" in text and not allowed & set(path)}
+    assert others == {("valueFrom", "default"), ("withSequence", "end")}, "the number of rounds"
 
 
 def test_tags_name_real_parameters(template: Template) -> None:

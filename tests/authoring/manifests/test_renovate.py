@@ -68,7 +68,7 @@ def test_every_step_runs_the_updated_image(pinned: tuple[Site, Path], kustomize:
     (dependency,) = found(str(PATH), text)
     (root / PATH).write_text(bumped(text, dependency, "0.2.0", NEW))
 
-    assert images(kustomize, root) == [f"{NAME}:0.2.0@{NEW}"] * 4
+    assert images(kustomize, root) == [f"{NAME}:0.2.0@{NEW}"] * 6
 
 
 def test_two_fields_would_be_skipped() -> None:

@@ -26,15 +26,16 @@ UNCHECKED = [each | {"checks": []} for each in CLUSTERS]
 
 
 @pytest.mark.parametrize("more", [{}, {"approval": {"beforeWorkers": True}}, {"clusters": CLUSTERS}])
-def test_one_slot_covers_a_fresh_preflight_and_both_scopes(more: dict[str, Any]) -> None:
+@pytest.mark.parametrize("scope", ["control-plane", "workers"])
+def test_a_slot_covers_a_fresh_preflight_and_one_scope(scope: str, more: dict[str, Any]) -> None:
     """A run with checks can be suspended too, to give up its slot."""
     limited = site(maxConcurrentClusters=3, **{"clusters": UNCHECKED} | more)
     spec = template.build(limited)["spec"]
     templates = {each["name"]: each for each in spec["templates"]}
-    (holder,) = (each for each in templates.values() if "synchronization" in each)
-    assert calls(holder) == ["preflight", "control-plane", "workers"]
-    assert calls(templates["roll" if more else "rollout"])[:3] == ["preflight", holder["name"], "watch"]
-    assert calls(templates["watch"]) == ["control-plane", "workers"]
+    holder = templates[f"queue-{scope}"]
+    assert calls(holder) == ["preflight", scope, "rounds"]
+    waits = ["waiting", f"roll-{scope}"] if more else []
+    assert calls(templates[f"roll-{scope}"]) == [holder["name"], scope, *waits], "watch mode and waits need no slot"
     assert "semaphores" not in spec["synchronization"]
     assert spec["activeDeadlineSeconds"] == 365 * 24 * 3600
 

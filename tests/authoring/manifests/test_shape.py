@@ -37,8 +37,10 @@ CONFIGS = FEATURES | {
 
 
 @pytest.fixture(scope="module", params=CONFIGS)
-def configured(request: pytest.FixtureRequest) -> Site:
-    return Site.model_validate(SITE | CONFIGS[request.param])
+def configured(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Site:
+    path = tmp_path_factory.mktemp("shape") / "rollout.yaml"
+    path.write_text(yaml.safe_dump(SITE | CONFIGS[request.param]))
+    return Site.load(path)
 
 
 @pytest.fixture(scope="module")

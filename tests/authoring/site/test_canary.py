@@ -65,7 +65,7 @@ def test_a_pool_overrides_its_cluster_and_a_cluster_the_site(tmp_path: Path) -> 
     assert [(each.soak, each.after_first_machine) for each in pools] == [(ten, True), (ten, True), (0 * ten, False)]
     assert of_pool(canary).before_workers
     suspends = {each["name"]: each["suspend"] for each in template["spec"]["templates"] if "suspend" in each}
-    assert suspends["wait-for-approval"] == {}
+    assert suspends["wait-for-approval"]["duration"].endswith("released == inputs.parameters.id ? '0s' : ''}}")
     assert can_suspend({"status": {"storedWorkflowTemplateSpec": template["spec"]}})
 
 

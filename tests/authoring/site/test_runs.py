@@ -82,7 +82,7 @@ def test_a_cluster_may_have_values_of_its_own(written: Any, repository: Path) ->
     spec = template.build(site)["spec"]
     (argument,) = (each for each in spec["arguments"]["parameters"] if each["name"] == "workersTimeout")
     assert (argument["value"], argument["description"][-42:]) == ("", "Empty: as the site has it for the cluster.")
-    for step in (each for each in spec["templates"] if "script" in each):
+    for step in (each for each in spec["templates"] if "script" in each and each["name"] not in ("next", "stage")):
         told = {each["name"]: each["value"] for each in step["inputs"]["parameters"]}
         given = {**told, "clusterNamespace": "default", "workersTimeout": ""}
         hours = [read_parameters(_filled(given, name)).workers_timeout for name in ("homelab", "another")]
