@@ -13,7 +13,7 @@ from guards.core.replacements import Cause, Records, Replacement
 from guards.parameters import required_of
 
 WATCH_EVERY, LONGEST_GAP = timedelta(seconds=30), timedelta(seconds=35)
-"""A successor that has not been Ready yet is polled at least this often. In a longer gap it may have been Ready."""
+"""A successor that was never Ready is polled at least this often. In a longer gap its Node may have been Ready."""
 
 
 def tracked(look: Look) -> Records:

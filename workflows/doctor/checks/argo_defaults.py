@@ -7,6 +7,7 @@ from guards.kube.fields import at, describe, items, mapping, text, whole
 from guards.kube.ports import Object
 from guards.naming import RUN_KEPT, WORKFLOW_TEMPLATE
 from guards.parameters import KNOBS
+from guards.stages import ROUNDS
 from workflows.doctor.checks.argo import EXPORT, responsible
 from workflows.doctor.controllers import Controller, config_map_of
 from workflows.doctor.facts import Facts
@@ -92,7 +93,8 @@ def _of_controller(controller: Controller) -> Iterator[Effect]:
 
 
 def _of_workflow_defaults(spec: Object, template: Object) -> Iterator[Effect]:
-    for mark, path, effect in (*_of_spec(spec), *_name_clashes(spec, template), *_of_steps(spec)):
+    found = (*_of_spec(spec), *_name_clashes(spec, template), *_of_steps(spec), *_of_rounds(spec, template))
+    for mark, path, effect in found:
         yield mark, f"workflowDefaults.spec.{path}", effect
 
 
@@ -109,6 +111,13 @@ def _of_spec(spec: Object) -> Iterator[Effect]:
         yield Mark.UNKNOWN, "podDisruptionBudget", "can block the drain that a step waits for in a self-managed cluster"
     effects = {"synchronization": _QUEUES, "archiveLogs": _UPLOADS, "podSpecPatch": _NOT_EVALUATED}
     yield from ((Mark.UNKNOWN, name, effect) for name, effect in effects.items() if spec.get(name))
+
+
+def _of_rounds(spec: Object, template: Object) -> Iterator[Effect]:
+    """In enforce mode a step runs beside the pod of a round or a hook."""
+    for path in (("parallelism",), ("templateDefaults", "parallelism")):
+        if whole(spec, *path) == 1 and ROUNDS in _names(template, "spec", "templates"):
+            yield Mark.BAD, ".".join(path), "is 1, so no round or hook can run beside its step; use 2 or more"
 
 
 def _name_clashes(spec: Object, template: Object) -> Iterator[Effect]:
