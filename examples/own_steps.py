@@ -16,7 +16,7 @@ from hera.workflows import Container, ExistingVolume, SecretVolume, script
 from workflows import Hook, Site, workflow_template
 
 SNAPSHOT = Container(  # the Secret `etcd-backup` holds `config`, a talosconfig of the role os:etcd:backup
-    name="etcd-snapshot",
+    name="own-etcd-snapshot",
     image="ghcr.io/siderolabs/talosctl:v1.13.9",
     command=["/talosctl", "--talosconfig=/talos/config", "--nodes=192.168.10.11"],
     args=["etcd", "snapshot", "/backup/{{workflow.name}}.db"],
@@ -37,7 +37,7 @@ def ceph_is_healthy(machine: str) -> None:
 
 
 def with_own_steps(site: Site) -> Site:
-    storage = Hook(name="storage", python=ceph_is_healthy, timeout="1m", retries=10)
+    storage = Hook(name="own-storage", python=ceph_is_healthy, timeout="1m", retries=10)
     return site.with_hooks(before_rollout=[SNAPSHOT], after_machine=[storage])
 
 

@@ -36,7 +36,7 @@ def inserted_steps(site: Site) -> str:
 def test_own_steps_are_hooks_of_the_original_template(own_steps: str, template: dict[str, Any]) -> None:
     built = yaml.safe_load(own_steps)
     hooks = [each["name"] for each in built["spec"]["templates"] if each["name"].startswith("hook-")]
-    assert hooks == ["hook-before-rollout-etcd-snapshot", "hook-after-machine-storage"]
+    assert hooks == ["hook-before-rollout-own-etcd-snapshot", "hook-after-machine-own-storage"]
     assert built["metadata"] == template["metadata"]
 
 
