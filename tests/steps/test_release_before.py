@@ -37,7 +37,7 @@ def sent(verb: str, folder: Path) -> Path:
 
 
 def test_all_of_its_steps_are_recorded() -> None:
-    assert list(RECORDED["steps"]) == [verb for verb in STEPS if verb != "wait"]
+    assert list(RECORDED["steps"]) == [verb for verb in STEPS if verb not in ("wait", "conclude")]
     assert all(step["command"] == ["python", "-m", "guards", verb] for verb, step in RECORDED["steps"].items())
     assert all(step["source"] == "{{inputs.parameters}}" for step in RECORDED["steps"].values())
 

@@ -19,8 +19,10 @@ from guards.core.memory import Memory, Rank
 from guards.core.model import Snapshot
 from guards.core.rollout.decide import decide
 from guards.core.rollout.fold import advance
+from guards.hooks import Phase
 from guards.kube.lease.ledger_annotations import LIMIT, annotations, fits, ledger_of
 from guards.parameters import Scope
+from guards.stages import Stage
 from tests.core.builders import CP, HEALTHY_CP, NOON, WORKERS, after, down, machine, parameters, pool, snapshot, stale
 
 FIELDS = {field.name: field for field in fields(Memory)}
@@ -35,6 +37,7 @@ def filled(hint: Any, number: int = 1) -> Any:
         return filled(next(each for each in inner if each is not type(None)), number)
     if origin is Mapping:
         keys = list(Scope)[1:] if inner[0] is Scope else [f"uid-{number}", f"uid-{number + 1}"]
+        keys = list(Phase) if inner[0] is Phase else keys
         return {key: filled(inner[1], number + n) for n, key in enumerate(keys)}
     if origin is typing.Literal:
         return inner[number]
@@ -44,7 +47,7 @@ def filled(hint: Any, number: int = 1) -> Any:
         return hint(**{f.name: filled(get_type_hints(hint)[f.name], number) for f in fields(hint)})
     plain = {
         datetime: after(-number), timedelta: timedelta(seconds=number), str: f"text {number}", bool: True, int: number,
-        Scope: WORKERS, Rank: Rank(1 + number % 2),
+        Scope: WORKERS, Rank: Rank(1 + number % 2), Phase: list(Phase)[number % 4], Stage: list(Stage)[number % 8],
     }  # fmt: skip
     return plain[hint]
 
