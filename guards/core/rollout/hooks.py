@@ -22,6 +22,12 @@ def due_hooks(look: Look, step: Scope) -> Iterator[str]:
                 yield str(removal)
 
 
+def has_failed_hook(look: Look) -> bool:
+    """Return whether a hook of the latest rounds has failed, even if the step has ended them since."""
+    latest = {each.number for each in look.memory.rounds}
+    return any(run.failure and run.round in latest for run in look.memory.workflow.display.hooks)
+
+
 def hook_failure(look: Look, step: Scope) -> Finding | None:
     """Return why the step cannot go on. The next run starts the hooks again."""
     if not look.parameters.hooks or not look.parameters.workflow_uid:

@@ -11,7 +11,7 @@ from guards.core.model import Pool, Snapshot
 from guards.core.rollout.brake import pause_commands
 from guards.core.rollout.breach import breaches
 from guards.core.rollout.configuration import AT_EVERY_POLL, configuration
-from guards.core.rollout.hooks import hook_failure
+from guards.core.rollout.hooks import has_failed_hook, hook_failure
 from guards.core.rollout.pins import is_bystander
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
@@ -43,7 +43,7 @@ def supervised(look: Look) -> dict[str, int]:
 
     So the next run may begin, unless too much was down.
     """
-    final = dead_end(look) or hook_failure(look, Scope.WORKERS)
+    final = dead_end(look) or hook_failure(look, Scope.WORKERS) or has_failed_hook(look)
     is_another = look.memory.pinned and (any(changed(look)) or final) and not any(breaches(look))
     return {} if is_another else generations(replace(look.snapshot, pools=look.pools))
 
