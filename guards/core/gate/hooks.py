@@ -89,7 +89,9 @@ def departure_of(look: Look, name: str) -> Departure:
     if (machine := _machine(look, name)) is None:
         return Departure(machine=name)
     run = run_of(look, name, Phase.BEFORE_MACHINE)
-    prepared = {hook: result for hook, result in run.results.items() if result} if run and not run.failure else {}
+    # A result that was too long stays as an empty entry, so that no other hook's result takes its place.
+    results = {hook: run.results.get(hook) for hook in run.names} if run and not run.failure else {}
+    prepared = {hook: result or "" for hook, result in results.items() if result != ""}
     return Departure(name, machine.node, ",".join(machine.addresses), machine.version, prepared)
 
 
