@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
+from guards.core.gate.accounting import gate_of
 from guards.core.gate.checks import checks_of
 from guards.core.gate.data_safety import with_data
 from guards.core.gate.hooks import departure_of, is_due, lacking, round_of, successor_of
@@ -46,7 +47,11 @@ def without_rounds(look: Look, why: str) -> Look:
     """End the rounds with their step."""
     if not look.memory.workflow.display.active:
         return look
-    rounds = tuple(each if each.finished else _ended(each, printable(why, 200)) for each in look.memory.rounds)
+    still_open = {"", *(record.name for record in open_replacements(look))}
+    rounds = tuple(
+        each if each.finished else _ended(each, printable(why, 200) if each.record in still_open else "")
+        for each in look.memory.rounds
+    )
     return look.remembering(rounds=rounds, rounds_ended=True)
 
 
@@ -101,6 +106,9 @@ def _of_removals(look: Look, step: Scope) -> Iterator[Round]:
 def _moved(look: Look, current: Round, wanted: Round | None) -> Round:
     name = current.record or _record_of(look, current.machine)
     record = next((each for each in open_replacements(look) if each.name == name), None)
+    stored = (each.machine for other in gate_of(look.snapshot).records.replacements for each in other.pending)
+    if record is None and current.stage is Stage.FINISH and current.machine in stored:
+        return current  # hooks count only in an unfinished round, so their success must be stored first
     if name and (record is None or awaits_control_plane(look, record)):
         return _ended(current, f"it waits for {record.waiting_for}" if record else "")
     if wanted is None:
