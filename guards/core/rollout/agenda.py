@@ -14,6 +14,8 @@ from guards.core.gate.roster import key_of
 from guards.core.gate.tracking import tracked
 from guards.core.look import Look, age
 from guards.core.replacements import Departure, Replacement
+from guards.core.rollout.done import unfinished
+from guards.core.rollout.waiting import unclosed
 from guards.core.rounds import Round
 from guards.hooks import Phase, encode_call, hooks_of, pool_name
 from guards.parameters import Scope
@@ -30,13 +32,13 @@ def with_rounds(look: Look, step: Scope) -> Look:
     display = look.memory.workflow.display
     if not display.active:
         return look
-    wanted = {each.machine: each for each in (*_of_records(look), *_of_removals(look, step))}
+    wanted = {each.machine: each for each in (*_of_records(look, step), *_of_removals(look, step))}
     rounds = [each if each.finished else _moved(look, each, wanted.get(each.machine)) for each in look.memory.rounds]
     for each in sorted(wanted.values(), key=lambda each: not each.stage.runs_hooks):
         rounds = _make_way(rounds, each)
-        unfinished = [other.machine for other in rounds if not other.finished]
-        too_early = unfinished and each.stage is Stage.CHECK_BEFORE
-        if each.machine not in unfinished and not (too_early or display.full):
+        running = [other.machine for other in rounds if not other.finished]
+        too_early = running and each.stage is Stage.CHECK_BEFORE
+        if each.machine not in running and not (too_early or display.full):
             number = max([display.shown, *(other.number for other in rounds)]) + 1
             rounds.append(replace(each, number=number, stages=_stages(look, each), since=look.snapshot.server_time))
     current = [each for each in rounds if each.number >= display.shown or not each.finished]
@@ -61,11 +63,15 @@ def next_look(look: Look) -> timedelta:
     return min((max(age(since, look) / 4, SOON) for since in running), default=timedelta.max)
 
 
-def _of_records(look: Look) -> Iterator[Round]:
+def _of_records(look: Look, step: Scope) -> Iterator[Round]:
+    """A step that is about to end leaves a record to the next one. Its round would only turn red."""
+    ending = not (unfinished(look.snapshot, look.up_to(step)) or unclosed(look, step))
     for record in open_replacements(look):
         if record.departed_at is None or awaits_control_plane(look, record):
             continue
         shown = [each.machine for each in look.memory.rounds if each.record == record.name and not each.finished]
+        if ending and not shown:
+            continue
         pending = {each.machine: each for each in record.pending}
         for machine in dict.fromkeys([*shown, *pending]) or [_latest(look, record)]:
             due = machine in pending and is_due(look, record)
