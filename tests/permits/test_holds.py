@@ -264,3 +264,8 @@ APPLIES_TO = {
 @pytest.mark.parametrize(("state", "rule", "held"), **cases(APPLIES_TO))
 def test_what_each_kind_of_removal_may_skip(state, rule, held, kind):
     check("w", {"w": KINDS[kind]} | state, (rule, "") if kind in held.split() else None)
+
+
+def test_hooks_allow_one_open_replacement_whatever_the_budget():
+    state = {"w": "old old old old", "hooks": '{"": {"afterMachine": ["purge"]}}'} | TWO
+    check("w", state, ("scale-down", "allow 1 at a time"))

@@ -9,6 +9,8 @@ from guards.core.gate.data_safety import (
     blocked_replicas,
     health_checks,
     holding,
+    hooks_after,
+    hooks_before,
     skips_the_queue,
     soak,
     stranded_replicas,
@@ -16,10 +18,11 @@ from guards.core.gate.data_safety import (
 )
 from guards.core.gate.removals import Loss
 from guards.core.model import Machine, Ready
-from guards.core.replacements import Replacement
+from guards.core.replacements import Departure, Replacement
 from guards.core.rollout.pins import pin
 from guards.core.verdict import Wait
 from tests.core.builders import NOON, after, deleting, machine, starting
+from tests.hooks.polls import BEFORE, hooks, in_round, ran
 from tests.records.builders import (
     AHEAD,
     BEHIND,
@@ -236,3 +239,14 @@ def test_workers_that_cannot_be_created_during_a_control_plane_upgrade(
     upgrading, settled = look(*BEHIND, *workers, pools=UPGRADING), look(*workers)
     assert (blocked_replicas(upgrading, WORKER_POOL), stranded_replicas(upgrading, WORKER_POOL)) == (blocked, stranded)
     assert stranded_replicas(settled, WORKER_POOL) == 0
+
+
+def test_pending_hooks_hold_the_next_machine_whatever_the_budget() -> None:
+    poll = look(records=[succeeded("w-0", "w-1", pending=(Departure("w-0"),))], max_concurrent_unavailable=2, **hooks())
+    found = hooks_after(poll, CP_POOL, removal(CP_2))
+    assert [each.reason for each in found] == ["waiting for the hooks afterMachine (purge)"]
+
+
+def test_each_machine_of_a_removal_needs_its_own_before_hooks() -> None:
+    poll = look(memory=in_round("w-2", ran(BEFORE, prepare="")), **hooks(**{BEFORE: ["prepare"]}))
+    assert [len(list(hooks_before(poll, WORKER_POOL, removal(each)))) for each in (W_2, W_3)] == [0, 1]

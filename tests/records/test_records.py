@@ -17,10 +17,11 @@ from guards.core.gate.records import (
     soak_of,
 )
 from guards.core.gate.tracking import tracked
-from guards.core.model import Machine
-from guards.core.replacements import Replacement
+from guards.core.model import Machine, Ready
+from guards.core.replacements import Departure, Replacement
 from guards.core.verdict import Wait
 from tests.core.builders import WORKERS, after, deleting, machine, pool, starting
+from tests.hooks.polls import hooks
 from tests.records.builders import (
     BEHIND,
     CEPH,
@@ -163,3 +164,29 @@ def test_an_outdated_successor_that_was_never_ready_awaits_the_control_plane(
     workers = [failed(name, 50, outdated=("version",) if name == outdated else ()) for name in ("w-1", "w-2")]
     record = succeeded("w-0", "w-1", was_ready=was_ready)
     assert awaits_control_plane(look(*BEHIND, *workers, pools=UPGRADING), record) is awaits
+
+
+@pytest.mark.parametrize(
+    ("successor", "waiting_for"),
+    [
+        (machine("w-1"), "the hooks afterMachine (purge)"),
+        (failed("w-1", 10, node_ready=Ready.TRUE), "the hooks afterMachine (purge)"),
+        (failed("w-1", 10), "w-1 to become available"),
+    ],
+    ids=["available", "only its Node is Ready", "not Ready"],
+)
+def test_pending_hooks_keep_a_record_open(successor: Machine, waiting_for: str) -> None:
+    stored = [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]
+    poll = look(successor, W_2, W_3, records=stored, soak={"": "10h"}, **hooks())
+    (record,) = open_replacements(poll)
+    assert record.waiting_for == waiting_for
+    assert [each.rule for each in closing_waits_of(poll, record)] == ["hook"] * ("hooks" in waiting_for)
+
+
+def test_an_available_successor_that_is_hidden_still_waits_for_the_hooks() -> None:
+    record = succeeded("w-0", "w-9", pending=(Departure("w-0"),), available_at=ago(10))
+    assert [each.rule for each in closing_waits_of(look(**hooks()), record)] == ["hook"]
+
+
+def test_hooks_around_a_machine_guard_their_pool() -> None:
+    assert [is_guarded(look(**hooks()), key) for key in (WORKERS_KEY, CP_KEY)] == [True, False]

@@ -7,7 +7,9 @@ import pytest
 from guards.core.gate.removals import Loss
 from guards.core.gate.waits import waits, waits_to_close
 from guards.core.memory import WorkflowState
+from guards.core.replacements import Departure
 from guards.core.verdict import Wait
+from tests.hooks.polls import hooks
 from tests.records.builders import (
     CEPH,
     FAILING,
@@ -67,3 +69,18 @@ def test_the_cli_repeats_the_waits_of_the_run() -> None:
     stored = (before, closing, replace(before, pool="other"), replace(closing, pool="other"))
     poll = soaking(memory={"observes": True, "waits": stored})
     assert (waits(poll, WORKER_POOL, removal(W_2)), waits_to_close(poll, RECORD)) == ((before,), [closing])
+
+
+@pytest.mark.parametrize(
+    ("loss", "pending", "phases"),
+    [
+        (Loss.HEALTHY, True, ["afterMachine", "beforeRollout"]),
+        (Loss.BROKEN, False, ["beforeRollout"]),
+        (Loss.NOTHING, True, []),
+    ],
+)
+def test_pending_hooks_come_first_and_before_hooks_last(loss: Loss, pending: bool, phases: list[str]) -> None:
+    stored = [replace(RECORD, pending=(Departure("w-0"),))] if pending else []
+    found = waits(soaking(records=stored, checks={CEPH: FAILING}, **hooks()), WORKER_POOL, removal(W_2, loss=loss))
+    assert [each.reason.split()[4] for each in found if each.rule == "hook"] == phases
+    assert [each.rule for each in found] == (["hook", "soak"] * pending + ["check", "hook"] if phases else [])

@@ -1,0 +1,26 @@
+"""Polls with hooks and rounds, for the unit tests."""
+
+import json
+
+from guards.core.memory import WorkflowState
+from guards.core.rounds import Display, HookRun, Round
+from guards.hooks import Phase
+from guards.stages import Stage
+from tests.records.builders import WORKERS_KEY
+
+START, BEFORE, AFTER, END = Phase
+
+
+def hooks(pool: str = WORKERS_KEY, **phases: list[str]) -> dict[str, str]:
+    """Return the run parameter. By default the workers have `snapshot`, `prepare` and `purge`."""
+    return {"hooks": json.dumps({pool: phases or {START: ["snapshot"], BEFORE: ["prepare"], AFTER: ["purge"]}})}
+
+
+def in_round(machine: str, *runs: HookRun, stage: Stage = Stage.PREPARE, **changes: object) -> dict[str, object]:
+    """Return the memory of a step whose round 7 is that of this machine."""
+    rounds = (Round(7, machine, WORKERS_KEY, stage, **changes),)
+    return {"rounds": rounds, "workflow": WorkflowState(display=Display(active=True, shown=7, hooks=runs))}
+
+
+def ran(phase: Phase, failure: str = "", number: int = 7, **results: str) -> HookRun:
+    return HookRun(number, phase, tuple(results), failure, results)

@@ -1,0 +1,187 @@
+"""The table of cases in docs/hooks.md, and hooks beside windows and approvals."""
+
+import pytest
+
+from guards.naming import DELETE_MACHINE
+from guards.simulator import faults
+from guards.simulator.timing import NEVER
+from tests.hooks.argo import AFTER, BEFORE, END, START, Hooked
+from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, HOUR, IN_PLACE, LONG_SOAK, canary
+
+pytestmark = pytest.mark.thorough
+both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
+
+
+def afterwards(lab: Hooked) -> list[tuple[str, str, str]]:
+    return [(call.machine, call.values["successor"], call.values["prepared"]) for call in lab.called(AFTER)]
+
+
+@both_pools
+@pytest.mark.parametrize("state", ["broken", "degraded"])
+def test_repair_runs_all_hooks(pool, state):
+    lab, name = Hooked(pool), f"{pool}-3"
+    faults.annotate(lab, name, DELETE_MACHINE)
+    (faults.not_ready if state == "broken" else faults.pressure)(lab, name)
+    lab.advance(200)
+    lab.run().succeeded()
+    assert lab.order[:3] == [(START, ""), (BEFORE, name), (AFTER, name)]
+    assert afterwards(lab)[0] == (name, f"{pool}-4", f"disk of {name}")
+
+
+@pytest.mark.parametrize(("pool", "stage"), [("cp", "ready"), ("w", "ready"), ("w", "provision")])
+def test_successor_that_was_never_ready_gets_no_hooks(pool, stage):
+    lab = Hooked(pool)
+    lab.plan(f"{pool}-4", **{stage: NEVER})
+    lab.on_removal(f"{pool}-1", lab.after, 40, lab.revert, pool)
+    lab.run(repairAfter="1h")
+    if not lab.converged:
+        lab.rerun(repairAfter="1h").succeeded()
+    assert lab.removed == [f"{pool}-1", f"{pool}-4"]
+    assert [call.machine for call in lab.called(BEFORE)] == [f"{pool}-1"]
+    assert afterwards(lab) == [(f"{pool}-1", f"{pool}-5", f"disk of {pool}-1")]
+
+
+@both_pools
+@pytest.mark.parametrize("first", ["failed", "succeeded"])
+def test_successor_that_was_ready_gets_its_own_hooks(pool, first):
+    lab, old, new = Hooked(pool), f"{pool}-1", f"{pool}-4"
+    if first == "failed":
+        lab.fail(AFTER)
+    lab.run(150, **LONG_SOAK)
+    lab.stop_run()
+    lab.revert(pool)
+    lab.break_node(new)
+    lab.rerun().succeeded()
+    assert lab.removed == [call.machine for call in lab.called(BEFORE)] == [old, new]
+    done = [(call.machine, call.values["prepared"]) for call in lab.called(AFTER) if call.ok]
+    assert sorted(done) == [(old, f"disk of {old}"), (new, f"disk of {new}")]
+
+
+@both_pools
+@pytest.mark.parametrize("how", ["override", "delete"])
+@pytest.mark.parametrize("when", ["between runs", "while a run waits"])
+def test_departure_without_a_permit_gets_only_after_machine(pool, how, when):
+    lab, name = Hooked(pool), f"{pool}-1"
+    node, address = lab.machine(name).node.name, lab.machine(name).address
+    remove = lab.override if how == "override" else lambda name: faults.delete(lab, name)
+    if when == "between runs":
+        lab.run(60, windows=CLOSED_WINDOW)
+        lab.stop_run()
+        remove(name)
+        lab.advance(100)
+        lab.rerun().succeeded()
+    else:
+        lab.at(100, lambda: remove(name))
+        lab.run(windows="mon 00:06 6h").succeeded()
+    (call,) = lab.called(AFTER, name)
+    assert (lab.called(BEFORE, name), afterwards(lab)[0]) == ([], (name, f"{pool}-4", ""))
+    seen = when == "while a run waits"
+    assert (call.values["node"], address in call.values["addresses"].split(",")) == (node if seen else "", seen)
+
+
+def test_delete_in_an_up_to_date_cluster_is_work_for_the_next_run():
+    lab = Hooked("w", workers={"w": 2})
+    lab.run().succeeded()
+    faults.delete(lab, "w-3")
+    lab.advance(100)
+    lab.run().succeeded()
+    assert afterwards(lab)[2:] == [("w-3", "w-5", "")]
+
+
+@pytest.mark.parametrize(("pool", "replicas"), [("w", 1), ("cp", 3)])
+def test_scale_down_has_no_successor_and_is_prepared_only_if_it_needs_a_permit(pool, replicas):
+    lab = Hooked("a", workers={"a": 1, "w": 3}, control_planes=5 if pool == "cp" else 3)
+    lab.run().succeeded()
+    lab.scale(pool, replicas)
+    lab.advance(60)
+    lab.run().succeeded()
+    expected = [(name, "", f"disk of {name}" if pool == "cp" else "") for name in sorted(lab.removed[1:])]
+    assert (sorted(afterwards(lab)[1:]), len(expected)) == (expected, 2)
+    assert [call.machine for call in lab.called(BEFORE)] == lab.permitted
+
+
+def test_machine_is_prepared_again_after_the_window_closed():
+    lab = Hooked("w", workers={"w": 1})
+    lab.seconds_of[BEFORE] = 900
+    lab.following(BEFORE, lab.seconds_of.clear)
+    lab.run(2 * HOUR, windows="00:00 15m; 01:00 1h", pollInterval="2m").succeeded()
+    assert lab.order == [(START, ""), (BEFORE, "w-1"), (BEFORE, "w-1"), (AFTER, "w-1"), (END, "")]
+    assert lab.called(BEFORE)[1].started >= HOUR
+
+
+def test_machine_is_prepared_again_in_the_next_run():
+    lab = Hooked("w", workers={"w": 1})
+    lab.stall("w")
+    lab.run(until=lambda: lab.grants)
+    lab.stop_run()
+    assert lab.order == [(START, ""), (BEFORE, "w-1"), (END, "")]
+    lab.result_of = lambda call: "second"
+    lab.rerun().succeeded()
+    assert lab.order[3:] == [(START, ""), (BEFORE, "w-1"), (AFTER, "w-1"), (END, "")]
+    assert afterwards(lab) == [("w-1", "w-2", "second")]
+
+
+def test_in_place_update_is_its_own_successor():
+    lab = Hooked(provider="talos-community")
+    lab.control_plane.in_place = True
+    lab.commit("cp")
+    lab.advance(3)
+    updated = []
+    lab.during(AFTER, lambda: updated.append(not any(machine.updating for machine in lab.machines())))
+    lab.run(**IN_PLACE).succeeded()
+    assert (afterwards(lab), updated) == ([(name, name, f"disk of {name}") for name in lab.permitted], [True])
+    assert [call.machine for call in lab.called(BEFORE)] == lab.permitted
+
+
+def test_exempt_pool_gets_no_hooks():
+    lab = Hooked(workers={"w": 1, "cloud": 2})
+    lab.admission.exempt.add("cloud")
+    lab.judge_ignores("cloud")
+    lab.excused |= {"cloud-1", "cloud-2"}
+    lab.commit("w", "cloud")
+    lab.advance(3)
+    lab.run(exempt="workers/cloud").succeeded()
+    assert lab.order == [(START, ""), (BEFORE, "w-1"), (AFTER, "w-1"), (END, "")]
+
+
+@pytest.mark.parametrize("wait", ["window", "approval", "check"])
+def test_hooks_start_after_the_wait(wait):
+    lab = Hooked("w", workers={"w": 1})
+    if wait == "approval":
+        lab.at(1200, lambda: lab.last.approve())
+    if wait == "check":
+        lab.check(lambda: lab.seconds > 1200)
+    run = lab.run(**{"window": {"windows": "mon 00:20 6h"}, "approval": APPROVAL, "check": {}}[wait])
+    run.succeeded()
+    assert lab.order == [(START, ""), (BEFORE, "w-1"), (AFTER, "w-1"), (END, "")]
+    assert (lab.calls[0].started >= 1200, len(run.suspensions)) == (True, int(wait != "check"))
+
+
+def test_approval_after_the_first_machine_follows_its_hooks():
+    lab = Hooked("w", workers={"w": 2})
+    lab.at(600, lambda: lab.last.approve())
+    run = lab.run(**canary(afterFirstMachine=True))
+    run.succeeded()
+    assert [(call.phase, call.started >= 600) for call in lab.calls] == [
+        (START, False), (BEFORE, False), (AFTER, False), (BEFORE, True), (AFTER, True), (END, True),
+    ]  # fmt: skip
+    assert len(run.suspensions) == 1
+
+
+@pytest.mark.parametrize("wait", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
+def test_repair_during_a_wait_runs_its_hooks_and_waits_again(wait):
+    lab = Hooked("w")
+    lab.at(300, lambda: faults.not_ready(lab, "w-2"))
+    run = lab.run(1200, **wait)
+    assert lab.order == [(START, ""), (BEFORE, "w-2"), (AFTER, "w-2")]
+    assert (lab.removed, len(run.suspensions), lab.records) == (["w-2"], 2, [])
+
+
+@pytest.mark.parametrize("wait", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
+def test_pending_after_machine_does_not_wait_for_a_window_or_an_approval(wait):
+    lab = Hooked("w")
+    lab.fail(AFTER)
+    lab.run()
+    run = lab.run(600, **wait)
+    assert [call.ok for call in lab.called(AFTER)] == [False, True]
+    assert (lab.removed, lab.records, len(run.suspensions)) == (["w-1"], [], 1)

@@ -1,0 +1,197 @@
+"""What hooks mean for a permit and for a record, one poll at a time."""
+
+from dataclasses import replace
+
+import pytest
+
+from guards.core.gate.checks import ROUTINE
+from guards.core.gate.hooks import (
+    after_hooks,
+    departure_of,
+    has_machine_hooks,
+    is_due,
+    is_in_hooks,
+    lacking,
+    most_open,
+    wait_for,
+    with_pending_hooks,
+)
+from guards.core.replacements import Departure
+from guards.core.rounds import HookRun
+from guards.core.verdict import Wait
+from guards.stages import Stage
+from tests.core.builders import machine
+from tests.hooks.polls import AFTER, BEFORE, END, START, hooks, in_round, ran
+from tests.records.builders import (
+    CP_2,
+    CP_3,
+    CP_KEY,
+    W_2,
+    W_3,
+    WORKERS_KEY,
+    ago,
+    failed,
+    look,
+    opened,
+    permit,
+    ready,
+    succeeded,
+    vacant,
+)
+
+GONE = Departure("w-0", "node-0", "10.0.0.9", "v1.33.0", {"prepare": "osd 4"})
+PENDING = succeeded("w-0", "w-1", pending=(GONE,))
+CP_1 = machine("cp-1", addresses=("10.0.0.1", "fd00::1"), version="v1.34.0")
+KNOWN = Departure("cp-1", "node-cp-1", "10.0.0.1,fd00::1", "v1.34.0")
+PREPARED = replace(KNOWN, prepared={"prepare": "osd 1"})
+
+
+def control_plane(*records, **facts):
+    return look(CP_1, CP_2, CP_3, records=records, **hooks(CP_KEY), **facts)
+
+
+@pytest.mark.parametrize(("phase", "serial"), [(START, False), (BEFORE, True), (AFTER, True), (END, False)])
+def test_only_hooks_around_a_machine_limit_the_open_replacements(phase, serial):
+    poll = look(**hooks(**{phase: ["one"]}), max_concurrent_unavailable=3)
+    assert (has_machine_hooks(poll, WORKERS_KEY), has_machine_hooks(poll, CP_KEY)) == (serial, False)
+    assert most_open(poll) == (1 if serial else 3)
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"), [({}, True), ({"abandoned": "stopped"}, False), ({"stage": Stage.REPLACE}, False)]
+)
+def test_hooks_are_running_only_in_an_unfinished_round(changes, expected):
+    assert is_in_hooks(look(memory=in_round("w-1", **changes))) is expected
+
+
+@pytest.mark.parametrize(
+    ("memory", "phases"),
+    [
+        ({}, [START, BEFORE]),
+        (in_round("w-1", ran(START, snapshot=""), ran(BEFORE, prepare="")), []),
+        (in_round("w-1", ran(START, "failed", snapshot=""), ran(BEFORE, "failed", prepare="")), [START, BEFORE]),
+        (in_round("w-1", ran(START, number=6, snapshot=""), ran(BEFORE, number=6, prepare="")), [BEFORE]),
+        (in_round("w-1", ran(START, other=""), ran(BEFORE, snapshot="")), [START]),
+        (in_round("w-1", ran(AFTER, prepare="")), [START, BEFORE]),
+        (in_round("w-2", ran(BEFORE, prepare="")), [START, BEFORE]),
+        (in_round("w-1", ran(BEFORE, prepare=""), abandoned="w-2 goes first"), [START, BEFORE]),
+    ],
+)
+def test_before_machine_counts_only_in_the_round_of_that_machine(memory, phases):
+    names = {START: ("snapshot",), BEFORE: ("prepare",)}
+    assert lacking(look(**hooks(), memory=memory), WORKERS_KEY, "w-1") == {phase: names[phase] for phase in phases}
+
+
+def test_one_wait_names_all_hooks():
+    reason = "waiting for the hooks beforeRollout (a, b) and beforeMachine (c)"
+    assert [*wait_for({START: ("a", "b"), BEFORE: ("c",)}), *wait_for({})] == [Wait("hook", reason, key=ROUTINE)]
+
+
+def test_record_waits_for_after_machine_only_while_it_is_pending():
+    poll = look(**hooks())
+    assert [each.reason for each in after_hooks(poll, PENDING)] == ["waiting for the hooks afterMachine (purge)"]
+    assert list(after_hooks(poll, replace(PENDING, pending=()))) == []
+
+
+@pytest.mark.parametrize(
+    ("successor", "changes", "due"),
+    [
+        (ready("w-1", 10), {}, True),
+        (failed("w-1", 10), {}, False),
+        (ready("w-1", 10, stale=True), {}, False),
+        (ready("w-1", 10, updating="rebooting"), {}, False),
+        (ready("w-1", 10), {"pending": ()}, False),
+        (ready("w-1", 10), {"gone_at": None}, False),
+        (ready("w-1", 10), {"successor": ""}, False),
+        (ready("w-1", 10), {"successor": "", "scale_down": True}, True),
+        (ready("w-1", 10), {"successor": "", "scale_down": True, "gone_at": None}, False),
+        (ready("w-1", 10), {"successor": "", "scale_down": True, "pending": ()}, False),
+    ],
+)
+def test_after_machine_is_due_once_the_machine_is_gone_and_a_node_is_ready(successor, changes, due):
+    assert is_due(look(successor, W_2, W_3), replace(PENDING, **changes)) is due
+
+
+@pytest.mark.parametrize(
+    ("run", "prepared"),
+    [
+        (ran(BEFORE, prepare="osd 1", quiet=""), {"prepare": "osd 1"}),
+        (ran(BEFORE, "failed", prepare="osd 1"), {}),
+        (ran(START, prepare="osd 1"), {}),
+        (HookRun(7, BEFORE, ("too-long",)), {"too-long": ""}),
+    ],
+)
+def test_departure_has_the_results_of_successful_hooks(run, prepared):
+    poll = control_plane(memory=in_round("cp-1", run))
+    assert (departure_of(poll, "cp-1"), departure_of(poll, "cp-0")) == (
+        replace(KNOWN, prepared=prepared),
+        Departure("cp-0"),
+    )
+
+
+def test_removing_the_hooks_drops_the_stored_values():
+    record = replace(PENDING, permitted=GONE)
+    assert with_pending_hooks(look(records=[record], **hooks(CP_KEY)), record) == succeeded("w-0", "w-1")
+
+
+@pytest.mark.parametrize(
+    ("stored", "result", "expected"),
+    [
+        (None, "osd 1", PREPARED),
+        (PREPARED, "", PREPARED),
+        (replace(KNOWN, prepared={"prepare": "old"}), "osd 1", PREPARED),
+        (GONE, "", KNOWN),
+    ],
+)
+@pytest.mark.parametrize("record", [opened("cp-1"), succeeded("cp-0", "cp-1")], ids=["first", "successor"])
+def test_permit_stores_the_values_of_its_machine(record, stored, result, expected):
+    memory = in_round("cp-1", ran(BEFORE, prepare=result))
+    poll = control_plane(replace(record, permitted=stored), permits=[permit("cp-1")], memory=memory)
+    assert with_pending_hooks(poll, record) == replace(record, permitted=expected)
+
+
+def test_values_are_not_kept_without_a_permit_or_a_pool():
+    record = opened("cp-1", permitted=PREPARED)
+    assert with_pending_hooks(control_plane(record, permits=[permit("cp-2")]), record).permitted is None
+    orphan = replace(record, pool="workers/deleted")
+    assert with_pending_hooks(look(permits=[permit("cp-1")], **hooks("")), orphan).permitted is None
+
+
+@pytest.mark.parametrize(
+    ("stored", "expected"),
+    [
+        ([], [KNOWN]),
+        ([opened("cp-0", permitted=PREPARED)], [PREPARED]),
+        ([opened("cp-0", permitted=GONE)], [KNOWN]),
+        ([opened("cp-9", permitted=PREPARED)], [KNOWN]),
+        ([succeeded("cp-0", "cp-1", pending=(GONE,), permitted=PREPARED)], [GONE, PREPARED]),
+        ([vacant("cp-0", successor="cp-1", pending=(GONE,))], [GONE]),
+        ([succeeded("cp-0", "cp-1", pending=(PREPARED,))], [PREPARED]),
+        ([succeeded("cp-0", "cp-4", departed="cp-1", departed_at=ago(5))], []),
+    ],
+)
+def test_departure_makes_the_hooks_of_that_machine_pending_once(stored, expected):
+    record = opened("cp-0", departed_at=ago(5), departed="cp-1")
+    assert with_pending_hooks(control_plane(*stored), record) == replace(record, pending=tuple(expected))
+
+
+@pytest.mark.parametrize(("in_place", "expected"), [(True, (KNOWN,)), (False, ())])
+def test_successor_counts_as_departed_only_in_place(in_place, expected):
+    record = opened("cp-1", departed_at=ago(5), successor="cp-1", in_place=in_place)
+    assert with_pending_hooks(control_plane(), record).pending == expected
+
+
+@pytest.mark.parametrize(
+    ("pending", "failure", "since", "left", "expected"),
+    [
+        ((GONE,), "", ago(50), (), ago(0)),
+        ((GONE,), "", None, (), None),
+        ((GONE,), "failed", ago(50), (GONE,), ago(50)),
+        ((GONE, KNOWN), "", ago(50), (KNOWN,), ago(50)),
+        ((), "", ago(50), (), ago(50)),
+    ],
+)
+def test_the_last_successful_hook_restarts_the_waits(pending, failure, since, left, expected):
+    record = replace(PENDING, pending=pending, available_at=since)
+    poll = look(records=[record], **hooks(), memory=in_round("w-0", ran(AFTER, failure, purge="")))
+    assert with_pending_hooks(poll, record) == replace(record, pending=left, available_at=expected)

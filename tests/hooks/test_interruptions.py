@@ -1,0 +1,85 @@
+"""Lost pods, Stop, and Workflows that cannot run a round."""
+
+import pytest
+
+from tests.hooks.argo import AFTER, BEFORE, END, START, Hooked
+from tests.replacement.lab import CLOSED_WINDOW
+
+pytestmark = pytest.mark.thorough
+
+
+@pytest.mark.parametrize("pool", ["cp", "w"])
+@pytest.mark.parametrize("phase", [START, BEFORE, AFTER])
+@pytest.mark.parametrize("when", ["during", "following"])
+def test_killed_supervisor_neither_skips_nor_repeats_a_hook(pool, phase, when):
+    lab = Hooked(pool)
+    lab.seconds_of[phase] = 30
+    getattr(lab, when)(phase, lab.kill_pod)
+    run = lab.run()
+    run.succeeded()
+    assert lab.order == [(START, ""), *((each, name) for name in lab.removed for each in (BEFORE, AFTER)), (END, "")]
+    assert [(each.machine, each.phase) for each in run.rounds] == [(name, "Succeeded") for name in lab.removed]
+
+
+def test_supervisor_that_is_killed_after_its_grant_keeps_the_result():
+    lab = Hooked("w", workers={"w": 1})
+    lab.on_grant(lab.kill_pod)
+    lab.run().succeeded()
+    assert [call.values["prepared"] for call in lab.called(AFTER)] == ["disk of w-1"]
+
+
+@pytest.mark.parametrize("phase", [START, BEFORE, AFTER])
+def test_stop_during_a_hook_runs_after_rollout_and_the_next_run_finishes(phase):
+    lab = Hooked("w", workers={"w": 2})
+    lab.seconds_of[phase] = 60
+    lab.during(phase, lab.after, 10, lab.lose_pod)
+    lab.run()
+    lab.stop_run()
+    assert (lab.order[-1], lab.calls[-1].values["outcome"], lab.unrevoked) == ((END, ""), "stopped", [])
+    assert len(lab.removed) == int(phase == AFTER)
+    lab.rerun().succeeded()
+    assert [call.values["prepared"] for call in lab.called(AFTER) if call.ok] == ["disk of w-1", "disk of w-2"]
+
+
+def test_stop_before_the_first_round_runs_no_hook():
+    lab = Hooked("w")
+    lab.run(100, windows=CLOSED_WINDOW)
+    lab.stop_run()
+    assert lab.calls == []
+
+
+def test_after_rollout_follows_a_timeout():
+    lab = Hooked("w")
+    lab.plan("w-4", ready=float("inf"))
+    run = lab.run()
+    assert (run.exit, lab.order[-2:]) == (4, [(BEFORE, "w-1"), (END, "")])
+    assert (lab.calls[-1].values["outcome"], [each.phase for each in run.rounds]) == ("failed", ["Failed"])
+
+
+def test_workflow_without_rounds_grants_nothing_and_ends():
+    lab = Hooked("w")
+    lab.has_rounds = False
+    run = lab.run()
+    assert (run.exit, lab.grants, lab.calls) == (3, [], [])
+
+
+def test_workflow_without_rounds_or_hooks_finishes():
+    lab = Hooked("w", hooks={})
+    lab.has_rounds = False
+    lab.run().succeeded()
+
+
+def test_full_workflow_ends_before_the_next_hook():
+    lab = Hooked("w")
+    lab.full_after = 2
+    lab.run().refused("new-run")
+    assert [call.machine for call in lab.called(BEFORE)] == lab.removed == ["w-1", "w-2"]
+    lab.run().succeeded()
+
+
+def test_full_workflow_without_hooks_finishes():
+    lab = Hooked("w", hooks={})
+    lab.full_after = 1
+    run = lab.run()
+    run.succeeded()
+    assert len(run.rounds) == 1

@@ -1,0 +1,125 @@
+"""Reading rounds and hooks from a Workflow, the progress of a finished step, and the stored values of hooks."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from guards.core.replacements import Departure, Records
+from guards.core.rounds import Display, HookRun
+from guards.hooks import encode_call
+from guards.kube.argo.progress import TRIES, count_as_one
+from guards.kube.argo.rounds import FULL, display_of, hook_runs, pools_shown, shown, supervisor_of
+from guards.kube.errors import Conflict, Malformed, NotFound
+from guards.kube.replacements import parse_records, record_fields
+from tests.gate.watched import inputs
+from tests.hooks.polls import BEFORE, END
+from tests.records.builders import succeeded
+
+STORED = {"status": {"storedWorkflowTemplateSpec": {"templates": [{"name": "rounds"}]}}}
+
+
+def node(template: str, phase: str = "Succeeded", kind: str = "Steps", **fields: object) -> dict:
+    return {"templateName": template, "phase": phase, "type": kind, **fields}
+
+
+def phase_nodes(template: str, phase: str, **fields: object) -> dict:
+    call = inputs(call=encode_call({"a": {}, "b": {}}))
+    own = node(template, phase, name="m[0].hooks", boundaryID="machine", inputs=call, **fields)
+    return {"machine": node("machine", inputs=inputs(number="7")), "hooks": own}
+
+
+def failed_hook() -> dict:
+    inside = {"boundaryID": "hooks", "phase": "Failed"}
+    attempts = {
+        f"b{n}": node("b", kind="Pod", name=f"m[0].hooks[1].b({n})", startedAt=str(n), message=f"try {n}", **inside)
+        for n in (1, 0)
+    }
+    return attempts | {
+        "a0": node("a", kind="Pod", name="m[0].hooks[0].a(0)", **inside),
+        "a": node("a", kind="Retry", name="m[0].hooks[0].a", boundaryID="hooks"),
+        "group": node("", kind="StepGroup", name="m[0].hooks[1]", **inside),
+        "b": node("b", kind="Retry", name="m[0].hooks[1].b", **inside),
+    }
+
+
+@pytest.mark.parametrize(
+    ("workflow", "nodes", "active"),
+    [
+        ({}, [node("rounds", "Running"), node("workers", "Running")], True),
+        (STORED, [], True),
+        ({}, [], False),
+        (STORED, [node("rounds"), node("workers", "Running")], False),
+    ],
+    ids=["running", "not stored yet", "older template", "ended"],
+)
+def test_rounds_are_active_while_they_run_or_are_about_to(workflow, nodes, active):
+    assert display_of(workflow, dict(enumerate(nodes))) == Display(active=active)
+
+
+@pytest.mark.parametrize(
+    ("key", "size", "full"), [("compressedNodes", FULL, True), ("compressedNodes", 9, False), ("message", FULL, False)]
+)
+def test_workflow_is_full_only_after_compression(key, size, full):
+    assert display_of({"status": {key: "x" * size}}, {}).full is full
+
+
+def test_highest_round_counts_only_finished_pods():
+    phases = {"2": "Succeeded", "10": "Succeeded", "": "Succeeded", "11": "Running"}
+    assert shown({n: node("next", phase, outputs=inputs(number=n)) for n, phase in phases.items()}) == 10
+
+
+def test_skipped_machine_shows_no_pool():
+    nodes = {kind: node("machine", kind=kind, inputs=inputs(pool=kind)) for kind in ("Steps", "Skipped")}
+    assert pools_shown(nodes) == ["Steps"]
+
+
+def test_supervisor_is_the_retry_node_beside_these_rounds():
+    nodes = {"pod": node("workers", kind="Pod", boundaryID="second")}
+    for group in ("first", "second"):
+        nodes[f"{group} rounds"] = node("rounds", boundaryID=group, inputs=inputs(id=group))
+        nodes[f"{group} preflight"] = node("preflight", kind="Retry", boundaryID=group)
+        nodes[group] = node("workers", kind="Retry", boundaryID=group)
+    assert [supervisor_of(nodes, each, "workers") for each in ("second", "third")] == [nodes["second"], {}]
+
+
+def test_finished_phase_has_its_round_and_the_results_that_fit():
+    nodes = phase_nodes("before-machine", "Succeeded", outputs=inputs(a="x" * 4096, b="x" * 4097))
+    assert list(hook_runs(nodes)) == [HookRun(7, BEFORE, ("a", "b"), "", {"a": "x" * 4096})]
+
+
+@pytest.mark.parametrize("phase", ["Pending", "Running", "Skipped"])
+def test_unfinished_phase_is_no_run(phase):
+    assert list(hook_runs(phase_nodes("before-machine", phase))) == []
+
+
+@pytest.mark.parametrize(("phase", "ended"), [(BEFORE, "Failed"), (BEFORE, "Error"), (END, "Succeeded")])
+def test_failure_names_the_hook_and_its_last_attempt(phase, ended):
+    (run,) = hook_runs(phase_nodes(phase.template, ended) | failed_hook())
+    assert run.failure == f"{phase} hook b failed (try 1)"
+
+
+def test_phase_that_fails_without_a_pod_has_the_message_of_argo():
+    (run,) = hook_runs(phase_nodes("before-machine", "Error", message="no such template"))
+    assert run.failure == "beforeMachine hooks failed (no such template)"
+
+
+@pytest.mark.parametrize(
+    ("answers", "writes"), [([{}], 1), ([Conflict("old"), {}], 2), (Conflict("old"), TRIES), (NotFound("gone"), 1)]
+)
+def test_finished_step_counts_as_one_pod_and_never_fails_for_it(answers, writes):
+    cluster = Mock(get=Mock(return_value={"progress": "0/40", "kind": "K"}), update=Mock(side_effect=answers))
+    count_as_one(cluster, "argo", "node-1")
+    assert [call.args[1:] for call in cluster.update.mock_calls] == [
+        ("argo", {"progress": "1/1", "kind": "K"})
+    ] * writes
+
+
+def test_values_of_hooks_survive_the_status():
+    full = Departure("w-0", "node", "10.0.0.1,fd00::1", "v1.34.0", {"my-hook": "007", "too-long": ""})
+    records = Records((succeeded("w-0", "w-1", permitted=full, pending=(full, Departure("w-9"))),))
+    status = record_fields(records)
+    assert parse_records({"status": status}) == records
+    assert status["replacements"]["w-0"]["pending"][1] == {"machine": "w-9"}
+    status["replacements"]["w-0"]["pending"][1] = {"node": "node"}
+    with pytest.raises(Malformed):
+        parse_records({"status": status})

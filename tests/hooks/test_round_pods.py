@@ -1,0 +1,126 @@
+"""The pods of a round, and the step that starts the `afterRollout` hooks."""
+
+import base64
+import json
+from datetime import timedelta
+from unittest.mock import Mock
+
+import pytest
+
+from guards import steps
+from guards.core.ledger import Ledger
+from guards.core.memory import Memory
+from guards.core.rounds import Round
+from guards.core.verdict import Decision, Result
+from guards.exits import Exit
+from guards.kube.errors import Forbidden, NotFound, Unreachable
+from guards.kube.lease.ledger_annotations import annotations
+from guards.parameters import RoundParameters
+from guards.rounds import SILENCE, run_round
+from guards.stages import Stage
+from tests.core.builders import NOON, parameters
+from tests.gate.watched import inputs
+from tests.hooks.argo import Outputs
+from tests.hooks.polls import AFTER, BEFORE, END, hooks
+from tests.hooks.test_nodes import node
+
+
+def lease(*rounds: Round, run: str = "uid", ended: bool = False) -> dict:
+    memory = Memory(started_at=NOON, rounds=rounds, rounds_ended=ended)
+    found = annotations(Ledger(progress=memory, progress_run=run, progress_step="workers"))
+    return {"metadata": {"resourceVersion": "1", "annotations": {k: v for k, v in found.items() if v is not None}}}
+
+
+def numbered(number: int, stage: Stage = Stage.REPLACE, **fields) -> Round:
+    return Round(number, f"w-{number}", "workers/w", stage, **fields)
+
+
+class Pod:
+    """A round's pod after round 1. Each read gets the next Lease, and the last one stays."""
+
+    def __init__(self, *leases: dict | Exception, step: str = "Running", stage: Stage | None = None) -> None:
+        self.leases, self.step, self.seconds, journal = list(leases), step, 0.0, Outputs()
+        own = {"workflow_name": "run", "workflow_namespace": "argo", "workflow_uid": "uid", "stage": stage}
+        given = RoundParameters(cluster_name="c", cluster_namespace="n", scope="workers", round=2, sequence="id", **own)
+        self.result, self.outputs = run_round(self, self, journal, given), journal.values
+
+    def get(self, kind, namespace, name):
+        if kind.name == "Workflow":
+            step, rounds = node("workers", self.step, "Retry"), node("rounds", inputs=inputs(id="id"))
+            return {"status": {"nodes": {"a": step, "b": rounds, "c": node("next", outputs=inputs(number="1"))}}}
+        found = self.leases.pop(0) if len(self.leases) > 1 else self.leases[0]
+        if isinstance(found, Exception):
+            raise found
+        return found
+
+    def now(self):
+        return NOON + timedelta(seconds=self.seconds)
+
+    def wait(self, seconds):
+        self.seconds += seconds
+        assert self.seconds < 600, "the pod never ends"
+
+
+def test_next_waits_for_a_new_round_of_its_own_run():
+    new = numbered(3, Stage.PREPARE, stages=(Stage.SOAK, Stage.CHECK), calls={BEFORE: "e30="})
+    untouched = numbered(2, Stage.PREPARE, abandoned="w-3 goes first")
+    earlier = NotFound("lease"), Unreachable("down"), lease(numbered(9), run="other"), lease(numbered(1))
+    assert Pod(*earlier, lease(numbered(1), untouched, new)).outputs == {
+        "machine": "w-3", "number": "3", "pool": "workers/w", "stages": "soak check", "round": "id 3",
+        "before-machine": "e30=",
+    }  # fmt: skip
+
+
+@pytest.mark.parametrize(("step", "code"), [("Succeeded", Exit.DONE), ("Failed", Exit.REFUSED)])
+@pytest.mark.parametrize("announced", [True, False])
+def test_next_ends_with_its_step(step, code, announced):
+    pod = Pod(lease(ended=announced), step=step)
+    assert (pod.result.exit, pod.outputs, pod.seconds >= SILENCE.seconds) == (code, {}, not announced)
+
+
+def test_next_finds_a_round_that_the_step_wrote_as_it_ended():
+    assert Pod(NotFound("lease"), lease(numbered(2, Stage.DONE)), step="Succeeded").outputs["machine"] == "w-2"
+
+
+def test_stage_ends_when_the_round_moves_on_and_passes_the_call():
+    pod = Pod(lease(numbered(2)), lease(numbered(2, Stage.FINISH, calls={AFTER: "e30="})), stage=Stage.REPLACE)
+    assert (pod.result.exit, pod.outputs, pod.seconds) == (Exit.DONE, {"after-machine": "e30="}, 1)
+
+
+@pytest.mark.parametrize(
+    ("seen", "why"),
+    [
+        (lease(numbered(2, abandoned="w-3 goes first")), "w-3 goes first"),
+        (lease(numbered(2)), "the step workers has ended"),
+        (lease(numbered(5)), "the step has started again"),
+    ],
+)
+def test_stage_fails_with_the_reason(seen, why):
+    result = Pod(seen, step="Failed", stage=Stage.REPLACE).result
+    assert (result.exit, result.sentence) == (Exit.REFUSED, f"not complete: {why}")
+
+
+def test_pod_without_permission_fails():
+    assert Pod(Forbidden("leases")).result.exit is Exit.FORBIDDEN
+
+
+@pytest.mark.parametrize(
+    ("result", "spec", "pool", "outcome"),
+    [
+        (Result(Exit.DONE, ""), {}, "workers/w", "succeeded"),
+        (Result(Exit.TIMED_OUT, ""), {}, "workers/w", "failed"),
+        (Result(Exit.INTERRUPTED, ""), {"shutdown": "Stop"}, "workers/w", "stopped"),
+        (Result(Exit.DONE, "", Decision.SUPERSEDED), {}, "workers/w", "superseded"),
+        (Result(Exit.DONE, ""), {}, "control-plane", None),
+    ],
+)
+def test_conclude_closes_the_gate_and_calls_the_hooks_of_pools_with_a_round(monkeypatch, result, spec, pool, outcome):
+    monkeypatch.setattr(steps, "result_of_run", Mock(return_value=result))
+    monkeypatch.setattr(steps, "revoke_all", revoke := Mock(return_value=""))
+    workflow = {"spec": spec, "status": {"nodes": {"a": node("machine", inputs=inputs(pool=pool))}}}
+    cluster, journal = Mock(get=Mock(return_value=workflow), now=lambda: NOON), Outputs()
+    given = parameters(enforce=True, **hooks("workers/w", **{END: ["tidy"]}))
+    assert steps.run_step("conclude", steps.Environment(cluster, cluster, journal), given).exit is Exit.DONE
+    calls = json.loads(base64.b64decode(journal.values["call"]) or "{}")
+    assert {name: values["outcome"] for name, values in calls.items()} == ({"tidy": outcome} if outcome else {})
+    assert revoke.call_count == 1

@@ -1,0 +1,46 @@
+"""The rounds that Argo shows. The expectations come from docs/argo-ui.md."""
+
+from dataclasses import replace
+
+import pytest
+
+from guards.simulator import LAB
+from tests.hooks.argo import Hooked
+from tests.replacement.lab import SOAK, SOAKING
+
+pytestmark = pytest.mark.thorough
+
+
+@pytest.mark.parametrize("budget", ["1", "2"])
+@pytest.mark.parametrize("latency", [1, 12])
+def test_rounds_name_every_machine_once_and_in_order(latency, budget):
+    lab = Hooked("cp", "w", hooks={})
+    lab.latency = latency
+    run = lab.run(maxConcurrentUnavailable=budget)
+    run.succeeded()
+    assert [(each.machine, each.phase) for each in run.rounds] == [(name, "Succeeded") for name in lab.removed]
+
+
+def test_no_permit_waits_for_a_round_without_hooks():
+    lab = Hooked("w", hooks={})
+    lab.latency = 100
+    lab.run().succeeded()
+    assert lab.grants[-1].at - lab.grants[0].at < 100
+
+
+def test_round_shows_the_soak_and_the_check_and_is_green_after_them():
+    lab = Hooked("w", workers={"w": 1}, hooks={}, timings=replace(LAB, ready=(40, 40)))
+    lab.check(lambda: lab.seconds > 100 and (not lab.removed or lab.seconds > 600))
+    run = lab.run(**SOAKING)
+    run.succeeded()
+    (only,) = run.rounds
+    assert only.stages == ["check-before", "replace", "soak", "check"]
+    assert only.ended > max(600, lab.available_at("w-2") + SOAK)
+
+
+def test_round_of_an_open_replacement_is_red_and_the_next_run_shows_it_again():
+    lab = Hooked("w", workers={"w": 1}, hooks={})
+    lab.plan("w-2", ready=500)
+    assert [(each.machine, each.phase) for each in lab.run(**SOAKING).rounds] == [("w-1", "Failed")]
+    lab.advance(250)
+    assert [(each.machine, each.phase) for each in lab.rerun(**SOAKING).rounds] == [("w-1", "Succeeded")]

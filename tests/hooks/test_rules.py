@@ -1,0 +1,271 @@
+"""When hooks run and what they receive. The expectations come from docs/hooks.md.
+
+Every run also checks the invariants in `Hooked.verify`.
+"""
+
+import json
+
+import pytest
+
+from guards.naming import DELETE_MACHINE
+from guards.simulator import faults, gaps, lifecycle
+from tests.gate.harness import CP, NEW, W
+from tests.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
+from tests.replacement.lab import SOAK, SOAKING, STABLE
+
+pytestmark = pytest.mark.thorough
+both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
+
+
+def test_all_phases_run_in_order_with_the_values_of_each_machine():
+    lab = Hooked()
+    old = {m.name: (m.node.name, m.address, m.template.version) for m in lab.machines()}
+    for pool in ("cp", "w"):
+        lab.change(pool, version=NEW)
+    lab.advance(3)
+    lab.run().succeeded()
+    assert sorted(lab.removed) == CP + W
+    assert lab.order == [(START, ""), *((phase, name) for name in lab.removed for phase in (BEFORE, AFTER)), (END, "")]
+    for call in lab.calls:
+        assert [call.values[key] for key in ("cluster", "namespace", "run")] == ["homelab", "default", "run-1"]
+    for call in lab.called(BEFORE) + lab.called(AFTER):
+        node, address, version = old[call.machine]
+        pool = "control-plane" if call.machine in CP else "w"
+        assert [call.values[key] for key in ("pool", "node", "old_version", "new_version")] == [
+            pool,
+            node,
+            version,
+            NEW,
+        ]
+        assert address in call.values["addresses"].split(",")
+    assert {(call.values["successor"], call.values["prepared"]) for call in lab.called(BEFORE)} == {("", "")}
+    successors = [f"{pool}-{number}" for pool in ("cp", "w") for number in (4, 5, 6)]
+    assert [(c.values["successor"], c.values["successor_node"], c.values["prepared"]) for c in lab.called(AFTER)] == [
+        (new, lab.machine(new).node.name, f"disk of {gone}") for new, gone in zip(successors, lab.removed, strict=True)
+    ]
+    assert (lab.calls[-1].values["outcome"], lab.records) == ("succeeded", [])
+
+
+@both_pools
+@pytest.mark.parametrize("phase", [START, BEFORE])
+def test_no_permit_exists_while_a_before_hook_runs(pool, phase):
+    lab = Hooked(pool)
+    lab.seconds_of[phase] = 400
+    lab.run(until=lambda: lab.grants)
+    assert lab.grants[0].at >= lab.called(phase)[0].ended > 400
+    assert lab.urgent == []
+
+
+@both_pools
+@pytest.mark.parametrize("phase", [START, BEFORE])
+def test_failed_before_hook_fails_the_run_by_name_without_a_permit(pool, phase):
+    lab = Hooked(pool)
+    lab.fail(phase)
+    run = lab.run()
+    assert (run.exit, ALL[phase][0] in run.sentence, lab.grants, lab.records) == (3, True, [], [])
+    assert [(call.phase, call.values["outcome"]) for call in lab.calls[-1:]] == [(END, "failed")]
+    assert bool(lab.called(BEFORE)) is (phase == BEFORE)
+    lab.run().succeeded()
+
+
+@both_pools
+@pytest.mark.parametrize("number", [1, 3], ids=["first", "last"])
+def test_next_run_repeats_a_failed_after_machine_with_the_original_values(pool, number):
+    lab = Hooked()
+    lab.change(pool, version=NEW if pool == "cp" else "v1.33.0")
+    lab.advance(3)
+    lab.fail(AFTER, f"{pool}-{number}")
+    run = lab.run()
+    assert (run.exit, ALL[AFTER][0] in run.sentence, len(lab.grants), len(lab.records)) == (3, True, number, 1)
+    failed = lab.called(AFTER)[-1]
+    lab.advance(600)
+    lab.run().succeeded()
+    repeated = lab.called(AFTER, failed.machine)[-1]
+    assert repeated.values == failed.values | {"run": "run-2"}
+    assert all(repeated.values[key] for key in ("node", "addresses", "old_version", "prepared"))
+    assert (lab.records, lab.order[-1]) == ([], (END, ""))
+
+
+def test_failed_after_rollout_hook_fails_the_run_by_name():
+    lab = Hooked("w", workers={"w": 1}, hooks={"": {END: ["first", "second"]}})
+    lab.fail(END)
+    run = lab.run()
+    assert (run.exit, "first" in run.sentence, [call.name for call in lab.calls]) == (3, True, ["first", "second"])
+    lab.run().succeeded()
+
+
+@both_pools
+@pytest.mark.parametrize("slow", [{"finalize": 100}, {"ready": 100}], ids=["departure", "successor"])
+def test_after_machine_waits_for_the_departure_and_a_ready_node(pool, slow):
+    lab = Hooked(pool)
+    lab.plan(f"{pool}-1" if "finalize" in slow else f"{pool}-4", **slow)
+    seen = []
+    lab.during(AFTER, lambda: seen.append((lab.machine(f"{pool}-1"), lab.machine(f"{pool}-4").serving)))
+    lab.run(until=lambda: seen)
+    assert seen == [(None, True)]
+
+
+@both_pools
+def test_after_machine_runs_before_a_readiness_gate_that_waits_for_it(pool, monkeypatch):
+    lab, usual = Hooked(pool), lifecycle.machine_conditions
+
+    def conditions(machine, *arguments):
+        closed = {"Ready": ("False", "NotReady", "* StorageReady: syncing"), "Available": ("False", "NotReady", "")}
+        waits = machine.name == f"{pool}-4" and not any(call.ok for call in lab.called(AFTER))
+        return usual(machine, *arguments) | (closed if waits else {})
+
+    monkeypatch.setattr(lifecycle, "machine_conditions", conditions)
+    lab.following(AFTER, lab.after, 60, lab.look_again)
+    lab.run().succeeded()
+
+
+@both_pools
+def test_after_machine_runs_before_a_required_condition_that_waits_for_it(pool):
+    lab, name = Hooked(pool), f"{pool}-4"
+
+    def restore():
+        lab.machine(name).missing = frozenset()
+        lab.touch(lab.machine(name))
+
+    lab.once(lambda: lab.machine(name), lambda: gaps.lose(lab, lab.machine(name), "BootstrapConfigReady"))
+    lab.following(AFTER, lab.after, 60, restore)
+    lab.run(requiredConditions="BootstrapConfigReady").succeeded()
+    assert lab.grants[1].at > lab.called(AFTER)[0].ended + 60
+
+
+@pytest.mark.parametrize("wait", [SOAK, STABLE], ids=["soak", "stableFor"])
+def test_waits_start_after_the_after_machine_hook(wait):
+    lab = Hooked("w", workers={"w": 2}, hooks={"": {AFTER: ["purge"]}})
+    lab.seconds_of[AFTER] = 250
+    if wait == STABLE:
+        lab.check()
+    lab.run(**SOAKING if wait == SOAK else {}).succeeded()
+    first, last = lab.called(AFTER)
+    assert lab.grants[1].at >= first.ended + wait - 1
+    assert lab.seconds >= last.ended + wait - 1
+
+
+@pytest.mark.parametrize("budget", ["1", "2"])
+@pytest.mark.parametrize("changed", [("a", "b"), ("cp", "b")], ids="-".join)
+def test_pending_hook_holds_every_pool(changed, budget):
+    pool = "control-plane" if "cp" in changed else "workers/a"
+    lab = Hooked(*changed, workers={"a": 2, "b": 1}, hooks={pool: {AFTER: ["purge"]}})
+    lab.seconds_of[AFTER] = 50
+    lab.run(maxConcurrentUnavailable=budget).succeeded()
+    assert lab.most_records == 1
+    assert all(grant.at >= call.ended for call, grant in zip(lab.called(AFTER), lab.grants[1:], strict=True))
+
+
+@both_pools
+def test_slow_after_machine_hook_runs_once_for_each_machine(pool):
+    lab = Hooked(pool, hooks={"": {BEFORE: ["prepare"], AFTER: ["purge"]}})
+    lab.seconds_of[AFTER] = 60
+    run = lab.run()
+    run.succeeded()
+    assert [call.machine for call in lab.called(AFTER)] == [each.machine for each in run.rounds] == lab.removed
+    assert {each.phase for each in run.rounds} == {"Succeeded"}
+
+
+def test_before_machine_alone_allows_one_open_replacement():
+    lab = Hooked("w", hooks={"": {BEFORE: ["prepare"]}})
+    lab.plan("w-4", ready=100)
+    lab.run(maxConcurrentUnavailable="2").succeeded()
+    assert (lab.most_records, lab.judge.peak) == (1, 1)
+
+
+@pytest.mark.parametrize("when", ["during the hook", "after the hook", "unused permit"])
+def test_changed_prediction_prepares_the_other_worker(when):
+    lab = Hooked("w")
+    mark = (faults.annotate, lab, "w-3", DELETE_MACHINE)
+    if when == "unused permit":
+        lab.stall("w")
+        lab.on_grant(*mark, delay=20)
+    else:
+        (lab.during if when == "during the hook" else lab.following)(BEFORE, *mark)
+    lab.run().succeeded()
+    assert lab.removed == ["w-3", "w-1", "w-2"]
+    assert [call.machine for call in lab.called(BEFORE)] == ["w-1", "w-3", "w-1", "w-2"]
+    assert [(call.machine, call.values["prepared"]) for call in lab.called(AFTER)] == [
+        (name, f"disk of {name}") for name in lab.removed
+    ]
+    assert [(each.machine, each.phase) for each in lab.last.rounds][:2] == [("w-1", "Failed"), ("w-3", "Succeeded")]
+
+
+def test_annotation_that_wakes_the_controller_never_gives_a_hook_the_wrong_result():
+    lab = Hooked("w")
+    lab.stall("w")
+    lab.races = True
+    lab.on_grant(lambda: (faults.annotate(lab, "w-3", DELETE_MACHINE), lab.nudge("w")), delay=20)
+    lab.run().succeeded()
+    assert [call.machine for call in lab.called(AFTER)] == lab.removed
+
+
+def test_pool_hooks_apply_to_their_pool_after_the_common_ones():
+    hooks = {"": {BEFORE: ["common"]}, "workers/b": ALL}
+    lab = Hooked("a", "b", workers={"a": 1, "b": 1}, hooks=hooks)
+    lab.run(workerOrder="a,b").succeeded()
+    assert [(call.name, call.machine) for call in lab.calls] == [
+        ("common", "a-1"), ("snapshot", ""), ("common", "b-1"), ("prepare", "b-1"), ("purge", "b-1"), ("tidy", ""),
+    ]  # fmt: skip
+
+
+def test_hooks_of_an_unchanged_pool_do_not_run():
+    lab = Hooked("w", workers={"w": 1}, hooks={"control-plane": ALL})
+    lab.run().succeeded()
+    assert lab.calls == []
+
+
+def test_nothing_runs_when_there_is_nothing_to_replace():
+    lab = Hooked()
+    lab.run().succeeded()
+    lab.scale("w", 4)
+    lab.run().succeeded()
+    assert (lab.calls, [run.rounds for run in lab.runs]) == ([], [[], []])
+
+
+def test_prepared_is_the_result_of_the_same_name_or_else_the_last_that_is_not_empty():
+    lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["z", "a", "quiet"], AFTER: ["z", "quiet", "other"]}})
+    odd = json.dumps({"text": "{{workflow.name}} $(HOME) ü\n"})
+    lab.result_of = lambda call: {"z": odd, "a": "007"}.get(call.name, "")
+    lab.run().succeeded()
+    assert [call.values["prepared"] for call in lab.called(AFTER)] == [odd, "", "007"]
+
+
+@pytest.mark.parametrize(
+    ("result", "kept"), [("x" * 4096, True), ("x" * 4097, False), ("ü" * 2049, False)], ids=["limit", "over", "bytes"]
+)
+def test_result_over_4_kib_arrives_empty(result, kept):
+    lab = Hooked("w", workers={"w": 1})
+    lab.result_of = lambda call: result
+    lab.run().succeeded()
+    assert [call.values["prepared"] for call in lab.called(AFTER)] == [result if kept else ""]
+
+
+def test_long_result_is_not_replaced_by_that_of_another_hook():
+    lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["ticket", "disks"], AFTER: ["disks", "other"]}})
+    lab.result_of = lambda call: "x" * 5000 if call.name == "disks" else "ticket 7"
+    lab.run().succeeded()
+    assert [call.values["prepared"] for call in lab.called(AFTER)] == ["", ""]
+
+
+@pytest.mark.parametrize("when", ["between runs", "during the hook"])
+def test_closing_the_record_by_hand_skips_the_hook(when):
+    lab = Hooked("w", workers={"w": 2})
+    if when == "between runs":
+        lab.fail(AFTER, "w-1", times=9)
+        assert lab.run().exit == 3
+        lab.close_records()
+    else:
+        lab.seconds_of[AFTER] = 60
+        lab.during(AFTER, lab.after, 20, lab.close_records)
+    lab.excused.add("w-1")
+    lab.run().succeeded()
+    assert [call.machine for call in lab.called(AFTER)] == ["w-1", "w-2"]
+
+
+@pytest.mark.parametrize("phase", [BEFORE, AFTER])
+def test_hook_that_runs_for_55_minutes_pages(phase):
+    lab = Hooked("w", workers={"w": 1})
+    lab.seconds_of[phase] = 3500
+    lab.run(7200, pollInterval="2m").succeeded()
+    assert [3290 <= page.at - lab.called(phase)[0].started + 30 < 3500 for page in lab.urgent] == [True]
