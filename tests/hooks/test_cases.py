@@ -79,6 +79,19 @@ def test_departure_without_a_permit_gets_only_after_machine(pool, how, when):
     assert (call.values["node"], address in call.values["addresses"].split(",")) == (node if seen else "", seen)
 
 
+def test_successor_that_became_ready_and_left_between_runs_gets_after_machine():
+    lab = Hooked("w", workers={"w": 2})
+    lab.plan("w-3", ready=100)
+    lab.run(until=lambda: lab.machine("w-3") and lab.machine("w-3").node and lab.seconds > 80)
+    lab.stop_run()
+    lab.advance(200)
+    assert lab.is_ready("w-3")
+    faults.delete(lab, "w-3")
+    lab.advance(100)
+    lab.rerun().succeeded()
+    assert afterwards(lab)[:2] == [("w-1", "w-4", "disk of w-1"), ("w-3", "w-4", "")]
+
+
 def test_delete_in_an_up_to_date_cluster_is_work_for_the_next_run():
     lab = Hooked("w", workers={"w": 2})
     lab.run().succeeded()

@@ -175,6 +175,13 @@ def test_departure_makes_the_hooks_of_that_machine_pending_once(stored, expected
     assert with_pending_hooks(control_plane(*stored), record) == replace(record, pending=tuple(expected))
 
 
+@pytest.mark.parametrize(("permitted", "added"), [(None, (Departure("cp-9"),)), (Departure("cp-9"), ())])
+def test_successor_that_left_unseen_may_have_been_ready_unless_it_had_a_permit(permitted, added):
+    stored = vacant("cp-0", successor="cp-9", pending=(GONE,), permitted=permitted)
+    record = opened("cp-0", departed="cp-9", departed_at=ago(5))
+    assert with_pending_hooks(control_plane(stored), record).pending == (GONE, *added)
+
+
 @pytest.mark.parametrize(("in_place", "expected"), [(True, (KNOWN,)), (False, ())])
 def test_successor_counts_as_departed_only_in_place(in_place, expected):
     record = opened("cp-1", departed_at=ago(5), successor="cp-1", in_place=in_place)

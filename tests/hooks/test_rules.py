@@ -198,6 +198,8 @@ def test_annotation_that_wakes_the_controller_never_gives_a_hook_the_wrong_resul
     lab.on_grant(lambda: (faults.annotate(lab, "w-3", DELETE_MACHINE), lab.nudge("w")), delay=20)
     lab.run().succeeded()
     assert [call.machine for call in lab.called(AFTER)] == lab.removed
+    first = lab.called(AFTER)[0]
+    assert (first.machine, first.values["prepared"]) == ("w-3", "disk of w-3" if lab.called(BEFORE, "w-3") else "")
 
 
 def test_pool_hooks_apply_to_their_pool_after_the_common_ones():

@@ -101,7 +101,7 @@ def with_pending_hooks(look: Look, record: Replacement) -> Replacement:
         return replace(record, permitted=None, pending=())
     stored = next((each for each in gate_of(look.snapshot).records.replacements if each.name == record.name), None)
     pending, permitted = (stored.pending, stored.permitted) if stored else ((), None)
-    name = _just_departed(record, stored)
+    name = _just_departed(look, record, stored)
     if name and all(each.machine != name for each in pending):
         pending += (permitted if permitted and permitted.machine == name else departure_of(look, name),)
     left = tuple(each for each in pending if not _has_succeeded(look, each.machine, Phase.AFTER_MACHINE))
@@ -114,11 +114,15 @@ def with_pending_hooks(look: Look, record: Replacement) -> Replacement:
     )
 
 
-def _just_departed(record: Replacement, stored: Replacement | None) -> str:
-    """A successor that has never been Ready leaves nothing behind, so it adds no hooks to the pending ones."""
+def _just_departed(look: Look, record: Replacement, stored: Replacement | None) -> str:
+    """A successor that has never been Ready leaves nothing behind, so it adds no hooks to the pending ones.
+
+    One that has left unseen and without a permit may have been Ready since the last poll.
+    """
     if stored and stored.departed_at:
         is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
-        if is_same or not stored.was_ready:
+        unseen = stored.permitted is None and _machine(look, record.departed) is None
+        if is_same or not (stored.was_ready or unseen):
             return ""
     return record.departed or (record.successor if record.in_place else "")
 
