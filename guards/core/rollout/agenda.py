@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
+from guards.core.gate.accounting import gate_of
 from guards.core.gate.checks import checks_of
 from guards.core.gate.data_safety import with_data
 from guards.core.gate.hooks import departure_of, is_due, lacking, round_of, successor_of
@@ -13,6 +14,8 @@ from guards.core.gate.roster import key_of
 from guards.core.gate.tracking import tracked
 from guards.core.look import Look, age
 from guards.core.replacements import Departure, Replacement
+from guards.core.rollout.done import unfinished
+from guards.core.rollout.waiting import unclosed
 from guards.core.rounds import Round
 from guards.hooks import Phase, encode_call, hooks_of, pool_name
 from guards.parameters import Scope
@@ -29,13 +32,13 @@ def with_rounds(look: Look, step: Scope) -> Look:
     display = look.memory.workflow.display
     if not display.active:
         return look
-    wanted = {each.machine: each for each in (*_of_records(look), *_of_removals(look, step))}
+    wanted = {each.machine: each for each in (*_of_records(look, step), *_of_removals(look, step))}
     rounds = [each if each.finished else _moved(look, each, wanted.get(each.machine)) for each in look.memory.rounds]
     for each in sorted(wanted.values(), key=lambda each: not each.stage.runs_hooks):
         rounds = _make_way(rounds, each)
-        unfinished = [other.machine for other in rounds if not other.finished]
-        too_early = unfinished and each.stage is Stage.CHECK_BEFORE
-        if each.machine not in unfinished and not (too_early or display.full):
+        running = [other.machine for other in rounds if not other.finished]
+        too_early = running and each.stage is Stage.CHECK_BEFORE
+        if each.machine not in running and not (too_early or display.full):
             number = max([display.shown, *(other.number for other in rounds)]) + 1
             rounds.append(replace(each, number=number, stages=_stages(look, each), since=look.snapshot.server_time))
     current = [each for each in rounds if each.number >= display.shown or not each.finished]
@@ -46,7 +49,11 @@ def without_rounds(look: Look, why: str) -> Look:
     """End the rounds with their step."""
     if not look.memory.workflow.display.active:
         return look
-    rounds = tuple(each if each.finished else _ended(each, printable(why, 200)) for each in look.memory.rounds)
+    still_open = {"", *(record.name for record in open_replacements(look))}
+    rounds = tuple(
+        each if each.finished else _ended(each, printable(why, 200) if each.record in still_open else "")
+        for each in look.memory.rounds
+    )
     return look.remembering(rounds=rounds, rounds_ended=True)
 
 
@@ -56,11 +63,15 @@ def next_look(look: Look) -> timedelta:
     return min((max(age(since, look) / 4, SOON) for since in running), default=timedelta.max)
 
 
-def _of_records(look: Look) -> Iterator[Round]:
+def _of_records(look: Look, step: Scope) -> Iterator[Round]:
+    """A step that is about to end leaves a record to the next one. Its round would only turn red."""
+    ending = not (unfinished(look.snapshot, look.up_to(step)) or unclosed(look, step))
     for record in open_replacements(look):
         if record.departed_at is None or awaits_control_plane(look, record):
             continue
         shown = [each.machine for each in look.memory.rounds if each.record == record.name and not each.finished]
+        if ending and not shown:
+            continue
         pending = {each.machine: each for each in record.pending}
         for machine in dict.fromkeys([*shown, *pending]) or [_latest(look, record)]:
             due = machine in pending and is_due(look, record)
@@ -101,6 +112,9 @@ def _of_removals(look: Look, step: Scope) -> Iterator[Round]:
 def _moved(look: Look, current: Round, wanted: Round | None) -> Round:
     name = current.record or _record_of(look, current.machine)
     record = next((each for each in open_replacements(look) if each.name == name), None)
+    stored = (each.machine for other in gate_of(look.snapshot).records.replacements for each in other.pending)
+    if record is None and current.stage is Stage.FINISH and current.machine in stored:
+        return current  # hooks count only in an unfinished round, so their success must be stored first
     if name and (record is None or awaits_control_plane(look, record)):
         return _ended(current, f"it waits for {record.waiting_for}" if record else "")
     if wanted is None:
