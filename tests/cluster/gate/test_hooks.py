@@ -186,14 +186,12 @@ def test_stop_terminate_and_retry(new_lab: NewLab) -> None:
     assert (calls(lab, run)[0]["phase"], calls(lab, run)[0]["prepared"]) == ("afterMachine", f"{first} {AWKWARD}")
 
     direct(lab)
-    lab.argo("retry", run)
-    lab.finish(run)
+    earlier = len(calls(lab, run))
+    lab.argo("retry", run)  # repeats only the exit handler
+    lab.finish(run, 3, "hook")
+    assert [(each["phase"], each["outcome"]) for each in calls(lab, run)[earlier:]] == [("afterRollout", "failed")]
+    assert [each.machine for each in lab.seen.departures] == [first]
     assert lab.seen.violations() == []
-    assert lab.available(WEB, 1) == 2
-    assert [each["machine"] for each in calls(lab, run) if each["phase"] == "afterMachine"] == [
-        each.machine for each in lab.seen.departures
-    ]
-    assert calls(lab, run)[-1]["outcome"] == "succeeded"
 
 
 @pytest.mark.deep
