@@ -40,7 +40,7 @@ def is_in_hooks(look: Look) -> bool:
 def run_of(look: Look, machine: str, phase: Phase) -> HookRun | None:
     """Return the hooks that have finished in the machine's unfinished round. Those of an earlier one do not count."""
     current = round_of(look, machine)
-    runs = look.memory.workflow.display.hooks if current else ()
+    runs = look.memory.workflow.display.hooks
     return next((each for each in runs if current and (each.round, each.phase) == (current.number, phase)), None)
 
 

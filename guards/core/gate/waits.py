@@ -39,7 +39,7 @@ def waits(look: Look, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
         return tuple(each for each in look.memory.waits if each.pool == subject and each.before)
     features = ALWAYS + (() if removal.loss is Loss.NOTHING else FOR_DATA)
     features += () if skips_the_queue(look, removal) else SCHEDULED
-    features += () if removal.loss is Loss.NOTHING else LAST
+    features += LAST
     return tuple(replace(each, pool=subject, before=before) for find in features for each in find(look, pool, removal))
 
 
