@@ -61,7 +61,7 @@ def _next(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters
             return Result(Exit.DONE, f"{found.machine} is next")
         if seen.step_phase == "Succeeded":
             return Result(Exit.DONE, "no further machine")
-        if seen.step_phase:  # so that `argo retry` repeats this pod with the step
+        if seen.step_phase:
             break
     return Result(Exit.REFUSED, f"the step {parameters.scope} has failed")
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 
 from guards.durations import format_duration
 from guards.hooks import CALL, VALUES, Phase
+from guards.stages import REFERENCED
 from workflows.manifests.hook_code import Loader
 from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, unknown_input
 from workflows.manifests.key_order import names_first
@@ -16,8 +17,6 @@ from workflows.site.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
 PREFIX = "hook-"
 ENCODED = "rollout-values"
 """The input that carries all values of one hook as base64, which neither Argo nor Kubernetes rewrites."""
-REFERENCED = "referenced"
-"""The step that calls a `templateRef`."""
 
 _CALLS = f"fromJSON(fromBase64(inputs.parameters.{CALL} == '' ? 'e30=' : inputs.parameters.{CALL}))"
 """`e30=` is base64 of an empty JSON object."""

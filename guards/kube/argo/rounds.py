@@ -1,6 +1,7 @@
 """The nodes of rounds and hooks in the run's own Workflow."""
 
 import json
+import re
 from collections.abc import Iterator
 
 from guards.core.rounds import Display, HookRun
@@ -9,17 +10,28 @@ from guards.kube.argo.event_output import output
 from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.parameters import SCOPES
-from guards.stages import MACHINE, NEXT, NUMBER, POOL, ROUNDS
+from guards.stages import MACHINE, NEXT, NUMBER, POOL, REFERENCED, ROUNDS
 
 FULL = 900_000
 """Bytes of a Workflow whose nodes are compressed. Argo fails one of 1 MiB, and the last steps need room too."""
 PHASES = {phase.template: phase for phase in Phase}
 _BAD = ("Failed", "Error")
+_IN_REFERENCE = re.compile(rf"\]\.{REFERENCED}[\[.(]")
+
+
+def is_referenced(node: Object) -> bool:
+    """Return whether the node is inside a `templateRef` hook, whose templates can have the names of ours."""
+    return bool(_IN_REFERENCE.search(text(node, "name")))
+
+
+def template_of(node: Object) -> str:
+    """Return the name of the node's template, if that is one of our WorkflowTemplate."""
+    return "" if is_referenced(node) else text(node, "templateName")
 
 
 def display_of(workflow: Object, nodes: Object) -> Display:
     """Return what the Workflow shows of the rounds. `nodes` are its nodes by id. Raises Malformed."""
-    running = {text(node, "templateName") for node in nodes.values() if text(node, "phase") in ("Pending", "Running")}
+    running = {template_of(node) for node in nodes.values() if text(node, "phase") in ("Pending", "Running")}
     stored = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
     # Argo creates the rounds together with the step, whose pod can start before either node is stored.
     expected = running.isdisjoint(SCOPES) and any(text(each, "name") == ROUNDS for each in stored)
@@ -33,9 +45,7 @@ def display_of(workflow: Object, nodes: Object) -> Display:
 
 def shown(nodes: Object) -> int:
     """Return the highest number of a round that the Workflow has taken up."""
-    chosen = (
-        node for node in nodes.values() if (text(node, "templateName"), text(node, "phase")) == (NEXT, "Succeeded")
-    )
+    chosen = (node for node in nodes.values() if (template_of(node), text(node, "phase")) == (NEXT, "Succeeded"))
     return max((_number(output(node, NUMBER)) for node in chosen), default=0)
 
 
@@ -48,13 +58,13 @@ def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
     """Return the node of the step that runs beside the rounds with this id; empty until Argo has stored it."""
     groups = {text(node, "boundaryID") for node in _of_template(nodes, ROUNDS) if input_of(node, "id") == sequence}
     beside = (node for node in nodes.values() if text(node, "boundaryID") in groups and text(node, "type") == "Retry")
-    return next((node for node in beside if text(node, "templateName") == step), {})
+    return next((node for node in beside if template_of(node) == step), {})
 
 
 def hook_runs(nodes: Object) -> Iterator[HookRun]:
     """Yield the phases that have finished. Those of `afterRollout` belong to no round."""
     for node_id, node in nodes.items():
-        phase = PHASES.get(text(node, "templateName"))
+        phase = PHASES.get(template_of(node))
         if phase is None or text(node, "type") != "Steps" or text(node, "phase") not in ("Succeeded", *_BAD):
             continue
         names = names_in_call(input_of(node, CALL))
@@ -84,7 +94,7 @@ def _failure(nodes: Object, node_id: str, phase: Phase) -> str:
 
 
 def _of_template(nodes: Object, name: str) -> list[Object]:
-    return [node for node in nodes.values() if text(node, "templateName") == name and text(node, "type") == "Steps"]
+    return [node for node in nodes.values() if template_of(node) == name and text(node, "type") == "Steps"]
 
 
 def _number(value: str) -> int:

@@ -15,13 +15,13 @@ from guards.hooks import Phase
 from guards.kube import legacy
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.event_output import end_of, output
-from guards.kube.argo.rounds import hook_runs
+from guards.kube.argo.rounds import hook_runs, is_referenced, template_of
 from guards.kube.errors import KubeError, Malformed, NotFound
 from guards.kube.fields import describe, flag, instant, items, mapping, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.semaphore import QUEUES
-from guards.stages import CONCLUDE, REFERENCED, ROUNDS
+from guards.stages import CONCLUDE, ROUNDS
 from guards.suspension import SUSPEND, WAIT
 
 STEPS = ("preflight", "control-plane", "workers", WAIT)
@@ -32,8 +32,6 @@ _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _INDEX = re.compile(r"\[(\d+)\]")
 _OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
 """The paths of the nodes in a round, whose failure the step beside it judges, and in the exit handler."""
-_IN_REFERENCE = re.compile(rf"\]\.{REFERENCED}[\[.(]")
-"""The paths of the nodes of another WorkflowTemplate, whose templates may have the same names as ours."""
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _BAD = ("Failed", "Error")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
@@ -94,7 +92,7 @@ def _with_after_rollout(workflow: Object, result: Result) -> Result:
     """Add the failure of an `afterRollout` hook, or of the step that starts them."""
     nodes = nodes_by_id(workflow)
     failures = [each.failure for each in hook_runs(nodes) if each.phase is Phase.AFTER_ROLLOUT and each.failure]
-    ended = ((text(node, "templateName"), text(node, "type"), text(node, "phase")) for node in nodes.values())
+    ended = ((template_of(node), text(node, "type"), text(node, "phase")) for node in nodes.values())
     if any(name == CONCLUDE and kind == "Retry" and phase in _BAD for name, kind, phase in ended):
         failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
     if not failures:
@@ -234,7 +232,7 @@ def pods_of(workflow: Object) -> Iterator[tuple[str, Object]]:
 
 def nodes_of(workflow: Object) -> list[Object]:
     """Return the values of `nodes_by_id`, without the nodes inside a `templateRef` hook. Raises Malformed."""
-    return [node for node in nodes_by_id(workflow).values() if not _IN_REFERENCE.search(text(node, "name"))]
+    return [node for node in nodes_by_id(workflow).values() if not is_referenced(node)]
 
 
 def nodes_by_id(workflow: Object) -> Object:
