@@ -19,6 +19,7 @@ from guards.kube.errors import NotFound
 from guards.parameters import RoundParameters
 from guards.rounds import run_round
 from guards.steps import Environment, run_step
+from tests.gate.harness import Killed
 from tests.gate.judge import Grant, available
 from tests.gate.watched import WatchedRun, inputs
 from tests.replacement.lab import Lab
@@ -128,11 +129,19 @@ class HookedRun(WatchedRun):
         if any(END in phases for phases in self.cluster.hooks.values()):
             self._after_rollout(path)
         self.path = f"{path}[2].report"
-        result = self.step(verb) if self.stopped else self._retried(verb)
+        result = self._report()
         if self.exit == 0 and result.exit:
             self.exit, self.sentence = result.exit, result.sentence
         self.cluster.verify(self)
         return result
+
+    def _report(self) -> Result:
+        """After a Stop it exits with the code of an interrupted step, which is no reason to retry it."""
+        while True:
+            try:
+                return self.step("report")
+            except Killed:
+                self.fail_pod()
 
     def _after_rollout(self, path: str) -> None:
         lab, journal = self.cluster, Outputs()
