@@ -127,7 +127,7 @@ class Management:
     def built(self, overlay: Path) -> str:
         """What Argo CD would apply from this folder. Only the image differs, set by kustomize."""
         pinned = overlay.with_name("pinned")
-        shutil.copytree(overlay, pinned)
+        shutil.copytree(overlay, pinned, dirs_exist_ok=True)
         name = f"ghcr.io/capi-rollout/guards={self.image}"
         self.run("sh", "-c", f"cd {pinned} && kustomize edit set image {name}")
         return self.run("kustomize", "build", str(pinned)).stdout
