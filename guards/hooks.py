@@ -8,6 +8,8 @@ from functools import cache
 
 from pydantic import TypeAdapter
 
+PREFIX = "hook-"
+
 
 class Phase(StrEnum):
     """When a hook runs. The value is the key in the config file."""
@@ -21,6 +23,10 @@ class Phase(StrEnum):
     def template(self) -> str:
         """The Steps template that calls the hooks of this phase, such as `before-machine`."""
         return self.name.lower().replace("_", "-")
+
+    def template_of(self, hook: str) -> str:
+        """Return the name of the template of one hook."""
+        return f"{PREFIX}{self.template}-{hook}"
 
 
 VALUES = {
@@ -47,6 +53,8 @@ CALL = "call"
 LONGEST_RESULT = 4_096
 """Bytes. A longer result of a `beforeMachine` hook is not stored."""
 
+_CALLS = TypeAdapter(dict[str, dict[str, str]], config={"defer_build": True})
+
 
 @cache
 def parse_hooks(text: str) -> dict[str, dict[Phase, tuple[str, ...]]]:
@@ -66,12 +74,21 @@ def encode_call(calls: Mapping[str, Mapping[str, str]]) -> str:
     return base64.b64encode(json.dumps(complete, separators=(",", ":")).encode()).decode() if calls else ""
 
 
+def _decoded(call: str) -> dict[str, dict[str, str]]:
+    try:
+        return _CALLS.validate_json(base64.b64decode(call))
+    except ValueError:
+        return {}
+
+
 def names_in_call(call: str) -> tuple[str, ...]:
     """Return the hooks that a result of `encode_call` names; none if it is anything else."""
-    try:
-        return tuple(dict(json.loads(base64.b64decode(call))))
-    except (ValueError, TypeError):
-        return ()
+    return tuple(_decoded(call))
+
+
+def run_in_call(call: str) -> str:
+    """Return the name of the Workflow for which a call was made; empty if that is unknown."""
+    return next((values.get("run", "") for values in _decoded(call).values()), "")
 
 
 def pool_name(key: str) -> str:

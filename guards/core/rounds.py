@@ -54,5 +54,9 @@ class Display:
     shown: int = 0
     """The highest number of a round that has a node."""
     hooks: tuple[HookRun, ...] = ()
+    failed: frozenset[int] = frozenset()
+    """The rounds whose node has failed. They run no further hooks."""
+    templates: frozenset[str] = frozenset()
+    """The names of the Workflow's templates; empty if unknown."""
     full: bool = False
     """The Workflow has no room for further rounds."""

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from guards.core.replacements import Departure, Records
-from guards.core.rounds import Display, HookRun
+from guards.core.rounds import HookRun
 from guards.hooks import encode_call
 from guards.kube.argo.progress import TRIES, count_as_one
 from guards.kube.argo.rounds import FULL, display_of, hook_runs, pools_shown, shown, supervisor_of
@@ -53,7 +53,7 @@ def failed_hook() -> dict:
     ids=["running", "not stored yet", "older template", "ended"],
 )
 def test_rounds_are_active_while_they_run_or_are_about_to(workflow, nodes, active):
-    assert display_of(workflow, dict(enumerate(nodes))) == Display(active=active)
+    assert display_of(workflow, dict(enumerate(nodes))).active is active
 
 
 @pytest.mark.parametrize(

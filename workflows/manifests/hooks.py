@@ -14,7 +14,6 @@ from workflows.manifests.pinning import UNLIMITED
 from workflows.site import Site, SiteError
 from workflows.site.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
 
-PREFIX = "hook-"
 ENCODED = "rollout-values"
 """The input that carries all values of one hook as base64, which neither Argo nor Kubernetes rewrites."""
 
@@ -63,7 +62,7 @@ def without_code(site: Site, template: Manifest) -> Manifest:
 
 
 def _name(phase: Phase, hook: Hook) -> str:
-    return f"{PREFIX}{phase.template}-{hook.name}"
+    return phase.template_of(hook.name)
 
 
 def _phase(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:

@@ -7,7 +7,7 @@ from datetime import datetime
 from guards.core.gate import commands
 from guards.core.gate.checks import check_wait, checks_of, is_failing, why_not_skipped
 from guards.core.gate.health import unchanged_for
-from guards.core.gate.hooks import after_hooks, lacking, most_open, wait_for
+from guards.core.gate.hooks import after_hooks, is_due, lacking, most_open, wait_for
 from guards.core.gate.order import living
 from guards.core.gate.records import is_guarded, open_replacements, other_replacements, soak_of
 from guards.core.gate.removals import Loss, Removal, loss_of
@@ -56,8 +56,10 @@ def soak(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def hooks_after(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield the pending hooks of the replacements that hold this removal."""
-    for record in holding(look, pool, removal):
+    """Yield the pending hooks of the replacements that hold this removal, and those that run against its machine."""
+    going = {machine.name for machine in removal.machines}
+    own = [each for each in open_replacements(look) if each.successor in going and is_due(look, each)]
+    for record in dict.fromkeys([*holding(look, pool, removal), *own]):
         yield from after_hooks(look, record)
 
 

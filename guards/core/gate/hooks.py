@@ -44,6 +44,12 @@ def run_of(look: Look, machine: str, phase: Phase) -> HookRun | None:
     return next((each for each in runs if current and (each.round, each.phase) == (current.number, phase)), None)
 
 
+def has_running_hooks(look: Look) -> bool:
+    """Return whether a round has called hooks that have not finished."""
+    calling = (each for each in look.memory.rounds if each.stage.runs_hooks and not each.finished)
+    return any(run_of(look, each.machine, phase) is None for each in calling for phase in each.calls)
+
+
 def _has_succeeded(look: Look, machine: str, phase: Phase) -> bool:
     return (run := run_of(look, machine, phase)) is not None and not run.failure
 

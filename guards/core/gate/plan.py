@@ -7,6 +7,7 @@ from guards.core.gate import commands
 from guards.core.gate.accounting import is_open, unavailable
 from guards.core.gate.data_safety import blocked_replicas
 from guards.core.gate.holds import Request, first_hold, needs_control_plane_run
+from guards.core.gate.hooks import is_due
 from guards.core.gate.order import living, pools_in_order
 from guards.core.gate.records import open_replacements
 from guards.core.gate.removals import Removal, removals
@@ -99,16 +100,21 @@ def current_sets(look: Look, permits: Iterable[Permit]) -> dict[str, str]:
 
 
 def has_repairs(look: Look) -> bool:
-    """Return whether a run has work despite an exhausted budget: free removals, or outdated machines that are down."""
+    """Return whether a run has work despite an exhausted budget: free removals, hooks, or outdated machines down."""
     turns = [turn for turn in plan(look) if look.parameters.covers(turn.pool.scope)]
     machines = (machine for turn in turns for machine in look.snapshot.machines_in(turn.pool))
     free = any(removal.free for turn in turns for removal in turn.removals)
-    return free or any(m.outdated and not is_ready(m) for m in living(machines))
+    return free or _has_due_hooks(look) or any(m.outdated and not is_ready(m) for m in living(machines))
 
 
 def has_work(look: Look) -> bool:
-    """Return whether there is a permit to grant, even if no machine is outdated."""
-    return any(look.parameters.covers(turn.pool.scope) for turn in plan(look))
+    """Return whether there is a permit to grant or a hook to run, even if no machine is outdated."""
+    return _has_due_hooks(look) or any(look.parameters.covers(turn.pool.scope) for turn in plan(look))
+
+
+def _has_due_hooks(look: Look) -> bool:
+    """A successor can be unavailable only because its readiness gate waits for `afterMachine`."""
+    return any(is_due(look, record) for record in open_replacements(look))
 
 
 def dead_end(look: Look, step: Scope = Scope.WORKERS) -> Finding | None:

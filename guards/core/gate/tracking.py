@@ -92,7 +92,7 @@ def _departed(look: Look, record: Replacement, name: str, machine: Machine | Non
 
 def _with_successors(look: Look, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
     """Give each vacancy a Machine that is not `known` yet. That choice is provisional until the Machine has a host."""
-    now, staying, names = look.snapshot.server_time, group.staying, {machine.name for machine in group.machines}
+    now, staying, names = look.snapshot.server_time, group.staying, {m.name for m in look.snapshot.machines}
     new = [machine for machine in staying if machine.name not in known]
     vacancies = group.replicas - len(staying)
     for stored in sorted(records, key=lambda each: (each.departed_at, each.name), reverse=True):

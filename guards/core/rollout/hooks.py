@@ -8,7 +8,7 @@ from guards.core.gate.plan import plan
 from guards.core.gate.records import open_replacements
 from guards.core.look import Look
 from guards.core.verdict import Finding
-from guards.hooks import Phase
+from guards.hooks import Phase, parse_hooks
 from guards.parameters import Scope
 
 
@@ -34,6 +34,8 @@ def hook_failure(look: Look, step: Scope) -> Finding | None:
         return None
     submit, display = commands.cli(look, "submit"), look.memory.workflow.display
     logs = f"argo logs -n {look.parameters.workflow_namespace} {look.parameters.workflow_name}"
+    if added := next(_added_since_the_start(look), None):
+        return Finding("new-run", f"the hook {added} was added after this run had started; next: {submit}")
     for current in (each for each in look.memory.rounds if not each.finished):
         for run in (run_of(look, current.machine, phase) for phase in Phase):
             if run and run.failure and run.phase is not Phase.AFTER_MACHINE:
@@ -45,9 +47,19 @@ def hook_failure(look: Look, step: Scope) -> Finding | None:
                     f"{run.failure}, so the replacement of {current.machine} stays open; check: {logs}; to repeat the "
                     f"hook: {submit}; if you have done its work: {commands.close(look, current.record)}",
                 )
+        if current.number in display.failed and current.machine in due_hooks(look, step):
+            text = f"the round of {current.machine} has failed, so its hooks cannot run"
+            return Finding("hook", f"{text}; check: {logs}; then: {submit}")
     if (machine := next(due_hooks(look, step), None)) and not display.active:
         why = "this Workflow has no active rounds in which to run them"
         return Finding("hook", f"{machine} needs hooks, but {why}; check: {logs}; then: {submit}")
     if machine and display.full and not is_in_hooks(look):
         return Finding("new-run", f"this Workflow has no room for the hooks of {machine}; to continue: {submit}")
     return None
+
+
+def _added_since_the_start(look: Look) -> Iterator[str]:
+    """A large site's settings come from a live ConfigMap, but the Workflow keeps the templates that it started with."""
+    templates = look.memory.workflow.display.templates
+    for pool in parse_hooks(look.parameters.hooks).values() if templates else ():
+        yield from (name for phase, names in pool.items() for name in names if phase.template_of(name) not in templates)

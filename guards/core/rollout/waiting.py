@@ -7,6 +7,7 @@ from guards.core.gate.accounting import counted, remaining
 from guards.core.gate.checks import is_failing
 from guards.core.gate.data_safety import blocked_replicas
 from guards.core.gate.health import is_stable
+from guards.core.gate.hooks import has_running_hooks
 from guards.core.gate.plan import Turn, plan, wanted
 from guards.core.gate.records import open_replacements
 from guards.core.gate.versions import awaits_version
@@ -75,7 +76,7 @@ def suspension(look: Look, step: Scope) -> Wait | None:
     found, memory = only_waits(look, step), look.memory
     if not found or counted(look) or not (look.parameters.workflow_uid and memory.workflow.can_suspend):
         return None
-    if any(due_hooks(look, step)):
+    if any(due_hooks(look, step)) or has_running_hooks(look):
         return None
     if memory.workflow.suspended:  # Argo would start the Suspend node only after Resume
         return None

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 
 from guards.core.rounds import Display, HookRun
-from guards.hooks import CALL, LONGEST_RESULT, Phase, names_in_call
+from guards.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, run_in_call
 from guards.kube.argo.event_output import output
 from guards.kube.fields import items, text
 from guards.kube.ports import Object
@@ -38,7 +38,9 @@ def display_of(workflow: Object, nodes: Object) -> Display:
     return Display(
         active=expected or ROUNDS in running,
         shown=shown(nodes),
-        hooks=tuple(hook_runs(nodes)),
+        hooks=tuple(hook_runs(nodes, text(workflow, "metadata", "name"))),
+        failed=frozenset(_number(input_of(n, NUMBER)) for n in _of_template(nodes, MACHINE) if n["phase"] in _BAD),
+        templates=frozenset(text(each, "name") for each in stored),
         full=bool(text(workflow, "status", "compressedNodes")) and len(json.dumps(workflow)) > FULL,
     )
 
@@ -61,11 +63,13 @@ def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
     return next((node for node in beside if template_of(node) == step), {})
 
 
-def hook_runs(nodes: Object) -> Iterator[HookRun]:
-    """Yield the phases that have finished. Those of `afterRollout` belong to no round."""
+def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
+    """Yield the phases that have finished. With `run`, only those that were called for that Workflow."""
     for node_id, node in nodes.items():
         phase = PHASES.get(template_of(node))
         if phase is None or text(node, "type") != "Steps" or text(node, "phase") not in ("Succeeded", *_BAD):
+            continue
+        if run and run_in_call(input_of(node, CALL)) not in ("", run):  # copied by `argo resubmit --memoized`
             continue
         names = names_in_call(input_of(node, CALL))
         results = {name: output(node, name) for name in names}

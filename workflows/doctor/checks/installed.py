@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from guards.core.wording import few
+from guards.hooks import PREFIX
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.fields import describe, items, mapping, text
 from guards.kube.ports import Object
@@ -107,9 +108,7 @@ def image(facts: Facts) -> Iterator[Row]:
     """By a pod that has run it: nothing else knows whether the nodes can pull it."""
     site = facts.site
     found = facts.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
-    steps = (
-        each for each in items(found or {}, "spec", "templates") if not text(each, "name").startswith(hooks.PREFIX)
-    )
+    steps = (each for each in items(found or {}, "spec", "templates") if not text(each, "name").startswith(PREFIX))
     wanted = {text(each, "script", "image") for each in steps} - {""}
     pods = [(pod, state) for pod in facts.all(POD, site.argo.namespace) if (state := _state(pod, wanted)) is not None]
     ran = [pod for pod, state in pods if state.keys() & {"running", "terminated"}]

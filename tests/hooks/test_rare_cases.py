@@ -1,0 +1,178 @@
+"""Hooks in rare situations: lost pods of rounds, changed settings, memoized resubmits and orphaned Machines."""
+
+import base64
+import copy
+import json
+
+import pytest
+
+from guards.simulator import lifecycle
+from tests.hooks import argo
+from tests.hooks.argo import AFTER, BEFORE, END, START, Hooked, HookedRun
+from tests.replacement.lab import HOUR
+
+pytestmark = pytest.mark.thorough
+
+
+def stores(monkeypatch, *hooks):
+    """The Workflow has these hook templates in status.storedWorkflowTemplateSpec."""
+    usual = HookedRun.publish
+
+    def publish(self, phase="Running"):
+        usual(self, phase)
+        names = [{"name": each} for each in ("rounds", "wait", "waiting", *hooks)]
+        self.cluster.find("Workflow", self.name).body["status"]["storedWorkflowTemplateSpec"] = {"templates": names}
+
+    monkeypatch.setattr(HookedRun, "publish", publish)
+
+
+def gate_waits_for_hook(lab, name, monkeypatch):
+    usual = lifecycle.machine_conditions
+
+    def conditions(machine, *a):
+        closed = {"Ready": ("False", "NotReady", "* StorageReady: syncing"), "Available": ("False", "NotReady", "")}
+        done = any(c.ok and c.values["successor"] == name for c in lab.called(AFTER))
+        return usual(machine, *a) | (closed if machine.name == name and not done else {})
+
+    monkeypatch.setattr(lifecycle, "machine_conditions", conditions)
+
+
+@pytest.mark.parametrize(("pool", "n"), [("w", 3), ("cp", 1)])
+def test_next_run_repeats_after_machine_that_a_readiness_gate_waits_for(pool, n, monkeypatch):
+    lab = Hooked(pool)
+    gate_waits_for_hook(lab, f"{pool}-{n + 3}", monkeypatch)
+    lab.fail(AFTER, f"{pool}-{n}")
+    assert lab.run().exit == 3
+    lab.advance(4 * HOUR)
+    lab.following(AFTER, lab.after, 5, lab.look_again)
+    run = lab.run()
+    assert [c.ok for c in lab.called(AFTER, f"{pool}-{n}")] == [False, True], run.sentence
+
+
+def test_a_round_whose_pod_fails_for_good_fails_the_run(monkeypatch):
+    stage = "replace"
+    lab, usual, done = Hooked("w", workers={"w": 1}), HookedRun._pod, []
+
+    def pod(self, parent, step, template, **given):
+        if given.get("stage") == stage and not done:
+            done.append(1)
+            node = self._node(parent, stage, "Pod", template)
+            yield 2
+            self._end(node, False, message="main: Error (exit code 1)")
+            return None
+        return (yield from usual(self, parent, step, template, **given))
+
+    monkeypatch.setattr(HookedRun, "_pod", pod)
+    run = lab.run(3 * HOUR, pollInterval="2m")
+    run.refused("hook")
+
+
+def test_before_hook_that_fails_after_the_window_closed_fails_the_run():
+    lab = Hooked("w")
+    lab.seconds_of[BEFORE] = 1000
+    lab.fail(BEFORE)
+    run = lab.run(3000, windows="00:00 15m", pollInterval="2m")
+    assert [c.ok for c in lab.called(BEFORE)] == [False]
+    assert run.exit == 3
+
+
+@pytest.mark.parametrize("phase", [BEFORE, AFTER])
+def test_a_hook_added_in_mid_run_ends_the_run(phase, monkeypatch):
+    """Large site: `hooks` comes from the live ConfigMap; the Workflow keeps the steps that it started with."""
+    lab = Hooked("w", workers={"w": 1}, hooks={"": {phase: ["old"]}})
+    usual = HookedRun._hooks
+    stores(monkeypatch, f"hook-{argo.TEMPLATES[phase]}-old")
+
+    def hooks(self, parent, phase, encoded):
+        known = {k: v for k, v in json.loads(base64.b64decode(encoded)).items() if k == "old"}
+        before = set(self.nodes)
+        run = usual(self, parent, phase, base64.b64encode(json.dumps(known).encode()).decode())
+        first = next(run)
+        self.nodes[min(set(self.nodes) - before, key=int)]["inputs"] = argo.inputs(call=encoded)
+        yield first
+        return (yield from run)
+
+    monkeypatch.setattr(HookedRun, "_hooks", hooks)
+    run = lab.run(hooks=json.dumps({"": {phase: ["old", "new"]}}))
+    run.refused("new-run")
+    assert lab.removed == []
+
+
+def test_a_phase_added_in_mid_run_ends_the_run(monkeypatch):
+    lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["new"]}})
+    stores(monkeypatch)
+    monkeypatch.setattr(argo, "ORDER", tuple(each for each in argo.ORDER if each != BEFORE))
+    run = lab.run(3 * HOUR, pollInterval="2m")
+    run.refused("new-run")
+
+
+def copied(run, new):
+    """The finished nodes of the rounds, as `argo resubmit --memoized` leaves them once Argo has walked them."""
+    keep = {k: copy.deepcopy(n) for k, n in run.nodes.items() if "].rounds[" in n["name"]}
+    for n in keep.values():
+        n["name"] = n["name"].replace(run.name, new.name)
+        n["id"], n["boundaryID"] = "old" + n["id"], "old" + n["boundaryID"]
+    new.nodes |= {"old" + k: n for k, n in keep.items()}
+
+
+def test_memoized_resubmit_runs_before_rollout_again():
+    lab = Hooked("w", workers={"w": 2})
+    lab.fail(BEFORE, "w-2")
+    first = lab.run()
+    assert (first.exit, lab.order[-1]) == (3, (END, ""))
+    lab.advance(3 * HOUR)
+    second = lab.start()
+    copied(first, second)
+    second.execute(HOUR)
+    assert [c.values["run"] for c in lab.called(START)] == ["run-1", "run-2"], lab.judge.violations
+
+
+class Orphaning(Hooked):
+    """`kubectl delete machinedeployment w --cascade=orphan`: the API no longer lists it; its Machines keep running."""
+
+    orphaned = False
+
+    def _object(self, record):
+        item = super()._object(record)
+        if self.orphaned and record.kind == "MachineSet" and record.name.startswith("w"):
+            item = copy.deepcopy(item)
+            item["metadata"].pop("ownerReferences", None)
+        if self.orphaned == "deleted" and record.kind == "MachineDeployment" and record.name == "w":
+            item = copy.deepcopy(item)
+            item["spec"]["clusterName"] = "other"
+            item["metadata"].get("labels", {})["cluster.x-k8s.io/cluster-name"] = "other"
+        return item
+
+    def begin(self, phase, name, values):
+        if phase == AFTER and self.machine(values["machine"]):
+            self.early = [*getattr(self, "early", []), (values["machine"], values["successor"], values["prepared"])]
+            values = values | {"machine": "(still there)", "prepared": ""}
+        return super().begin(phase, name, values)
+
+
+@pytest.mark.parametrize("how", ["deleted", "owner reference lost and restored"])
+def test_after_machine_never_runs_for_a_machine_that_exists(how):
+    lab = Orphaning("w", workers={"w": 3, "z": 1})
+    lab.stall("w")
+    lab.run(until=lambda: lab.grants)
+    lab.stop_run()
+    lab.orphaned = how
+    if how != "deleted":
+        lab.after(60, lambda: (setattr(lab, "orphaned", False), [lab.touch(s) for s in lab.all("MachineSet")]))
+    run = lab.rerun(400)
+    assert getattr(lab, "early", []) == [], (lab.removed, run.exit, run.sentence)
+
+
+@pytest.mark.parametrize("pool", ["w", "cp"])
+def test_no_permit_for_the_successor_while_after_machine_runs(pool, monkeypatch):
+    lab = Hooked(pool, hooks={"": {AFTER: ["purge"]}})
+    gate_waits_for_hook(lab, f"{pool}-4", monkeypatch)
+    lab.seconds_of[AFTER] = 250
+    lab.during(AFTER, lab.after, 5, lab.revert, pool)
+    run = lab.run(700)
+    first = lab.called(AFTER)[0]
+    assert not [g for g in lab.grants if first.started < g.at < first.ended], (
+        first,
+        [(g.at, g.machines) for g in lab.grants],
+        run.sentence,
+    )
