@@ -9,6 +9,7 @@ from guards.core.gate.hooks import (
     after_hooks,
     departure_of,
     has_machine_hooks,
+    has_running_hooks,
     is_due,
     is_in_hooks,
     lacking,
@@ -202,3 +203,20 @@ def test_the_last_successful_hook_restarts_the_waits(pending, failure, since, le
     record = replace(PENDING, pending=pending, available_at=since)
     poll = look(records=[record], **hooks(), memory=in_round("w-0", ran(AFTER, failure, purge="")))
     assert with_pending_hooks(poll, record) == replace(record, pending=left, available_at=expected)
+
+
+@pytest.mark.parametrize(
+    ("runs", "changes", "running"),
+    [
+        ([], {}, True),
+        ([ran(START, snapshot="")], {}, True),
+        ([ran(START, snapshot=""), ran(BEFORE, number=6, prepare="")], {}, True),
+        ([ran(START, snapshot=""), ran(BEFORE, prepare="")], {}, False),
+        ([ran(START, snapshot=""), ran(BEFORE, "failed", prepare="")], {}, False),
+        ([], {"abandoned": "stopped"}, False),
+        ([], {"stage": Stage.REPLACE}, False),
+    ],
+)
+def test_hooks_are_running_until_every_called_phase_has_finished(runs, changes, running):
+    memory = in_round("w-1", *runs, calls={START: "call", BEFORE: "call"}, **changes)
+    assert has_running_hooks(look(memory=memory)) is running

@@ -7,6 +7,7 @@ import pytest
 
 from guards.core.history import PermitChanged, ReplacementChanged
 from guards.core.memory import WorkflowState
+from guards.core.rounds import Display
 from guards.core.verdict import Finding, Verdict, Wait
 from guards.exits import Exit
 from guards.gatekeeper import Gatekeeper, why_not_live
@@ -14,6 +15,7 @@ from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.lease_session import LeaseSession
 from guards.naming import GATES_DELETE
 from tests.core.builders import NOON, WORKERS, after
+from tests.hooks.polls import BEFORE, in_round, ran
 from tests.permits.api_server import NAME, ApiServer
 from tests.permits.polls import OLD, cases, permit, sets
 
@@ -47,6 +49,10 @@ class Step(ApiServer):
 
     def finish(self, exit=Exit.DONE, suspension=None, **changes):
         return self.keeper.finish(self.poll(**changes), Verdict(exit, "Result X.", suspension=suspension))
+
+    def keep_closed(self, **changes):
+        self.requests.clear()
+        self.keeper.keep_closed(self.poll(**changes))
 
     @property
     def unrevoked(self):
@@ -233,6 +239,12 @@ def test_the_workflow_is_read_only_if_a_suspension_matters(state, in_argo, noted
     assert step.keeper.with_workflow(look) == replace(look, memory=expected)
 
 
+def test_the_workflow_is_read_while_hooks_run():
+    step = Step(memory=in_round("w-1", ran(BEFORE, prepare="")))
+    step.put("Workflow", "run", status={"storedWorkflowTemplateSpec": {"templates": [{"name": "main"}]}})
+    assert step.keeper.with_workflow(step.poll()).memory.workflow.display == Display(templates=frozenset({"main"}))
+
+
 def test_an_unreadable_workflow_keeps_the_last_answer():
     step = Step(**SUSPENDED)
     step.errors["get Workflow"] = [Unreachable("down")]
@@ -245,6 +257,39 @@ def test_the_workflow_is_not_read_while_the_gate_has_a_problem():
     step.after_poll()
     step.keeper.with_workflow(step.poll())
     assert "get Workflow" not in step.requests
+
+
+def test_a_waiting_run_revokes_its_permits_and_publishes_the_alert():
+    step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
+    step.edit_gate(current_sets={"w": "w-new"})
+    step.keep_closed()
+    assert (step.unrevoked, step.gate.current_sets, step.attention) == ([], {}, "2026-01-01T12:00:00.000000Z")
+    assert step.events == [PermitChanged(NOON, False, "MachineSet", "w-old", 2)]
+
+
+def test_a_waiting_run_stores_the_records_and_keeps_old_entries():
+    step = Step(w=OLD, permits=[permit("cp-0")])
+    step.keep_closed(w="old+deleting old old")
+    assert (step.gate.permits, step.gate.run) == ((permit("cp-0"),), "argo/run")
+    assert [each.name for each in step.gate.records.replacements] == ["w-1"]
+
+
+def test_a_waiting_run_repeats_a_failed_write_at_the_next_poll():
+    step = Step(cp=OLD, permits=[CP1])
+    step.errors[WRITE] = [Conflict("modified")]
+    step.keep_closed()
+    assert step.unrevoked == [CP1]
+    step.keep_closed()
+    assert step.unrevoked == []
+
+
+@pytest.mark.parametrize("has_lease", [True, False], ids=["no-permit-object", "no-lease"])
+def test_a_waiting_run_needs_the_lease_and_the_permit_object_to_write(has_lease):
+    step = Step(cp=OLD, permits=[CP1], memory=HELD_SINCE, acquire=has_lease)
+    if has_lease:
+        del step.objects["RolloutPermit", NAME]
+    step.keep_closed()
+    assert step.requests == []
 
 
 def test_the_end_of_a_step_revokes_and_clears_the_alert():

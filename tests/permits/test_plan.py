@@ -4,6 +4,7 @@ import pytest
 
 from guards.core.gate.plan import Turn, current_sets, dead_end, has_repairs, has_work, plan, wanted
 from guards.core.memory import WorkflowState
+from guards.core.replacements import Departure
 from guards.core.verdict import Finding
 from tests.core.builders import CP, WORKERS
 from tests.permits.polls import OLD, SOAK, cases, machine_set, override, permit, poll, record, sets
@@ -138,3 +139,10 @@ def test_a_stuck_successor_names_the_run_that_can_replace_it():
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
 def test_the_holds_that_end_a_run(rule):
     assert Turn(poll().pools[0], (), (), Finding(rule, "a reason")).final
+
+
+@pytest.mark.parametrize(("successor", "due"), [("new+degraded", True), ("new+rebooting", False)])
+def test_after_machine_hooks_are_work_once_the_node_of_the_successor_is_ready(successor, due):
+    stored = [record("w", "w-1", pending=(Departure("w-0"),))]
+    look = poll(w=f"{successor} new new", records=stored, hooks='{"": {"afterMachine": ["purge"]}}')
+    assert (has_work(look), has_repairs(look)) == (due, due)

@@ -11,6 +11,7 @@ from guards.core.model import Ready
 from guards.core.rollout.attention import held_for, held_since, next_reminder, overdue, restarted, stable_at
 from guards.core.verdict import Wait
 from tests.core.builders import NOON, after, old, starting
+from tests.hooks.polls import in_round
 from tests.records.builders import CP_2, CP_3, ago, look, soaking
 
 SOAK, APPROVAL = Wait("soak", ""), Wait("approval", "")
@@ -121,3 +122,7 @@ def test_which_waits_page(minutes: int | None, waits: list[Wait], expected: list
 @pytest.mark.parametrize(("minutes", "left"), [(None, None), (10, 45), (55, 1385), (1440, 1440), (1500, 1380)])
 def test_time_until_the_next_reminder(minutes: int | None, left: int | None) -> None:
     assert next_reminder(held(minutes)) == (timedelta(minutes=left) if left else timedelta.max)
+
+
+def test_running_hooks_start_a_hold() -> None:
+    assert held_since(look(memory=in_round("w-1")), [], moving=True) == NOON

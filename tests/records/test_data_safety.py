@@ -250,3 +250,10 @@ def test_pending_hooks_hold_the_next_machine_whatever_the_budget() -> None:
 def test_each_machine_of_a_removal_needs_its_own_before_hooks() -> None:
     poll = look(memory=in_round("w-2", ran(BEFORE, prepare="")), **hooks(**{BEFORE: ["prepare"]}))
     assert [len(list(hooks_before(poll, WORKER_POOL, removal(each)))) for each in (W_2, W_3)] == [0, 1]
+
+
+@pytest.mark.parametrize(("node", "count"), [(Ready.TRUE, 1), (Ready.FALSE, 0)])
+def test_a_successor_waits_for_its_own_after_hooks_only_while_they_are_due(node: Ready, count: int) -> None:
+    successor, stored = failed("w-1", 10, node_ready=node), [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]
+    poll = look(successor, W_2, W_3, records=stored, **hooks())
+    assert [len(list(hooks_after(poll, WORKER_POOL, removal(each)))) for each in (successor, W_2)] == [count, 1]

@@ -293,3 +293,8 @@ def test_an_unreachable_node_is_not_watched(successor: Machine, before: str, sec
     assert with_watched_successors(poll).memory.never_ready == (
         {} if seconds is None else {"w-1": ago(seconds) - AHEAD}
     )
+
+
+def test_a_departed_machine_is_not_gone_while_it_exists_outside_its_pool() -> None:
+    orphan = replace(deleting("w-0", ago(8000)), pool="", foreign="has no owner")
+    assert only(look(orphan, W_2, W_3, records=[DRAINING])).gone_at is None
