@@ -42,8 +42,8 @@ VALUES = {
     "successor": "`afterMachine`: the new Machine. It equals `machine` after an in-place update, and is empty after a "
     "scale-down.",
     "successor_node": "`afterMachine`: the successor's Node.",
-    "prepared": "`afterMachine`: what the `beforeMachine` hook of the same name returned; without one, the last result "
-    "that is not empty.",
+    "prepared": "`afterMachine`: what the `beforeMachine` hook of the same name returned; without one, the result of "
+    "the pool's only `beforeMachine` hook. It is empty if the pool has several.",
     "outcome": "`afterRollout`: `succeeded`, `failed`, `stopped` or `superseded`.",
 }
 """The inputs that a hook may declare. Each is text, and empty where it does not apply or is unknown."""

@@ -225,12 +225,19 @@ def test_nothing_runs_when_there_is_nothing_to_replace():
     assert (lab.calls, [run.rounds for run in lab.runs]) == ([], [[], []])
 
 
-def test_prepared_is_the_result_of_the_same_name_or_else_the_last_that_is_not_empty():
+def test_prepared_is_the_result_of_the_only_hook_whatever_its_name():
+    lab = Hooked("w", workers={"w": 1}, hooks={"": {AFTER: ["other"]}, "workers/w": {BEFORE: ["a"]}})
+    lab.result_of = lambda _: "007"
+    lab.run().succeeded()
+    assert [call.values["prepared"] for call in lab.called(AFTER)] == ["007"]
+
+
+def test_among_several_hooks_prepared_is_only_the_result_of_the_same_name():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["z", "a", "quiet"], AFTER: ["z", "quiet", "other"]}})
     odd = json.dumps({"text": "{{workflow.name}} $(HOME) ü\n"})
     lab.result_of = lambda call: {"z": odd, "a": "007"}.get(call.name, "")
     lab.run().succeeded()
-    assert [call.values["prepared"] for call in lab.called(AFTER)] == [odd, "", "007"]
+    assert [call.values["prepared"] for call in lab.called(AFTER)] == [odd, "", ""]
 
 
 @pytest.mark.parametrize(

@@ -79,6 +79,11 @@ def accepts(function: Callable[..., Any], name: str) -> bool:
     return name in parameters or any(each.kind is each.VAR_KEYWORD for each in parameters.values())
 
 
+def required_by(function: Callable[..., Any]) -> list[str]:
+    parameters = inspect.signature(function).parameters.values()
+    return [each.name for each in parameters if each.default is each.empty and each.kind is not each.VAR_KEYWORD]
+
+
 def _definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef]:
     """Return the source without its decorator. It is not regenerated, so comments and formatting stay."""
     try:

@@ -1,17 +1,18 @@
 """The templates of the user's hooks: a Steps template for each phase, and one template for each hook."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from guards.durations import format_duration
 from guards.hooks import CALL, VALUES, Phase
 from guards.stages import REFERENCED
 from workflows.manifests.hook_code import Loader
-from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, unknown_input
+from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, required_by, unknown_input
 from workflows.manifests.key_order import names_first
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.pinning import UNLIMITED
 from workflows.site import Site, SiteError
+from workflows.site.hook_levels import unprepared
 from workflows.site.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
 
 ENCODED = "rollout-values"
@@ -20,6 +21,13 @@ ENCODED = "rollout-values"
 _CALLS = f"fromJSON(fromBase64(inputs.parameters.{CALL} == '' ? 'e30=' : inputs.parameters.{CALL}))"
 """`e30=` is base64 of an empty JSON object."""
 _POD_KINDS = ("script", "container", "containerSet", "resource", "data")
+_ONLY_IN = {
+    "successor": Phase.AFTER_MACHINE,
+    "successor_node": Phase.AFTER_MACHINE,
+    "prepared": Phase.AFTER_MACHINE,
+    "outcome": Phase.AFTER_ROLLOUT,
+}
+"""Values that are empty in every other phase."""
 
 
 def templates(site: Site) -> list[Manifest]:
@@ -32,7 +40,7 @@ def templates(site: Site) -> list[Manifest]:
     found = []
     for phase in Phase:
         if hooks := site.hooks_in(phase):
-            own = [_template(phase, hook, loader) for hook in hooks]
+            own = [_template(site, phase, hook, loader) for hook in hooks]
             found += [_phase(phase, zip(hooks, own, strict=True)), *own]
     return [names_first(each) for each in found]
 
@@ -100,19 +108,40 @@ def _result(name: str, step: str) -> Manifest:
     return {"name": name, "valueFrom": {"expression": expression, "default": ""}}
 
 
-def _template(phase: Phase, hook: Hook, loader: Loader | None) -> Manifest:
+def _template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Manifest:
     name = {"name": _name(phase, hook)}
-    if hook.template_ref:
-        return name | _reference(phase, hook)
     if hook.container:
         return name | _with_policy(hook, _container(hook))
     if loader is None:
-        return name
+        return name | (_reference(phase, hook) if hook.template_ref else {})
     try:
-        return _with_policy(hook, _python(hook, loader)) | name
+        if hook.template_ref:
+            _require_supplied(site, phase, hook, hook.inputs)
+            return name | _reference(phase, hook)
+        template, required = _python(hook, loader)
+        _require_supplied(site, phase, hook, required)
+        return _with_policy(hook, template) | name
     except Unusable as error:
         where = f" ({hook.python})" if isinstance(hook.python, str) else ""
         raise SiteError(f"{phase} hook {hook.name}{where}: {error}") from error
+
+
+def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection[str]) -> None:
+    """A hook that lacks a value would fail only once its machine is gone."""
+    for name in required:
+        if _ONLY_IN.get(name, phase) is not phase:
+            waive = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
+            raise Unusable(
+                f"it requires {name}, which is always empty in {phase}",
+                f"move the hook to {_ONLY_IN[name]}, or {waive}",
+            )
+    for pool, before in unprepared(site, hook.name) if "prepared" in required else ():
+        has = f"several beforeMachine hooks ({', '.join(before)}) and none of this name"
+        raise Unusable(
+            f"it requires prepared, but {pool} has {has if before else 'no beforeMachine hook'}",
+            f"add or rename a beforeMachine hook so that this pool has one named {hook.name}, "
+            "or list both hooks only under the pools that need them",
+        )
 
 
 def _reference(phase: Phase, hook: Hook) -> Manifest:
@@ -140,13 +169,15 @@ def _container(hook: Hook) -> Manifest:
     return {"inputs": _inputs([*names, ENCODED]), "container": container}
 
 
-def _python(hook: Hook, loader: Loader) -> Manifest:
+def _python(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
+    """Return the template, and its parameters that have no default."""
     template, function = loader.load(hook)
     _require_pod(template)
     _require_account(hook, template)
     declared = {each["name"]: each for each in _parameters(template)}
-    for name, parameter in declared.items():
-        if name not in (*VALUES, *hook.with_) and not parameter.keys() & {"default", "value", "valueFrom"}:
+    required = [name for name, each in declared.items() if not each.keys() & {"default", "value", "valueFrom"}]
+    for name in required:
+        if name not in (*VALUES, *hook.with_):
             raise unknown_input(name)
     if unused := [name for name in hook.with_ if name not in declared and not (function and accepts(function, name))]:
         raise Unusable(f"it has no parameter {', '.join(unused)}", "correct or remove the key in `with`")
@@ -154,7 +185,8 @@ def _python(hook: Hook, loader: Loader) -> Manifest:
         added = [{"name": name} for name in ("machine", ENCODED) if name not in declared]
         template["inputs"] = template.get("inputs", {}) | {"parameters": [*added, *declared.values()]}
         template["script"]["env"] = [*_pairs({VARIABLE: _input(ENCODED)}), *template["script"].get("env", [])]
-    return template
+        required += required_by(function)
+    return template, required
 
 
 def _require_pod(template: Manifest) -> None:

@@ -56,6 +56,21 @@ def hooks_parameter(site: Any, cluster: Cluster) -> str:
     return json.dumps(known, separators=(",", ":")) if known else ""
 
 
+def unprepared(site: Any, name: str) -> Iterator[tuple[str, list[str]]]:
+    """Yield each pool in which this `afterMachine` hook never gets `prepared`, with its `beforeMachine` hooks."""
+    for cluster in site.enforced:
+        pools = {f"pool {pool.name}": pool.hooks for _, key, pool in _pools(cluster) if key not in cluster.exempt.keys}
+        if not (cluster.control_plane or cluster.exempt.control_plane) and site.adapter_of(cluster):
+            pools["the control plane"] = Hooks()
+        if not cluster.overlay:
+            pools["any unlisted pool"] = Hooks()
+        for pool, own in pools.items():
+            levels = site.hooks, cluster.hooks, own
+            before = _names(Phase.BEFORE_MACHINE, *levels)
+            if name in _names(Phase.AFTER_MACHINE, *levels) and name not in before and len(before) != 1:
+                yield f"{pool} of cluster {cluster.name}", before
+
+
 def in_order(site: Any, phase: Phase) -> tuple[Hook, ...]:
     """Return each hook of a phase once, in an order that agrees with every pool's. Raises ValueError if none does."""
     left = {hook.name: hook for _, level in _levels(site) for hook in level.of(phase)}

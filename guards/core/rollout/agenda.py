@@ -175,9 +175,9 @@ def _after(look: Look, record: Replacement, departure: Departure) -> str:
     values = _values(look, record.pool, departure)
     values |= {"successor": successor.name, "successor_node": successor.node} if successor else {}
     before = hooks_of(look.parameters.hooks, Phase.BEFORE_MACHINE, [record.pool])
-    last = next((departure.prepared[name] for name in reversed(before) if name in departure.prepared), "")
+    only = departure.prepared.get(before[0], "") if len(before) == 1 else ""
     names = hooks_of(look.parameters.hooks, Phase.AFTER_MACHINE, [record.pool])
-    results = {name: departure.prepared.get(name, "" if name in before else last) for name in names}
+    results = {name: departure.prepared.get(name, only) for name in names}
     return encode_call({name: values | {"prepared": result} for name, result in results.items()})
 
 

@@ -6,6 +6,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Callable
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +16,7 @@ from hera.shared import global_config
 from hera.workflows import Container, Steps, Workflow, script
 
 from guards.hooks import VALUES, Phase
-from tests.authoring.hooked import DRAIN, MINE, NOTIFY, by_name, written
+from tests.authoring.hooked import DRAIN, MINE, NOTIFY, by_name, named, written
 from workflows import Hook, Site, SiteError, hera_workflow_template
 from workflows.manifests import hooks
 from workflows.template import build
@@ -162,6 +163,42 @@ def test_an_error_names_the_hook_the_cause_and_the_next_step(code: str, more: An
         mine(tmp_path, code, **more)
 
 
+@pytest.mark.parametrize(
+    ("phase", "hook", "code", "value"),
+    [
+        (BEFORE, MINE, "@script()\ndef hook(successor): pass", "successor"),
+        ("afterRollout", MINE, "@script()\ndef hook(*, prepared): pass", "prepared"),
+        ("afterMachine", MINE, "hook = Container(name='a', inputs=[Parameter(name='outcome')])", "outcome"),
+        ("beforeRollout", DRAIN | {"inputs": ["successor_node"]}, "", "successor_node"),
+    ],
+)
+def test_a_value_of_another_phase_is_rejected(phase: str, hook: Any, code: str, value: str, tmp_path: Path) -> None:
+    with pytest.raises(SiteError, match=f"{phase} hook .* requires {value}, which is always empty in {phase}.*Next: "):
+        by_name(written(tmp_path, {phase: [hook]}, code))
+
+
+def test_a_value_with_a_default_may_be_empty(tmp_path: Path) -> None:
+    code = "@script()\ndef hook(prepared='', outcome=None, **values): pass"
+    assert by_name(written(tmp_path, {phase.value: [MINE] for phase in Phase}, code))
+
+
+@pytest.mark.parametrize(
+    ("top", "pool", "error"),
+    [
+        ([], [], "pool homelab-control-plane of cluster homelab has no beforeMachine hook"),
+        ([], ["mine"], "pool homelab-control-plane of cluster homelab has no beforeMachine hook"),
+        (["a"], ["b"], r"pool homelab-workers of cluster homelab has several beforeMachine hooks \(a, b\)"),
+        (["a"], [], ""),
+        (["a"], ["mine"], ""),
+    ],
+)
+def test_every_pool_must_supply_prepared(top: list[str], pool: list[str], error: str, tmp_path: Path) -> None:
+    given = {BEFORE: named(*top), "afterMachine": [MINE]}
+    path = written(tmp_path, given, "@script()\ndef hook(prepared): pass", pool={BEFORE: named(*pool)})
+    with pytest.raises(SiteError, match=f"requires prepared, but {error}.*Next: ") if error else nullcontext():
+        by_name(path)
+
+
 def test_a_phase_calls_its_hooks_in_order(tmp_path: Path) -> None:
     found = by_name(written(tmp_path, {phase.value: [NOTIFY, DRAIN] for phase in Phase}))
     for phase in Phase:
@@ -195,7 +232,7 @@ def test_a_referenced_template_inherits_the_hook_account_and_the_longest_timeout
 def test_argo_accepts_every_kind_of_hook(tool: Callable[[str], str], tmp_path: Path) -> None:
     code = """
         @script()
-        def hook(machine, prepared):
+        def hook(machine, prepared=""):
             return f"{{{machine}}} {{inputs.parameters.absent}}"
         box = Container(name="box", command=["echo", "{{inputs.parameters.node}}"], inputs=[Parameter(name="node")])
         shell = Script(name="shell", command=["sh"], source="echo 1")
