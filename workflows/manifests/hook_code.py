@@ -75,6 +75,8 @@ def _imported(path: Path, image: str) -> ModuleType:
         lines = [each.lineno for each in traceback.extract_tb(error.__traceback__) if each.filename == str(path)]
         where = f"{path}:{lines[-1]}" if lines else path
         advice = "fix the file; imports that only the pod needs belong inside the function"
+        if isinstance(error, TypeError) and str(error).startswith("script() takes 0 positional"):
+            raise Unusable(f"{where} has @script without parentheses", "write @script()") from error
         raise Unusable(f"importing {where} raised {type(error).__name__}: {error}", advice) from error
     return module
 

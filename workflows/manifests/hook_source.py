@@ -9,12 +9,13 @@ import dis
 import inspect
 import re
 import textwrap
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
-from types import CodeType
-from typing import Any
+from types import CodeType, NoneType, UnionType
+from typing import Annotated, Any, Union, get_args, get_origin
 
 from guards.hooks import VALUES
+from workflows.yamls.hints import did_you_mean
 
 VARIABLE = "ROLLOUT_VALUES"
 """Base64 of a JSON object with all VALUES."""
@@ -39,6 +40,8 @@ _run_hook({name})
 _REDIRECT = "    os.dup2(2, 1)  # only the return value is the result; other output goes to the log\n"
 _REWRITTEN = re.compile(r"\{\{|\$\$")
 """Argo reads `{{` as a tag. It passes the source in an environment variable, where Kubernetes reduces `$$` to `$`."""
+_TYPO = 0.86
+"""Similarity from which a name counts as a misspelt value: `prepard` does, `rook_namespace` and `mode` do not."""
 
 
 class Unusable(Exception):
@@ -48,11 +51,25 @@ class Unusable(Exception):
         super().__init__(f"{cause}. Nothing was written. Next: {advice}")
 
 
-def unknown_input(name: str) -> Unusable:
-    return Unusable(
-        f"its parameter {name} is not a value of the run, is not in `with`, and has no default",
-        f"add it to `with`, give it a default, or rename it to one of {', '.join(VALUES)}",
-    )
+def require_known(parameters: Mapping[str, bool], constants: Collection[str]) -> None:
+    """Raise Unusable for a key of `with` or a parameter that is likely misspelt. `parameters`: name -> is required."""
+    unset = [name for name in parameters if name not in (*VALUES, *constants)]
+    for key in constants:
+        if key not in parameters:
+            hint = did_you_mean(key, unset).rstrip("?")
+            raise Unusable(f"it has no parameter {key}{hint}", "correct or remove the key in `with`")
+    for name in unset:
+        hint = did_you_mean(name, (each for each in VALUES if each not in parameters), _TYPO).rstrip("?")
+        if parameters[name]:
+            raise Unusable(
+                f"its parameter {name} is not a value of the run, is not in `with`, and has no default{hint}",
+                f"add it to `with`, give it a default, or rename it to one of {', '.join(VALUES)}",
+            )
+        if hint:
+            raise Unusable(
+                f"its parameter {name} is not a value of the run and would always keep its default{hint}",
+                "correct the name; if it is intended, set it in `with`",
+            )
 
 
 def program(function: Callable[..., Any], constants: Mapping[str, str]) -> str:
@@ -79,9 +96,10 @@ def accepts(function: Callable[..., Any], name: str) -> bool:
     return name in parameters or any(each.kind is each.VAR_KEYWORD for each in parameters.values())
 
 
-def required_by(function: Callable[..., Any]) -> list[str]:
+def parameters_of(function: Callable[..., Any]) -> dict[str, bool]:
+    """Return name -> is required, without `**values`."""
     parameters = inspect.signature(function).parameters.values()
-    return [each.name for each in parameters if each.default is each.empty and each.kind is not each.VAR_KEYWORD]
+    return {each.name: each.default is each.empty for each in parameters if each.kind is not each.VAR_KEYWORD}
 
 
 def _definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef]:
@@ -115,17 +133,33 @@ def _outside_names(function: Callable[..., Any], code: CodeType) -> set[str]:
 
 
 def _arguments(function: Callable[..., Any], constants: Mapping[str, str]) -> Iterator[str]:
-    for name, parameter in inspect.signature(function).parameters.items():
+    parameters = inspect.signature(function).parameters
+    for name, parameter in parameters.items():
         if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
             raise Unusable(f"its parameter {name} is positional", "declare it so that it can be passed by keyword")
-        needed = parameter.default is parameter.empty and parameter.kind is not parameter.VAR_KEYWORD
-        if needed and name not in VALUES and name not in constants:
-            raise unknown_input(name)
+        given = name in (*VALUES, *constants) or parameter.kind is parameter.VAR_KEYWORD
+        if given and not _is_text(parameter.annotation, function.__globals__):
+            seen = inspect.formatannotation(parameter.annotation)
+            raise Unusable(
+                f'its parameter {name} is annotated as {seen}, but it receives text, and even "false" or "0" is true',
+                "annotate it as str, and convert it inside the function",
+            )
     yield from (f'{name}=values["{name}"]' for name in VALUES if accepts(function, name))
     for name, text in constants.items():
         if accepts(function, name):
-            named = name in inspect.signature(function).parameters
-            yield f"{name}={text!a}" if named else f"**{{{name!a}: {text!a}}}"
+            yield f"{name}={text!a}" if name in parameters else f"**{{{name!a}: {text!a}}}"
+
+
+def _is_text(annotation: Any, names: dict[str, Any]) -> bool:
+    """Return whether an annotation is absent or promises nothing but `str`."""
+    if isinstance(annotation, str):  # quoted, or postponed by a __future__ import
+        with suppress(Exception):
+            annotation = eval(annotation, dict(names))  # noqa: S307 - the file has been executed already
+    if get_origin(annotation) is Annotated:
+        return _is_text(get_args(annotation)[0], names)
+    if get_origin(annotation) in (Union, UnionType):
+        return all(each is NoneType or _is_text(each, names) for each in get_args(annotation))
+    return annotation in (inspect.Parameter.empty, str, Any, object)
 
 
 def _returns_a_value(node: ast.AST) -> bool:

@@ -7,7 +7,7 @@ from guards.durations import format_duration
 from guards.hooks import CALL, VALUES, Phase
 from guards.stages import REFERENCED
 from workflows.manifests.hook_code import Loader
-from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, required_by, unknown_input
+from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, parameters_of, require_known
 from workflows.manifests.key_order import names_first
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.pinning import UNLIMITED
@@ -175,18 +175,16 @@ def _python(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
     _require_pod(template)
     _require_account(hook, template)
     declared = {each["name"]: each for each in _parameters(template)}
-    required = [name for name, each in declared.items() if not each.keys() & {"default", "value", "valueFrom"}]
-    for name in required:
-        if name not in (*VALUES, *hook.with_):
-            raise unknown_input(name)
-    if unused := [name for name in hook.with_ if name not in declared and not (function and accepts(function, name))]:
-        raise Unusable(f"it has no parameter {', '.join(unused)}", "correct or remove the key in `with`")
+    parameters = {name: not each.keys() & {"default", "value", "valueFrom"} for name, each in declared.items()}
+    if function:
+        parameters |= {name: False for name in hook.with_ if accepts(function, name)}
+        parameters |= parameters_of(function)
+    require_known(parameters, hook.with_)
     if function:
         added = [{"name": name} for name in ("machine", ENCODED) if name not in declared]
         template["inputs"] = template.get("inputs", {}) | {"parameters": [*added, *declared.values()]}
         template["script"]["env"] = [*_pairs({VARIABLE: _input(ENCODED)}), *template["script"].get("env", [])]
-        required += required_by(function)
-    return template, required
+    return template, [name for name, required in parameters.items() if required]
 
 
 def _require_pod(template: Manifest) -> None:

@@ -242,5 +242,8 @@ class Cluster(Part):
             if pool.soak or pool.approval or pool.checks:
                 raise ValueError(f"pool {pool.name} is exempt, so its soak, approval and checks would not hold it")
             if pool.hooks:
-                raise ValueError(f"pool {pool.name} is exempt, so its hooks would never run")
+                raise ValueError(
+                    f"pool {pool.name} is exempt, so its hooks would never run; "
+                    "remove the hooks, or remove the pool from exempt"
+                )
         return self

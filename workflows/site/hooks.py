@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, Field, WithJsonSchema, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema, model_validator
 
 from guards.durations import parse_duration
 from guards.hooks import VALUES, Phase
@@ -55,6 +55,12 @@ def _not_reserved(name: str) -> str:
     if name in RESERVED_ACCOUNTS:
         raise ValueError(f"{name} belongs to the orchestrator; create a ServiceAccount for the hook, or remove the key")
     return name
+
+
+def _with_unit(given: Any) -> Any:
+    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", str(given)):
+        raise ValueError(f"{given} has no unit; write {given}s or {given}m")
+    return given
 
 
 def _usable_timeout(text: str) -> str:
@@ -127,7 +133,7 @@ class Hook(Part):
     """Constant text for further inputs."""
     service_account_name: Annotated[ObjectName, AfterValidator(_not_reserved)] | None = None
     """A ServiceAccount of yours in `argo.namespace`. The default, `capi-rollout-hook`, may only report results."""
-    timeout: Annotated[str, AfterValidator(_usable_timeout)] = "10m"
+    timeout: Annotated[str, BeforeValidator(_with_unit), AfterValidator(_usable_timeout)] = "10m"
     """Time limit of each attempt. All `templateRef` hooks share the longest of their limits."""
     retries: Annotated[int, Field(ge=0, le=20)] = 2
     """Further attempts after a failure, a timeout or a lost pod."""

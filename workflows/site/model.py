@@ -206,7 +206,7 @@ class Site(Part):
             require_enforce(site)
             require_valid_hooks(site)
         except ValidationError as error:
-            found = (f"{'.'.join(map(str, each['loc']))}: {each['msg']}" for each in error.errors())
+            found = (f"{'.'.join(map(str, each['loc']))}: {each['msg']}".removeprefix(": ") for each in error.errors())
             raise SiteError(f"with_hooks: {'; '.join(found).replace('Value error, ', '')}") from error
         except ValueError as error:
             raise SiteError(f"with_hooks: {error}") from error

@@ -146,6 +146,12 @@ def test_a_file_can_import_its_siblings(tmp_path: Path, capsys: pytest.CaptureFi
         ("@script()\ndef hook(mashine): pass", {}, "parameter mashine is not a value"),
         ("hook = Container(name='a', inputs=[Parameter(name='b')])", {}, "parameter b is not a value"),
         (PLAIN, {"with": {"extra": "a"}}, "has no parameter extra"),
+        ("@script()\ndef hook(url): pass", {"with": {"ulr": "a"}}, "no parameter ulr, did you mean url"),
+        ("@script()\ndef hook(url=''): pass", {"with": {"ulr": "a"}}, "no parameter ulr, did you mean url"),
+        ("@script()\ndef hook(prepard=''): pass", {}, "keep its default, did you mean prepared"),
+        ("@script()\ndef hook(dry_run: bool = True): pass", {"with": {"dry_run": "false"}}, "annotated as bool"),
+        ("@script()\ndef hook(addresses: 'list[str]'): pass", {}, "addresses is annotated as"),
+        ("@script\ndef hook(): pass", {}, "mine.py:3 has @script without parentheses"),
         ("import json\n@script()\ndef hook(): return [json for _ in 'a']", {}, "uses json from outside"),
         ("N = 1\n@script()\ndef hook(n=N): pass", {}, "uses N from outside"),
         ("@script()\nasync def hook(): pass", {}, "coroutine"),
@@ -175,6 +181,11 @@ def test_an_error_names_the_hook_the_cause_and_the_next_step(code: str, more: An
 def test_a_value_of_another_phase_is_rejected(phase: str, hook: Any, code: str, value: str, tmp_path: Path) -> None:
     with pytest.raises(SiteError, match=f"{phase} hook .* requires {value}, which is always empty in {phase}.*Next: "):
         by_name(written(tmp_path, {phase: [hook]}, code))
+
+
+def test_text_annotations_and_distinct_names_are_accepted(tmp_path: Path) -> None:
+    code = "@script()\ndef hook(node: 'str', pool: str | None = None, rook_namespace='', mode: int = 1): pass"
+    assert mine(tmp_path, code)
 
 
 def test_a_value_with_a_default_may_be_empty(tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ from tests.authoring.hooked import DRAIN, MINE, NOTIFY, named, written
 from workflows import Hook, Site, SiteError
 from workflows.exporter.overlay import rendered
 from workflows.manifests import hooks, metadata, rbac
+from workflows.site.clusters import Exempt
 from workflows.site.hooks import RESERVED_ACCOUNTS
 
 BEFORE = "beforeMachine"
@@ -62,6 +63,8 @@ def test_the_pools_do_not_depend_on_hooks(site: Site, tmp_path: Path) -> None:
         (MINE | {"with": {"machine": "a"}}, "provided by the run"),
         (MINE | {"wiht": {}}, "unknown key"),
         (MINE | {"inputs": ["machine"]}, "only for a templateRef"),
+        (MINE | {"timeout": 15}, "write 15s or 15m"),
+        (MINE | {"timeout": "15"}, "write 15s or 15m"),
         (MINE | {"timeout": "0s"}, "10s to 24h"),
         (MINE | {"retries": -1}, "0 or more"),
         (MINE | {"serviceAccountName": metadata.RUNNER}, "belongs to the orchestrator"),
@@ -129,3 +132,11 @@ def test_with_hooks_reports_a_mistake(given: Any, error: str, site: Site) -> Non
 def test_with_hooks_needs_enforce_mode(watch_site: Site) -> None:
     with pytest.raises(SiteError, match="needs enforce: true"):
         watch_site.with_hooks(before_machine=[Hook(**NOTIFY)])
+
+
+def test_hooks_for_an_exempt_pool_are_rejected(site: Site) -> None:
+    cluster = site.clusters[0].model_copy(update={"exempt": Exempt(control_plane=True)})
+    with pytest.raises(SiteError, match=r"^with_hooks: pool \S+ is exempt, .*; remove the hooks"):
+        site.model_copy(update={"clusters": (cluster,)}).with_hooks(
+            after_machine=[Hook(**NOTIFY)], pool="control-plane"
+        )
