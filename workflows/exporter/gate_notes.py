@@ -31,6 +31,7 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
                 f"kubectl delete validatingadmissionpolicybinding {' '.join(sorted(removed))}"
             )
     yield from _unknown_workers(site)
+    yield from _misspelt_exemptions(site)
 
 
 def _bindings(text: str | None) -> set[str]:
@@ -45,3 +46,13 @@ def _unknown_workers(site: Site) -> Iterator[str]:
             if known and name not in known:
                 where = f"workerOrder of {cluster.namespace}/{cluster.name}"
                 yield f"{where}: {name} is not listed in its workers{did_you_mean(name, known)}"
+
+
+def _misspelt_exemptions(site: Site) -> Iterator[str]:
+    """Not an error either: `workers-b` may be a pool in the user's own files, beside a listed `workers-a`."""
+    for cluster in site.clusters:
+        known, exempt = [pool.name for pool in cluster.workers], cluster.exempt.machine_deployments
+        for name in exempt:
+            if name not in known and (hint := did_you_mean(name, (each for each in known if each not in exempt))):
+                where = f"exempt.machineDeployments of {cluster.namespace}/{cluster.name}"
+                yield f"{where}: {name} is not listed in its workers{hint}"

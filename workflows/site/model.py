@@ -47,7 +47,7 @@ from workflows.site.image_factory import sets_installer_image
 from workflows.site.installation import Argo, Events, Image, Remediation
 from workflows.site.patch_source import PatchSource, PatchSources
 from workflows.site.pods import PodTemplate
-from workflows.site.run_values import RunValues
+from workflows.site.run_values import OF_THE_SITE, RunValues
 from workflows.site.shorthand import written_out
 from workflows.yamls.input_files import OverLimit, parse, read_text
 from workflows.yamls.located import Node
@@ -388,7 +388,7 @@ def load(path: str | os.PathLike[str]) -> Site:
     try:
         site = SiteFile.model_validate(root.plain())
     except ValidationError as error:
-        found += mistakes(root, SiteFile, error, FORMS)
+        found += mistakes(root, SiteFile, error, FORMS, dict.fromkeys(OF_THE_SITE, "parameters"))
     if found:
         raise SiteError("\n  ".join([f"{path}: {len(found)} {'error' if len(found) == 1 else 'errors'}", *found]))
     site._patch_sources = sources

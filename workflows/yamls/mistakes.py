@@ -23,20 +23,29 @@ EXPECTED = {
 """Kind of a mistake -> what would have been none."""
 
 
-def mistakes(root: Node, model: type[BaseModel], error: ValidationError, forms: Mapping[str, str]) -> list[str]:
+def mistakes(
+    root: Node,
+    model: type[BaseModel],
+    error: ValidationError,
+    forms: Mapping[str, str],
+    nested: Mapping[str, str] | None = None,
+) -> list[str]:
     """`site.yaml:7: clusters[0].name: seen 'Home', expected …`, in the order of the file.
 
     A value that several places share is told once, where it stands. `forms`: pattern of a text -> what such a text is.
+    `nested`: a key that people write one level too high -> the key that it belongs under.
     """
     found: dict[tuple[Place, str], str] = {}
     for problem in sorted(error.errors(), key=lambda problem: len(problem["loc"])):
         node, path = _found(root, problem["loc"])
-        place, key, complaint = node.place, problem["loc"][-1:], _complaint(problem, node, model, forms)
+        place, key, complaint = node.place, problem["loc"][-1:], _complaint(problem, node, model, forms, nested or {})
         found.setdefault((place, f"{key} {complaint}"), f"{place.path}:{place.line}: {path}: {complaint}")
     return [found[each] for each in sorted(found, key=lambda each: each[0])]
 
 
-def _complaint(problem: Any, node: Node, model: type[BaseModel], forms: Mapping[str, str]) -> str:
+def _complaint(
+    problem: Any, node: Node, model: type[BaseModel], forms: Mapping[str, str], nested: Mapping[str, str]
+) -> str:
     kind, context = problem["type"], problem.get("ctx", {})
     if kind == "missing":
         return "missing"
@@ -44,6 +53,8 @@ def _complaint(problem: Any, node: Node, model: type[BaseModel], forms: Mapping[
         return str(context["error"])
     if kind == "extra_forbidden":
         known = _siblings(model, problem["loc"])
+        if (parent := nested.get(problem["loc"][-1])) in known:
+            return f"unknown key here; move it under `{parent}`"
         return "unknown key" + (did_you_mean(str(problem["loc"][-1]), known) or f", expected one of {', '.join(known)}")
     expected = forms[context["pattern"]] if kind == "string_pattern_mismatch" else EXPECTED[kind].format(**context)
     seen = node.typed if kind == "string_type" and node.typed else _seen(problem["input"])

@@ -96,6 +96,12 @@ def test_ambiguous_values_are_rejected(site: Site, bad: dict[str, Any]) -> None:
         with_clusters(site, bad)
 
 
+def test_a_misspelt_exemption_is_reported(site: Site, tmp_path: Path) -> None:
+    site = with_clusters(site, {"exempt": {"machineDeployments": ["homelab-worker", "gpu"]}})
+    (note,) = (each for each in export(site, tmp_path).notes if each.startswith("exempt."))
+    assert note.endswith("homelab-worker is not listed in its workers, did you mean homelab-workers?")
+
+
 def test_a_misspelt_name_in_worker_order_is_reported(site: Site, tmp_path: Path) -> None:
     notes = export(with_clusters(site, {"workerOrder": ["homelab-worker"]}), tmp_path).notes
     assert "did you mean homelab-workers?" in notes[-1]

@@ -140,3 +140,8 @@ def test_hooks_for_an_exempt_pool_are_rejected(site: Site) -> None:
         site.model_copy(update={"clusters": (cluster,)}).with_hooks(
             after_machine=[Hook(**NOTIFY)], pool="control-plane"
         )
+
+
+def test_a_run_parameter_at_the_top_level_is_sent_to_parameters(tmp_path: Path) -> None:
+    with pytest.raises(SiteError, match="repairAfter: unknown key here; move it under `parameters`"):
+        Site.load(written(tmp_path, repairAfter="20m"))
