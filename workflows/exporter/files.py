@@ -5,6 +5,7 @@ not there.
 """
 
 import os
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -13,6 +14,7 @@ from pathlib import Path, PurePath, PurePosixPath
 
 import yaml
 
+from guards.hooks import Phase
 from workflows.exporter.changes import Change, normalized
 from workflows.exporter.gate_notes import notes as gate_notes
 from workflows.exporter.overlay import (
@@ -21,6 +23,7 @@ from workflows.exporter.overlay import (
     HEADER,
     KUSTOMIZATION,
     ROOT,
+    TEMPLATE_FILE,
     folders,
     kustomization_paths,
     kustomizations,
@@ -30,6 +33,7 @@ from workflows.exporter.overlay import (
 from workflows.exporter.patch_checks import check_patches
 from workflows.exporter.pool_by_pool import of_pool, patches_in, pools
 from workflows.manifests import kustomize
+from workflows.manifests.hooks import images_in
 from workflows.manifests.metadata import Manifest
 from workflows.site import Cluster, Image, Pool, Site, SiteError
 from workflows.site.model import as_site
@@ -105,7 +109,7 @@ class Exported:
     validation: str = ""
     """Whether talosctl validated the Talos patches, or why not."""
     placeholder: str = ""
-    """A warning if the step image is still a placeholder; otherwise empty."""
+    """A warning if the step image or a hook's image is still a placeholder; otherwise empty."""
 
 
 def export(
@@ -151,7 +155,8 @@ def export(
         _write(root, saved)
     todos = tuple(_todos(site, hand_written, files - gone))
     notes = (*patch_notes, *_notes(site, hand_written), *_abandoned(site, root), *gate_notes(site, root, changes))
-    return Exported(tuple(texts), saved, todos, notes, validation, _placeholder(site, hand_written))
+    placeholders = (_placeholder(site, hand_written), *_hook_placeholders(site, texts, hand_written))
+    return Exported(tuple(texts), saved, todos, notes, validation, "\n".join(filter(None, placeholders)))
 
 
 def _exported_patches(root: Path, cluster: Cluster, pool: Pool) -> list[str] | None:
@@ -235,8 +240,28 @@ def _pins(site: Site, root: Path, hand_written: Kustomizations, write: bool) -> 
 
 
 def _placeholder(site: Site, hand_written: Kustomizations) -> str:
-    entries = (entry for _, content in hand_written.values() for entry in kustomize.pins(content, site.image.name))
-    return "" if any("newName" in entry for entry in entries) else site.image.placeholder_warning
+    return "" if _is_renamed(site.image.name, hand_written) else site.image.placeholder_warning
+
+
+def _is_renamed(image: str, hand_written: Kustomizations) -> bool:
+    return any("newName" in entry for _, content in hand_written.values() for entry in kustomize.pins(content, image))
+
+
+def _hook_placeholders(site: Site, texts: dict[PurePosixPath, str], hand_written: Kustomizations) -> Iterator[str]:
+    """Read the exported text: building the template again would import the hook files again."""
+    if not site.has_hooks:
+        return
+    exported = yaml.safe_load(texts[ROOT / "argo-workflows" / TEMPLATE_FILE])
+    templates = {each["name"]: each for each in exported["spec"]["templates"]}
+    for phase in Phase:
+        for hook in site.hooks_in(phase):
+            for image in dict.fromkeys(images_in(templates[phase.template_of(hook.name)])):
+                found = re.match(r"([\w.-]+\.)?example\.org(:\d+)?/[^:@]+", image)
+                if found and image != site.image.reference and not _is_renamed(found[0], hand_written):
+                    yield (
+                        f"{phase} hook {hook.name}: image {image} is a placeholder. "
+                        f"Set your own in {hook.python if isinstance(hook.python, str) else 'the hook'}."
+                    )
 
 
 def _notes(site: Site, hand_written: Kustomizations) -> Iterator[str]:

@@ -206,6 +206,14 @@ def accounts_in(template: Manifest) -> Iterator[str]:
     yield from re.findall(r"""serviceAccount(?:Name)?["']?\s*:\s*["']?([^\s"',}]+)""", template.get("podSpecPatch", ""))
 
 
+def images_in(template: Manifest) -> Iterator[str]:
+    """Yield the images of a template's containers."""
+    containers = [template.get("script", {}), template.get("container", {})]
+    containers += template.get("containerSet", {}).get("containers", [])
+    containers += [*template.get("initContainers", []), *template.get("sidecars", [])]
+    yield from (each["image"] for each in containers if "image" in each)
+
+
 def _require_account(hook: Hook, template: Manifest) -> None:
     """RBAC and `doctor` know only the account in the config file, so the template must agree with it."""
     for account in accounts_in(template):

@@ -7,7 +7,7 @@ import pytest
 
 from guards.hooks import Phase, hooks_of, parse_hooks
 from tests.authoring.hooked import DRAIN, MINE, NOTIFY, named, written
-from workflows import Hook, Site, SiteError
+from workflows import Hook, Site, SiteError, export
 from workflows.exporter.overlay import rendered
 from workflows.manifests import hooks, metadata, rbac
 from workflows.site.clusters import Exempt
@@ -145,3 +145,11 @@ def test_hooks_for_an_exempt_pool_are_rejected(site: Site) -> None:
 def test_a_run_parameter_at_the_top_level_is_sent_to_parameters(tmp_path: Path) -> None:
     with pytest.raises(SiteError, match="repairAfter: unknown key here; move it under `parameters`"):
         Site.load(written(tmp_path, repairAfter="20m"))
+
+
+def test_a_placeholder_image_of_a_hook_is_flagged(tmp_path: Path) -> None:
+    code = "@script(image='registry.example.org/kubectl:1')\ndef hook(): pass\n@script()\ndef plain(): pass"
+    path = written(tmp_path, {BEFORE: [MINE, NOTIFY, DRAIN, {"name": "plain", "python": "mine.py:plain"}]}, code)
+    assert [line for line in export(path, tmp_path, check=True).placeholder.splitlines() if " hook " in line] == [
+        "beforeMachine hook mine: image registry.example.org/kubectl:1 is a placeholder. Set your own in mine.py:hook."
+    ]
