@@ -43,7 +43,8 @@ def _unknown_workers(site: Site) -> Iterator[str]:
     for cluster in site.enforced:
         known = [pool.name for pool in cluster.workers]
         for name in cluster.worker_order:
-            if known and name not in known:
+            lists_pools = any(pool.replicas for pool in cluster.workers)
+            if name not in known and (lists_pools or did_you_mean(name, known)):
                 where = f"workerOrder of {cluster.namespace}/{cluster.name}"
                 yield f"{where}: {name} is not listed in its workers{did_you_mean(name, known)}"
 

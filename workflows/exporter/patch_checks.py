@@ -139,6 +139,7 @@ def _check_boms(patched: _Patched, exported: ExportedPatches, found: _Findings) 
 
 def _check_known_faults(patched: _Patched, found: _Findings) -> None:
     version = patched.pool.talos_version
+    assert version  # an exported pool is complete
     configuration = Configuration.generated(version)
     errors: list[Fault] = []
     for document in (document for source in patched.sources for document in source.documents):
@@ -166,6 +167,7 @@ def _ask(program: talosctl.Talosctl, patched: _Patched, found: _Findings) -> boo
     """Return whether talosctl accepts the pool's patches."""
     pool = patched.pool
     machine_type = "controlplane" if pool is patched.cluster.control_plane else "worker"
+    assert pool.talos_version
     rejection = program.rejection(machine_type, pool.talos_version, pool.strategic_patches)
     if rejection is None:
         return True

@@ -162,17 +162,20 @@ def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
     """A cluster as far as the site file describes it, and what had to be assumed."""
     described, workers = cluster.control_plane, cluster.workers
     control_plane = (
-        Pool(name=described.name, replicas=described.replicas) if described else Pool(name=f"{cluster.name}-cp")
+        Pool(name=described.name, replicas=described.replicas or EXAMPLE_SIZE)
+        if described
+        else Pool(name=f"{cluster.name}-cp")
     )
-    pools = [Pool(name=apart(pool.name, control_plane), replicas=pool.replicas) for pool in workers]
-    assumed = [f"{EXAMPLE_SIZE} control-plane machines"] if described is None else []
+    pools = [Pool(name=apart(pool.name, control_plane), replicas=pool.replicas or EXAMPLE_SIZE) for pool in workers]
+    assumed = [f"{EXAMPLE_SIZE} control-plane machines"] if not (described and described.replicas) else []
+    assumed += [f"{EXAMPLE_SIZE} machines in {pool.name}" for pool in workers if not pool.replicas]
     if not workers:
         pools = [Pool(name=f"{cluster.name}-workers")]
         assumed.append(f"{EXAMPLE_SIZE} workers")
     blueprint = Blueprint(
         cluster=cluster.name,
         namespace=cluster.namespace,
-        version=patch_version(described.version if described else ""),
+        version=patch_version((described.version or "") if described else ""),
         control_plane=control_plane,
         workers=tuple(pools),
     ).with_values(defaults_of(site, cluster.namespace, cluster.name))

@@ -1,16 +1,21 @@
 """The entries of `clusters` in the config file: a Cluster, its pools and its infrastructure."""
 
-from typing import Annotated
+from collections.abc import Iterator
+from typing import Annotated, Any
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from pydantic import (
     AfterValidator,
     BeforeValidator,
-    ConfigDict,
     Field,
+    ValidationError,
+    ValidationInfo,
+    ValidatorFunctionWrapHandler,
     WithJsonSchema,
+    field_validator,
     model_validator,
 )
+from pydantic.alias_generators import to_camel
 from pydantic.config import JsonDict
 
 from guards.canary import pool_key
@@ -97,19 +102,17 @@ class Defaults(Part):
 
 
 class Pool(Part):
-    """A control plane or one MachineDeployment, as written to the cluster's overlay."""
-
-    model_config = ConfigDict(json_schema_extra={"required": ["name", "replicas"]})  # `defaults` may say the rest
+    """A control plane or one MachineDeployment, as written to the overlay. Without one, `name` is enough."""
 
     name: Name
     """Name of the TalosControlPlane or MachineDeployment."""
-    replicas: Annotated[int, Field(ge=1, le=1000)]
-    """Number of machines."""
-    version: Version
+    replicas: Annotated[int, Field(ge=1, le=1000)] | None = None
+    """Number of machines. Required with `overlay`."""
+    version: Version | None = None
     """Kubernetes version, such as `v1.36.1`."""
-    talos_version: TalosVersion
+    talos_version: TalosVersion | None = None
     """Talos version to generate the machine configuration for, such as `v1.12`."""
-    machine_template: Name
+    machine_template: Name | None = None
     """Name of the infrastructure machine template."""
     strategic_patches: tuple[Patch, ...] = Field(default=(), strict=False)
     """Talos machine configuration patches. Changing them replaces every machine of the pool."""
@@ -126,8 +129,17 @@ class Pool(Part):
 
 
 class ControlPlane(Pool):
-    replicas: Annotated[int, Field(ge=3, le=9)]
-    """Number of machines. Without surge, etcd needs at least 3 to keep quorum during a rollout."""
+    replicas: Annotated[int, Field(ge=3, le=9)] | None = None
+    """Number of machines. Required with `overlay`. Without surge, etcd needs at least 3 to keep quorum."""
+
+
+def _missing(pool: object, *path: int) -> Iterator[dict[str, Any]]:
+    """Yield an error for each key that an exported pool needs and this one lacks."""
+    if isinstance(pool, dict | Pool):
+        given = dict(pool)
+        for key in ("replicas", "version", "talos_version", "machine_template"):
+            if given.get(to_camel(key), given.get(key)) is None:
+                yield {"type": "missing", "loc": (*path, to_camel(key)), "input": pool}
 
 
 class Notification(Part):
@@ -188,9 +200,9 @@ class Cluster(Part):
     overlay: Name | None = None
     """Folder under overlay/management for the generated pools. Omit it if you maintain their manifests yourself."""
     control_plane: ControlPlane | None = None
-    """The TalosControlPlane to generate. Required with `overlay`."""
+    """The TalosControlPlane to generate. Required with `overlay`; without it, only the pool's settings apply."""
     workers: tuple[Pool, ...] = Field(default=(), strict=False)
-    """The MachineDeployments to generate. At least one is required with `overlay`."""
+    """The MachineDeployments to generate. `overlay` requires one; without it, only the pools' settings apply."""
     infrastructure: Annotated[
         tuple[Infrastructure, ...],
         Field(strict=False),
@@ -217,13 +229,31 @@ class Cluster(Part):
     hooks: Hooks = Hooks()
     """Hooks for this cluster. They run after the top-level `hooks`."""
     worker_order: tuple[Annotated[str, Field(pattern=OBJECT_NAME)], ...] = Field(default=(), strict=False)
-    """Enforce mode: MachineDeployments in rollout order; others follow by name. Default: the order of `workers`."""
+    """Enforce mode: MachineDeployments in rollout order; others follow by name. Default: `workers` with `replicas`."""
     control_plane_provider: Provider | None = None
     """Overrides the top-level `controlPlaneProvider` for this cluster."""
     control_plane_service_account: ServiceAccount | None = None
     """Overrides the top-level `controlPlaneServiceAccount` for this cluster."""
     exempt: Exempt = Exempt()
     """Pools that are neither gated nor a reason to refuse a run."""
+
+    @field_validator("control_plane", "workers", mode="wrap")
+    @classmethod
+    def _exported_pools_are_complete(
+        cls, given: Any, validate: ValidatorFunctionWrapHandler, info: ValidationInfo
+    ) -> Any:
+        """With an overlay every entry is exported. Skipping an incomplete one would have its pool pruned."""
+        errors: list[Any] = []
+        if info.data.get("overlay"):
+            pools = enumerate(given) if isinstance(given, list | tuple) else ()
+            errors += [*_missing(given), *(each for number, pool in pools for each in _missing(pool, number))]
+        if not errors:
+            return validate(given)
+        try:
+            validate(given)
+        except ValidationError as error:
+            errors = [*error.errors(), *errors]
+        raise ValidationError.from_exception_data("Cluster", errors)
 
     @model_validator(mode="after")
     def _overlay_is_complete(self) -> "Cluster":

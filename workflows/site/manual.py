@@ -16,8 +16,8 @@ INTRODUCTION = """\
 
 <!-- Generated from the schema by `python -m workflows.reference`. Do not edit. -->
 
-Every key of `rollout.yaml`. Unknown keys are errors, except those that start with `x-`. A pool must get `version`,
-`talosVersion` and `machineTemplate` either from its own entry or from [`defaults`](#defaults).
+Every key of `rollout.yaml`. Unknown keys are errors, except those that start with `x-`. An exported pool must get
+`version`, `talosVersion` and `machineTemplate` either from its own entry or from [`defaults`](#defaults).
 For examples, see [Configuration](configuration.md).
 """
 PARAMETERS = """\

@@ -305,7 +305,7 @@ class Site(Part):
             own["exempt"] = ",".join(cluster.exempt.keys)
         if not self.enforces(cluster):
             return own
-        order = ",".join(cluster.worker_order or (pool.name for pool in cluster.workers))
+        order = ",".join(cluster.worker_order or (pool.name for pool in cluster.workers if pool.replicas))
         if canary := self._canary_of(cluster):
             own["canary"] = canary
         if checks := checks_of(self, cluster):

@@ -10,6 +10,7 @@ from tests.authoring.hooked import DRAIN, MINE, NOTIFY, named, written
 from workflows import Hook, Site, SiteError, export
 from workflows.exporter.overlay import rendered
 from workflows.manifests import hooks, metadata, rbac
+from workflows.rehearse.blueprint import of_site
 from workflows.site.clusters import Exempt
 from workflows.site.hooks import RESERVED_ACCOUNTS
 
@@ -153,3 +154,35 @@ def test_a_placeholder_image_of_a_hook_is_flagged(tmp_path: Path) -> None:
     assert [line for line in export(path, tmp_path, check=True).placeholder.splitlines() if " hook " in line] == [
         "beforeMachine hook mine: image registry.example.org/kubectl:1 is a placeholder. Set your own in mine.py:hook."
     ]
+
+
+def own_manifests(folder: Path, top: Any = None, **keys: Any) -> Site:
+    infrastructure = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+    cluster = {"name": "lab", "infrastructure": infrastructure, **keys}
+    return Site.load(written(folder, top, clusters=[cluster], defaults={}))
+
+
+def test_a_pool_of_own_manifests_needs_only_its_name(tmp_path: Path) -> None:
+    storage = {"name": "storage", "soak": "5m", "hooks": {BEFORE: [NOTIFY]}}
+    site = own_manifests(tmp_path, workers=[storage], controlPlane={"name": "cp", "hooks": {BEFORE: [DRAIN]}})
+    parameters = site.own_parameters(site.clusters[0])
+    assert set(parse_hooks(parameters["hooks"])) == {"control-plane", "workers/storage"}
+    assert "workers/storage" in parameters["canary"]
+    assert "workerOrder" not in parameters
+    assert rendered(site).keys() == rendered(own_manifests(tmp_path, workers=[{"name": "a"}])).keys()
+    assert not any("kind: MachineDeployment\nmetadata" in text for text in rendered(site).values())
+    assert of_site(site, site.clusters[0])[1] == ("3 control-plane machines", "3 machines in storage")
+
+
+def test_an_overlay_never_skips_an_incomplete_pool(tmp_path: Path) -> None:
+    with pytest.raises(SiteError) as caught:
+        own_manifests(tmp_path, overlay="lab", controlPlane={"name": "cp"}, workers=[{"name": "A", "replicas": None}])
+    for error in ("controlPlane.version: missing", "workers[0].replicas: missing", "workers[0].name: seen 'A'"):
+        assert error in str(caught.value)
+
+
+def test_unlisted_pools_must_supply_prepared_too(tmp_path: Path) -> None:
+    pool = {"name": "storage", "hooks": {BEFORE: [DRAIN]}}
+    after = {"afterMachine": [DRAIN | {"inputs": ["prepared"]}]}
+    with pytest.raises(SiteError, match="any unlisted pool of cluster lab has no beforeMachine hook"):
+        hooks.templates(own_manifests(tmp_path, after, workers=[pool], exempt={"controlPlane": True}))

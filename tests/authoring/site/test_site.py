@@ -221,6 +221,7 @@ clusters:
 - name: lab
   workers:
   - name: lab-workers
+  overlay: lab
 """
 
 
