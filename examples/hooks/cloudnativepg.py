@@ -6,6 +6,7 @@
 
 Needs the Secret `postgres-hook` in Argo's namespace with a kubeconfig under `<namespace>.<cluster>`. Its ClusterRole:
 persistentvolumes and clusters.postgresql.cnpg.io (get, list), persistentvolumeclaims and pods (list, delete).
+Also needs an image with Python 3.11 and kubectl: set `IMAGE` below.
 """
 
 from hera.workflows import SecretVolume, script

@@ -6,6 +6,7 @@
 
 Needs the Secret `longhorn-hook` in Argo's namespace with a kubeconfig under `<namespace>.<cluster>`.
 Its Role in longhorn-system, for the group longhorn.io: nodes (get, list, patch, delete), replicas (list, delete).
+Also needs an image with Python 3.11 and kubectl: set `IMAGE` below.
 """
 
 from hera.workflows import SecretVolume, script

@@ -6,6 +6,7 @@
 
 Needs Rook's toolbox, and the Secret `rook-hook` in Argo's namespace with a kubeconfig under `<namespace>.<cluster>`.
 Its Role in `rook_namespace`: deployments (get, list, patch, delete), pods (get, list), pods/exec (get, create).
+Also needs an image with Python 3.11 and kubectl: set `IMAGE` below.
 """
 
 from hera.workflows import SecretVolume, script
