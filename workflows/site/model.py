@@ -47,7 +47,7 @@ from workflows.site.image_factory import sets_installer_image
 from workflows.site.installation import Argo, Events, Image, Remediation
 from workflows.site.patch_source import PatchSource, PatchSources
 from workflows.site.pods import PodTemplate
-from workflows.site.run_values import RunValues
+from workflows.site.run_values import OF_THE_SITE, RunValues
 from workflows.site.shorthand import written_out
 from workflows.yamls.input_files import OverLimit, parse, read_text
 from workflows.yamls.located import Node
@@ -206,7 +206,7 @@ class Site(Part):
             require_enforce(site)
             require_valid_hooks(site)
         except ValidationError as error:
-            found = (f"{'.'.join(map(str, each['loc']))}: {each['msg']}" for each in error.errors())
+            found = (f"{'.'.join(map(str, each['loc']))}: {each['msg']}".removeprefix(": ") for each in error.errors())
             raise SiteError(f"with_hooks: {'; '.join(found).replace('Value error, ', '')}") from error
         except ValueError as error:
             raise SiteError(f"with_hooks: {error}") from error
@@ -305,7 +305,7 @@ class Site(Part):
             own["exempt"] = ",".join(cluster.exempt.keys)
         if not self.enforces(cluster):
             return own
-        order = ",".join(cluster.worker_order or (pool.name for pool in cluster.workers))
+        order = ",".join(cluster.worker_order or (pool.name for pool in cluster.workers if pool.replicas))
         if canary := self._canary_of(cluster):
             own["canary"] = canary
         if checks := checks_of(self, cluster):
@@ -388,7 +388,7 @@ def load(path: str | os.PathLike[str]) -> Site:
     try:
         site = SiteFile.model_validate(root.plain())
     except ValidationError as error:
-        found += mistakes(root, SiteFile, error, FORMS)
+        found += mistakes(root, SiteFile, error, FORMS, dict.fromkeys(OF_THE_SITE, "parameters"))
     if found:
         raise SiteError("\n  ".join([f"{path}: {len(found)} {'error' if len(found) == 1 else 'errors'}", *found]))
     site._patch_sources = sources

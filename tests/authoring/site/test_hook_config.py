@@ -7,9 +7,11 @@ import pytest
 
 from guards.hooks import Phase, hooks_of, parse_hooks
 from tests.authoring.hooked import DRAIN, MINE, NOTIFY, named, written
-from workflows import Hook, Site, SiteError
+from workflows import Hook, Site, SiteError, export
 from workflows.exporter.overlay import rendered
 from workflows.manifests import hooks, metadata, rbac
+from workflows.rehearse.blueprint import of_site
+from workflows.site.clusters import Exempt
 from workflows.site.hooks import RESERVED_ACCOUNTS
 
 BEFORE = "beforeMachine"
@@ -62,6 +64,8 @@ def test_the_pools_do_not_depend_on_hooks(site: Site, tmp_path: Path) -> None:
         (MINE | {"with": {"machine": "a"}}, "provided by the run"),
         (MINE | {"wiht": {}}, "unknown key"),
         (MINE | {"inputs": ["machine"]}, "only for a templateRef"),
+        (MINE | {"timeout": 15}, "write 15s or 15m"),
+        (MINE | {"timeout": "15"}, "write 15s or 15m"),
         (MINE | {"timeout": "0s"}, "10s to 24h"),
         (MINE | {"retries": -1}, "0 or more"),
         (MINE | {"serviceAccountName": metadata.RUNNER}, "belongs to the orchestrator"),
@@ -129,3 +133,56 @@ def test_with_hooks_reports_a_mistake(given: Any, error: str, site: Site) -> Non
 def test_with_hooks_needs_enforce_mode(watch_site: Site) -> None:
     with pytest.raises(SiteError, match="needs enforce: true"):
         watch_site.with_hooks(before_machine=[Hook(**NOTIFY)])
+
+
+def test_hooks_for_an_exempt_pool_are_rejected(site: Site) -> None:
+    cluster = site.clusters[0].model_copy(update={"exempt": Exempt(control_plane=True)})
+    with pytest.raises(SiteError, match=r"^with_hooks: pool \S+ is exempt, .*; remove the hooks"):
+        site.model_copy(update={"clusters": (cluster,)}).with_hooks(
+            after_machine=[Hook(**NOTIFY)], pool="control-plane"
+        )
+
+
+def test_a_run_parameter_at_the_top_level_is_sent_to_parameters(tmp_path: Path) -> None:
+    with pytest.raises(SiteError, match="repairAfter: unknown key here; move it under `parameters`"):
+        Site.load(written(tmp_path, repairAfter="20m"))
+
+
+def test_a_placeholder_image_of_a_hook_is_flagged(tmp_path: Path) -> None:
+    code = "@script(image='registry.example.org/kubectl:1')\ndef hook(): pass\n@script()\ndef plain(): pass"
+    path = written(tmp_path, {BEFORE: [MINE, NOTIFY, DRAIN, {"name": "plain", "python": "mine.py:plain"}]}, code)
+    assert [line for line in export(path, tmp_path, check=True).placeholder.splitlines() if " hook " in line] == [
+        "beforeMachine hook mine: image registry.example.org/kubectl:1 is a placeholder. Set your own in mine.py:hook."
+    ]
+
+
+def own_manifests(folder: Path, top: Any = None, **keys: Any) -> Site:
+    infrastructure = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+    cluster = {"name": "lab", "infrastructure": infrastructure, **keys}
+    return Site.load(written(folder, top, clusters=[cluster], defaults={}))
+
+
+def test_a_pool_of_own_manifests_needs_only_its_name(tmp_path: Path) -> None:
+    storage = {"name": "storage", "soak": "5m", "hooks": {BEFORE: [NOTIFY]}}
+    site = own_manifests(tmp_path, workers=[storage], controlPlane={"name": "cp", "hooks": {BEFORE: [DRAIN]}})
+    parameters = site.own_parameters(site.clusters[0])
+    assert set(parse_hooks(parameters["hooks"])) == {"control-plane", "workers/storage"}
+    assert "workers/storage" in parameters["canary"]
+    assert "workerOrder" not in parameters
+    assert rendered(site).keys() == rendered(own_manifests(tmp_path, workers=[{"name": "a"}])).keys()
+    assert not any("kind: MachineDeployment\nmetadata" in text for text in rendered(site).values())
+    assert of_site(site, site.clusters[0])[1] == ("3 control-plane machines", "3 machines in storage")
+
+
+def test_an_overlay_never_skips_an_incomplete_pool(tmp_path: Path) -> None:
+    with pytest.raises(SiteError) as caught:
+        own_manifests(tmp_path, overlay="lab", controlPlane={"name": "cp"}, workers=[{"name": "A", "replicas": None}])
+    for error in ("controlPlane.version: missing", "workers[0].replicas: missing", "workers[0].name: seen 'A'"):
+        assert error in str(caught.value)
+
+
+def test_unlisted_pools_must_supply_prepared_too(tmp_path: Path) -> None:
+    pool = {"name": "storage", "hooks": {BEFORE: [DRAIN]}}
+    after = {"afterMachine": [DRAIN | {"inputs": ["prepared"]}]}
+    with pytest.raises(SiteError, match="any unlisted pool of cluster lab has no beforeMachine hook"):
+        hooks.templates(own_manifests(tmp_path, after, workers=[pool], exempt={"controlPlane": True}))
