@@ -176,3 +176,10 @@ def test_no_permit_for_the_successor_while_after_machine_runs(pool, monkeypatch)
         [(g.at, g.machines) for g in lab.grants],
         run.sentence,
     )
+
+
+def test_hooks_of_a_misspelled_pool_fail_the_run_before_any_permit():
+    lab = Hooked("w", hooks={"workers/ww": {BEFORE: ["record"]}})
+    run = lab.run()
+    run.refused("hook")
+    assert ("MachineDeployment ww" in run.sentence, lab.grants) == (True, [])

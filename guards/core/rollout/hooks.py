@@ -6,9 +6,10 @@ from guards.core.gate import commands
 from guards.core.gate.hooks import is_due, is_in_hooks, run_of
 from guards.core.gate.plan import plan
 from guards.core.gate.records import open_replacements
+from guards.core.gate.roster import key_of
 from guards.core.look import Look
 from guards.core.verdict import Finding
-from guards.hooks import Phase, parse_hooks
+from guards.hooks import Phase, parse_hooks, pool_name
 from guards.parameters import Scope
 
 
@@ -36,6 +37,9 @@ def hook_failure(look: Look, step: Scope) -> Finding | None:
     logs = f"argo logs -n {look.parameters.workflow_namespace} {look.parameters.workflow_name}"
     if added := next(_added_since_the_start(look), None):
         return Finding("new-run", f"the hook {added} was added after this run had started; next: {submit}")
+    if unknown := next(_unknown_pools(look), None):
+        text = f"hooks are set for the MachineDeployment {unknown}, which does not exist"
+        return Finding("hook", f"{text}; correct its name in rollout.yaml, export and sync; then: {submit}")
     for current in (each for each in look.memory.rounds if not each.finished):
         for run in (run_of(look, current.machine, phase) for phase in Phase):
             if run and run.failure and run.phase is not Phase.AFTER_MACHINE:
@@ -63,3 +67,9 @@ def _added_since_the_start(look: Look) -> Iterator[str]:
     templates = look.memory.workflow.display.templates
     for pool in parse_hooks(look.parameters.hooks).values() if templates else ():
         yield from (name for phase, names in pool.items() for name in names if phase.template_of(name) not in templates)
+
+
+def _unknown_pools(look: Look) -> Iterator[str]:
+    """With a misspelled name, the pool that was meant would lose its machines without their hooks."""
+    known = {"", Scope.CONTROL_PLANE, *map(key_of, look.snapshot.pools), *(r.pool for r in open_replacements(look))}
+    yield from (pool_name(key) for key in parse_hooks(look.parameters.hooks) if key not in known)
