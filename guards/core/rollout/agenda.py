@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.accounting import gate_of
+from guards.core.gate.accounting import expected_to_go, gate_of
 from guards.core.gate.checks import checks_of
 from guards.core.gate.data_safety import with_data
 from guards.core.gate.hooks import departure_of, is_due, lacking, round_of, successor_of
@@ -119,7 +119,8 @@ def _moved(look: Look, current: Round, wanted: Round | None) -> Round:
         return _ended(current, f"it waits for {record.waiting_for}" if record else "")
     if wanted is None:
         chosen = (m.name for turn in plan(look) for removal in turn.removals for m in removal.machines)
-        stays = name or current.machine in chosen
+        written = (m.name for pool in look.snapshot.pools for m in expected_to_go(look, pool))
+        stays = name or current.machine in (*chosen, *written)
         return replace(current, record=name) if stays else _ended(current, "Cluster API no longer removes it next")
     if wanted.stage.rank > current.stage.rank:
         return replace(current, stage=wanted.stage, calls=wanted.calls, since=look.snapshot.server_time, record=name)
