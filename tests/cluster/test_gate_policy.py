@@ -14,7 +14,7 @@ import typer
 
 from guards.core.gate import commands
 from guards.core.permits import Permit
-from guards.core.replacements import Cause, Records, Replacement
+from guards.core.replacements import Cause, Departure, Records, Replacement
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.permits import is_stored, read_gate, write_gate
@@ -287,8 +287,10 @@ def test_the_crd_stores_every_field_of_a_run(gate: Gate, management: Management)
     times = dict.fromkeys(("opened_at", "departed_at", "gone_at", "node_changed_at", "available_at"), then)
     flags = dict.fromkeys(("in_place", "scale_down", "was_ready"), True)
     names = dict.fromkeys(("name", "departed", "successor", "waiting_for"), "w-1")
-    record = Replacement(pool="workers/w", cause=Cause.PERMIT, **times, **flags, **names)
-    assert {*times, *flags, *names, "pool", "cause"} == {each.name for each in fields(record)}
+    departure = Departure("w-1", "node", "10.0.0.1,node", "v1.35.0", {"rook": '{"osd": 1}'})
+    hooks = {"permitted": departure, "pending": (departure, Departure("w-0"))}
+    record = Replacement(pool="workers/w", cause=Cause.PERMIT, **times, **flags, **names, **hooks)
+    assert {*times, *flags, *names, *hooks, "pool", "cause"} == {each.name for each in fields(record)}
     wanted = {
         "permits": (Permit("MachineSet", "a", "uid", 1, 2, then, then, ready=3),),
         "current_sets": {"w": "current"},
