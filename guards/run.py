@@ -145,17 +145,18 @@ def supervise(
         poller.journal.say(look.now, *report.lines(verdict))
         poller.journal.progress(*report.progress(look))
         if ending is not None:
-            return _end(verdict, session, ending, notifier)
+            return end_step(verdict, session, ending, notifier)
         for message in (each for each in waiting(look, verdict, scope) if each.id not in announced):
             announce_wait(poller.observer.cluster, poller.clock, look, message)
             announced.add(message.id)
         if notifier is not None:
             look = notifier.after_look(look, verdict)
-        _rest(poller, session, look, verdict.look_within)
+        rest(poller, session, look, verdict.look_within)
         memory, snapshot = look.memory, poller.look(whole=verdict.relist)
 
 
-def _end(verdict: Verdict, session: Session, look: Look, notifier: Notifier | None) -> Result:
+def end_step(verdict: Verdict, session: Session, look: Look, notifier: Notifier | None) -> Result:
+    """Store the verdict that ends a step, notify, and return its result."""
     sentence = verdict.sentence + session.summary_of_acts()
     result = Result(Exit(verdict.exit or Exit.DONE), sentence, seen_at=look.now, commands=verdict.commands)
     if wait := verdict.suspension:
@@ -169,11 +170,13 @@ def _end(verdict: Verdict, session: Session, look: Look, notifier: Notifier | No
     return result
 
 
-def _rest(poller: Poller, session: Session, look: Look, period: timedelta) -> None:
-    """Wait for `period` or the next change, and keep the Lease meanwhile."""
+def rest(poller: Poller, session: Session, look: Look, period: timedelta, changed: Callable[[], bool] = bool) -> None:
+    """Wait for `period` or the next change, and keep the Lease meanwhile. `changed` is asked after each renewal."""
     while period > timedelta(0):
         part = min(period, session.renew_every)
         if poller.wait(part):
             return
         period -= part
         session.renew_and_store(look)
+        if period and changed():
+            return

@@ -1,5 +1,6 @@
 """The loop of the `wait` step. It keeps watching while the run waits, and neither grants a permit nor remediates."""
 
+from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
 
@@ -15,7 +16,7 @@ from guards.core.rollout.changes import Observed, changes, observe
 from guards.core.rollout.fold import advance
 from guards.core.rollout.news import waiting
 from guards.core.rollout.standby import Standby, alarms, checked, decide, new_control_plane, note_suspend, while_waiting
-from guards.core.verdict import Approval, Decision, Finding, Result, Verdict
+from guards.core.verdict import Approval, Decision, Finding, Result
 from guards.exits import Exit
 from guards.gatekeeper import Gatekeeper
 from guards.kube.access import WORKFLOW
@@ -31,7 +32,7 @@ from guards.lease_session import LeaseSession
 from guards.naming import triggered_workflow
 from guards.notify import Notifier
 from guards.parameters import Scope
-from guards.run import Poller
+from guards.run import Poller, end_step, rest
 from guards.suspension import SUSPEND
 
 TRIGGER_WATCH = timedelta(minutes=5)
@@ -101,14 +102,15 @@ def stand_by(poller: Poller, first: Snapshot, session: WaitSession, notifier: No
             session.hand_back(look)
             return Result(Exit.DONE, verdict.sentence, decision, look.now)
         if verdict.exit is not None:
-            return _fail(gatekeeper.finish(look, verdict), session, look, notifier)
+            result = end_step(gatekeeper.finish(look, verdict), session, look, notifier)
+            return replace(result, decision=Decision.REFUSED)
         urgent = list(alarms(look))
         for message in (each for each in (*urgent, *waiting(look, verdict, session.step)) if each.id not in announced):
             announce_wait(cluster, poller.clock, look, message)
             announced.add(message.id)
         if notifier is not None:
             look = notifier.after_look(look, verdict, urgent)
-        _rest(poller, session, look, verdict.look_within, workflow)
+        rest(poller, session, look, verdict.look_within, _approval_has_changed(poller, workflow))
         memory, snapshot = look.memory, poller.look(whole=verdict.relist)
 
 
@@ -135,25 +137,14 @@ def _newer_run(poller: Poller, look: Look) -> str:
     return name if poller.reachable(will_run) else ""
 
 
-def _fail(verdict: Verdict, session: WaitSession, look: Look, notifier: Notifier | None) -> Result:
-    sentence = verdict.sentence + session.summary_of_acts()
-    result = Result(Exit.REFUSED, sentence, Decision.REFUSED, look.now, verdict.commands)
-    result = replace(result, sentence=sentence + session.finish(look, result))
-    if notifier is not None:
-        notifier.end(look, result)
-    return result
+def _approval_has_changed(poller: Poller, before: Object) -> Callable[[], bool]:
+    """No watch announces a Resume, so the Workflow is read again while an approval is pending."""
+    approval, suspended = suspensions.requested(before), is_suspended(before)
 
+    def changed() -> bool:
+        if not (approval and approval.pending):
+            return False
+        workflow = own_workflow(poller)
+        return (suspensions.requested(workflow), is_suspended(workflow)) != (approval, suspended)
 
-def _rest(poller: Poller, session: WaitSession, look: Look, period: timedelta, workflow: Object) -> None:
-    """Wait for `period` or the next change. A pending approval is read at each renewal of the Lease."""
-    known = suspensions.requested(workflow), is_suspended(workflow)
-    while period > timedelta(0):
-        part = min(period, session.renew_every)
-        if poller.wait(part):
-            return
-        period -= part
-        session.renew_and_store(look)
-        if period and known[0] and known[0].pending:
-            workflow = own_workflow(poller)
-            if (suspensions.requested(workflow), is_suspended(workflow)) != known:
-                return
+    return changed

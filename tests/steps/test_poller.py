@@ -13,7 +13,7 @@ from guards.exits import Exit
 from guards.journal import Journal
 from guards.kube.access import CLUSTER, MACHINE, Kind
 from guards.kube.errors import KubeError, Malformed, Unreachable
-from guards.run import OutageTooLong, Poller, _rest
+from guards.run import OutageTooLong, Poller, rest
 from tests.messages import says
 
 BEGIN = datetime(2026, 1, 1, 12, tzinfo=UTC)
@@ -162,5 +162,5 @@ def test_the_lease_is_kept_while_a_step_waits(events: dict[float, Kind], second:
         renew_every=timedelta(seconds=10), renew_and_store=lambda _look: kept.append(world.second)
     )
     look: Any = None
-    _rest(poller(world)[0], session, look, timedelta(seconds=25))
+    rest(poller(world)[0], session, look, timedelta(seconds=25))
     assert (world.second, kept) == (second, renewed)

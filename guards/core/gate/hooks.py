@@ -32,9 +32,14 @@ def round_of(look: Look, machine: str) -> Round | None:
     return next((each for each in look.memory.rounds if each.machine == machine and not each.finished), None)
 
 
+def calling_rounds(look: Look) -> list[Round]:
+    """Return the unfinished rounds that are in a stage of hooks."""
+    return [each for each in look.memory.rounds if each.stage.runs_hooks and not each.finished]
+
+
 def is_in_hooks(look: Look) -> bool:
     """Return whether the Workflow has been asked to run hooks, and they are not known to have finished."""
-    return any(each.stage.runs_hooks and not each.finished for each in look.memory.rounds)
+    return bool(calling_rounds(look))
 
 
 def run_of(look: Look, machine: str, phase: Phase) -> HookRun | None:
@@ -46,8 +51,7 @@ def run_of(look: Look, machine: str, phase: Phase) -> HookRun | None:
 
 def has_running_hooks(look: Look) -> bool:
     """Return whether a round has called hooks that have not finished."""
-    calling = (each for each in look.memory.rounds if each.stage.runs_hooks and not each.finished)
-    return any(run_of(look, each.machine, phase) is None for each in calling for phase in each.calls)
+    return any(run_of(look, each.machine, phase) is None for each in calling_rounds(look) for phase in each.calls)
 
 
 def _has_succeeded(look: Look, machine: str, phase: Phase) -> bool:
@@ -85,8 +89,10 @@ def successor_of(look: Look, record: Replacement) -> Machine | None:
 
 def is_due(look: Look, record: Replacement) -> bool:
     """Return whether pending hooks may start: the Machine is gone, and the Node of its successor is Ready."""
-    if not record.pending or record.gone_at is None or (successor := successor_of(look, record)) is None:
-        return bool(record.pending) and record.gone_at is not None and record.scale_down
+    if not record.pending or record.gone_at is None:
+        return False
+    if (successor := successor_of(look, record)) is None:
+        return record.scale_down
     return successor.node_ready is Ready.TRUE and not (is_hidden(successor) or successor.updating)
 
 

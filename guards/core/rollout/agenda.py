@@ -7,7 +7,7 @@ from datetime import timedelta
 from guards.core.gate.accounting import expected_to_go, gate_of
 from guards.core.gate.checks import checks_of
 from guards.core.gate.data_safety import with_data
-from guards.core.gate.hooks import departure_of, is_due, lacking, round_of, successor_of
+from guards.core.gate.hooks import calling_rounds, departure_of, is_due, lacking, round_of, successor_of
 from guards.core.gate.plan import plan
 from guards.core.gate.records import awaits_control_plane, open_replacements, soak_of, soak_time
 from guards.core.gate.roster import key_of
@@ -59,7 +59,7 @@ def without_rounds(look: Look, why: str) -> Look:
 
 def next_look(look: Look) -> timedelta:
     """Return how soon to read the Workflow again. Nothing announces the end of a hook."""
-    running = (each.since for each in look.memory.rounds if each.stage.runs_hooks and not each.finished and each.since)
+    running = (each.since for each in calling_rounds(look) if each.since)
     return min((max(age(since, look) / 4, SOON) for since in running), default=timedelta.max)
 
 

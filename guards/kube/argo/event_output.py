@@ -1,4 +1,4 @@
-"""Decode the `events` output of one Argo node."""
+"""Read the parameters of one Argo node, and decode its `events` output."""
 
 import json
 from datetime import datetime
@@ -18,6 +18,11 @@ _TYPES = {each.type: each for each in get_args(Event)}
 def output(node: Object, name: str) -> str:
     """Return an output parameter; empty if Argo collected none."""
     return next((text(row, "value") for row in items(node, "outputs", "parameters") if text(row, "name") == name), "")
+
+
+def input_of(node: Object, name: str) -> str:
+    """Return an input parameter; empty if the node has none of this name."""
+    return next((text(row, "value") for row in items(node, "inputs", "parameters") if text(row, "name") == name), "")
 
 
 def events_of(node: Object) -> list[Event]:

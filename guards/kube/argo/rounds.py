@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from guards.core.rounds import Display, HookRun
 from guards.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, run_in_call
-from guards.kube.argo.event_output import output
+from guards.kube.argo.event_output import input_of, output
 from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.parameters import SCOPES
@@ -103,8 +103,3 @@ def _of_template(nodes: Object, name: str) -> list[Object]:
 
 def _number(value: str) -> int:
     return int(value) if value.isdecimal() else 0
-
-
-def input_of(node: Object, name: str) -> str:
-    """Return an input parameter of a node; empty if it has none of this name."""
-    return next((text(row, "value") for row in items(node, "inputs", "parameters") if text(row, "name") == name), "")

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from guards.core.verdict import Approval, Wait
-from guards.kube.argo.event_output import output
+from guards.kube.argo.event_output import input_of, output
 from guards.kube.argo.workflow import nodes_of, position
 from guards.kube.fields import instant, items, mapping, text
 from guards.kube.ports import Object
@@ -43,23 +43,23 @@ def active(workflow: Object) -> Suspension | None:
         return None
     nodes, released = nodes_of(workflow), _released(workflow)
     for node in nodes:
-        if is_active(node) and _input(node, "id") not in released:
-            return _suspension(text(node, "templateName"), node, watched=bool(_input(node, "id")))
+        if is_active(node) and input_of(node, "id") not in released:
+            return _suspension(text(node, "templateName"), node, watched=bool(input_of(node, "id")))
     running = (node for node in nodes if _is_waiting(node) and text(node, "phase") == "Running")
-    timed = next((node for node in running if _input(node, SUSPEND) != INDEFINITE), None)
+    timed = next((node for node in running if input_of(node, SUSPEND) != INDEFINITE), None)
     return _suspension(WAIT, timed, watched=True) if timed else None
 
 
 def _suspension(step: str, node: Object, *, watched: bool) -> Suspension:
-    return Suspension(step, _input(node, "reason"), _input(node, "key"), instant(node, "startedAt"), watched)
+    return Suspension(step, input_of(node, "reason"), input_of(node, "key"), instant(node, "startedAt"), watched)
 
 
 def approved(workflow: Object, without: str = "") -> frozenset[str]:
     """Return the stops that a person has resumed. `without`: the id of one more node that approves nothing."""
     void = _released(workflow).union(filter(None, [without]))
     asked = (node for node in nodes_of(workflow) if _is_approval(node) and not _is_copy(node, workflow))
-    resumed = (node for node in asked if text(node, "phase") == "Succeeded" and _input(node, "id") not in void)
-    return frozenset(stop for node in resumed for stop in _input(node, "key").split())
+    resumed = (node for node in asked if text(node, "phase") == "Succeeded" and input_of(node, "id") not in void)
+    return frozenset(stop for node in resumed for stop in input_of(node, "key").split())
 
 
 def requested(workflow: Object) -> Approval | None:
@@ -71,11 +71,11 @@ def requested(workflow: Object) -> Approval | None:
         return None
     phase = text(node, "phase")
     return Approval(
-        _input(node, "id"),
-        _input(node, "key"),
+        input_of(node, "id"),
+        input_of(node, "key"),
         resumed=phase == "Succeeded",
         rejected=phase in ("Failed", "Error") and not text(workflow, "spec", "shutdown"),
-        void=_input(node, "id") in _released(workflow) or _is_copy(node, workflow),
+        void=input_of(node, "id") in _released(workflow) or _is_copy(node, workflow),
     )
 
 
@@ -93,7 +93,7 @@ def _released(workflow: Object) -> set[str]:
 
 def _is_copy(node: Object, workflow: Object) -> bool:
     """Nodes that `argo resubmit --memoized` has copied name another run."""
-    return _input(node, "run") != text(workflow, "metadata", "uid")
+    return input_of(node, "run") != text(workflow, "metadata", "uid")
 
 
 def _is_waiting(node: Object) -> bool:
@@ -106,10 +106,6 @@ def _is_approval(node: Object) -> bool:
 
 def _is_wait(node: Object) -> bool:
     return text(node, "type") == "Suspend" and text(node, "templateName") in (APPROVAL, WINDOW)
-
-
-def _input(node: Object, name: str) -> str:
-    return next((text(row, "value") for row in items(node, "inputs", "parameters") if text(row, "name") == name), "")
 
 
 def node_for(wait: Wait, run_uid: str, phase: str) -> Object:
