@@ -275,6 +275,11 @@ class Parameters(BaseModel):
         description="Enforce mode: comma-separated MachineDeployments in rollout order. Others follow by name.",
         json_schema_extra={"own": True},
     )
+    sync_period: Duration = _knob(
+        "0s",
+        description="Enforce mode: the controllers' --sync-period, for estimates and messages. 0s: unknown.",
+        json_schema_extra={"own": True},
+    )
     exempt: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
         "",
         description="Comma-separated pools that are not gated: control-plane, or workers/NAME.",

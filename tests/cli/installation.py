@@ -146,12 +146,15 @@ def _programs() -> list[Document]:
         "workflow-controller": "quay.io/argoproj/workflow-controller:v3.7.18",
         "controller-manager": "quay.io/argoproj/argo-events:v1.9.11",
     }
+    args = {"capi-controller-manager": ["--sync-period=1m"]}
     return [
         _object(
             "Deployment",
             name,
             "programs",
-            spec={"template": {"spec": {"containers": [{"name": "manager", "image": image, "args": []}]}}},
+            spec={
+                "template": {"spec": {"containers": [{"name": "manager", "image": image, "args": args.get(name, [])}]}}
+            },
             status={"readyReplicas": 1},
         )
         for name, image in images.items()

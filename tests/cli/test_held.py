@@ -1,5 +1,6 @@
 """`status`, `explain`, `watch`, `plan` and `stop` on an enforced cluster."""
 
+import math
 from typing import Any
 
 import pytest
@@ -8,6 +9,7 @@ from guards.naming import DELETE_MACHINE, HOLD_ANNOTATION, PAUSED_ANNOTATION
 from guards.simulator import faults, permits
 from tests.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.cli.fakeapi import status
+from tests.cli.guarded import apply
 from tests.cli.simulated import TEMPLATE
 from tests.status.test_screens import SCHEMA
 from tests.status.world import RUN, supervised
@@ -74,6 +76,20 @@ def test_a_read_only_user_sees_an_unverified_gate(lab: Enforced, monkeypatch: py
     monkeypatch.setattr(lab.person, "_permitted", lambda verb, *_: verb != "update")
     assert (lab.document("status")["gate"]["state"], pending(lab)) == ("unverified", [(FIRST, "held", "")])
     assert lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").exit_code == 77
+
+
+def test_an_overdue_permit_is_not_blamed_on_back_off(lab: Enforced) -> None:
+    apply(lab, syncPeriod="1m")
+    lab.commit(FIRST)
+    supervised(lab.person, 1, enforce="true")
+    lab.person.pool(FIRST).retry_at = math.inf
+    lab.permit(FIRST)
+    lab.person.advance(130)
+    found = insights(lab)
+    assert ("back-off" in found, found["unused-permit"]["level"]) == (False, "warning")
+    paragraph, log, *_ = lab.cli("explain").stdout.splitlines()
+    assert "the cause is unknown" in paragraph
+    assert log == "  kubectl -n capi-system logs deployment/capi-controller-manager --since=20m"
 
 
 @pytest.mark.thorough

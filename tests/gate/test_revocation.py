@@ -23,6 +23,12 @@ def test_back_off_is_named_and_is_no_stall(cluster):
     assert "annotate machinedeployment a capi-rollout/nudge=" in run.logged("back-off")
 
 
+def test_a_sync_period_that_is_too_short_does_not_fail_the_run(cluster):
+    run = cluster.run(scope="workers", workersTimeout="2m", syncPeriod="1s")
+    run.succeeded()
+    assert "the cause is unknown" in run.logged("unused-permit")
+
+
 @pytest.mark.thorough
 def test_a_permit_that_is_never_used_times_out(cluster):
     cluster.pool("a").retry_at = NEVER

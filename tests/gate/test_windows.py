@@ -78,9 +78,11 @@ def test_a_window_that_cannot_fit_a_machine_is_refused(windows: str) -> None:
     assert cluster.grants == []
 
 
-@pytest.mark.parametrize(("windows", "warned"), [("00:00 18m", True), ("00:00 1h", False)])
-def test_a_window_that_back_off_can_use_up_is_reported(windows: str, warned: bool) -> None:
-    run = metal("w").run(MINUTE, windows=windows, scope="workers", **TIMEOUTS)
+@pytest.mark.parametrize(
+    ("windows", "period", "warned"), [("00:00 18m", "0s", True), ("00:00 1h", "0s", False), ("00:00 18m", "1m", False)]
+)
+def test_a_window_that_back_off_can_use_up_is_reported(windows: str, period: str, warned: bool) -> None:
+    run = metal("w").run(MINUTE, windows=windows, syncPeriod=period, scope="workers", **TIMEOUTS)
     assert ("back off" in run.logged("window")) is warned
 
 

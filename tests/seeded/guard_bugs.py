@@ -103,7 +103,7 @@ BUGS = (
         "before.rank == reached",
         "tests/core/test_done.py::test_flapping_is_no_progress"),
     Bug("no-timeout", "guards/core/rollout/decide.py",
-        "if look.now - progress.at < limit or is_backing_off(look) or look.memory.waiting_since:",
+        "if look.now - progress.at < limit or may_still_retry(look) or look.memory.waiting_since:",
         "if True:",
         "tests/core/test_done.py::test_without_a_milestone_it_ends_after_the_timeout_and_names_the_last_one"),
     Bug("progress-of-the-other-scope", "guards/core/rollout/milestones.py", "if one.scope is scope\n        and (one.rank",

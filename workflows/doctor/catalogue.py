@@ -19,6 +19,7 @@ from workflows.doctor.checks import (
     providers,
     referenced,
     scheduling,
+    sync_period,
     trigger,
 )
 from workflows.doctor.facts import Facts
@@ -139,6 +140,12 @@ CHECKS = (
         "a cluster in watch mode has no binding",
         "kubectl get validatingadmissionpolicybindings",
         gate.leftovers,
+    ),
+    Check(
+        "sync-period",
+        "enforce mode, recommended: the core and kubeadm controllers run with --sync-period=1m, and syncPeriod matches",
+        _DEPLOYMENTS,
+        sync_period.controllers,
     ),
     Check(
         "exempt",

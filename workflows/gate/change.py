@@ -47,7 +47,7 @@ class Change:
         yield from (f"Gate opened for {target}{' (dry run)' if dry_run else ''}" for target in opening.targets)
         yield opening.effect
         if not dry_run:
-            yield f"The controller may be backing off. To skip the wait:\n  {nudge(now.look, opening.pool)}"
+            yield f"To make the controller retry now:\n  {nudge(now.look, opening.pool)}"
             yield f"To remove the override:\n  {ours('gate close', snapshot)}"
 
     def close(self) -> Iterator[str]:

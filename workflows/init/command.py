@@ -66,6 +66,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
 
     Only --install-crd changes the cluster.
     """
+    from workflows.doctor.checks import sync_period
     from workflows.init import found, register, text
 
     if machines is not None and install_crd:
@@ -84,7 +85,8 @@ def init(  # noqa: PLR0913 - a parameter is a flag
             runs = found.runs(client, controllers, namespace)
             bundle = install_crd or register.is_established(client)
             then = (lambda: register.install(client)) if install_crd else None
-            _write(site, text.site(runs, chosen, step_image, bundle=bundle), then)
+            period = sync_period.detect(controllers, (each.provider for each in chosen if each.enforce))
+            _write(site, text.site(runs, chosen, step_image, bundle=bundle, sync_period=period), then)
     notes = [f"{each}: {note}" for each in chosen for note in each.notes]
     for note in filter(None, (*notes, *runs.notes, step_image.placeholder_warning)):
         say(note)

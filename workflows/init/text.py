@@ -2,7 +2,9 @@
 
 import json
 from collections.abc import Iterable
+from datetime import timedelta
 
+from guards.durations import format_duration
 from guards.kube.capi.control_planes import registry
 from workflows.init.found import Cluster, Runs
 from workflows.site import Image
@@ -21,6 +23,7 @@ image:                       # the step image, which you build and push: docs/in
   {digest}
 
 enforce: true                # hold each machine until a run permits its removal: docs/enforce-setup.md
+{sync_period:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
 bundle: {bundle:<20} # export overlay/install for kubectl; the RolloutPermit CRD must be installed first
 
 clusters:                    # with Talos, add overlay, controlPlane and workers to export their manifests too
@@ -34,13 +37,16 @@ events:
 """
 
 
-def site(runs: Runs, clusters: Iterable[Cluster], image: Image, *, bundle: bool) -> str:
+def site(
+    runs: Runs, clusters: Iterable[Cluster], image: Image, *, bundle: bool, sync_period: timedelta | None = None
+) -> str:
     """Return the file. Names are quoted, because YAML would read `no` or `2024` as another type."""
     return FILE.format(
         namespace=json.dumps(runs.namespace),
         instance=f"instanceID: {json.dumps(runs.instance_id)}" if runs.instance_id else "# instanceID: NAME",
         image=image,
         digest=f"digest: {image.digest}" if image.digest else "# digest: sha256:…         # pin it in production",
+        sync_period=f"syncPeriod: {format_duration(sync_period)}" if sync_period else "# syncPeriod: 1m",
         bundle=json.dumps(bundle),
         clusters="".join(map(_cluster, clusters)),
         events=json.dumps(runs.bus is not None),

@@ -5,8 +5,8 @@ from datetime import UTC, timedelta
 
 from guards.core.gate.accounting import gate_of
 from guards.core.gate.plan import plan
+from guards.core.gate.retries import back_off
 from guards.core.gate.versions import waits_for_control_plane
-from guards.core.gate.windows import back_off
 from guards.core.rollout.brake import pause_commands
 from guards.core.rollout.done import is_outdated
 from guards.core.rollout.preflight import refused_too_soon
@@ -88,7 +88,7 @@ def _window(ahead: Ahead) -> Iterator[Insight]:
         return
     (begin, end), gated = openings(windows, now)[0], is_gated(ahead.look.snapshot)
     left, open_for = time_left(ahead.look, ahead.now.usual), end - max(begin, now).astimezone(UTC)
-    delays = sum((back_off(turn.pool) for turn in plan(ahead.look) if not turn.pool.exempt), timedelta(0))
+    delays = sum((back_off(ahead.look, turn.pool) for turn in plan(ahead.look) if not turn.pool.exempt), timedelta(0))
     which = f"the maintenance window {begin:%a %d %b %H:%M} – {end:%a %H:%M %Z}"
     if left is None:
         yield Insight(level=Level.INFO, what=f"The rollout may not fit in {which}: no estimate yet")

@@ -27,6 +27,15 @@ UNPUBLISHED = "ghcr.io/capi-rollout/guards"
 """The default image name. Existing kustomizations replace the image by this name."""
 
 
+def _usable_sync_period(text: str) -> str:
+    if not parse_duration(text):
+        raise ValueError(f"{text!r} is out of range, expected 1s or more")
+    return text
+
+
+SyncPeriod = Annotated[str, AfterValidator(_usable_sync_period)]
+
+
 def _usable_deadline(text: str) -> str:
     if not timedelta(minutes=1) <= parse_duration(text) <= timedelta(days=365):
         raise ValueError(f"{text!r} is out of range, expected 1m to 8760h")

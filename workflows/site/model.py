@@ -44,7 +44,7 @@ from workflows.site.forms import (
 from workflows.site.hook_levels import HookFiles, as_hook, changes, hooks_parameter, in_order, require_valid_hooks
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.image_factory import sets_installer_image
-from workflows.site.installation import Argo, Events, Image, Remediation
+from workflows.site.installation import Argo, Events, Image, Remediation, SyncPeriod
 from workflows.site.patch_source import PatchSource, PatchSources
 from workflows.site.pods import PodTemplate
 from workflows.site.run_values import OF_THE_SITE, RunValues
@@ -84,6 +84,8 @@ class Site(Part):
     """The clusters' control-plane provider, or `other` to roll only workers. See docs/control-planes.md."""
     control_plane_service_account: ServiceAccount | None = None
     """Enforce mode: `NAMESPACE/NAME` of that provider's ServiceAccount, if it differs from a default installation."""
+    sync_period: SyncPeriod | None = None
+    """Enforce mode: the controllers' `--sync-period`, for estimates of back-off. `init` detects it."""
     parameters: RunValues = Field(default={}, json_schema_extra=OF_RUNS)
     """Default parameters for every run, including triggered runs."""
     pod_template: PodTemplate = PodTemplate()
@@ -312,6 +314,8 @@ class Site(Part):
             own["checks"] = encode(checks)
         if hooks := hooks_parameter(self, cluster):
             own["hooks"] = hooks
+        if self.sync_period:
+            own["syncPeriod"] = self.sync_period
         return own | {"enforce": "true"} | ({"workerOrder": order} if order else {})
 
     def _canary_of(self, cluster: Cluster) -> str:

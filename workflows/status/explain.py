@@ -79,7 +79,7 @@ def _is_wait(insight: Insight, look: Look) -> bool:
 
 
 def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
-    """Return the explanation if the rollout waits for a run, an operator or a controller's back-off.
+    """Return the explanation if the rollout waits for a run, an operator or a controller.
 
     The gate's insight comes first, because it refers to its commands by number.
     """
@@ -90,7 +90,8 @@ def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
     turns = plan(now.in_run_scope)
     hold = turns[0].hold if turns else None
     why = next((each for each in of_gate(now) if hold and each.rule == hold.rule), first)
-    return list(dict.fromkeys((first, why, reason or first)))
+    unused = (each for each in of_gate(now) if each.rule == "unused-permit")
+    return list(dict.fromkeys((first, why, reason or first, *unused)))
 
 
 def _waited_for(now: Situation) -> Scope | None:

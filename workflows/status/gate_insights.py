@@ -23,7 +23,7 @@ from workflows.status.situation import Situation
 from workflows.status.suspended import behind_a_suspension, without_its_slot
 from workflows.status.waits import check_insight
 
-NEEDS_OPERATOR = FINAL | {"scope", "delete-machine", "manual-delete", "override"}
+NEEDS_OPERATOR = FINAL | {"scope", "delete-machine", "manual-delete", "override", "unused-permit"}
 _SHOWN_ELSEWHERE = ("override", "replacement", "suspended")
 _COMMAND = re.compile(r"(?:kubectl|talosctl|python -m workflows) [^;'\"]+?(?=(?:(?:;|, or )[^'\"]*)?$)")
 """A command in a finding. None is followed by a quote, so text quoted from an annotation never matches."""
@@ -100,7 +100,7 @@ def _wrong_strategy(look: Look, turn: Turn, finding: Finding) -> Iterator[Insigh
 def _overrides(look: Look) -> Iterator[Insight]:
     for each in active_overrides(look.snapshot):
         pool, close = usable_by(each.as_permit, look.snapshot), ours("gate close", look.snapshot)
-        unused = "It admits one removal and is unused. Skip the controller's back-off, or close it."
+        unused = "It admits one removal and is unused. Make the controller retry now, or close it."
         yield Insight(
             level=Level.WARNING,
             rule="override",

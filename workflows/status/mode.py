@@ -1,6 +1,7 @@
 """Find out from the management cluster whether a Cluster is enforced, and whether its gate is live."""
 
 from dataclasses import dataclass, replace
+from datetime import timedelta
 from enum import StrEnum
 
 from guards.flags import BadInput, read_parameters
@@ -14,7 +15,7 @@ from workflows.manifests.applied import applied_values, config_maps_in
 
 PROBES = 3
 """A run may write the RolloutPermit during a probe."""
-_APPLIED = {"clusterName", "enforce", "workerOrder", "checks", "canary", "exempt", "controlPlaneProvider"}
+_APPLIED = {"clusterName", "enforce", "workerOrder", "checks", "canary", "exempt", "controlPlaneProvider", "syncPeriod"}
 
 
 class Liveness(StrEnum):
@@ -44,15 +45,17 @@ class Mode:
     provider: str = ""
     """The `controlPlaneProvider` of its runs; "" to keep the one in the parameters."""
     from_template: bool = False
-    """The applied WorkflowTemplate was read, so `checks`, `canary` and `exempt` are those of its runs."""
+    """The applied WorkflowTemplate was read, so `checks` and the fields below are those of its runs."""
     canary: str = ""
     exempt: tuple[str, ...] = ()
+    sync_period: timedelta = timedelta(0)
 
     def applied_to(self, parameters: Parameters) -> Parameters:
         provider = self.provider or parameters.control_plane_provider
         update = {"enforce": self.enforce, "worker_order": self.worker_order, "control_plane_provider": provider}
         if self.from_template:
             update |= {"checks": self.checks, "canary": self.canary, "exempt": self.exempt}
+            update |= {"sync_period": self.sync_period}
         return parameters.model_copy(update=update)
 
 
@@ -62,8 +65,8 @@ def detect(cluster: ManagementCluster, run_namespace: str, asked: Parameters) ->
     mode = _mode(cluster, run_namespace, asked, applied)
     if applied is None:
         return mode
-    provider = applied.control_plane_provider
-    return replace(mode, provider=provider, from_template=True, canary=applied.canary, exempt=applied.exempt)
+    mode = replace(mode, provider=applied.control_plane_provider, from_template=True)
+    return replace(mode, canary=applied.canary, exempt=applied.exempt, sync_period=applied.sync_period)
 
 
 def _mode(cluster: ManagementCluster, run_namespace: str, asked: Parameters, applied: Parameters | None) -> Mode:

@@ -252,7 +252,7 @@ def _parameters(asked: Parameters, run: Run | None) -> Parameters:
         given = {knob.name: value for knob in ASKED if (value := run.parameters.get(knob.name))}
         own = {knob.field: getattr(asked, knob.field) for knob in ASKED if knob.name not in given}
         own |= {"enforce": asked.enforce, "worker_order": asked.worker_order}
-        own |= {"control_plane_provider": asked.control_plane_provider}
+        own |= {"control_plane_provider": asked.control_plane_provider, "sync_period": asked.sync_period}
         own |= {"canary": asked.canary, "checks": asked.checks, "exempt": asked.exempt}
         return read_parameters(given | place).model_copy(update=own)
     except BadInput:  # of another release

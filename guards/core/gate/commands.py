@@ -5,9 +5,15 @@ import shlex
 
 from guards.core.look import Look
 from guards.core.model import Machine, Pool
-from guards.naming import NUDGE_ANNOTATION, permit_name
+from guards.naming import DELETE_MACHINE, NUDGE_ANNOTATION, permit_name
 
 DOCTOR = "python -m workflows doctor"
+_CONTROLLERS = {
+    "MachineDeployment": ("capi-system", "capi-controller-manager"),
+    "KubeadmControlPlane": ("capi-kubeadm-control-plane-system", "capi-kubeadm-control-plane-controller-manager"),
+    "TalosControlPlane": ("cacppt-system", "cacppt-controller-manager"),
+}
+"""Kind of pool -> namespace and name of its controller's Deployment in a default installation."""
 
 
 def cli(look: Look, verb: str, flags: str = "") -> str:
@@ -29,8 +35,26 @@ def override(look: Look, machine: Machine) -> str:
 
 
 def nudge(look: Look, pool: Pool) -> str:
-    """Return the command that ends the back-off of a pool's controller."""
+    """Return the command that makes a pool's controller retry at once."""
     return kubectl(look, f"annotate {pool.kind.lower()} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
+
+
+def controller_log(pool: Pool) -> str:
+    """Return the command that prints the log of a pool's controller, or that lists the controllers."""
+    if pool.kind not in _CONTROLLERS:
+        return "kubectl get deployments -A -l cluster.x-k8s.io/provider"
+    namespace, name = _CONTROLLERS[pool.kind]
+    return f"kubectl -n {namespace} logs deployment/{name} --since=20m"
+
+
+def mark(look: Look, machine: str) -> str:
+    """Return the command that makes a controller remove this Machine first."""
+    return kubectl(look, f"annotate machine {machine} {DELETE_MACHINE}=true")
+
+
+def unmark(look: Look, machine: str) -> str:
+    """Return the command that undoes `mark`."""
+    return kubectl(look, f"annotate machine {machine} {DELETE_MACHINE}-")
 
 
 def resume(look: Look) -> str:

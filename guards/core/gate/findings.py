@@ -2,37 +2,28 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from datetime import timedelta
 
 from guards.core.gate import commands
 from guards.core.gate.accounting import (
     counted,
     gate_of,
-    is_open,
-    unavailable,
     unpermitted,
     unpermitted_updates,
-    usable_by,
 )
 from guards.core.gate.health import is_down
 from guards.core.gate.order import certainly_first, is_skipped, living
 from guards.core.gate.plan import Turn, plan
 from guards.core.gate.records import open_replacements, pool_of
 from guards.core.gate.removals import Loss, loss_of
+from guards.core.gate.unused import unused_permits
 from guards.core.gate.windows import too_short_for_back_off
-from guards.core.look import Look, age
+from guards.core.look import Look
 from guards.core.model import Machine, Pool
-from guards.core.permits import MACHINE, MACHINE_SET, Permit
+from guards.core.permits import MACHINE, MACHINE_SET
 from guards.core.verdict import Finding
 from guards.core.wording import few
-from guards.naming import DELETE_MACHINE
 from guards.parameters import Scope
 from guards.text import printable
-
-PROMPT = timedelta(seconds=10)
-"""A controller that is not backing off uses a permit within this time."""
-LONGEST_BACK_OFF = timedelta(minutes=17)
-"""controller-runtime waits at most 1,000 s after a rejected write."""
 
 
 def findings(look: Look) -> Iterator[Finding]:
@@ -41,7 +32,7 @@ def findings(look: Look) -> Iterator[Finding]:
         yield from map(_state, plan(look))
         yield from _further_waits(look)
         yield from replacements(look)
-        yield from _unused_permits(look)
+        yield from unused_permits(look)
         yield from (each for turn in plan(look) for each in too_short_for_back_off(look, turn.pool))
         yield from _overrides(look)
         yield from repairs(look)
@@ -74,47 +65,11 @@ def _further_waits(look: Look) -> list[Finding]:
     return [each.finding for each in (*later, *closing)]
 
 
-def is_backing_off(look: Look) -> bool:
-    """Return whether a controller may still be waiting to retry a write that the policy now admits."""
-    return _set_was_rejected(look) or any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(look))
-
-
-def _set_was_rejected(look: Look) -> bool:
-    """The policy rejects a new MachineSet until the permit for the previous spec is revoked."""
-    recent = (p for p in gate_of(look.snapshot).permits if p.revoked_at and age(p.revoked_at, look) < LONGEST_BACK_OFF)
-    pools = filter(None, (usable_by(permit, look.snapshot) for permit in recent))
-    return any(pool.sets and not any(each.replicas for each in pool.sets if not each.outdated) for pool in pools)
-
-
 def _state(turn: Turn) -> Finding:
     if turn.allowed or turn.hold is None:
         return Finding("next", f"{few(map(str, turn.allowed))} goes next", str(turn.pool))
     state = "goes next" if turn.hold.rule in ("override", "gate") else "is held"
     return Finding(turn.hold.rule, f"{turn.removals[0]} {state}: {turn.hold.text}", str(turn.pool))
-
-
-def _admitted(look: Look) -> Iterator[tuple[Pool, Permit, timedelta]]:
-    """Yield the writes that the policy would admit and no controller has made, with the time since that began."""
-    running = look.now - look.memory.started_at
-    for permit in counted(look):
-        if permit.revoked_at is None and (pool := usable_by(permit, look.snapshot)):
-            yield pool, permit, age(permit.granted_at, look) if permit.granted_at else running
-    for turn in plan(look):
-        if is_open(look.snapshot, turn.pool) and not turn.pool.exempt and not unavailable(look, turn.pool):
-            opened = (age(each.at, look) for each in gate_of(look.snapshot).overrides if each.at)
-            yield turn.pool, turn.removals[0].permit, min(opened, default=running)
-
-
-def _unused_permits(look: Look) -> Iterator[Finding]:
-    for pool, permit, waited in _admitted(look):
-        text = (
-            f"{permit} has a permit, and the controller is backing off after rejected writes; "
-            f"to skip the wait: {commands.nudge(look, pool)}"
-        )
-        if permit.kind == MACHINE:
-            text += f"; if the provider prefers another machine: {_mark(look, permit.name)}"
-        if waited >= PROMPT:
-            yield Finding("back-off", text, str(pool))
 
 
 def ways_out(look: Look) -> Iterator[Finding]:
@@ -180,11 +135,7 @@ def _repair(look: Look, pool: Pool, machine: Machine, *, goes: bool) -> Iterator
         yield _manual_delete(look, machine, f"{cause}, so the provider removes no machine. If it does not recover")
     elif not goes:
         text = "is unavailable, but the controller may remove a healthy machine first. If it does not recover"
-        yield Finding("delete-machine", f"{text}: {_mark(look, machine.name)}", f"Machine {machine.name}")
-
-
-def _mark(look: Look, machine: str) -> str:
-    return commands.kubectl(look, f"annotate machine {machine} {DELETE_MACHINE}=true")
+        yield Finding("delete-machine", f"{text}: {commands.mark(look, machine.name)}", f"Machine {machine.name}")
 
 
 def _manual_delete(look: Look, machine: Machine, when: str) -> Finding:

@@ -9,16 +9,14 @@ from guards.core.gate.accounting import GRACE
 from guards.core.gate.checks import longest_stable_for
 from guards.core.gate.removals import Removal
 from guards.core.gate.replacement_times import estimate
+from guards.core.gate.retries import back_off
 from guards.core.look import Look
 from guards.core.model import Pool
 from guards.core.verdict import Finding, Wait
 from guards.durations import format_duration
 from guards.naming import lease_name
-from guards.parameters import Scope
 from guards.windows import Opening, openings, parse_windows
 
-BACK_OFF = timedelta(minutes=10)
-"""After a long hold, a controller may not retry before its next resync."""
 RESUMING = timedelta(minutes=2)
 """From the end of a suspension until a step's pod first evaluates the checks."""
 
@@ -32,11 +30,6 @@ def _checking(look: Look, pool: Pool) -> timedelta:
     """Return how much of a window the health checks use up: `stableFor` starts again after a suspension."""
     stable_for = longest_stable_for(look, pool)
     return stable_for and stable_for + RESUMING
-
-
-def back_off(pool: Pool) -> timedelta:
-    """Return how long a pool's first permit in a window may stay unused. The Talos provider retries within seconds."""
-    return timedelta(0) if pool.scope is Scope.CONTROL_PLANE and pool.provider == "talos" else BACK_OFF
 
 
 def _openings(look: Look) -> list[Opening]:
@@ -95,10 +88,11 @@ def no_window(look: Look, pool: Pool) -> Iterator[Finding]:
 
 def too_short_for_back_off(look: Look, pool: Pool) -> Iterator[Finding]:
     """Yield a warning if every window may pass before the controller uses its permit."""
-    if _next_usable(look, pool) and _longest(look) < _checking(look, pool) + needed(look, pool) + back_off(pool):
+    delay = back_off(look, pool)
+    if _next_usable(look, pool) and _longest(look) < _checking(look, pool) + needed(look, pool) + delay:
         text = (
             f"every maintenance window may pass without a replacement: {_described(look, pool)}, and the controller "
-            f"may back off for {format_duration(back_off(pool))} first; lengthen `windows` in rollout.yaml"
+            f"may back off for {format_duration(delay)} first; lengthen `windows` in rollout.yaml"
         )
         yield Finding("window", text, str(pool))
 

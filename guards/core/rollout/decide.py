@@ -6,11 +6,12 @@ from datetime import timedelta
 from guards.core.gate.accounting import counted
 from guards.core.gate.commands import cli
 from guards.core.gate.findings import findings as gate_findings
-from guards.core.gate.findings import is_backing_off, ways_out
+from guards.core.gate.findings import ways_out
 from guards.core.gate.plan import dead_end, plan
 from guards.core.gate.records import open_replacements
 from guards.core.gate.tracking import WATCH_EVERY
 from guards.core.gate.transitions import next_deadline
+from guards.core.gate.unused import may_still_retry
 from guards.core.look import AFTER_UPDATE, Look
 from guards.core.rollout.agenda import next_look
 from guards.core.rollout.attention import next_reminder
@@ -154,7 +155,7 @@ def _late(look: Look, scope: Scope, still: list[str]) -> str | None:
             f"{'; '.join(still) or 'stability'}; next: {cli(look, 'submit', '--acknowledge')}."
         )
     progress, limit = timeout(look, scope)
-    if look.now - progress.at < limit or is_backing_off(look) or look.memory.waiting_since:
+    if look.now - progress.at < limit or may_still_retry(look) or look.memory.waiting_since:
         return None
     still = [*map(str, _causes(look, awaited(look, scope))), *still, *map(str, gate_findings(look))]
     still += map(str, (*deletion_findings(look), *update_findings(look)))

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.gate.findings import is_backing_off
 from guards.core.gate.health import DOWN_AFTER, unchanged_for
 from guards.core.gate.order import living
 from guards.core.gate.records import open_replacements
+from guards.core.gate.unused import may_still_retry
 from guards.core.look import AFTER_UPDATE, Look, age, is_ready
 from guards.core.memory import Progress
 from guards.core.model import Pool, Ready
@@ -16,7 +16,7 @@ from guards.parameters import SCOPES, BudgetScope, Scope
 def stalled_since(look: Look, scope: Scope) -> Progress | None:
     """Return the last progress if nothing has happened for `stuckAfter` and no expected wait explains that."""
     limit, last = look.parameters.stuck_after, look.memory.progress[scope]
-    if look.now - last.at < limit or is_backing_off(look) or look.memory.waiting_since:
+    if look.now - last.at < limit or may_still_retry(look) or look.memory.waiting_since:
         return None
     down = (m for m in look.snapshot.machines_of(scope) if m.deleting_since is not None or not is_ready(m))
     if any(age(m.deleting_since or m.ready_since or m.created_at, look) >= limit for m in down):

@@ -102,9 +102,12 @@ def not_ready_cause(item: Object, version: str, limit: int = LONGEST_CAUSE) -> s
 
 
 def scaling_cause(item: Object, version: str) -> str:
-    """Return why a pool or MachineSet cannot create Machines: a preflight check or a missing template."""
+    """Return why a pool or MachineSet cannot create Machines: a preflight check, a missing template or an error."""
     scaling = condition(item, NEW[version], "ScalingUp")
-    cause = "" if scaling.status is Ready.UNKNOWN else _without_scaling_summary(scaling.message)
+    if scaling.status is Ready.UNKNOWN:
+        cause = described("ScalingUp", scaling) if scaling.reason == "InternalError" else ""
+    else:
+        cause = _without_scaling_summary(scaling.message)
     return cause or _creation_failure(condition(item, OLD[version], "MachinesCreated"))
 
 

@@ -122,7 +122,7 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
         lambda d: d.update(holidays=[]),
         "holidays: unknown key, expected one of argo, image, clusters, enforce, soak, approval, checks, hooks, "
         "maxConcurrentClusters, controlPlaneProvider, "
-        "controlPlaneServiceAccount, parameters, podTemplate, "
+        "controlPlaneServiceAccount, syncPeriod, parameters, podTemplate, "
         "remediation, notify, events, windows, bundle, backstop, monitoring, secrets, defaults",
     ),
 }

@@ -178,6 +178,14 @@ def test_a_missing_template_of_a_deployment(status: str, message: str, cause: st
 
 
 @pytest.mark.parametrize(
+    ("reason", "cause"), [("InternalError", "InternalError: see log"), ("WaitingForReplicasSet", "")]
+)
+def test_an_internal_error_of_a_deployment_is_a_cause(reason: str, cause: str) -> None:
+    wire = reporting(deployment(), "v1beta2", ScalingUp=("Unknown", reason, "see log"))
+    assert workers("v1beta2", machine_set(), wire).partition("blocked: ")[2] == cause
+
+
+@pytest.mark.parametrize(
     ("conditions", "cause"),
     [
         ({"Resized": ("False", "ScalingUp", "Scaling up control plane to 3 replicas (actual 2)")}, ""),

@@ -1,0 +1,39 @@
+"""How long a controller waits before it retries a write that the gate has rejected. For estimates and messages only."""
+
+from datetime import timedelta
+
+from guards.core.look import Look
+from guards.core.model import Pool
+from guards.parameters import Scope
+
+DEFAULT_SYNC_PERIOD = timedelta(minutes=10)
+"""Of Cluster API's controllers. A resync ends every back-off."""
+LONGEST_BACK_OFF = timedelta(minutes=17)
+"""controller-runtime waits at most 1,000 s after a rejected write."""
+JITTER = 1.1
+"""controller-runtime lengthens the sync period by up to a tenth."""
+RECONCILE = timedelta(seconds=24)
+"""An allowance for the work queue after a resync, and for the reconcile."""
+RESYNCING_PROVIDERS = ("kubeadm",)
+"""The control-plane providers whose `--sync-period` is part of `syncPeriod`, besides the core controller's."""
+
+
+def backs_off(pool: Pool) -> bool:
+    """Return whether rejections make the pool's controller retry less often. The Talos provider retries every 10 s."""
+    return not (pool.scope is Scope.CONTROL_PLANE and pool.provider == "talos")
+
+
+def back_off(look: Look, pool: Pool) -> timedelta:
+    """Return how long to expect a pool's first permit to stay unused after a long hold."""
+    return min(_sync_period(look, pool) or DEFAULT_SYNC_PERIOD, LONGEST_BACK_OFF) if backs_off(pool) else timedelta(0)
+
+
+def longest_delay(look: Look, pool: Pool) -> timedelta:
+    """Return the time after which back-off no longer explains an unused permit."""
+    return min((_sync_period(look, pool) or LONGEST_BACK_OFF) * JITTER + RECONCILE, LONGEST_BACK_OFF)
+
+
+def _sync_period(look: Look, pool: Pool) -> timedelta:
+    """Return zero if it is unknown."""
+    covered = pool.scope is Scope.WORKERS or pool.provider in RESYNCING_PROVIDERS
+    return look.parameters.sync_period if covered else timedelta(0)

@@ -1,0 +1,97 @@
+"""Why a controller has not used its permit: its own error, another choice of machine, back-off, or an unknown cause."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from guards.core.gate import commands
+from guards.core.gate.accounting import counted, gate_of, is_open, unavailable, usable_by
+from guards.core.gate.order import by_priority, living
+from guards.core.gate.plan import plan
+from guards.core.gate.retries import LONGEST_BACK_OFF, backs_off, longest_delay
+from guards.core.look import Look, age, is_ready
+from guards.core.model import Machine, Pool
+from guards.core.permits import MACHINE, Permit
+from guards.core.verdict import Finding
+from guards.durations import format_duration
+from guards.parameters import Scope
+
+PROMPT = timedelta(seconds=10)
+"""A controller that is not backing off uses a permit within this time."""
+PATIENCE = timedelta(minutes=2)
+"""No delay is reported as unexplained before this time: a provider may wait for a machine to finish booting."""
+
+
+def may_still_retry(look: Look) -> bool:
+    """Return whether a timeout must wait for a controller's retry. `syncPeriod` may be wrong, so it has no effect."""
+    return _set_was_rejected(look) or any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(look))
+
+
+def _set_was_rejected(look: Look) -> bool:
+    """The policy rejects a new MachineSet until the permit for the previous spec is revoked."""
+    recent = (p for p in gate_of(look.snapshot).permits if p.revoked_at and age(p.revoked_at, look) < LONGEST_BACK_OFF)
+    pools = filter(None, (usable_by(permit, look.snapshot) for permit in recent))
+    return any(pool.sets and not any(each.replicas for each in pool.sets if not each.outdated) for pool in pools)
+
+
+def _admitted(look: Look) -> Iterator[tuple[Pool, Permit, timedelta]]:
+    """Yield the writes that the policy would admit and no controller has made, with the time since that began."""
+    running = look.now - look.memory.started_at
+    for permit in counted(look):
+        if permit.revoked_at is None and (pool := usable_by(permit, look.snapshot)):
+            yield pool, permit, age(permit.granted_at, look) if permit.granted_at else running
+    for turn in plan(look):
+        if is_open(look.snapshot, turn.pool) and not turn.pool.exempt and not unavailable(look, turn.pool):
+            opened = (age(each.at, look) for each in gate_of(look.snapshot).overrides if each.at)
+            yield turn.pool, turn.removals[0].permit, min(opened, default=running)
+
+
+def unused_permits(look: Look) -> Iterator[Finding]:
+    """Yield the cause of each unused permit or override. A pause has a finding of its own."""
+    for pool, permit, waited in _admitted(look):
+        if waited >= PROMPT and not (pool.paused or look.snapshot.cluster.paused):
+            yield from _cause(look, pool, permit, waited)
+
+
+def _cause(look: Look, pool: Pool, permit: Permit, waited: timedelta) -> Iterator[Finding]:
+    machines = by_priority(look.snapshot, pool, living(look.snapshot.machines_in(pool)))
+    machine = next((m for m in machines if permit.kind == MACHINE and m.name == permit.name), None)
+    unused, retry = f"{permit} has an unused permit", f"to retry now: {commands.nudge(look, pool)}"
+    limit = longest_delay(look, pool)
+    if error := _reported(pool, machine):
+        # The quotes keep `status` from offering a command that is part of the error.
+        yield Finding("unused-permit", f'{unused}, and the controller reports "{error}"; {retry}', str(pool))
+    elif machine and machine is not machines[0] and not is_open(look.snapshot, pool):
+        text = f"{unused}, because the provider removes {machines[0].name} first"
+        if machines[0].goes_first:
+            text += f"; to change that: {commands.unmark(look, machines[0].name)}"
+        else:
+            text += f"; to change that: {commands.mark(look, machine.name)}"
+        yield Finding("delete-machine", text, str(pool))
+    elif _was_rejected(pool) and waited <= limit:
+        text = f"{unused}: the controller backs off after rejected writes, for up to {format_duration(limit)}; {retry}"
+        yield Finding("back-off", text + _other_domain(look, pool, machine), str(pool))
+    elif waited >= PATIENCE:
+        text = f"{unused}, and the cause is unknown: the controller reports no error"
+        text += f"; read its log: {commands.controller_log(pool)}; {retry}"
+        yield Finding("unused-permit", text + _other_domain(look, pool, machine), str(pool))
+
+
+def _reported(pool: Pool, machine: Machine | None) -> str:
+    """Return the controller's own error. A provider that tracks each member ignores the health of the one that goes."""
+    excused = machine is not None and pool.expendable is not None and not is_ready(machine)
+    return pool.blocked or ("" if excused else "; ".join(pool.held_up))
+
+
+def _was_rejected(pool: Pool) -> bool:
+    """No object records a rejection. A controller attempts the removal once it has acted on the new spec."""
+    if pool.scope is Scope.CONTROL_PLANE:
+        return backs_off(pool) and not pool.unknown
+    return not all(each.outdated for each in pool.sets)
+
+
+def _other_domain(look: Look, pool: Pool, machine: Machine | None) -> str:
+    """Return the hint for a provider that may break a tie between failure domains in another way than predicted."""
+    by_domain = backs_off(pool) and len(look.snapshot.cluster.failure_domains) > 1
+    if machine is None or machine.goes_first or not by_domain or is_open(look.snapshot, pool):
+        return ""
+    return f"; if the provider prefers another failure domain: {commands.mark(look, machine.name)}"

@@ -1,0 +1,135 @@
+"""`init` detects the controllers' sync period, `doctor` checks it, and the runs and `status` use it."""
+
+import copy
+import json
+import shlex
+from collections.abc import Iterator
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from guards.flags import read_parameters
+from tests.cli.conftest import ROOT, Run
+from tests.cli.fakeapi import kubeconfig, status
+from tests.cli.installation import Installation
+from workflows.doctor.checks.sync_period import detect
+from workflows.site import SiteError, load
+
+CORE = "capi-controller-manager"
+
+
+@pytest.fixture
+def cluster() -> Iterator[Installation]:
+    installed = Installation(load(ROOT / "rollout.yaml"))
+    yield installed
+    installed.close()
+
+
+@pytest.fixture
+def cli(run: Run, cluster: Installation, folder: Path) -> Run:
+    file = kubeconfig(folder / "config", cluster.url)
+    return lambda *argv: run(*argv, "--kubeconfig", str(file))
+
+
+def container(deployment: dict[str, Any]) -> dict[str, Any]:
+    return deployment["spec"]["template"]["spec"]["containers"][-1]
+
+
+def warnings(cli: Run) -> list[dict[str, str]]:
+    checks = json.loads(cli("doctor", "-o", "json").stdout)["checks"]
+    found = [row for row in checks if row["check"] == "sync-period" and row["result"] != "good"]
+    assert all(row["result"] == "unknown" for row in found)
+    return found
+
+
+def configure(folder: Path, period: str) -> Path:
+    site = folder / "rollout.yaml"
+    site.write_text(f"{site.read_text()}syncPeriod: {period}\n")
+    return site
+
+
+@pytest.mark.parametrize(
+    ("args", "seconds"),
+    [
+        ([], 600),
+        (["--sync-period", "90s"], 90),
+        (["--sync-period=5m", "--sync-period=1m0s"], 60),
+        (["--sync-period=500ms"], 1),
+        (["--sync-period=0"], 17 * 60),
+        (["--sync-period=$(UNSET)"], None),
+    ],
+)
+def test_flag_is_read_as_the_controller_reads_it(cluster: Installation, args: list[str], seconds: int | None) -> None:
+    core = cluster.the("Deployment", CORE)
+    container(core)["args"] = args
+    assert detect([core], ["talos"]) == (seconds and timedelta(seconds=seconds))
+
+
+def test_kubeadm_controller_counts_only_if_a_cluster_uses_it(cluster: Installation) -> None:
+    core = cluster.the("Deployment", CORE)
+    kubeadm = copy.deepcopy(core)
+    container(kubeadm).update(image="registry.k8s.io/cluster-api/kubeadm-control-plane-controller:v1.14.2", args=[])
+    assert detect([core, kubeadm], ["talos"]) == timedelta(minutes=1)
+    assert detect([core, kubeadm], ["kubeadm"]) == timedelta(minutes=10)
+    assert detect([core], ["kubeadm"]) is None
+
+
+@pytest.mark.parametrize(
+    ("args", "path", "value"), [(["--leader-elect"], "args/-", "--sync-period=1m"), ([], "args", ["--sync-period=1m"])]
+)
+def test_doctor_prints_a_patch_for_the_deployment(
+    cli: Run, cluster: Installation, args: list[str], path: str, value: object
+) -> None:
+    core = cluster.the("Deployment", CORE)
+    container(core)["args"] = args
+    core["spec"]["template"]["spec"]["containers"].insert(0, {"name": "proxy", "image": "proxy"})
+    (row,) = warnings(cli)
+    *command, patch = shlex.split(row["next"])
+    assert " ".join(command) == f"kubectl -n programs patch deployment {CORE} --type json -p"
+    assert json.loads(patch) == [{"op": "add", "path": f"/spec/template/spec/containers/1/{path}", "value": value}]
+
+
+def test_doctor_patches_the_provider_under_the_operator(cli: Run, cluster: Installation) -> None:
+    core = cluster.the("Deployment", CORE)
+    container(core)["args"] = []
+    owner = {"apiVersion": "operator.cluster.x-k8s.io/v1alpha2", "kind": "CoreProvider", "name": "cluster-api"}
+    core["metadata"]["ownerReferences"] = [owner]
+    (row,) = warnings(cli)
+    patch = '{"spec":{"manager":{"syncPeriod":"1m"}}}'
+    assert row["next"] == f"kubectl -n programs patch coreprovider cluster-api --type merge -p '{patch}'"
+
+
+def test_doctor_warns_if_the_key_is_shorter_than_the_flag(cli: Run, folder: Path) -> None:
+    configure(folder, "30s")
+    (row,) = warnings(cli)
+    assert row["next"].startswith("set syncPeriod: 1m in rollout.yaml")
+
+
+@pytest.mark.thorough
+def test_doctor_reports_what_it_cannot_read(cli: Run, cluster: Installation) -> None:
+    container(cluster.the("Deployment", CORE))["args"] = ["--sync-period=soon"]
+    assert [row["seen"].startswith("not checked: ") for row in warnings(cli)] == [True]
+    cluster.remove("Deployment", CORE)
+    assert [row["seen"] for row in warnings(cli)] == ["not checked: no Deployment runs cluster-api-controller"]
+    cluster.replies["/apis/apps/v1/deployments"] = status(403, "forbidden")
+    assert ["could not be checked" in row["seen"] for row in warnings(cli)] == [True]
+
+
+@pytest.mark.parametrize(("visible", "seconds"), [(True, 60), (False, 0)])
+def test_init_passes_the_detected_value_to_the_runs(
+    cli: Run, cluster: Installation, folder: Path, visible: bool, seconds: int
+) -> None:
+    if not visible:
+        cluster.remove("Deployment", CORE)
+    site = folder / "new.yaml"
+    assert cli("init", "--site", str(site)).exit_code == 0
+    values = load(site).parameters_of("default", "homelab")
+    assert read_parameters({"clusterName": "homelab", **values}).sync_period == timedelta(seconds=seconds)
+
+
+@pytest.mark.parametrize("period", ["0s", "soon"])
+def test_invalid_key_is_rejected(run: Run, folder: Path, period: str) -> None:
+    with pytest.raises(SiteError, match=f"syncPeriod.*{period}"):
+        load(configure(folder, period))

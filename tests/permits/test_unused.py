@@ -1,0 +1,101 @@
+"""The explanation of an unused permit names back-off only while back-off is plausible."""
+
+from datetime import timedelta
+
+import pytest
+
+from guards.core.gate.retries import back_off
+from guards.core.gate.unused import may_still_retry, unused_permits
+from guards.kube.capi.control_planes import registry
+from tests.core.builders import after
+from tests.permits.polls import OLD, cases, machine_set, override, permit, poll, pool_of
+
+MISSING = "DevMachineTemplate does not exist"
+UNHEALTHY = "EtcdClusterHealthy is False"
+TALOS = {"provider": "talos"}
+KUBEADM = {"provider": "kubeadm", "kind": "KubeadmControlPlane", "expendable": ("cp-1",)}
+DOMAINS = {"failure_domains": ("a", "b")}
+BACK_OFF, UNKNOWN = ("back-off", "backs off"), ("unused-permit", "the cause is unknown")
+
+
+def workers(seconds, **changes):
+    return {"w": OLD, "permits": [permit("w-old", 2, granted_at=after(-seconds))]} | changes
+
+
+def control_plane(seconds, pool, name="cp-1", **changes):
+    return {"cp": OLD, "cp_pool": pool, "permits": [permit(name, granted_at=after(-seconds))]} | changes
+
+
+CAUSES = {
+    "just-granted": (workers(9), None),
+    "back-off": (workers(10), ("back-off", "for up to 17m; to retry now: kubectl -n default annotate")),
+    "longest-back-off": (workers(17 * 60), BACK_OFF),
+    "overdue": (workers(17 * 60 + 1), ("unused-permit", "-n capi-system logs deployment/capi-controller-manager")),
+    "within-the-sync-period": (workers(90, sync_period="1m"), ("back-off", "for up to 1m30s")),
+    "just-after-the-sync-period": (workers(91, sync_period="1m"), None),
+    "after-the-sync-period": (workers(120, sync_period="1m"), UNKNOWN),
+    "long-sync-period": (workers(18 * 60, sync_period="1h"), UNKNOWN),
+    "error": (workers(10, w_pool={"blocked": MISSING}), ("unused-permit", f'reports "{MISSING}"')),
+    "nothing-was-rejected": (workers(120, w_pool={"sets": (machine_set("w-old", 3),)}), UNKNOWN),
+    "paused-pool": (workers(120, w_pool={"paused": ("MachineDeployment w",)}), None),
+    "paused-cluster": (workers(120, cluster={"paused": True}), None),
+    "talos-may-wait-for-a-boot": (control_plane(119, TALOS), None),
+    "talos-does-not-back-off": (control_plane(120, TALOS), ("unused-permit", "-n cacppt-system logs")),
+    "talos-ignores-domains": (control_plane(25 * 60, TALOS, cluster=DOMAINS), UNKNOWN),
+    "talos-unhealthy": (control_plane(10, TALOS | {"held_up": (UNHEALTHY,)}), ("unused-permit", UNHEALTHY)),
+    "kubeadm": (control_plane(120, KUBEADM), BACK_OFF),
+    "kubeadm-sync-period": (control_plane(120, KUBEADM, sync_period="1m"), UNKNOWN),
+    "kubeadm-has-not-compared": (control_plane(120, KUBEADM | {"unknown": ("generation 2 is new",)}), UNKNOWN),
+    "kubeadm-error": (control_plane(10, KUBEADM | {"blocked": MISSING}), ("unused-permit", MISSING)),
+    "kubeadm-unhealthy": (control_plane(10, KUBEADM | {"held_up": (UNHEALTHY,)}), ("unused-permit", UNHEALTHY)),
+    "kubeadm-repair": (control_plane(10, KUBEADM | {"held_up": (UNHEALTHY,)}, cp="old+broken old old"), BACK_OFF),
+    "kubeadm-marked": (control_plane(10, KUBEADM, cp="old+marked old old", cluster=DOMAINS), BACK_OFF),
+    "community-sync-period": (control_plane(120, {"provider": "talos-community"}, sync_period="1m"), BACK_OFF),
+    "open-pool": (
+        control_plane(10, KUBEADM, permits=[], overrides=[override("Cluster", "homelab", at=after(-10))]),
+        BACK_OFF,
+    ),
+}
+
+
+@pytest.mark.parametrize(("state", "expected"), **cases(CAUSES))
+def test_cause_of_an_unused_permit(state, expected):
+    found = list(unused_permits(poll(**state)))
+    assert [each.rule for each in found] == ([expected[0]] if expected else [])
+    for each in found:
+        assert expected[1] in each.text
+        assert "delete-machine" not in each.text
+        assert ("back" in each.text) is (each.rule == "back-off")
+
+
+ANNOTATIONS = {
+    "another-goes-first": (control_plane(10, TALOS, "cp-2"), "delete-machine", "cp-2", "=true"),
+    "another-is-marked": (control_plane(10, TALOS, cp="old old+marked old"), "delete-machine", "cp-2", "-"),
+    "failure-domains": (control_plane(10, KUBEADM, cluster=DOMAINS), "back-off", "cp-1", "=true"),
+}
+
+
+@pytest.mark.parametrize(("state", "rule", "machine", "change"), **cases(ANNOTATIONS))
+def test_delete_machine_is_suggested_if_the_provider_may_choose_another_machine(state, rule, machine, change):
+    (found,) = unused_permits(poll(**state))
+    assert found.rule == rule
+    assert found.text.endswith(f"annotate machine {machine} cluster.x-k8s.io/delete-machine{change}")
+
+
+@pytest.mark.parametrize("provider", [each for each in registry.PROVIDERS if registry.of_provider(each)])
+def test_every_provider_has_a_log_command(provider):
+    pool = {"provider": provider, "kind": registry.of_provider(provider).kind.name}
+    (found,) = unused_permits(poll(**control_plane(3600, pool)))
+    assert " logs deployment/" in found.text
+
+
+@pytest.mark.parametrize("period", ["0s", "1s", "1h"])
+def test_sync_period_does_not_change_the_timeout(period):
+    waits = [may_still_retry(poll(**workers(minutes * 60, sync_period=period))) for minutes in (16, 17)]
+    assert waits == [True, False]
+
+
+@pytest.mark.parametrize(("period", "minutes"), [("0s", 10), ("1m", 1), ("1h", 17)])
+def test_estimate_follows_the_sync_period(period, minutes):
+    look = poll(cp_pool=TALOS, sync_period=period)
+    assert [back_off(look, pool_of(look, name)) for name in ("cp", "w")] == [timedelta(0), timedelta(minutes=minutes)]

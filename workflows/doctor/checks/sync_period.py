@@ -1,0 +1,100 @@
+"""The `--sync-period` of the controllers that back off, which limits how long a permit stays unused."""
+
+import json
+import math
+import shlex
+from collections.abc import Iterable, Iterator
+from datetime import timedelta
+
+from guards.core.gate.retries import DEFAULT_SYNC_PERIOD, LONGEST_BACK_OFF, RESYNCING_PROVIDERS
+from guards.durations import format_duration, go_seconds, parse_duration
+from guards.kube.capi.control_planes import registry
+from guards.kube.errors import Malformed
+from guards.kube.fields import describe, items, text, texts
+from guards.kube.ports import Object
+from workflows.doctor.checks.programs import CAPI
+from workflows.doctor.checks.providers import EXPORT
+from workflows.doctor.controllers import container_of, option
+from workflows.doctor.facts import Facts
+from workflows.doctor.kinds import DEPLOYMENT, EVERYWHERE
+from workflows.doctor.rows import Row, good, unknown
+
+RECOMMENDED = "1m"
+OPERATOR_GROUP = "operator.cluster.x-k8s.io"
+
+
+def controllers(facts: Facts) -> Iterator[Row]:
+    """Check each controller, then the key `syncPeriod`. Neither affects safety, so no row fails."""
+    site = facts.site
+    if not site.enforced:
+        yield good("not needed: no cluster is in enforce mode")
+        return
+    deployments = facts.all(DEPLOYMENT, EVERYWHERE)
+    providers = [site.provider_of(each) for each in site.enforced if not each.exempt.control_plane]
+    for image in _images(providers):
+        rows = [_row(each, image) for each in deployments if container_of(each, image)]
+        yield from rows or [unknown(f"not checked: no Deployment runs {image}")]
+    if (period := detect(deployments, providers)) is not None:
+        yield _key(site.sync_period, period)
+
+
+def detect(deployments: list[Object], providers: Iterable[str]) -> timedelta | None:
+    """Return the value for `syncPeriod`: the longest period. None if a controller is missing or unreadable."""
+    found = {image: [each for each in deployments if container_of(each, image)] for image in _images(providers)}
+    try:
+        return max(_period(each, image) for image in found for each in found[image]) if all(found.values()) else None
+    except Malformed:
+        return None
+
+
+def _images(providers: Iterable[str]) -> list[str]:
+    adapters = (registry.of_provider(each) for each in sorted({*providers} & {*RESYNCING_PROVIDERS}))
+    return [CAPI, *(each.image for each in adapters if each)]
+
+
+def _period(deployment: Object, image: str) -> timedelta:
+    """Raises Malformed. Without a resync (`0`), only the longest back-off limits the wait."""
+    if not (value := option(deployment, "sync-period", image=image)):
+        return DEFAULT_SYNC_PERIOD
+    try:
+        return timedelta(seconds=math.ceil(min(go_seconds(value) or math.inf, LONGEST_BACK_OFF.total_seconds())))
+    except ValueError as error:
+        raise Malformed(describe(deployment), f"--sync-period: {error}") from error
+
+
+def _row(deployment: Object, image: str) -> Row:
+    try:
+        period = _period(deployment, image)
+    except Malformed as error:
+        return unknown(f"not checked: {error}")
+    seen = f"{describe(deployment)} retries a held pool within about {format_duration(period)}"
+    if period <= parse_duration(RECOMMENDED):
+        return good(seen)
+    return unknown(f"{seen}; --sync-period={RECOMMENDED} is recommended (docs/install.md)", _patch(deployment, image))
+
+
+def _key(configured: str | None, period: timedelta) -> Row:
+    fix = f"set syncPeriod: {format_duration(period)} {EXPORT}"
+    assumed = parse_duration(configured) if configured else DEFAULT_SYNC_PERIOD
+    seen = f"syncPeriod is {configured}" if configured else "syncPeriod is not set"
+    if assumed < period:
+        return unknown(f"{seen}, so estimates of back-off are too short", fix)
+    return good(seen if assumed == period else f"{seen}; for closer estimates, {fix}")
+
+
+def _patch(deployment: Object, image: str) -> str:
+    """Return the command that sets the flag. The Cluster API Operator would undo a change of its Deployment."""
+    namespace, name = (text(deployment, "metadata", key) for key in ("namespace", "name"))
+    owners = items(deployment, "metadata", "ownerReferences")
+    body: object
+    if owner := next((each for each in owners if text(each, "apiVersion").startswith(f"{OPERATOR_GROUP}/")), None):
+        kind, name, form = text(owner, "kind").lower(), text(owner, "name"), "merge"
+        body = {"spec": {"manager": {"syncPeriod": RECOMMENDED}}}
+    else:
+        container, flag = container_of(deployment, image) or {}, f"--sync-period={RECOMMENDED}"
+        index = items(deployment, "spec", "template", "spec", "containers").index(container)
+        path = f"/spec/template/spec/containers/{index}/args"
+        addition = {"path": f"{path}/-", "value": flag} if texts(container, "args") else {"path": path, "value": [flag]}
+        kind, form, body = "deployment", "json", [{"op": "add"} | addition]  # of repeated flags, the last one counts
+    patch = json.dumps(body, separators=(",", ":"))
+    return shlex.join(["kubectl", "-n", namespace, "patch", kind, name, "--type", form, "-p", patch])
