@@ -10,6 +10,7 @@ from guards.core.gate.accounting import gate_of, outstanding, unpermitted
 from guards.core.gate.findings import summary
 from guards.core.gate.hooks import is_in_hooks
 from guards.core.gate.plan import current_sets, plan, wanted
+from guards.core.gate.preconditions import are_current
 from guards.core.gate.records import records
 from guards.core.gate.transitions import granted, narrowed, replacement_events
 from guards.core.history import PermitChanged
@@ -112,7 +113,7 @@ class Gatekeeper:
             if lacking and sets != gate.current_sets:
                 self._write(look, gate.permits, sets)
                 return True
-            if lacking and not look.snapshot.whole:
+            if lacking and not (look.snapshot.whole and are_current(look)):
                 return True
             if lacking:
                 self._require_running()

@@ -17,6 +17,7 @@ from guards.canary import parse_canary
 from guards.check_specs import decode
 from guards.durations import parse_duration
 from guards.hooks import parse_hooks
+from guards.preconditions import parse_probes, valid_waiver
 from guards.stages import Stage
 from guards.windows import parse_windows
 
@@ -163,6 +164,14 @@ def _hooks(text: str) -> str:
     return text
 
 
+def _probes(text: str) -> str:
+    parse_probes(text)
+    return text
+
+
+Waivers = Annotated[
+    tuple[Annotated[str, AfterValidator(valid_waiver)], ...], BeforeValidator(lambda value: _names(value or ()))
+]
 CanaryText = Annotated[str, AfterValidator(_canary)]
 Name = Annotated[str, AfterValidator(_name)]
 ConditionTypes = Annotated[tuple[str, ...], BeforeValidator(_condition_types)]
@@ -293,6 +302,12 @@ class Parameters(BaseModel):
     )
     hooks: Annotated[str, AfterValidator(_hooks)] = _knob(
         "", description="Enforce mode: the names of hooks, as JSON by pool and phase.", json_schema_extra={"own": True}
+    )
+    preconditions: Annotated[str, AfterValidator(_probes)] = _knob(
+        "", description="Enforce mode: comma-separated probes to run before a permit.", json_schema_extra={"own": True}
+    )
+    waive: Waivers = _knob(
+        "", description="Comma-separated preconditions to ignore: RULE or RULE/NAME.", json_schema_extra={"own": True}
     )
     deadline: Duration = _knob(
         "0s",

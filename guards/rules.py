@@ -19,6 +19,8 @@ RuleId = Literal[
     "check",
     "approval",
     "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
+    "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
+    "host-match", "host-power", "host-contention", "missing-image", "disruption-budget",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not documented below."""
 
@@ -193,7 +195,6 @@ GATE = {
     "unpermitted": "a machine is being removed or updated in place without a permit",
     "gate": "the gate is not proven live, or a permit cannot be written; preflight exits with code 3",
     "new-run": "only another run may permit the next removal; exits with code 3",
-    "version-skew": "Cluster API would not create the replacement worker; exits with code 3",
     "no-window": "no maintenance window is long enough for one replacement; exits with code 3",
     "cycle": (
         "a missing worker and the control plane's upgrade wait for each other: through a failing check (pages at "
@@ -202,6 +203,21 @@ GATE = {
     "scale-down": "one write would remove more machines than may be open at a time; exits with code 3",
 }
 """Rule -> its meaning in enforce mode."""
+PRECONDITIONS = {
+    "minor-skip": "the control plane would skip a Kubernetes minor version; exits with code 3",
+    "downgrade": "the control plane would return to a minor version that none of its machines runs; exits with code 3",
+    "kubelet-skew": "a worker would be more than three minor versions behind the control plane; exits with code 3",
+    "version-skew": "Cluster API would not create a worker of this version; exits with code 3",
+    "talos-config": "talosctl rejects the machine configuration; exits with code 3",
+    "missing-template": "an infrastructure or bootstrap template does not exist",
+    "missing-secret": "a referenced Secret or its key does not exist",
+    "host-match": "the freed host does not fit the new template, and no other host is free",
+    "host-power": "the freed host cannot be power-cycled, and no other host is free",
+    "host-contention": "another machine is waiting for a host, and could take the freed one",
+    "missing-image": "the installer or OS image does not exist",
+    "disruption-budget": "a PodDisruptionBudget allows no eviction even when all its pods are healthy",
+}
+"""Rule -> the reason not to replace a machine. `preconditions.waive` accepts these ids."""
 
-RULES = frozenset((*GUARDS, *GATE, *REFUSALS, *OBJECTIONS, *QUORUM, *REMARKS))
+RULES = frozenset((*GUARDS, *GATE, *PRECONDITIONS, *REFUSALS, *OBJECTIONS, *QUORUM, *REMARKS))
 """What `Finding.rule` may be."""

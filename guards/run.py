@@ -26,6 +26,7 @@ from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.kube.ports import Clock
 from guards.lease_session import LeaseSession, Session
 from guards.notify import Notifier
+from guards.probes.prober import Prober
 
 if TYPE_CHECKING:
     from guards.remediate import Remediator
@@ -45,6 +46,7 @@ class Poller:
     observer: Observer
     clock: Clock
     journal: Journal
+    prober: Prober | None = None
     _changed: frozenset[Kind] = field(default_factory=frozenset)
     _unreachable_since: datetime | None = None
     _errors: set[Exit] = field(default_factory=set)
@@ -52,7 +54,7 @@ class Poller:
 
     def look(self, *, whole: bool = False) -> Snapshot:
         """The next snapshot, however many tries it takes. `whole`: with every kind listed."""
-        snapshot = self.reachable(self.relist if whole else lambda: self.observer.look(self._changed))
+        snapshot = self.reachable(self.relist if whole else lambda: self._probed(self.observer.look(self._changed)))
         self._changed = frozenset()
         return snapshot
 
@@ -89,7 +91,10 @@ class Poller:
 
     def relist(self) -> Snapshot:
         """Everything listed again, one try. KubeError."""
-        return self.observer.look(self.observer.kinds)
+        return self._probed(self.observer.look(self.observer.kinds), fresh=True)
+
+    def _probed(self, snapshot: Snapshot, *, fresh: bool = False) -> Snapshot:
+        return self.prober.with_results(snapshot, fresh=fresh) if self.prober else snapshot
 
     def _could_not(self, error: KubeError) -> None:
         now = self.clock.now()

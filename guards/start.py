@@ -20,6 +20,7 @@ from guards.kube.errors import NotConfigured
 from guards.naming import NOTIFY_FOLDER, TALOS_FOLDER, talosconfig_key
 from guards.notify import Receiver
 from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters, RoundParameters
+from guards.probes.context import Tools
 from guards.rounds import run_round
 from guards.steps import Environment, run_step
 from guards.suspension import WAIT
@@ -64,6 +65,8 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
     environment = Environment(client, client, journal, machines, _receiver(parameters))
     if command.verb in (*SCOPES, WAIT) and parameters.checks:
         environment = replace(environment, readings=partial(_monitor(parameters, client).follow, stop))
+    if parameters.preconditions:
+        environment = replace(environment, tools=_tools())
     result = run_step(command.verb, environment, parameters)
     if parameters.enforce and command.verb in (*SCOPES, WAIT) and result.exit is Exit.DONE and NODE_ID in os.environ:
         journal.progress(1, 1)
@@ -92,6 +95,12 @@ def _monitor(parameters: Parameters, client: Client) -> "Monitor":
     return Monitor(
         {each: Evaluator(each, *cluster, client.connection, secrets) for each in checks}, client, client.wake
     )
+
+
+def _tools() -> Tools:
+    from guards.checks.credentials import mounted
+
+    return Tools(secrets=mounted(Path(SECRETS_FOLDER)))
 
 
 def _receiver(parameters: Parameters) -> Receiver | None:

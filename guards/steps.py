@@ -44,6 +44,9 @@ from guards.lease_session import LeaseSession, NoLease, release
 from guards.naming import triggered_workflow
 from guards.notify import Notifier, Receiver, tell_end
 from guards.parameters import Parameters, Remediate, Scope
+from guards.preconditions import parse_probes
+from guards.probes.context import Tools
+from guards.probes.prober import Prober
 from guards.revocation import revoke_all
 from guards.run import Poller, supervise
 from guards.semaphore import ENFORCED
@@ -73,6 +76,8 @@ class Environment:
     """The notification receiver. None disables notifications."""
     readings: Callable[[], Mapping[Check, Reading]] = dict
     """Returns the latest results of the health checks without blocking. A check without one never passes."""
+    tools: Tools = field(default_factory=Tools)
+    """What the probes of the preconditions need besides the API. A probe that lacks its tool never passes."""
 
 
 LOOK_AGAIN = timedelta(seconds=10)
@@ -237,7 +242,9 @@ def _introduce(environment: Environment, parameters: Parameters, what: str) -> N
 
 def _poller(environment: Environment, parameters: Parameters) -> Poller:
     observer = Observer(environment.cluster, environment.clock, parameters, environment.readings)
-    return Poller(observer, environment.clock, environment.journal)
+    probes = parse_probes(parameters.preconditions) if parameters.enforce else {}
+    prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
+    return Poller(observer, environment.clock, environment.journal, prober)
 
 
 def _first_look(environment: Environment, parameters: Parameters, poller: Poller) -> Snapshot:

@@ -10,7 +10,7 @@ import pytest
 import typer
 
 from guards.exits import Exit
-from guards.rules import GATE, RULES
+from guards.rules import GATE, PRECONDITIONS, RULES
 from workflows.cli import app
 
 ROOT = Path(__file__).parents[1]
@@ -78,7 +78,7 @@ def sections() -> dict[str, list[str]]:
 
 def test_every_rule_and_every_exit_code_is_explained_in_a_few_lines() -> None:
     found = sections()
-    assert found.keys() == {f"[{rule}]" for rule in RULES - GATE.keys()} | {
+    assert found.keys() == {f"[{rule}]" for rule in RULES - GATE.keys() - PRECONDITIONS.keys()} | {
         f"exit code {int(code)}" for code in Exit if code
     }
     assert [title for title, lines in found.items() if not 1 <= len(lines) <= LONGEST] == []

@@ -35,6 +35,7 @@ def operate(page: str) -> str:
     codes = " · ".join(f"[{int(code)}](#exit-code-{int(code)})" for code in exits.Exit if code)
     named = {kind: " · ".join(f"[{rule}](#{rule.lower()})" for rule in sorted(of)) for kind, of in KINDS.items()}
     named["Enforce mode"] = " · ".join(f"[{rule}](enforce.md#rules)" for rule in sorted(rules.GATE))
+    named["Preconditions"] = " · ".join(f"[{rule}](preconditions.md#rules)" for rule in sorted(rules.PRECONDITIONS))
     page = _with_rows(page, "| Category | Entries |\n|---|---|\n", {"Exit codes": codes} | named, "{}")
     quotes = {f"exit code {code}": text for code, text in _exit_codes()}
     quotes |= {f"[{rule}]": f"{text[0].upper()}{text[1:]}." for of in KINDS.values() for rule, text in of.items()}
@@ -51,6 +52,11 @@ def parameters(page: str) -> str:
 def enforce(page: str) -> str:
     """Return the page with the current rules of enforce mode."""
     return _with_rows(page, "| Rule | Meaning |\n|---|---|\n", rules.GATE)
+
+
+def preconditions(page: str) -> str:
+    """Return the page with the current preconditions."""
+    return _with_rows(page, "| Rule | Fails if |\n|---|---|\n", rules.PRECONDITIONS)
 
 
 def hooks(page: str) -> str:
@@ -100,6 +106,7 @@ PAGES: dict[str, Callable[[str], str]] = {
     "docs/operate.md": operate,
     "docs/parameters.md": parameters,
     "docs/enforce.md": enforce,
+    "docs/preconditions.md": preconditions,
     "docs/hooks.md": hooks,
     "docs/verify.md": gitops,
     "docs/doctor.md": install,

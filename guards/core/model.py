@@ -9,6 +9,7 @@ from operator import attrgetter
 from typing import Any, Self, TypeVar
 
 from guards.check_specs import Check
+from guards.core.outcomes import Probed
 from guards.core.permits import Gate
 from guards.core.readings import Reading
 from guards.naming import HOLD_ANNOTATION
@@ -297,6 +298,7 @@ class Snapshot(Facts):
     """Why this kind of cluster is never remediated."""
     readings: Mapping[Check, Reading] = field(default_factory=dict)
     """The latest result of each health check that has been evaluated."""
+    probed: Probed = field(default_factory=Probed)
 
     def pools_of(self, scope: Scope) -> tuple[Pool, ...]:
         return tuple(pool for pool in self.pools if pool.scope is scope)

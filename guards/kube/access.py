@@ -53,6 +53,7 @@ WORKFLOW_TEMPLATE_KIND = Kind("WorkflowTemplate", ARGO, "workflowtemplates", WOR
 TASK_RESULT = Kind("WorkflowTaskResult", ARGO, "workflowtaskresults", WORKFLOW.versions)
 LEASE = Kind("Lease", COORDINATION, "leases", ("v1",))
 EVENT = Kind("Event", EVENTS, "events", ("v1",))
+SECRET = Kind("Secret", "", "secrets", ("v1",))
 ROLLOUT_PERMIT = Kind("RolloutPermit", GATE, "rolloutpermits", ("v1alpha1",))
 
 INFRASTRUCTURE_GROUP = re.compile(r"(?=.{1,253}\Z)infrastructure(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+")

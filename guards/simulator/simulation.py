@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any, TypeVar
 
-from guards.kube.access import EVENT, INFRASTRUCTURE, READ, RUN_RULES, Kind, Rule, cluster_rules, rules_for
+from guards.kube.access import EVENT, INFRASTRUCTURE, READ, RUN_RULES, Kind, Rule, cluster_rules, pluralized, rules_for
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
 from guards.naming import attention_lease_name, lease_name, permit_name
@@ -29,8 +29,8 @@ OTHER_VERSIONS = {
 }
 """Group and version of the kinds that no simulated controller knows."""
 CAPI_KINDS = frozenset(("Cluster", "Machine", "MachineSet", "MachineDeployment", "MachineHealthCheck"))
-PROVIDER_KINDS = frozenset(("TalosControlPlane", "TalosConfig", "TalosConfigTemplate", "MetalMachine"))
-TALOS_KINDS = PROVIDER_KINDS - {"MetalMachine"}
+TALOS_KINDS = frozenset(("TalosControlPlane", "TalosConfig", "TalosConfigTemplate"))
+PROVIDER_KINDS = TALOS_KINDS | {"MetalMachine", "MetalMachineTemplate"}
 
 
 class Simulation(World):
@@ -100,10 +100,10 @@ class Simulation(World):
 
     def discovered(self, group: str, name: str) -> Kind:
         self._reach()
-        if name != "MetalMachine" or group != INFRASTRUCTURE:
+        served, version = api_version(name, self.api).split("/")
+        if name not in PROVIDER_KINDS or group != served:
             raise NotServed(f"{name}: {group} is served without this kind")
-        version = api_version(name, self.api).split("/")[1]
-        return Kind(name, group, INFRASTRUCTURE_MACHINES[0][1], (version,))
+        return Kind(name, group, pluralized(name), (version,))
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         version = self._enter("get", kind, namespace, name)

@@ -255,7 +255,7 @@ APPLIES_TO = {
     "window": ({"windows": "12:00 1m"}, "no-window", "degraded surplus healthy"),
     "replacement": (OPEN_ELSEWHERE, "replacement", "broken degraded surplus healthy"),
     "template": (pinned("a"), "new-run", "broken degraded healthy"),
-    "successor": ({"w_pool": {"version": "v1.36.0"}}, "version-skew", "no-data broken degraded healthy"),
+    "successor": ({"w_pool": {"version": "v1.36.0"}}, "version-skew", "no-data broken degraded surplus healthy"),
     "no-new-set": ({"w_pool": {"sets": (machine_set("w-old", 3),)}}, "order", " ".join(KINDS)),
 }
 

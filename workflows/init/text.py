@@ -24,6 +24,8 @@ image:                       # the step image, which you build and push: docs/in
 
 enforce: true                # hold each machine until a run permits its removal: docs/enforce-setup.md
 {sync_period:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
+preconditions:               # verified before each permit: docs/preconditions.md
+  references: true           # the referenced templates exist
 bundle: {bundle:<20} # export overlay/install for kubectl; the RolloutPermit CRD must be installed first
 
 clusters:                    # with Talos, add overlay, controlPlane and workers to export their manifests too

@@ -17,7 +17,7 @@ from guards.kube.access import (
     rules_for,
 )
 from guards.naming import attention_lease_name, lease_name, permit_name
-from workflows.manifests import checks
+from workflows.manifests import checks, preconditions
 from workflows.manifests.metadata import (
     BACKSTOP,
     EVENT_SOURCE,
@@ -68,6 +68,7 @@ def grants(site: Site) -> Iterator[Grant]:
     if site.has_hooks:
         yield HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, (HOOK_ACCOUNT, *users_accounts(site))
     yield from ((checks.ROLE, namespace, rules, steps) for namespace, rules in checks.rules(site).items())
+    yield from ((preconditions.ROLE, namespace, rules, steps) for namespace, rules in preconditions.rules(site).items())
     for namespace in site.namespaces:
         adapters = site.adapters_in(namespace)
         machines = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))

@@ -28,6 +28,7 @@ from guards.parameters import Parameters, Scope
 from guards.talos.certificate import from_pem
 from workflows.manifests.pinning import UNLIMITED
 from workflows.plan.commit import Change, Removal, applied
+from workflows.plan.preconditions import probed
 from workflows.status.gate import exempt_deployments
 from workflows.status.insight import Insight
 from workflows.status.situation import Reader, Situation
@@ -88,6 +89,7 @@ def look_ahead(
     snapshot, of_runs = now.look.snapshot, now.mode.applied_to(parameters)
     committed = tuple(_here(files.exempt, snapshot.cluster)) if files else ()
     preview = {"canary": parameters.canary or of_runs.canary, "exempt": (*of_runs.exempt, *committed)}
+    preview |= {"waive": (*of_runs.waive, *parameters.waive)} if files else {}
     parameters = of_runs.model_copy(update={"workflow_namespace": now.namespace, **preview})
     exempt: tuple[Change, ...] = ()
     if files:
@@ -96,6 +98,8 @@ def look_ahead(
         exempt = tuple(each for each in changes if each.pool.scope is Scope.WORKERS and each.pool.name in names)
         files = replace(files, rolled={at: [c for c in each if c not in exempt] for at, each in files.rolled.items()})
         snapshot = applied(snapshot, _here(files.rolled, snapshot.cluster))
+    else:  # the probes read live objects, which a commit has yet to change
+        snapshot = probed(reader.cluster, parameters, snapshot)
     ledger, holder = Fence(reader.cluster, reader.poller.clock, parameters).peek()
     look = advance(with_history(Memory(started_at=snapshot.taken_at), ledger), snapshot, parameters)
     holder = None if now.live else holder  # the new run would wait for the lock, and find the Lease free

@@ -5,6 +5,7 @@ from datetime import UTC, timedelta
 
 from guards.core.gate.accounting import gate_of
 from guards.core.gate.plan import plan
+from guards.core.gate.preconditions import reasons_not_to_start
 from guards.core.gate.retries import back_off
 from guards.core.gate.versions import waits_for_control_plane
 from guards.core.rollout.brake import pause_commands
@@ -12,13 +13,14 @@ from guards.core.rollout.done import is_outdated
 from guards.core.rollout.preflight import refused_too_soon
 from guards.core.wording import few
 from guards.exits import Exit
-from guards.parameters import Scope
+from guards.rules import PRECONDITIONS
 from guards.windows import openings, parse_windows
 from workflows.plan.ahead import Ahead
 from workflows.plan.canary import soak_and_stops
 from workflows.plan.deadline import past_the_deadline
 from workflows.plan.enforced import how_it_starts
-from workflows.plan.versions import skipped_minor, versions
+from workflows.plan.preconditions import precondition_insights
+from workflows.plan.versions import versions
 from workflows.status.gate import is_gated
 from workflows.status.gate_insights import gate_health, gate_insights, split_commands
 from workflows.status.insight import Insight, Level, whole, worst_first
@@ -37,7 +39,8 @@ def concerns(ahead: Ahead) -> tuple[Insight, ...]:
 
 
 def _refused(ahead: Ahead) -> Iterator[Insight]:
-    for finding in ahead.refusals:
+    listed = reasons_not_to_start(ahead.look)
+    for finding in (each for each in ahead.refusals if each not in listed):
         what, typed = split_commands(finding) if ahead.look.snapshot.gate else (whole(finding), ())
         yield Insight(
             level=Level.ERROR, rule=finding.rule, what=what, impact="Preflight will refuse a run.", commands=typed
@@ -73,12 +76,9 @@ def _moving_all_the_same(ahead: Ahead) -> Iterator[Insight]:
 def _versions(ahead: Ahead) -> Iterator[Insight]:
     snapshot = ahead.look.snapshot
     rolling = [pool for pool in ahead.look.pools if is_outdated(snapshot, pool)]
-    control_plane = next(iter(snapshot.pools_of(Scope.CONTROL_PLANE)), None)
     waiting = [pool for pool in rolling if waits_for_control_plane(snapshot, pool)]
-    yield from versions(rolling, control_plane, waiting, gated=is_gated(snapshot))
-    if control_plane:
-        running = {machine.version for machine in snapshot.machines_in(control_plane)}
-        yield from skipped_minor(str(control_plane), running, control_plane.version)
+    yield from precondition_insights(ahead.look)
+    yield from versions((), None, waiting, gated=is_gated(snapshot))
 
 
 def _window(ahead: Ahead) -> Iterator[Insight]:
@@ -142,7 +142,7 @@ def _credential(ahead: Ahead) -> Iterator[Insight]:
 def _gate(ahead: Ahead) -> Iterator[Insight]:
     yield from gate_health(ahead.now)
     snapshot, refused = ahead.look.snapshot, {finding.rule for finding in ahead.refusals} - {"override"}
-    skipped = refused | {"check"}  # this poll has no readings, and `plan` evaluates the checks separately
+    skipped = refused | {"check", *PRECONDITIONS}  # `plan` evaluates and lists these separately
     found = (each for each in gate_insights(ahead.now, ahead.look) if each.rule not in skipped)
     yield from (each for each in found if not ahead.commits or each.rule == "override")
     turns = [turn for turn in plan(ahead.look) if not turn.pool.exempt]

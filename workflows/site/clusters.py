@@ -39,6 +39,7 @@ from workflows.site.forms import (
 )
 from workflows.site.hooks import Hooks
 from workflows.site.image_factory import ImageFactory
+from workflows.site.preconditions import ClusterPreconditions
 from workflows.site.run_values import OF_THE_SITE, RunValues
 
 RESERVED_OVERLAYS = ("argo-workflows", "capi-rollout", "argo-cd")
@@ -220,6 +221,8 @@ class Cluster(Part):
     """Overrides the top-level `enforce` for this cluster."""
     windows: tuple[WindowText, ...] | None = Field(default=None, strict=False)
     """Replaces the top-level `windows` for this cluster's runs; `[]` means at any time."""
+    preconditions: ClusterPreconditions = ClusterPreconditions()
+    """Waivers for this cluster, in addition to the top-level ones."""
     soak: Soak | None = None
     """Overrides the top-level `soak` for this cluster."""
     approval: Approval | None = None

@@ -47,6 +47,7 @@ from workflows.site.image_factory import sets_installer_image
 from workflows.site.installation import Argo, Events, Image, Remediation, SyncPeriod
 from workflows.site.patch_source import PatchSource, PatchSources
 from workflows.site.pods import PodTemplate
+from workflows.site.preconditions import Preconditions
 from workflows.site.run_values import OF_THE_SITE, RunValues
 from workflows.site.shorthand import written_out
 from workflows.yamls.input_files import OverLimit, parse, read_text
@@ -70,6 +71,8 @@ class Site(Part):
     """The workload clusters. At least one is required."""
     enforce: bool = False
     """Block each machine's removal until a run permits it. If false, runs only monitor. See docs/enforce-setup.md."""
+    preconditions: Preconditions = Preconditions()
+    """What must hold before a machine is replaced. See docs/preconditions.md."""
     soak: Soak | None = None
     """Enforce mode: time to wait after each replacement has become available, such as `10m`."""
     approval: Approval | None = None
@@ -305,8 +308,12 @@ class Site(Part):
             own["windows"] = "; ".join(cluster.windows)
         if cluster.exempt.keys:
             own["exempt"] = ",".join(cluster.exempt.keys)
+        if waived := (*self.preconditions.waive, *cluster.preconditions.waive):
+            own["waive"] = ",".join(waived)
         if not self.enforces(cluster):
             return own
+        if self.preconditions.probes:
+            own["preconditions"] = self.preconditions.probes
         order = ",".join(cluster.worker_order or (pool.name for pool in cluster.workers if pool.replicas))
         if canary := self._canary_of(cluster):
             own["canary"] = canary
@@ -338,7 +345,8 @@ class Site(Part):
         """Whether a run can be suspended: for an approval, until a maintenance window, or to give up its slot."""
         settings = (each for cluster in self.enforced for each in parse_canary(self._canary_of(cluster)).values())
         windows = any(self.windows if each.windows is None else each.windows for each in self.enforced)
-        yields = bool(self.max_concurrent_clusters) and (self.has_checks or self.soaks)
+        may_last = self.has_checks or self.soaks or bool(self.preconditions.probes)
+        yields = bool(self.max_concurrent_clusters) and may_last
         return windows or yields or any(each.after_first_machine or each.before_workers for each in settings)
 
     @property
@@ -348,6 +356,7 @@ class Site(Part):
             bool(self.max_concurrent_clusters)
             or self.suspends
             or self.has_hooks
+            or bool(self.preconditions.probes and self.enforced)
             or any(self._canary_of(each) or checks_of(self, each) for each in self.enforced)
         )
 

@@ -16,6 +16,7 @@ from workflows.manifests.applied import applied_values, config_maps_in
 PROBES = 3
 """A run may write the RolloutPermit during a probe."""
 _APPLIED = {"clusterName", "enforce", "workerOrder", "checks", "canary", "exempt", "controlPlaneProvider", "syncPeriod"}
+_APPLIED |= {"preconditions", "waive"}
 
 
 class Liveness(StrEnum):
@@ -49,6 +50,8 @@ class Mode:
     canary: str = ""
     exempt: tuple[str, ...] = ()
     sync_period: timedelta = timedelta(0)
+    preconditions: str = ""
+    waive: tuple[str, ...] = ()
 
     def applied_to(self, parameters: Parameters) -> Parameters:
         provider = self.provider or parameters.control_plane_provider
@@ -56,6 +59,7 @@ class Mode:
         if self.from_template:
             update |= {"checks": self.checks, "canary": self.canary, "exempt": self.exempt}
             update |= {"sync_period": self.sync_period}
+            update |= {"preconditions": self.preconditions, "waive": self.waive}
         return parameters.model_copy(update=update)
 
 
@@ -66,6 +70,7 @@ def detect(cluster: ManagementCluster, run_namespace: str, asked: Parameters) ->
     if applied is None:
         return mode
     mode = replace(mode, provider=applied.control_plane_provider, from_template=True)
+    mode = replace(mode, preconditions=applied.preconditions, waive=applied.waive)
     return replace(mode, canary=applied.canary, exempt=applied.exempt, sync_period=applied.sync_period)
 
 

@@ -254,6 +254,7 @@ def _parameters(asked: Parameters, run: Run | None) -> Parameters:
         own |= {"enforce": asked.enforce, "worker_order": asked.worker_order}
         own |= {"control_plane_provider": asked.control_plane_provider, "sync_period": asked.sync_period}
         own |= {"canary": asked.canary, "checks": asked.checks, "exempt": asked.exempt}
+        own |= {"preconditions": asked.preconditions, "waive": asked.waive}
         return read_parameters(given | place).model_copy(update=own)
     except BadInput:  # of another release
         return asked

@@ -17,6 +17,7 @@ from guards.core.gate.data_safety import (
 from guards.core.gate.health import is_stable
 from guards.core.gate.hooks import most_open
 from guards.core.gate.order import living
+from guards.core.gate.preconditions import precondition_holds
 from guards.core.gate.records import is_guarded, open_replacements, pool_of
 from guards.core.gate.removals import Loss, Removal, removals
 from guards.core.gate.roster import key_of
@@ -278,6 +279,10 @@ def _no_usable_window(request: Request) -> Iterator[Finding]:
     return no_window(request.look, request.pool)
 
 
+def _failed_precondition(request: Request) -> Iterator[Finding]:
+    return precondition_holds(request.look, request.pool, request.removal)
+
+
 ALWAYS: tuple[Hold, ...] = (_not_ours_to_permit, _stopped_by_operator, _health_unknown, _quorum, _no_longer_free)
 _IN_TURN: tuple[Hold, ...] = (_template_changed, _no_successor, _one_machine_per_pool, _budget, _open_replacement)
 BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
@@ -294,4 +299,6 @@ def first_hold(request: Request) -> Finding | None:
     loss = request.removal.loss
     if loss is Loss.BROKEN and not skips_the_queue(request.look, request.removal):
         loss = Loss.DEGRADED
-    return next((finding for hold in (*ALWAYS, *BY_LOSS[loss]) for finding in hold(request)), None)
+    # Last, because it ends the run: a replacement that is under way is supervised to its end.
+    holds = (*ALWAYS, *BY_LOSS[loss], _failed_precondition)
+    return next((finding for hold in holds for finding in hold(request)), None)

@@ -9,6 +9,7 @@ from guards.core.gate.data_safety import blocked_replicas
 from guards.core.gate.holds import Request, first_hold, needs_control_plane_run
 from guards.core.gate.hooks import is_due
 from guards.core.gate.order import living, pools_in_order
+from guards.core.gate.preconditions import NEEDS_COMMIT
 from guards.core.gate.records import open_replacements
 from guards.core.gate.removals import Removal, removals
 from guards.core.gate.versions import awaits_version
@@ -20,7 +21,7 @@ from guards.core.verdict import Finding, Wait
 from guards.core.wording import names
 from guards.parameters import Scope
 
-FINAL = frozenset({"hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"})
+FINAL = frozenset({"hold", "new-run", "cycle", "no-window", "scale-down", *NEEDS_COMMIT})
 """Holds that waiting cannot lift. The run ends, so that the next one gets the mutex."""
 
 

@@ -11,6 +11,7 @@ from guards.core.look import Look
 from guards.core.model import Pool
 from guards.core.verdict import Finding
 from guards.parameters import Scope
+from guards.preconditions import is_waived
 
 REACTION = timedelta(minutes=1)
 """The provider of an unsupported control plane gets this long to show that the same commit has changed it."""
@@ -37,7 +38,8 @@ def not_created(look: Look, pool: Pool) -> Iterator[Finding]:
     if not known:
         yield from unfinished_control_plane(look)
     versions = [each.version for each in known or snapshot.machines_of(Scope.CONTROL_PLANE)]
-    if why := skew(pool, min(versions, key=numbers, default=""), "the control plane"):
+    why = skew(pool, min(versions, key=numbers, default=""), "the control plane")
+    if why and not is_waived(look.parameters.waive, "version-skew", pool.name):
         if not known and look.now - look.memory.started_at < REACTION:
             yield Finding("order", f"waiting for the control plane to start its upgrade: {why}")
         yield Finding("version-skew", f"{why}, or Cluster API creates no replacement; correct it in git")

@@ -7,6 +7,7 @@ from guards.core.gate import commands
 from guards.core.gate.canary import approval
 from guards.core.gate.checks import is_failing
 from guards.core.gate.data_safety import health_checks, hooks_after, hooks_before, skips_the_queue, soak
+from guards.core.gate.preconditions import precondition_waits
 from guards.core.gate.records import closing_waits_of, pool_of
 from guards.core.gate.removals import Loss, Removal
 from guards.core.gate.windows import window
@@ -25,7 +26,7 @@ def suspended_in_argo(look: Look, _pool: Pool, _removal: Removal) -> Iterator[Wa
         yield Wait("suspended", "the Workflow is suspended in Argo", key="argo", command=commands.resume(look))
 
 
-ALWAYS: tuple[Feature, ...] = (suspended_in_argo,)
+ALWAYS: tuple[Feature, ...] = (suspended_in_argo, precondition_waits)
 FOR_DATA: tuple[Feature, ...] = (hooks_after, soak, health_checks)
 SCHEDULED: tuple[Feature, ...] = (approval, window)
 LAST: tuple[Feature, ...] = (hooks_before,)

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from guards.core.gate.checks import is_failing
 from guards.core.gate.findings import manual_repairs
 from guards.core.gate.hooks import is_in_hooks
+from guards.core.gate.preconditions import is_precondition
 from guards.core.gate.records import has_overrun, open_replacements
 from guards.core.look import Look
 from guards.core.verdict import Wait
@@ -18,7 +19,7 @@ JITTER = timedelta(seconds=5)
 
 def may_need_a_person(wait: Wait) -> bool:
     """Return whether nothing guarantees that the wait ends by itself."""
-    return is_failing(wait) or wait.rule in ("approval", "suspended", "cycle")
+    return is_failing(wait) or is_precondition(wait) or wait.rule in ("approval", "suspended", "cycle")
 
 
 def held_since(look: Look, waits: Iterable[Wait], *, moving: bool) -> datetime | None:

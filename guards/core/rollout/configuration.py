@@ -10,6 +10,7 @@ from datetime import datetime
 from guards.core.gate.accounting import is_open
 from guards.core.gate.health import unchanged_for
 from guards.core.gate.plan import has_repairs
+from guards.core.gate.preconditions import needing_a_commit
 from guards.core.look import Look, age, allowed, is_paused, is_settling, is_young, updated_at
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.rollout import Rule
@@ -43,6 +44,12 @@ def control_plane_size(look: Look) -> Iterator[Finding]:
     for pool in look.pools:
         if pool.scope is Scope.CONTROL_PLANE and is_replacing(look, pool) and not pool.exempt:
             yield from size_of(pool, allow_two=look.parameters.allow_two_control_planes)
+
+
+def supported_versions(look: Look) -> Iterator[Finding]:
+    """Nothing holds a machine in watch mode, so the run fails and prints the commands that pause Cluster API."""
+    if not look.parameters.enforce:
+        yield from needing_a_commit(look)
 
 
 def provider_fits(look: Look) -> Iterator[Finding]:
@@ -163,6 +170,7 @@ CONFIGURATION: tuple[Rule, ...] = (
     has_pools,
     strategy,
     control_plane_size,
+    supported_versions,
     not_paused,
     not_held,
     one_deployment_at_a_time,

@@ -10,6 +10,7 @@ from guards.core.gate import commands
 from guards.core.gate.accounting import counted, is_open
 from guards.core.gate.findings import summary, ways_out
 from guards.core.gate.plan import dead_end, has_work
+from guards.core.gate.preconditions import NEEDS_COMMIT, disabled_probes, needing_a_commit
 from guards.core.gate.records import is_guarded
 from guards.core.ledger import LastRun, Ledger, with_history
 from guards.core.look import Look, age, allowed, is_hidden, is_paused, is_settling
@@ -87,7 +88,13 @@ def refusals(look: Look, ledger: Ledger, holder: str | None) -> list[Finding]:
     """Why a run must not begin although there is something to roll."""
     refused = [Finding("fence", holder)] if holder else []
     refused += [*configuration(look), *last_run(look, ledger)]
-    return refused or [*budget_left(look)] or [*breaches(look)] or [*filter(None, [dead_end(look)])]
+    return refused or [*budget_left(look)] or [*breaches(look)] or _dead_ends(look)
+
+
+def _dead_ends(look: Look) -> list[Finding]:
+    """List all failed preconditions at once, so that one commit can correct them."""
+    end = dead_end(look)
+    return [] if end is None else (end.rule in NEEDS_COMMIT and [*needing_a_commit(look)]) or [end]
 
 
 def step_may_begin(look: Look, ledger: Ledger) -> Result | None:
@@ -257,6 +264,8 @@ def _plan(look: Look) -> str:
     parts = parts or [f"nothing is outdated, waiting for {still}"]
     parts += [f"{pool} stays paused" for pool in look.parked if is_paused(pool)]
     parts += [f"enforced: {summary(look)}"] if look.parameters.enforce else []
+    if look.parameters.enforce and has_work(look) and (off := disabled_probes(look)):
+        parts += [f"preconditions not checked: {', '.join(off)}"]
     return " · ".join([*parts, *_no_workers(look), *_ungated(look), *map(str, update_warnings(look))])
 
 
@@ -285,7 +294,7 @@ def without_gate(look: Look, why: str) -> Result:
 def _refuse(look: Look, findings: list[Finding]) -> Result:
     again = f"then: python -m workflows submit --cluster {look.snapshot.cluster.name}"
     sentence = "; ".join(str(finding) for finding in findings)
-    ending = "." if findings == [dead_end(look)] else f"; {again}."  # a dead end names its own next command
+    ending = "." if findings == _dead_ends(look) else f"; {again}."  # a dead end names its own next command
     return replace(_end(Decision.REFUSED, sentence + ending, Exit.REFUSED), commands=pause_commands(look.snapshot))
 
 

@@ -5,6 +5,7 @@ from datetime import timedelta
 from zoneinfo import ZoneInfoNotFoundError
 
 from guards.core.gate.findings import findings as gate_findings
+from guards.core.gate.preconditions import not_checked
 from guards.core.look import Look
 from guards.core.model import Machine, Snapshot
 from guards.core.rollout import Rule
@@ -155,5 +156,6 @@ REMARKS: tuple[Rule, ...] = (
     _notes,
     _window,
     _newest_spec,
+    not_checked,
     gate_findings,
 )

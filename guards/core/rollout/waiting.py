@@ -9,6 +9,7 @@ from guards.core.gate.data_safety import blocked_replicas
 from guards.core.gate.health import is_stable
 from guards.core.gate.hooks import has_running_hooks
 from guards.core.gate.plan import Turn, plan, wanted
+from guards.core.gate.preconditions import is_precondition
 from guards.core.gate.records import open_replacements
 from guards.core.gate.versions import awaits_version
 from guards.core.gate.waits import waits_to_close
@@ -95,7 +96,7 @@ def suspension(look: Look, step: Scope) -> Wait | None:
 def blocks_the_fleet(look: Look, step: Scope) -> Wait | None:
     """Return a wait that has failed or restarted for long, as one that gives the run's slot to another cluster."""
     found = only_waits(look, step)
-    failing = next(iter([*filter(is_failing, found), *restarted(look, found)]), None)
+    failing = next(iter([*filter(is_precondition, found), *filter(is_failing, found), *restarted(look, found)]), None)
     if failing is None or not look.memory.workflow.has_slot or held_for(look) < PATIENCE:
         return None
     down = any(not is_available(m) and m.uid not in spare(look) for m in look.snapshot.machines)

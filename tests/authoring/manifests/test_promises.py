@@ -92,7 +92,7 @@ def test_every_step_gets_every_knob(template: Template) -> None:
     asked = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in ASKED}
     wanted = [{"name": name, "value": value} for name, value in (asked | own).items()]
     in_site_values = ("windows", "notify", "notifySecret", "enforce", "controlPlaneProvider", "workerOrder")
-    in_site_values += ("exempt", "canary", "checks", "hooks", "deadline", "syncPeriod")
+    in_site_values += ("exempt", "canary", "checks", "hooks", "preconditions", "waive", "deadline", "syncPeriod")
     assert [*asked, *own, "nodeName"] == names(
         [{"name": knob.name} for knob in KNOBS if knob.name not in in_site_values]
     )

@@ -1,0 +1,129 @@
+"""The reasons not to replace a machine that can be known in advance. `plan` and the run share this list."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.core.gate.order import living
+from guards.core.gate.removals import Loss, Removal
+from guards.core.gate.upgrade_path import version_outcomes
+from guards.core.look import Look, is_paused
+from guards.core.model import Pool, Snapshot
+from guards.core.outcomes import Outcome, Status
+from guards.core.verdict import Finding, Wait
+from guards.preconditions import Probe, is_waived, parse_probes
+from guards.rules import PRECONDITIONS, RuleId
+
+NEEDS_COMMIT = frozenset({"minor-skip", "downgrade", "kubelet-skew", "version-skew", "talos-config"})
+"""Only a new spec lifts these failures, so they end the run. It waits for all others."""
+RULES_OF: dict[Probe, tuple[RuleId, ...]] = {
+    Probe.REFERENCES: ("missing-template", "missing-secret"),
+    Probe.TALOSCTL: ("talos-config",),
+    Probe.HOSTS: ("host-match", "host-power", "host-contention"),
+    Probe.IMAGES: ("missing-image",),
+    Probe.DISRUPTION_BUDGETS: ("disruption-budget",),
+}
+
+
+def pools_to_replace(snapshot: Snapshot) -> list[Pool]:
+    """Return the pools that have a machine to replace, unless they are exempt or set aside."""
+
+    def has_old_machines(pool: Pool) -> bool:
+        old_sets = any(each.outdated and each.replicas for each in pool.sets)
+        return old_sets or any(m.outdated for m in living(snapshot.machines_in(pool)))
+
+    return [pool for pool in snapshot.pools if pool.replicas and not pool.exempt and has_old_machines(pool)]
+
+
+def outcomes(look: Look) -> tuple[Outcome, ...]:
+    """Return every precondition of the run's pools that has not passed, including waived and skipped ones."""
+    return look.once(_outcomes)
+
+
+def _outcomes(look: Look) -> tuple[Outcome, ...]:
+    snapshot, probed = look.snapshot, look.snapshot.probed.outcomes
+    pools = [pool for pool in pools_to_replace(snapshot) if pool in look.pools and not is_paused(pool)]
+    found = [each for pool in pools for each in version_outcomes(snapshot, pool)]
+    found += [each for pool in pools for group in probed.values() for each in group if each.pool == str(pool)]
+    for probe in parse_probes(look.parameters.preconditions):
+        if probe not in probed and look.parameters.enforce and not look.memory.observes:
+            text = f"preconditions.{probe} has not been evaluated"
+            found += [Outcome(RULES_OF[probe][0], Status.UNKNOWN, str(pool), pool.name, text) for pool in pools]
+    return tuple(found)
+
+
+def unmet(look: Look) -> list[Outcome]:
+    """Return the preconditions that withhold permits, failures first."""
+    found = (each for each in outcomes(look) if each.status is not Status.SKIPPED and not _waived(look, each))
+    return sorted(found, key=lambda each: each.status is not Status.FAILED)
+
+
+def _waived(look: Look, outcome: Outcome) -> bool:
+    return is_waived(look.parameters.waive, outcome.rule, outcome.name)
+
+
+def finding(outcome: Outcome) -> Finding:
+    """Return the message for an unmet precondition."""
+    lead = "" if outcome.status is Status.FAILED else "not checked: "
+    waiver = f"to waive it, add {outcome.rule}/{outcome.name} to preconditions.waive"
+    return Finding(outcome.rule, f"{lead}{outcome.text}; {waiver}", outcome.pool)
+
+
+def reasons_not_to_start(look: Look) -> list[Finding]:
+    """Return the failed preconditions."""
+    return [finding(each) for each in unmet(look) if each.status is Status.FAILED]
+
+
+def needing_a_commit(look: Look) -> Iterator[Finding]:
+    """Yield the failures that end a run."""
+    return (each for each in reasons_not_to_start(look) if each.rule in NEEDS_COMMIT)
+
+
+def not_checked(look: Look) -> Iterator[Finding]:
+    """Yield the preconditions that hold nothing although they have not passed: skipped, waived or disabled ones."""
+    for each in outcomes(look):
+        if _waived(look, each):
+            yield Finding(each.rule, f"waived: {each.text}", each.pool)
+        elif each.status is Status.SKIPPED:
+            yield Finding(each.rule, f"not checked: {each.text}", each.pool)
+
+
+def disabled_probes(look: Look) -> list[Probe]:
+    """Return the probes that are neither enabled nor evaluated."""
+    known = {*parse_probes(look.parameters.preconditions), *look.snapshot.probed.outcomes}
+    return [probe for probe in Probe if probe not in known]
+
+
+def _holding(look: Look, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome, str]]:
+    """Yield each unmet precondition that holds this removal, with its message.
+
+    Any of them holds every available machine. A repair waits only for what would keep its own successor from starting,
+    and a machine that never served may go whatever its host reports, so that a revert can recover.
+    """
+    going = {machine.name for machine in removal.machines} if removal.loss is not Loss.NOTHING else set()
+    for each in unmet(look):
+        own = each.pool == str(pool)
+        if not removal.is_repair or (own and removal.machines and (not each.machine or each.machine in going)):
+            yield each, finding(each).text if own else f"{each.pool}: {finding(each).text}"
+
+
+def precondition_holds(look: Look, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Yield the failures that hold this removal until a new commit."""
+    for each, text in _holding(look, pool, removal):
+        if each.status is Status.FAILED and each.rule in NEEDS_COMMIT:
+            yield Finding(each.rule, text)
+
+
+def precondition_waits(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Yield a wait for each unmet precondition. A failure pages at once."""
+    for each, text in _holding(look, pool, removal):
+        wait = Wait(each.rule, text, key=f"{each.rule}/{each.name}")
+        yield replace(wait, urgent=each.status is Status.FAILED)
+
+
+def is_precondition(wait: Wait) -> bool:
+    return wait.rule in PRECONDITIONS
+
+
+def are_current(look: Look) -> bool:
+    """Return whether the enabled probes were evaluated for this very poll, as a permit requires."""
+    return not look.parameters.preconditions or look.snapshot.probed.at == look.now

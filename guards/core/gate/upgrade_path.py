@@ -1,0 +1,74 @@
+"""The version changes that Kubernetes supports for a control plane and its kubelets."""
+
+from collections.abc import Collection, Iterator
+
+from guards.core.gate.versions import OLDEST, awaits_version, never_created, numbers
+from guards.core.model import Pool, Snapshot
+from guards.core.outcomes import Outcome, Status
+from guards.core.wording import names
+from guards.parameters import Scope
+from guards.rules import RuleId
+
+
+def minor(version: str) -> int | None:
+    """Return a number that grows by one with each minor version; None if the text is no version."""
+    found = numbers(version)
+    return found[0] * 1000 + found[1] if len(found) > 1 else None
+
+
+def _label(number: int) -> str:
+    return f"v{number // 1000}.{number % 1000}"
+
+
+def unsupported_step(running: Collection[str], wanted: str) -> tuple[RuleId, str] | None:
+    """Return why API servers of these versions cannot change to `wanted`. A minor that one still runs is allowed."""
+    known = {version: number for version in running if (number := minor(version)) is not None}
+    target = minor(wanted)
+    if target is None or not known or target == min(known.values()):
+        return None
+    oldest = min(known, key=numbers)
+    if target > known[oldest] + 1:
+        return "minor-skip", (
+            f"{oldest} → {wanted} skips a Kubernetes minor version, and API servers may differ by one at most; "
+            f"set the version to {_label(known[oldest] + 1)} in git, and complete that rollout first"
+        )
+    if target < known[oldest]:
+        return "downgrade", (
+            f"{oldest} → {wanted} is a downgrade across a Kubernetes minor version, which etcd and the API server "
+            f"do not support; set the version back to {_label(known[oldest])} in git"
+        )
+    return None
+
+
+def version_outcomes(snapshot: Snapshot, pool: Pool) -> Iterator[Outcome]:
+    """Yield what forbids replacing the pool's machines with those of its version."""
+    for rule, text in (_of_control_plane if pool.scope is Scope.CONTROL_PLANE else _of_workers)(snapshot, pool):
+        yield Outcome(rule, Status.FAILED, str(pool), pool.name, text)
+
+
+def _of_control_plane(snapshot: Snapshot, pool: Pool) -> Iterator[tuple[RuleId, str]]:
+    running = [m.version for m in snapshot.machines_in(pool) if m.node]
+    workers = [m for m in snapshot.machines_of(Scope.WORKERS) if m.node and m.deleting_since is None]
+    target = minor(pool.version)
+    if target is None:
+        return
+    step = unsupported_step(running, pool.version)
+    # The last old machine is gone and its successor has not joined: the workers show where the upgrade came from.
+    unfinished = len(running) < pool.replicas and any(minor(m.version) == target for m in workers)
+    if step and not (unfinished and {minor(each) for each in running} == {target + 1}):
+        yield step
+    upgrades = any((minor(each) or target) < target for each in running)
+    if upgrades and (old := [m for m in workers if (minor(m.version) or target) < target - OLDEST]):
+        yield (
+            "kubelet-skew",
+            (
+                f"the kubelet of {names(old)} would be more than {OLDEST} minor versions behind {pool.version}; "
+                "revert the control plane's version in git, and upgrade the workers first"
+            ),
+        )
+
+
+def _of_workers(snapshot: Snapshot, pool: Pool) -> Iterator[tuple[RuleId, str]]:
+    for control_plane in () if awaits_version(snapshot, pool) else snapshot.pools_of(Scope.CONTROL_PLANE):
+        if why := never_created(pool, control_plane):
+            yield "version-skew", f"{why}, or Cluster API creates no replacement; correct it in git"

@@ -1,0 +1,43 @@
+"""The results of evaluating preconditions."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from enum import StrEnum
+
+from guards.preconditions import Probe
+from guards.rules import RuleId
+
+
+class Status(StrEnum):
+    FAILED = "failed"
+    UNKNOWN = "unknown"
+    """The probe applies, but could not be evaluated. A run withholds permits, as for a failure."""
+    SKIPPED = "skipped"
+    """The probe does not apply, for example to this provider. It is reported as not checked, and holds nothing."""
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """A precondition that has not passed."""
+
+    rule: RuleId
+    status: Status
+    pool: str
+    """The pool whose replacement it concerns, as `Kind name`."""
+    name: str
+    """The name of the offending object, which a waiver `RULE/NAME` matches."""
+    text: str
+    """The object, the cause and the fix. It never contains a secret, and is stable while the cause lasts."""
+    machine: str = ""
+    """The one Machine that it concerns; empty if it concerns every replacement in the pool."""
+
+
+@dataclass(frozen=True, slots=True)
+class Probed:
+    """The latest evaluation of the probes."""
+
+    at: datetime | None = None
+    """`taken_at` of the poll that they were evaluated for."""
+    outcomes: Mapping[Probe, tuple[Outcome, ...]] = field(default_factory=dict)
+    """A probe without outcomes has passed. One that is missing has not been evaluated."""

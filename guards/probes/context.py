@@ -1,0 +1,112 @@
+"""What a probe can read. One evaluation shares each list between all probes and pools."""
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from guards.core.model import Pool, Snapshot
+from guards.core.outcomes import Outcome
+from guards.kube.access import MACHINE_DEPLOYMENT, Kind
+from guards.kube.capi.control_planes import registry
+from guards.kube.capi.control_planes.adapter import Adapter
+from guards.kube.capi.references import Reference, reference
+from guards.kube.capi.templates import machine_template
+from guards.kube.errors import Conflict, KubeError, NotFound
+from guards.kube.fields import mapping, required, whole
+from guards.kube.ports import ManagementCluster, Object
+from guards.naming import CLUSTER_LABEL
+from guards.parameters import Parameters, Scope
+
+
+@dataclass(frozen=True, slots=True)
+class Tools:
+    """What differs between a pod and an operator's machine."""
+
+    secrets: Callable[[str, str], bytes | None] = lambda _name, _key: None
+    """Secret name, key -> the value of a Secret in the namespace of the runs; None if either is missing."""
+    talosctl: Callable[[], Path | None] = lambda: None
+    """Return the program, or None if there is none."""
+
+
+@dataclass
+class Context:
+    """One evaluation. Its objects can contain secrets, and are never logged or stored. Raises guards.kube.errors."""
+
+    cluster: ManagementCluster
+    parameters: Parameters
+    snapshot: Snapshot
+    tools: Tools = field(default_factory=Tools)
+    kept: dict[Any, Any] = field(default_factory=dict)
+    """Results that stay valid between the evaluations of one process. Each user prefixes its keys."""
+    _lists: dict[tuple[Kind, str, str], Mapping[str, Object] | KubeError] = field(default_factory=dict)
+
+    @property
+    def namespace(self) -> str:
+        return self.snapshot.cluster.namespace
+
+    def listed(self, kind: Kind, namespace: str, labels: str = "") -> Mapping[str, Object]:
+        """Return the objects of a kind by name. An empty namespace lists a cluster-scoped kind."""
+        key = kind, namespace, labels
+        if key not in self._lists:
+            try:
+                self._lists[key] = dict(self.cluster.list(kind, namespace, labels, _by_name))
+            except KubeError as error:
+                self._lists[key] = error
+        if isinstance(found := self._lists[key], KubeError):
+            raise found
+        return found
+
+    def template(self, named: Reference) -> Object | None:
+        """Return a referenced object of the Cluster's namespace; None if it does not exist."""
+        return self.listed(self.cluster.discovered(named.group, named.kind), self.namespace).get(named.name)
+
+    def object_of(self, pool: Pool) -> Object:
+        """Return the pool at the generation of the poll. Raises Conflict if it has changed since."""
+        key = "pool", pool.uid
+        if key not in self.kept or whole(self.kept[key], "metadata", "generation") != pool.generation:
+            self.kept[key] = self._read(pool)
+        item: Object = self.kept[key]
+        if (required(item, "metadata", "uid"), whole(item, "metadata", "generation")) != (pool.uid, pool.generation):
+            raise Conflict(f"{pool} has changed since the poll")
+        return item
+
+    def adapter_of(self, pool: Pool) -> Adapter:
+        """Return the adapter for the object of a control plane."""
+        adapter = registry.of_version(pool.kind, required(self.object_of(pool), "apiVersion").rpartition("/")[2])
+        assert adapter is not None, "a poll has only pools that an adapter reads"
+        return adapter
+
+    def infrastructure_of(self, pool: Pool) -> Reference:
+        """Return the infrastructure template of the pool's new machines."""
+        if pool.scope is Scope.WORKERS:
+            return machine_template(self.object_of(pool)).infrastructure
+        return reference(self.object_of(pool), *self.adapter_of(pool).infrastructure_path)
+
+    def bootstrap_of(self, pool: Pool) -> tuple[str, Object] | None:
+        """Return the kind and spec of its new machines' bootstrap configuration; None if there is no such template."""
+        if pool.scope is Scope.CONTROL_PLANE:
+            adapter = self.adapter_of(pool)
+            return adapter.bootstrap.name, mapping(self.object_of(pool), *adapter.config_path)
+        named = machine_template(self.object_of(pool)).bootstrap
+        if not named.name or (template := self.template(named)) is None:
+            return None
+        return named.kind.removesuffix("Template"), mapping(template, "spec", "template", "spec")
+
+    def _read(self, pool: Pool) -> Object:
+        if pool.scope is Scope.CONTROL_PLANE:
+            versions = tuple(each.version for each in registry.of_kind(pool.kind) if each.provider == pool.provider)
+            kind = registry.KINDS[pool.kind]
+            return self.cluster.get(Kind(kind.name, kind.group, kind.plural, versions), self.namespace, pool.name)
+        labels = f"{CLUSTER_LABEL}={self.snapshot.cluster.name}"
+        if (found := self.listed(MACHINE_DEPLOYMENT, self.namespace, labels).get(pool.name)) is None:
+            raise NotFound(f"{pool} no longer exists")
+        return found
+
+
+def _by_name(item: Object) -> tuple[str, Object]:
+    return required(item, "metadata", "name"), item
+
+
+Evaluate = Callable[[Context, Pool], Iterable[Outcome]]
+"""A probe: yields what has not passed for one pool. An API error that it raises makes the pool's result unknown."""

@@ -1,0 +1,78 @@
+"""Evaluate the probes when their result can matter, and add it to each poll."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field, replace
+from datetime import timedelta
+from importlib import import_module
+from typing import Any
+
+from guards.core.gate.accounting import outstanding
+from guards.core.gate.preconditions import RULES_OF, pools_to_replace
+from guards.core.model import Pool, Snapshot
+from guards.core.outcomes import Outcome, Probed, Status
+from guards.kube.errors import Conflict, Forbidden, Malformed, NotFound, NotServed, Unauthenticated
+from guards.kube.ports import ManagementCluster
+from guards.parameters import Parameters
+from guards.preconditions import Probe, is_waived
+from guards.probes.context import Context, Evaluate, Tools
+from guards.text import printable
+
+RECHECK = timedelta(minutes=2)
+"""How often an unmet precondition is evaluated again while no pool or machine changes."""
+_MODULES = {
+    Probe.REFERENCES: "references",
+    Probe.TALOSCTL: "talos_config",
+    Probe.HOSTS: "hosts",
+    Probe.IMAGES: "images",
+    Probe.DISRUPTION_BUDGETS: "disruption_budgets",
+}
+"""Each module has a function of its own name. A step loads only those that are enabled."""
+
+
+@dataclass
+class Prober:
+    """Raises Unreachable and Unauthenticated, as a poll does. Not thread-safe."""
+
+    cluster: ManagementCluster
+    parameters: Parameters
+    probes: Collection[Probe]
+    tools: Tools = field(default_factory=Tools)
+    _latest: Probed = field(default_factory=Probed)
+    _evaluated_for: object = None
+    _kept: dict[Any, Any] = field(default_factory=dict)
+
+    def with_results(self, snapshot: Snapshot, *, fresh: bool = False) -> Snapshot:
+        """Return the poll with the latest results. `fresh` evaluates them anew, as before a permit."""
+        pools = [pool for pool in pools_to_replace(snapshot) if self.parameters.covers(pool.scope)]
+        state = (
+            [(pool.uid, pool.generation) for pool in pools],
+            [(m.uid, bool(m.node), m.ready, m.deleting_since) for m in snapshot.machines],
+        )
+        if fresh or state != self._evaluated_for or self._is_due(snapshot):
+            context = Context(self.cluster, self.parameters, snapshot, self.tools, self._kept)
+            found = {probe: tuple(_evaluate(probe, context, pools)) for probe in self.probes}
+            self._latest, self._evaluated_for = Probed(snapshot.taken_at, found), state
+        return replace(snapshot, probed=self._latest)
+
+    def _is_due(self, snapshot: Snapshot) -> bool:
+        """An unmet precondition may have been fixed, and a met one may have failed under an unused permit."""
+        found = (each for group in self._latest.outcomes.values() for each in group)
+        waivers = self.parameters.waive
+        unmet = any(
+            each.status is not Status.SKIPPED and not is_waived(waivers, each.rule, each.name) for each in found
+        )
+        old = self._latest.at is None or snapshot.taken_at - self._latest.at >= RECHECK
+        return old and (unmet or bool(outstanding(snapshot)))
+
+
+def _evaluate(probe: Probe, context: Context, pools: list[Pool]) -> Iterator[Outcome]:
+    evaluate: Evaluate = getattr(import_module(f"guards.probes.{_MODULES[probe]}"), _MODULES[probe])
+    for pool in pools:
+        try:
+            yield from evaluate(context, pool)
+        except Unauthenticated:
+            raise
+        except (Conflict, Forbidden, Malformed, NotFound, NotServed) as error:
+            fix = "; export and apply the Roles" if isinstance(error, Forbidden) else ""
+            text = f"preconditions.{probe}: {printable(str(error), 400)}{fix}"
+            yield Outcome(RULES_OF[probe][0], Status.UNKNOWN, str(pool), pool.name, text)

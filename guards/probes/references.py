@@ -1,0 +1,91 @@
+"""Probe: the templates and Secrets that a pool's new machines refer to exist."""
+
+from collections.abc import Iterator
+
+from guards.core.model import Pool
+from guards.core.outcomes import Outcome, Status
+from guards.kube.access import BOOTSTRAP, SECRET
+from guards.kube.capi.references import Reference
+from guards.kube.capi.templates import machine_template
+from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
+from guards.kube.fields import instant, items, mapping, text
+from guards.kube.ports import Object
+from guards.parameters import Scope
+from guards.probes.context import Context
+from guards.text import printable
+
+_METAL3_SECRETS = ("userData", "metaData", "networkData")
+
+
+def references(context: Context, pool: Pool) -> Iterator[Outcome]:
+    """Yield each template or Secret that is missing, or that the caller may not read."""
+    templates, secrets = [context.infrastructure_of(pool)], []
+    if pool.scope is Scope.WORKERS:
+        machine = machine_template(context.object_of(pool))
+        templates += [machine.bootstrap] if machine.bootstrap.name else []
+        secrets += [(machine.data_secret, "value")] if machine.data_secret and not machine.bootstrap.name else []
+    else:
+        secrets += _secrets_in(mapping(context.object_of(pool), *context.adapter_of(pool).config_path))
+    for named in templates:  # grows with the templates that these refer to
+        try:
+            found = context.template(named)
+        except NotServed as error:
+            message = (
+                f"the kind of {named} is not served ({error}); install its provider, or correct the reference in git"
+            )
+            yield Outcome("missing-template", Status.FAILED, str(pool), named.name, message)
+        except Unauthenticated:
+            raise
+        except Forbidden:
+            message = f"{named} may not be read; grant list on that kind in namespace {context.namespace}"
+            yield Outcome("missing-template", Status.SKIPPED, str(pool), named.name, message)
+        else:
+            if found is None or instant(found, "metadata", "deletionTimestamp"):
+                yield _missing_template(context, pool, named, deleting=found is not None)
+            else:
+                spec = mapping(found, "spec", "template", "spec")
+                secrets += _secrets_in(spec) if named.group == BOOTSTRAP else _metal3_secrets(named, spec)
+                templates += _metal3_data_template(context, named, spec)
+    for name, key in dict.fromkeys(secrets):
+        yield from _secret(context, pool, name, key)
+
+
+def _missing_template(context: Context, pool: Pool, named: Reference, *, deleting: bool) -> Outcome:
+    state = "is being deleted" if deleting else f"does not exist in namespace {context.namespace}"
+    message = f"{named} {state}, so no replacement can be created; create it, or correct the reference in git"
+    return Outcome("missing-template", Status.FAILED, str(pool), named.name, printable(message, 600))
+
+
+def _secrets_in(config: Object) -> list[tuple[str, str]]:
+    """Return the name and key of each Secret in a KubeadmConfig spec. A TalosConfig refers to none."""
+    sources = [mapping(each, "contentFrom", "secret") for each in items(config, "files")]
+    sources += [mapping(each, "passwdFrom", "secret") for each in items(config, "users")]
+    return [(text(each, "name"), text(each, "key")) for each in sources if text(each, "name")]
+
+
+def _metal3_secrets(named: Reference, spec: Object) -> list[tuple[str, str]]:
+    sources = (mapping(spec, key) for key in _METAL3_SECRETS if named.kind == "Metal3MachineTemplate")
+    return [(text(each, "name"), "") for each in sources if text(each, "name") and not text(each, "namespace")]
+
+
+def _metal3_data_template(context: Context, named: Reference, spec: Object) -> list[Reference]:
+    source = mapping(spec, "dataTemplate") if named.kind == "Metal3MachineTemplate" else {}
+    local = text(source, "name") and text(source, "namespace") in ("", context.namespace)
+    return [Reference(named.group, "Metal3DataTemplate", text(source, "name"))] if local else []
+
+
+def _secret(context: Context, pool: Pool, name: str, key: str) -> Iterator[Outcome]:
+    """The exported Role grants no Secret. Asking first keeps denied requests out of the audit log."""
+    where = f"Secret {context.namespace}/{printable(name, 253)}"
+    if not context.cluster.allowed("get", SECRET.group, SECRET.plural, context.namespace, name):
+        yield Outcome("missing-secret", Status.SKIPPED, str(pool), name, f"{where} may not be read")
+        return
+    try:
+        keys = mapping(context.cluster.get(SECRET, context.namespace, name), "data").keys()
+    except NotFound:
+        problem = "does not exist"
+    else:
+        problem = f"has no key {printable(key, 253)}" if key and key not in keys else ""
+    if problem:
+        message = f"{where} {problem}, so a replacement cannot start; create it, or correct the reference in git"
+        yield Outcome("missing-secret", Status.FAILED, str(pool), name, message)

@@ -1,0 +1,54 @@
+"""The preconditions of a plan, evaluated by the code that a run uses, with the caller's credentials."""
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+from guards.core.gate.preconditions import (
+    RULES_OF,
+    disabled_probes,
+    finding,
+    not_checked,
+    pools_to_replace,
+    unmet,
+)
+from guards.core.look import Look
+from guards.core.model import Snapshot
+from guards.core.outcomes import Outcome, Status
+from guards.kube.ports import ManagementCluster
+from guards.parameters import Parameters
+from guards.preconditions import Probe, parse_probes
+from guards.probes.context import Tools
+from guards.probes.prober import Prober
+from workflows.status.insight import Insight, Level, whole
+
+_LOCAL = (Probe.REFERENCES,)
+"""Probes that contact only the management cluster. `plan` evaluates them even if runs do not."""
+
+
+def probed(cluster: ManagementCluster, parameters: Parameters, snapshot: Snapshot) -> Snapshot:
+    """Return the snapshot with the results of the applied probes and the local ones."""
+    probes = dict.fromkeys((*_LOCAL, *parse_probes(parameters.preconditions)))
+    tools = Tools(talosctl=lambda: Path(found) if (found := shutil.which("talosctl")) else None)
+    return Prober(cluster, parameters, probes, tools).with_results(snapshot)
+
+
+def precondition_insights(look: Look) -> Iterator[Insight]:
+    """Yield an error for each reason not to start, and say what was not checked."""
+    for each in unmet(look):
+        level = Level.ERROR if each.status is Status.FAILED else Level.WARNING
+        yield Insight(
+            level=level, rule=each.rule, machine=each.machine, what=whole(finding(each)), impact=_impact(look, each)
+        )
+    yield from (Insight(level=Level.INFO, rule=each.rule, what=whole(each)) for each in not_checked(look))
+    if any(pool in look.pools for pool in pools_to_replace(look.snapshot)) and (off := disabled_probes(look)):
+        yield Insight(level=Level.INFO, what=f"Not checked: {', '.join(f'preconditions.{each}' for each in off)}")
+
+
+def _impact(look: Look, outcome: Outcome) -> str:
+    probe = next((probe for probe, rules in RULES_OF.items() if outcome.rule in rules), None)
+    if not look.parameters.enforce:
+        return "Nothing holds Cluster API in watch mode."
+    if probe and probe not in parse_probes(look.parameters.preconditions):
+        return f"Runs do not check this, and would grant permits. Enable preconditions.{probe} in rollout.yaml."
+    return "No run grants a permit." if outcome.status is Status.FAILED else "A run evaluates it in its own pod."

@@ -1,0 +1,58 @@
+"""The key `preconditions`, and the run parameters that it becomes."""
+
+from typing import Annotated
+
+from pydantic import AfterValidator, Field
+
+from guards.preconditions import Probe, valid_waiver
+from workflows.site.forms import IMAGE, Name, Part
+from workflows.site.installation import Image
+
+TALOSCTL_IMAGE = "ghcr.io/siderolabs/talosctl"
+
+
+class TalosctlImage(Image):
+    """The official talosctl image, or a mirror of it."""
+
+    name: Annotated[str, Field(pattern=IMAGE)] = TALOSCTL_IMAGE
+    """Repository of the image, without a tag."""
+
+
+class DisruptionBudgets(Part):
+    secret: Name
+    """Secret in `argo.namespace`. Its key `<namespace>.<cluster>` holds a read-only kubeconfig, as for `checks`."""
+
+
+class ClusterPreconditions(Part):
+    """Exceptions for one cluster."""
+
+    waive: tuple[Annotated[str, AfterValidator(valid_waiver)], ...] = Field(default=(), strict=False)
+    """Preconditions to ignore: `RULE`, or `RULE/NAME` such as `host-power/server-3`. `*` matches any text."""
+
+
+class Preconditions(ClusterPreconditions):
+    """What a run in enforce mode verifies before each permit. Kubernetes versions are always verified."""
+
+    references: bool = False
+    """The referenced templates exist, and the Secrets that the run may read. Grants `list` on the templates."""
+    talosctl: TalosctlImage | None = None
+    """The Talos configuration validates with the talosctl of this image. Use your newest Talos version as the tag."""
+    hosts: bool = False
+    """Sidero Metal and Metal3: a freed host comes back. Grants `list` on the hosts, for Sidero by a ClusterRole."""
+    images: bool = False
+    """The installer or OS image exists. The step pods must be able to reach it."""
+    disruption_budgets: DisruptionBudgets | None = None
+    """No PodDisruptionBudget makes a drain impossible. The step pods must be able to reach the workload cluster."""
+
+    @property
+    def probes(self) -> str:
+        """The run parameter `preconditions`."""
+        budgets = self.disruption_budgets
+        enabled = {
+            Probe.REFERENCES: self.references,
+            Probe.TALOSCTL: self.talosctl,
+            Probe.HOSTS: self.hosts,
+            Probe.IMAGES: self.images,
+            f"{Probe.DISRUPTION_BUDGETS}={budgets and budgets.secret}": budgets,
+        }
+        return ",".join(name for name, on in enabled.items() if on)
