@@ -43,8 +43,7 @@ def _pool(world: State, kind: str, name: str, replicas: int, template: Template)
         replicas=replicas, template=template,
     )  # fmt: skip
     world.add(pool)
-    if kind == "MachineDeployment":
-        world.add(world.record("TalosConfigTemplate", template.config, {}))
+    world.add_templates(pool)
     return pool
 
 

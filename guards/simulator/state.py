@@ -116,6 +116,14 @@ class State(ABC):
         self._records.setdefault(record.kind, {})[record.name] = record
         self.touch(record)
 
+    def add_templates(self, pool: Pool) -> None:
+        """Create the templates that the pool refers to, unless they exist."""
+        wanted = {"MetalMachineTemplate": pool.template.infrastructure}
+        wanted |= {"TalosConfigTemplate": pool.template.config} if pool.scope == "workers" else {}
+        for kind, name in wanted.items():
+            if self.find(kind, name) is None:
+                self.add(self.record(kind, name, {}))
+
     def touch(self, record: Record) -> None:
         """The object changed: a new resourceVersion, and a watch event for its kind."""
         self.version += 1

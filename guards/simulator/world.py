@@ -113,8 +113,7 @@ class World(State):
         pool.template = replace(pool.template, **template)
         for key, value in spec.items():
             setattr(pool, key, value)
-        if pool.scope == "workers" and self.find("TalosConfigTemplate", pool.template.config) is None:
-            self.add(self.record("TalosConfigTemplate", pool.template.config, {}))
+        self.add_templates(pool)
         if spec.keys() & {"deletion_order", "min_ready"}:  # propagated in place
             for machine_set in sets_of(self, pool):
                 self.touch(machine_set)
