@@ -22,5 +22,5 @@ def manifest(api_version: str, kind: str, metadata: Manifest, **body: Any) -> Ma
 
 
 def metadata(name: str, namespace: str, **more: Any) -> Manifest:
-    """Metadata of one of our own objects; the namespace is explicit, kustomize never sets it."""
-    return {"name": name, "namespace": namespace, "labels": dict(PART_OF), **more}
+    """Metadata of one of our own objects; the namespace is explicit, and empty for a cluster-scoped object."""
+    return {"name": name, **({"namespace": namespace} if namespace else {}), "labels": dict(PART_OF), **more}

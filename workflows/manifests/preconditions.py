@@ -7,15 +7,23 @@ from workflows.site import Site
 from workflows.site.clusters import Cluster
 
 ROLE = "capi-rollout-preconditions"
+CLUSTER_WIDE = ""
+"""In place of a namespace: the rules go into the installation's ClusterRole."""
 _LIST = ("list",)
 
 
 def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
-    """Return namespace -> rules."""
+    """Return namespace or CLUSTER_WIDE -> rules."""
     found: dict[str, dict[Rule, None]] = {}
     for cluster in site.enforced if site.preconditions.probes else ():
-        found.setdefault(cluster.namespace, {}).update(dict.fromkeys(_templates(site, cluster)))
+        for namespace, rule in _needed(site, cluster):
+            found.setdefault(namespace, {})[rule] = None
     return {namespace: tuple(each) for namespace, each in found.items()}
+
+
+def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
+    """Yield each rule that the enabled probes need for this cluster, after its namespace or CLUSTER_WIDE."""
+    yield from ((cluster.namespace, rule) for rule in _templates(site, cluster))
 
 
 def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:

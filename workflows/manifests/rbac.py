@@ -1,6 +1,7 @@
 """Who may do what: ServiceAccounts, Roles and RoleBindings, all rows from the access table of the guards.
 
-No ClusterRole, no wildcard, no Secret. One Role per namespace that holds Clusters, one in the run namespace.
+No wildcard, no Secret. One Role per namespace that holds Clusters, one in the run namespace, and a ClusterRole only for
+preconditions that list cluster-scoped kinds.
 """
 
 from collections.abc import Iterable, Iterator
@@ -58,7 +59,7 @@ def users_accounts(site: Site) -> tuple[str, ...]:
 
 
 Grant = tuple[str, str, tuple[Rule, ...], tuple[str, ...]]
-"""Name of the Role, its namespace, its rules, the accounts that get it."""
+"""Name of the Role, its namespace (empty for a ClusterRole), its rules, the accounts that get it."""
 
 
 def grants(site: Site) -> Iterator[Grant]:
@@ -96,12 +97,14 @@ def grants(site: Site) -> Iterator[Grant]:
 def _role_and_binding(
     site: Site, name: str, namespace: str, rules: Iterable[Rule], accounts: Iterable[str]
 ) -> tuple[Manifest, Manifest]:
-    role = manifest(f"{_API}/v1", "Role", metadata(name, namespace), rules=[_rule(rule) for rule in rules])
+    kind = "Role" if namespace else "ClusterRole"
+    name = name if namespace else f"{name}.{site.argo.namespace}"  # each installation has its own run namespace
+    role = manifest(f"{_API}/v1", kind, metadata(name, namespace), rules=[_rule(rule) for rule in rules])
     binding = manifest(
         f"{_API}/v1",
-        "RoleBinding",
+        f"{kind}Binding",
         metadata(name, namespace),
-        roleRef={"apiGroup": _API, "kind": "Role", "name": name},
+        roleRef={"apiGroup": _API, "kind": kind, "name": name},
         subjects=[{"kind": "ServiceAccount", "name": who, "namespace": site.argo.namespace} for who in accounts],
     )
     return role, binding

@@ -48,7 +48,7 @@ def missing_permissions(
     """
     asked = [(verb, kind) for kind in kinds for verb in verbs]
     return [
-        f"{verb} {kind.resource} {name}".rstrip() + f" in {namespace}"
+        f"{verb} {kind.resource} {name}".rstrip() + f" in {namespace or 'all namespaces'}"
         for verb, kind in asked
         if not cluster.allowed(verb, kind.group, kind.plural, namespace, name)
     ]
