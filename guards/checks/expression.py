@@ -31,6 +31,7 @@ class Expression:
             raise ValueError(f"the expression returns {result.name().lower()}, expected a boolean")
         self._boolean, self._error = cel.Type.BOOL, cel.Type.ERROR
         self._fields = tuple(dict.fromkeys(path[1:] for path in _FIELD.findall(text)))
+        self._has_variables = bool(re.search(rf"\b({'|'.join(variables)})\b", text))
 
     def objection(self, item: Object, now: datetime) -> str | None:
         """Return None only if the result is the boolean true; otherwise the values seen, or the error."""
@@ -43,6 +44,13 @@ class Expression:
         if result.type() != self._boolean:
             return f"the result is a {result.type().name().lower()}, not a boolean"
         return None if result.value() is True else self.values(item) or "false"
+
+    def is_never_true(self) -> bool:
+        """Return whether the result is known without the variables, and is not true."""
+        result = self._program.eval(data={})
+        if result.type() == self._error:
+            return not self._has_variables
+        return result.value() is not True
 
     def values(self, item: Object) -> str:
         """Return the scalar fields that the expression names, such as `status.phase="Ready"`."""

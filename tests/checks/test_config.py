@@ -49,6 +49,24 @@ def loaded(folder: Path, *checks: dict, enforce: bool = True, **of_cluster: obje
         (objects(resource="*"), "resource"),
         (objects(resource="pods/exec"), "resource"),
         (objects(cluster="mgmt"), "cluster"),
+        (objects(selector="app: db"), "selector"),
+        (objects(selector="app=db tier=web"), "selector"),
+        (objects(selector="app=db,"), "selector"),
+        (objects(selector='app="db"'), "selector"),
+        (objects(selector="app=db-*"), "selector"),
+        (objects(selector="app in db"), "selector"),
+        (objects(apiVersion="v1", kind="Node", cluster="management"), "cluster"),
+        (objects(apiVersion="metal.sidero.dev/v1alpha2", kind="Server", cluster="management"), "cluster"),
+        (objects(apiVersion="v1", kind="PersistentVolume", namespace="db"), "namespace"),
+        (objects(apiVersion="v1", kind="Deployment"), "apiVersion"),
+        (objects(apiVersion="core/v1", kind="Pod"), "apiVersion"),
+        (objects(expression="false"), "expression"),
+        (objects(expression="object.status.ready && 1 > 2"), "expression"),
+        (objects(expression="1 / 0 == 1"), "expression"),
+        (objects(expression="object.status.phase"), "expression"),
+        (objects(expression="now - timestamp(object.status.at) < duration('1d')"), "expression"),
+        (query(query="max(ceph_health_status) == 0"), "query"),
+        (query(query="count(up) >= 3"), "query"),
         (query(secret="homelab-kubeconfig"), "secret"),
         (query(url="prometheus:9090"), "url"),
         (query(url="https://prometheus/api/v1/"), "url"),
@@ -81,6 +99,8 @@ def test_a_bad_value_is_reported_with_its_line(tmp_path: Path, check: dict, key:
         objects(apiVersion="v1", kind="Secret", cluster="management"),
         objects(apiVersion="v1", kind="ConfigMap", resource="secrets"),
         objects(name="a", selector="b=c"),
+        objects(name="without-namespace"),
+        objects(name="rook/ceph", namespace="rook"),
         objects(name="a", allowEmpty=True),
         objects(cluster="management", secret="unused"),
         query(url="http://prometheus", secret="token"),
@@ -89,6 +109,28 @@ def test_a_bad_value_is_reported_with_its_line(tmp_path: Path, check: dict, key:
 def test_an_inconsistent_check_is_refused(tmp_path: Path, check: dict) -> None:
     with pytest.raises(SiteError, match=r"rollout.yaml:\d+: checks\[0\]"):
         loaded(tmp_path, check)
+
+
+@pytest.mark.parametrize(
+    "check",
+    [
+        objects(selector="app.kubernetes.io/name == db, tier!=, !canary,zone in (a, b),rack notin (1),size>2,ready"),
+        objects(apiVersion="v1", kind="Node", name="one"),
+        objects(apiVersion="v1", kind="Endpoints", resource="endpoints"),
+        objects(apiVersion="longhorn.io/v1beta2", kind="Node", cluster="management", name="one"),
+        objects(apiVersion="example.org/v1", kind="Rack", name="one"),
+        objects(expression="false", allowEmpty=True),
+        objects(expression="object.status.ready"),
+        objects(expression="has(object.status) || false"),
+        objects(expression="now.getHours() < 6 && duration('90m') > duration('1h')"),
+        query(query="max(ceph_health_status) == bool 0"),
+        query(query="min(up) > 0"),
+        query(query="up unless errors == 0"),
+        query(query="absent(errors > 5)"),
+    ],
+)
+def test_a_check_that_may_pass_is_accepted(tmp_path: Path, check: dict) -> None:
+    assert [each.name for each in loaded(tmp_path, check).checks] == ["a"]
 
 
 def test_checks_need_enforce_mode_and_different_names(tmp_path: Path) -> None:

@@ -1,6 +1,6 @@
 """The `checks` of the config file. Attribute docstrings become the schema and the reference page."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import timedelta
 from typing import Annotated, Any
 from urllib.parse import urlsplit
@@ -14,6 +14,7 @@ from guards.checks.expression import why_invalid
 from guards.durations import parse_duration
 from guards.kube.access import pluralized
 from guards.parameters import Scope
+from workflows.site.check_mistakes import object_mistakes, passable_query, valid_selector
 from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESOURCE, KindName, Name, Part
 
 KUBECONFIGS = "capi-rollout-kubeconfigs"
@@ -69,7 +70,7 @@ class Objects(Part):
     """Default: all namespaces of a workload cluster, or the Cluster's namespace in the management cluster."""
     name: _Text | None = None
     """Name of one object. Default: all objects."""
-    selector: _Text | None = None
+    selector: Annotated[_Text, AfterValidator(valid_selector)] | None = None
     """Label selector in kubectl's syntax, such as `app=db,tier!=test`."""
     expression: Annotated[_Text, AfterValidator(_cel)]
     """CEL expression over `object` and `now` that returns a boolean."""
@@ -89,7 +90,7 @@ class Objects(Part):
             )
         if self.cluster == "management" and "secret" in self.model_fields_set:
             raise ValueError("secret is for a workload cluster; the management cluster is read with exported RBAC")
-        self.spec()  # refuses Secrets
+        _raise(((key,), text) for key, text in object_mistakes(self.spec()))  # `spec` refuses Secrets
         return self
 
     def spec(self) -> ObjectCheck:
@@ -111,7 +112,7 @@ class Prometheus(Part):
 
     url: Annotated[str, AfterValidator(_url)]
     """Base URL that the step pods can reach, without `/api/v1`."""
-    query: _Text
+    query: Annotated[_Text, AfterValidator(passable_query)]
     """PromQL. Write comparisons with `bool`, such as `max(ceph_health_status) == bool 0`."""
     secret: Name | None = None
     """Secret in `argo.namespace` with a bearer `token` or `username` and `password`, a `ca.crt`, or both. Needs an
@@ -178,9 +179,13 @@ def checks_of(site: Any, cluster: Any) -> tuple[Check, ...]:
 
 def require_valid_checks(site: Any) -> None:
     """Raise a ValidationError at each repeated name and at each admin Secret."""
+    _raise(_mistakes(site))
+
+
+def _raise(mistakes: Iterable[tuple[_Location, str]]) -> None:
     errors = [
         InitErrorDetails(type="value_error", loc=path, input=None, ctx={"error": ValueError(text)})
-        for path, text in _mistakes(site)
+        for path, text in mistakes
     ]
     if errors:
         raise ValidationError.from_exception_data("Site", errors)

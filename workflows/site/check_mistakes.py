@@ -1,0 +1,121 @@
+"""Mistakes that keep a health check from ever passing, and that show without a cluster.
+
+A run waits for a failing check without a timeout. Nothing is reported on suspicion: unknown kinds are accepted.
+"""
+
+import operator
+import re
+from collections.abc import Iterator
+
+from guards.check_specs import ObjectCheck
+from guards.checks.expression import Expression
+
+_NAMESPACED = {
+    "": "configmaps endpoints events limitranges persistentvolumeclaims pods podtemplates replicationcontrollers "
+    "resourcequotas serviceaccounts services",
+    "apps": "controllerrevisions daemonsets deployments replicasets statefulsets",
+    "autoscaling": "horizontalpodautoscalers",
+    "batch": "cronjobs jobs",
+    "policy": "poddisruptionbudgets",
+    "ceph.rook.io": "cephblockpools cephclusters cephfilesystems cephobjectstores",
+    "cluster.x-k8s.io": "clusters machinedeployments machines machinesets",
+    "coordination.k8s.io": "leases",
+    "discovery.k8s.io": "endpointslices",
+    "longhorn.io": "nodes replicas volumes",
+    "postgresql.cnpg.io": "backups clusters",
+}
+_CLUSTER_SCOPED = {
+    "": "componentstatuses namespaces nodes persistentvolumes",
+    "admissionregistration.k8s.io": "mutatingwebhookconfigurations validatingadmissionpolicies "
+    "validatingadmissionpolicybindings validatingwebhookconfigurations",
+    "apiextensions.k8s.io": "customresourcedefinitions",
+    "apiregistration.k8s.io": "apiservices",
+    "certificates.k8s.io": "certificatesigningrequests",
+    "metal.sidero.dev": "environments serverclasses servers",
+    "metrics.k8s.io": "nodes",
+    "networking.k8s.io": "ingressclasses ipaddresses servicecidrs",
+    "node.k8s.io": "runtimeclasses",
+    "rbac.authorization.k8s.io": "clusterrolebindings clusterroles",
+    "scheduling.k8s.io": "priorityclasses",
+    "snapshot.storage.k8s.io": "volumesnapshotclasses volumesnapshotcontents",
+    "storage.k8s.io": "csidrivers csinodes storageclasses volumeattachments",
+}
+"""API group -> resources. A custom group contains a dot, so the groups without one are listed completely."""
+
+_WORD = r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?"
+_KEY = rf"(?:[a-z0-9](?:[a-z0-9.-]{{0,251}}[a-z0-9])?/)?{_WORD}"
+_VALUE = rf"\s*(?:{_WORD}\s*)?"
+_TEST = rf"(?:==?|!=){_VALUE}|[<>]\s*\d+\s*|(?<=\s)(?:in|notin)\s*\({_VALUE}(?:,{_VALUE})*\)\s*"
+_REQUIREMENT = rf"\s*(?:!\s*{_KEY}\s*|{_KEY}\s*(?:{_TEST})?)"
+
+_NEVER_BOOLEAN = re.compile(r"\s*object\.(apiVersion|kind|spec|status(\.(conditions|phase))?|metadata(\.\w+)*)\s*")
+_TIME_LITERAL = re.compile(r"""(?<![\w.'"])(?:duration|timestamp)\(\s*(?:'[^'\\]*'|"[^"\\]*")\s*\)""")
+
+_COMPARISONS = {
+    "==": operator.eq,
+    "!=": operator.ne,
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+}
+_FILTER = re.compile(r"([=!<>]=|[<>])\s*(\d+(?:\.\d+)?)\s*$")
+_WEAKER_THAN_A_COMPARISON = re.compile(r"\b(and|or|unless|default|if|ifnot)\b|#", re.IGNORECASE)
+"""The operators of PromQL and MetricsQL, and a comment."""
+
+
+def valid_selector(text: str) -> str:
+    """Return a label selector that the API server can parse. Raises ValueError."""
+    if not re.fullmatch(rf"{_REQUIREMENT}(?:,{_REQUIREMENT})*", text, re.ASCII):
+        raise ValueError(f"seen {text!r}, expected a label selector like app=db,tier!=test or app in (db,cache)")
+    return text
+
+
+def passable_query(text: str) -> str:
+    """Return a query unless its outermost operator drops every sample that is 1. Raises ValueError."""
+    found = None if _WEAKER_THAN_A_COMPARISON.search(text) else _FILTER.search(text)
+    if found and not _COMPARISONS[found[1]](1, float(found[2])):
+        raise ValueError(
+            f"`{found[0].strip()}` keeps no sample that is 1, so the check can never pass; "
+            f"write `{found[1]} bool {found[2]}`"
+        )
+    return text
+
+
+def object_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str]]:
+    """Yield the config key and the description of each mistake."""
+    for key, cause, fix in (*_request_mistakes(check), *_expression_mistakes(check)):
+        yield key, f"{cause}, so the check can never pass; {fix}"
+
+
+def _request_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str, str]]:
+    group = check.api_version.rpartition("/")[0]
+    namespaced, cluster_scoped = (
+        check.resource in known.get(group, "").split() for known in (_NAMESPACED, _CLUSTER_SCOPED)
+    )
+    if "." not in group and not (namespaced or cluster_scoped):
+        cause = f"Kubernetes serves no {check.resource} in {check.api_version}"
+        yield "apiVersion", cause, "see `kubectl api-resources` for apiVersion, kind and resource"
+    elif cluster_scoped and not check.secret:
+        cause = f"{check.kind} is cluster-scoped and the management cluster is read with a namespaced Role"
+        yield "cluster", cause, "check a namespaced kind, or use a workload cluster's kubeconfig"
+    elif cluster_scoped and check.namespace:
+        yield "namespace", f"{check.kind} is cluster-scoped", "remove namespace"
+    elif namespaced and check.secret and check.name and not check.namespace:
+        yield "name", f"a {check.kind} cannot be read by its name alone", "add namespace"
+    if re.search(r"[/%]", check.name):
+        yield "name", f"no object can be named {check.name!r}", "give the name without its kind or namespace"
+
+
+def _expression_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str, str]]:
+    text = check.expression
+    for literal in _TIME_LITERAL.findall(text):
+        if Expression(f"{literal} == {literal}").is_never_true():
+            yield "expression", f"{literal} is invalid", "write duration('24h') or timestamp('2030-01-31T12:00:00Z')"
+            return
+    if check.allow_empty:
+        return  # it passes while no such object exists
+    if _NEVER_BOOLEAN.fullmatch(text):
+        yield "expression", f"{text.strip()} is not a boolean", "compare it with a value"
+    elif Expression(text).is_never_true():
+        yield "expression", "the expression is never true", "to require that no object exists, set allowEmpty: true"
