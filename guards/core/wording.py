@@ -12,6 +12,11 @@ def few(texts: Iterable[str], most: int = 3) -> str:
     return ", ".join(listed[:most]) + more
 
 
+def plural(number: int, noun: str) -> str:
+    """`1 machine`, `2 machines`."""
+    return f"{number} {noun}{'s' * (number != 1)}"
+
+
 def names(machines: Iterable[Machine]) -> str:
     """`a, b, c`, or "none"; more than 8 are counted, not named."""
     return few((machine.name for machine in machines), 8) or "none"

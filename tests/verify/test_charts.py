@@ -6,8 +6,10 @@ from pathlib import Path
 import pytest
 
 from tests.verify.trees import written
+from workflows.terminal.console import Problem
+from workflows.terminal.helm import with_helm
 from workflows.verify import charts
-from workflows.verify.charts import Charts, Release, with_helm
+from workflows.verify.charts import Charts, Release
 from workflows.verify.findings import Finding
 from workflows.verify.kustomize.build import Build
 from workflows.yamls.located import Node, Place
@@ -188,7 +190,7 @@ def test_helm_is_looked_for_only_where_charts_are_to_be_rendered(
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     assert with_helm(False) is None
-    with pytest.raises(FileNotFoundError, match="helm is not on PATH"):
+    with pytest.raises(Problem, match="helm is not on PATH"):
         with_helm(True)
     written(tmp_path, {"helm": ""}).joinpath("helm").chmod(0o755)
     assert with_helm(True) == f"{tmp_path}/helm"

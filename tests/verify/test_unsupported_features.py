@@ -52,6 +52,13 @@ def test_what_may_change_a_machine_is_an_error(text: str, line: int, said: str, 
     assert others.problems == [], "none of its objects is judged"
 
 
+def test_an_overlay_inherits_the_configurations_of_its_base(tmp_path: Path) -> None:
+    base = {f"base/{name}": text for name, text in FILES.items()}
+    base["base/kustomization.yaml"] = "resources: [w.yaml]\nconfigurations: [of-references.yaml]\n"
+    build = built(tmp_path, base | {"kustomization.yaml": "resources: [base]\nnamePrefix: a-\n"})
+    assert [each.text for each in build.problems] == [f"with `configurations`, namePrefix {ANY_FIELD}"]
+
+
 def test_all_that_configurations_turn_elsewhere_is_told(tmp_path: Path) -> None:
     own = "configurations: [of-replicas.yaml, of-labels.yaml]\ncrds: [w.yaml]\n"
     turned = "replicas: [{name: w, count: 1}]\nnamePrefix: a-\nlabels: [{pairs: {a: b}}]\nnamespace: lab\n"

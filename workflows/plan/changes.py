@@ -36,6 +36,8 @@ def rolled(after: Tree, before: Tree) -> dict[Place, list[Change]]:
     """The pools whose machines are replaced. Raises Malformed."""
     found: dict[Place, list[Change]] = {}
     for (applier, item), (had, old) in changes.both(after, before):
+        if item.is_empty or old.is_empty:
+            continue
         if item.is_pool and (why := tuple(dict.fromkeys(_why(after, before, item, old)))):
             place = place_of(after, (applier, item))
             change = Change(place.cluster, place.namespace, written(item), version_of(old), why)

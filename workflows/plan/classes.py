@@ -8,33 +8,43 @@ from workflows.verify.objects import Object
 from workflows.verify.rules import pools, topology
 from workflows.verify.rules.class_changes import Seen, rolling
 
+NEW_VERSION = "topology.version"
+
 
 def of_class(now: Seen, was: Seen) -> list[Change]:
     """None for a Cluster without one. Raises Malformed."""
-    made: dict[str, Object] = {}
+    made = {item.name: item for item, _ in rolling(now, was)} | _pools(now)  # the latter have their strategies
     reasons: dict[str, list[str]] = {}
     for item, why in _rolling(now, was):
-        made.setdefault(item.name, item)
         reasons.setdefault(item.name, []).append(why)
     version, before = (each.cluster.root.text(*topology.TOPOLOGY, "version") for each in (now, was))
     return [
         Change(
             cluster=now.cluster.name,
-            namespace=item.namespace,
-            pool=replace(pools.written(item), kind=item.kind, name=name, version=version),
+            namespace=now.cluster.namespace,
+            pool=replace(
+                pools.written(made[name]), kind=made[name].kind, name=name, version=version, from_topology=True
+            ),
             before=before,
-            why=tuple(reasons[name]),
+            why=tuple(why),
         )
-        for name, item in made.items()
+        for name, why in reasons.items()
     ]
+
+
+def _pools(seen: Seen) -> dict[str, Object]:
+    of_cluster = seen.tree, seen.applier, seen.cluster
+    return {item.name: item for item in (*topology.control_plane(*of_cluster), *topology.deployments(*of_cluster))}
 
 
 def _rolling(now: Seen, was: Seen) -> Iterator[tuple[Object, str]]:
     """A new version rolls all of them, one pool after the other."""
     version, before = now.version.value, was.version.value
     if now.cluster.root.at(*topology.TOPOLOGY) and version != before:
-        of_cluster = now.tree, now.applier, now.cluster
-        for item in (*topology.control_plane(*of_cluster), *topology.deployments(*of_cluster)):
-            yield item, f"topology.version {before} → {version}"
+        filled = (pool for pool in topology.pools_of(was.cluster) if pool.text("replicas") != "0")
+        had = {f"{was.cluster.name}-{pool.text('name')}" for pool in filled}
+        for name, item in _pools(now).items():
+            if item.adapter or (name in had and not item.is_empty):
+                yield item, f"{NEW_VERSION} {before} → {version}"
     for item, place in rolling(now, was):
         yield item, f"ClusterClass or topology change in {place.path}:{place.line}"

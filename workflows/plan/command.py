@@ -11,6 +11,7 @@ from guards.exits import Exit
 from guards.parameters import Scope
 from workflows.status.command import console, reader
 from workflows.terminal.console import Output, Problem, emit, reported
+from workflows.terminal.helm import Helm, with_helm
 from workflows.terminal.options import (
     Which,
     parameter_flags,
@@ -52,6 +53,7 @@ def plan(
         typer.Option(metavar="COMMITS", help="Preview a git range: A..B, A.. (to HEAD) or A (to the working tree)."),
     ] = None,
     output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TABLE,
+    helm: Helm = False,
 ) -> None:
     """Preview which machines would be replaced, in which order and why, and whether the rollout can succeed.
 
@@ -59,7 +61,9 @@ def plan(
     """
     from workflows.plan.document import of_cluster, of_files
 
-    files = _read(git) if git else None
+    if helm and not git:
+        raise Problem(Exit.USAGE, "--helm needs --git. Next: python -m workflows plan --git HEAD --helm")
+    files = _read(git, with_helm(helm)) if git else None
     if files and not (which.kubeconfig or which.context):
         found: Plan | Commits = of_files(files)
     else:
@@ -68,7 +72,7 @@ def plan(
     raise typer.Exit(found.exit)
 
 
-def _read(commits: str) -> "Files":
+def _read(commits: str, helm: str | None) -> "Files":
     from guards.kube.errors import Malformed
     from workflows.plan.files import NoPools, read
     from workflows.verify.deadline import SECONDS, at_most
@@ -78,7 +82,7 @@ def _read(commits: str) -> "Files":
 
     try:
         with at_most(SECONDS):
-            return read(".", commits)
+            return read(".", commits, helm)
     except TooMany as error:
         text = f"--git {commits}: more than {error}, nothing was compared. Next: python -m workflows verify ."
         raise Problem(Exit.USAGE, text) from error

@@ -11,11 +11,13 @@ from guards.exits import Exit
 from guards.parameters import Scope
 from workflows.plan.ahead import Ahead
 from workflows.plan.changes import Place
+from workflows.plan.classes import NEW_VERSION
 from workflows.plan.commit import Change, Removal
 from workflows.plan.concerns import concerns
 from workflows.plan.enforced import how_it_starts
 from workflows.plan.files import ANYWHERE, Files
 from workflows.plan.order import is_settled
+from workflows.plan.waits import waits
 from workflows.status.base_document import Document
 from workflows.status.document import TimeLeft, document, in_order_of_age
 from workflows.status.gate import is_gated
@@ -93,6 +95,10 @@ class Plan(Document):
     removals: tuple[PoolRemoval, ...] = ()
     unread: tuple[str, ...] = ()
     """What may replace further machines and could not be evaluated."""
+    not_checked: tuple[str, ...] = ()
+    """Templates that the commits introduce and whose existence the files cannot show."""
+    sequential: bool = False
+    """Cluster API itself upgrades the pools one after the other, as it does for the version of a topology."""
 
 
 def of_cluster(ahead: Ahead, checks: Iterable[Insight] = ()) -> Plan:
@@ -143,11 +149,13 @@ class Commits(Document):
 def of_files(files: Files) -> Commits:
     held = {place: _held_scopes(place, files) for place in sorted(files.enforced)}
     starts = (how_it_starts(place.namespace, place.cluster, scopes) for place, scopes in held.items() if scopes)
+    places = sorted({*files.rolled, *files.removed})
+    insights = worst_first((*files.objections, *(each for place in places for each in _waits(place, files)), *starts))
     return Commits(
         commits=files.commits,
-        exit=exit_of(files.objections),
-        clusters=tuple(_cluster(place, files) for place in sorted({*files.rolled, *files.removed})),
-        insights=(*files.objections, *starts),
+        exit=exit_of(insights),
+        clusters=tuple(_cluster(place, files, exit_of(insights)) for place in places),
+        insights=insights,
         unread=tuple(dict.fromkeys(name for names in files.unread.values() for name in names)),
     )
 
@@ -159,11 +167,21 @@ def _held_scopes(place: Place, files: Files) -> list[Scope]:
     return [each.scope for each in pools if not files.is_exempt(place, each.scope, each.name)]
 
 
-def _cluster(place: Place, files: Files) -> Plan:
+def _waits(place: Place, files: Files) -> Iterable[Insight]:
+    pools = [c.pool for c in _in_order(place, files) if not files.is_exempt(place, c.pool.scope, c.pool.name)]
+    return waits(place.cluster, files.parameters.get(place, {}), pools, gated=place in files.enforced)
+
+
+def _in_order(place: Place, files: Files) -> list[Change]:
     changes = sorted(files.rolled.get(place, ()), key=lambda change: change.pool.scope)
     if place in files.enforced:
         names = [*files.enforced[place], *sorted(change.pool.name for change in changes)]
         changes.sort(key=lambda change: (change.pool.scope, names.index(change.pool.name)))
+    return changes
+
+
+def _cluster(place: Place, files: Files, code: Exit) -> Plan:
+    changes = _in_order(place, files)
     before = {change.before for change in changes} - {change.pool.version for change in changes}
     return Plan(
         cluster=place.cluster,
@@ -171,7 +189,7 @@ def _cluster(place: Place, files: Files) -> Plan:
         looked_at=None,
         commits=files.commits,
         decision="",
-        exit=exit_of(files.objections),
+        exit=code,
         sentence="",
         version_from=in_order_of_age(before),
         version_to=in_order_of_age(change.pool.version for change in changes),
@@ -181,6 +199,8 @@ def _cluster(place: Place, files: Files) -> Plan:
         enforced=place in files.enforced,
         removals=tuple(map(_removal, files.removed.get(place, ()))),
         unread=tuple(dict.fromkeys(name for at in (place, ANYWHERE) for name in files.unread.get(at, ()))),
+        not_checked=tuple(dict.fromkeys(files.not_checked.get(place, ()))),
+        sequential=bool(changes) and all(why.startswith(NEW_VERSION) for each in changes for why in each.why),
     )
 
 

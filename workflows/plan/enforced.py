@@ -1,6 +1,6 @@
 """Enforce mode for a commit that is not applied yet: which clusters are gated, and what starts their rollout."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
@@ -27,11 +27,15 @@ def _gated_places(tree: Tree) -> set[Place]:
     }
 
 
+def values_at(tree: Tree, place: Place) -> Mapping[str, str]:
+    """Return the parameters of the cluster's runs; none if the tree does not apply the WorkflowTemplate."""
+    applier = next((each for each in tree.subjects if each.realm == place.realm), None)
+    return run_values(tree, applier, place.namespace, place.cluster) if applier else {}
+
+
 def names_in(tree: Tree, place: Place, parameter: str) -> tuple[str, ...]:
     """Return a comma-separated parameter of the cluster's runs."""
-    applier = next((each for each in tree.subjects if each.realm == place.realm), None)
-    values = run_values(tree, applier, place.namespace, place.cluster) if applier else {}
-    return tuple(filter(None, values.get(parameter, "").split(",")))
+    return tuple(filter(None, values_at(tree, place).get(parameter, "").split(",")))
 
 
 def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope]) -> Insight:

@@ -1,7 +1,7 @@
 """What commits would replace as far as files tell, and what these say against it: the rules of `verify`."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -12,15 +12,19 @@ from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
 from workflows.plan.changes import Place, place_of, rolled, written
 from workflows.plan.commit import Change, Removal
-from workflows.plan.enforced import enforced, names_in
+from workflows.plan.enforced import enforced, names_in, values_at
+from workflows.plan.focus import focused
+from workflows.plan.machines import MACHINE, lost_members
 from workflows.plan.removals import removed
+from workflows.plan.templates import Missing, missing_templates
 from workflows.plan.trees import two_trees
-from workflows.plan.unread import unread_objects, unread_sources
+from workflows.plan.unread import has_unread_sources, unapplied, unread_objects, unread_sources
 from workflows.plan.versions import skipped_minor, versions
 from workflows.status.insight import Insight, Level, worst_first
 from workflows.verify.findings import Finding
 from workflows.verify.findings import Level as Severity
 from workflows.verify.judge import OF_A_CHANGE, Rule, broken
+from workflows.verify.objects import grouped
 from workflows.verify.rules import (
     appliers,
     groups,
@@ -48,7 +52,7 @@ OF_WHAT_ROLLS: tuple[Rule, ...] = (
     talos_patches.patches,
 )
 
-OF_A_STRATEGY = ("strategy", "max-surge", "max-unavailable")
+OF_A_STRATEGY = ("strategy", "max-surge", "max-unavailable", "control-plane-size")
 """Irrelevant for a pool that replaces nothing."""
 
 Rolled = dict[Place, list[Change]]
@@ -74,17 +78,22 @@ class Files:
     """Cluster, or ANYWHERE -> what may replace machines and could not be evaluated."""
     exempt: dict[Place, tuple[str, ...]] = field(default_factory=dict)
     """Cluster -> the keys of its exempt pools."""
+    not_checked: dict[Place, list[str]] = field(default_factory=dict)
+    """Cluster -> the templates that the commit introduces and that may or may not exist."""
+    parameters: dict[Place, Mapping[str, str]] = field(default_factory=dict)
+    """Cluster that rolls out -> the parameters of its runs, if the tree applies the WorkflowTemplate."""
 
     def is_exempt(self, place: Place, scope: Scope, pool: str) -> bool:
         return pool_key(scope, pool) in self.exempt.get(place, ())
 
 
-def read(folder: str, commits: str) -> Files:
-    """Raises NoCommit, NoPools, Malformed, BadSettings, TooMany."""
-    with two_trees(folder, commits) as (after, before):
+def read(folder: str, commits: str, helm: str | None = None) -> Files:
+    """`helm`: the program, if charts are to be rendered. Raises NoCommit, NoPools, Malformed, BadSettings, TooMany."""
+    with two_trees(folder, commits, helm) as (after, before):
         now, then = after.of(reached=True), before.of(reached=True)
         items = (item for _, item in (*now.judged, *then.judged) if has_machines(item))
-        if not any(not item.is_a(CLUSTER) or item.root.at(*TOPOLOGY) for item in items):
+        has_pools = any(not item.is_a(CLUSTER) or item.root.at(*TOPOLOGY) for item in items)
+        if not (has_pools or has_unread_sources(now) or has_unread_sources(then)):
             raise NoPools("no control plane or MachineDeployment is applied from this folder")
         return _compared(now, then, commits)
 
@@ -95,13 +104,17 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
     gated = enforced(after, before, {*changed, *removals})
     exempt = {place: names_in(after, place, "exempt") for place in {*changed, *removals}}
     postponed = {name for place in gated for name in _postponed(changed.get(place, []), exempt[place])}
-    of_tree, opaque = [found for rule in OF_THE_TREE for found in rule(after)], [*unread_objects(after, before, since)]
-    findings: dict[tuple[str, str], Finding] = {}
-    for found in (*of_tree, *_findings(after, before, since, changed)):
-        findings.setdefault((found.rule, found.text), _lowered(found, postponed))  # pools may have the same finding
+    of_tree = [found for rule in OF_THE_TREE for found in rule(after)]
+    opaque = [*unread_objects(after, before, since), *unapplied(after, before)]
+    findings: dict[tuple[str, str, str], Finding] = {}
+    missing = list(missing_templates(after, before, changed))
+    for found in (*of_tree, *_findings(after, before, since, changed, missing)):
+        whose = "" if found.rule == "parallel-deployments" else found.object  # that one names all its pools
+        findings.setdefault((found.rule, whose, found.text), _lowered(found, postponed))
     objections = (
         *map(_insight, (*findings.values(), *(found for _, found in opaque))),
         *_skipped_minors(after, before),
+        *lost_members(after, removals),
         *_control_plane_sizes(
             after, {at: each for at, each in removals.items() if Scope.CONTROL_PLANE not in exempt[at]}
         ),
@@ -111,7 +124,18 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
     unread[ANYWHERE] += unread_sources(after, before)
     for place, found in opaque:
         unread.setdefault(place, []).append(found.object)
-    return Files(commits, changed, worst_first(objections), gated, removals, unread, exempt)
+    unknown = (each for each in missing if each.is_new and each.finding.level is Severity.WARNING)
+    return Files(
+        commits,
+        changed,
+        worst_first(objections),
+        gated,
+        removals,
+        unread,
+        exempt,
+        not_checked=grouped((each.place, str(each.reference)) for each in unknown),
+        parameters={place: values_at(after, place) for place in changed},
+    )
 
 
 def _postponed(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
@@ -133,17 +157,19 @@ def _name_in(found: Finding) -> str:
     return re.split("[ /]", found.object)[-1]
 
 
-def _findings(after: Tree, before: Tree, since: str, rolled: Rolled) -> Iterator[Finding]:
+def _findings(after: Tree, before: Tree, since: str, rolled: Rolled, missing: list[Missing]) -> Iterator[Finding]:
     of_a_change: tuple[Rule, ...] = tuple(partial(rule, before=before, since=since) for rule in OF_A_CHANGE)
     for rule in of_a_change:
         yield from rule(after)
-    changes = [change for of_cluster in rolled.values() for change in of_cluster]
-    names = {change.pool.name for change in changes}
-    rolling = [each for each in after.subjects if any(item.name in names for item in each.objects)]
-    for rule in (*OF_WHAT_ROLLS, *((health.health,) if any(map(_is_minor, changes)) else ())):
-        for found in rule(replace(after, subjects=rolling)):
-            if found.rule not in OF_A_STRATEGY or _name_in(found) in names:
-                yield found
+    yield from (each.finding for each in missing)
+    reported = {(each.finding.rule, each.finding.place, each.reference.kind) for each in missing}
+    for place, part in focused(after, rolled):
+        names = {change.pool.name for change in rolled[place]}
+        for rule in (*OF_WHAT_ROLLS, *((health.health,) if any(map(_is_minor, rolled[place])) else ())):
+            for found in rule(part):
+                again = any((found.rule, found.place, word) in reported for word in found.text.split())
+                if not again and (found.rule not in OF_A_STRATEGY or _name_in(found) in names):
+                    yield found
 
 
 def _skipped_minors(after: Tree, before: Tree) -> Iterator[Insight]:
@@ -162,7 +188,8 @@ def _control_plane_sizes(after: Tree, removals: dict[Place, list[Removal]]) -> I
     """A control plane that shrinks must keep three machines, unless its Cluster is deleted too."""
     for place in sorted(removals.keys() & {place_of(after, each) for each in after.judged if has_machines(each[1])}):
         for each in removals[place]:
-            if each.scope is Scope.CONTROL_PLANE and each.remaining is not None and each.remaining < 3:
+            is_pool = each.scope is Scope.CONTROL_PLANE and each.kind != MACHINE
+            if is_pool and each.remaining is not None and each.remaining < 3:
                 yield Insight(
                     level=Level.ERROR,
                     rule="control-plane-size",
@@ -185,5 +212,5 @@ def _versions(after: Tree, place: Place, changes: Iterable[Change], *, gated: bo
     planes = (each for each in after.judged if each[1].adapter)
     control_plane = next((written(item) for applier, item in planes if place_of(after, (applier, item)) == place), None)
     upgrades = any(each.pool.scope is Scope.CONTROL_PLANE and each.before != each.pool.version for each in changes)
-    rolling = [change.pool for change in changes]
+    rolling = [change.pool for change in changes if not change.pool.from_topology]  # upgraded after the control plane
     yield from versions(rolling, control_plane, filter(heeds_control_plane, rolling) if upgrades else (), gated=gated)

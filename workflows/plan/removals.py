@@ -6,10 +6,10 @@ from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
 from workflows.plan.changes import Place, place_of
 from workflows.plan.commit import Removal
-from workflows.verify.objects import Object
+from workflows.plan.machines import is_control_plane_machine
+from workflows.verify.objects import AUTOSCALER, Object
 from workflows.verify.rules import pruned, topology
 from workflows.verify.rules.changes import both
-from workflows.verify.rules.pools import AUTOSCALER
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
@@ -62,7 +62,7 @@ def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
 def _pools(item: Object) -> Pools:
     """The object itself, or the pools in the topology of a Cluster."""
     if not item.is_a(CLUSTER):
-        scope = Scope.CONTROL_PLANE if item.group == CONTROL_PLANE else Scope.WORKERS
+        scope = Scope.CONTROL_PLANE if item.group == CONTROL_PLANE or is_control_plane_machine(item) else Scope.WORKERS
         absent = None if _autoscaler(item, "max") else 1
         return {(item.kind, item.name): (scope, _number(item.root.at("spec", "replicas"), absent))}
     found: Pools = {}

@@ -6,7 +6,7 @@ from itertools import groupby
 from textwrap import wrap
 
 from guards.core.verdict import Decision
-from guards.core.wording import few
+from guards.core.wording import few, plural
 from guards.parameters import Scope
 from guards.text import printable
 from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
@@ -48,7 +48,7 @@ def names(found: Plan | Commits) -> str:
 def nothing(found: Plan | Commits) -> str:
     if found.unread:
         return f"{found.commits}: cannot tell whether machines are replaced; not read: {few(found.unread)}"
-    return f"{found.commits}: no machine is replaced"
+    return f"{found.commits}: {'not feasible, although ' if found.exit else ''}no machine is replaced"
 
 
 def _head(plan: Plan, width: int) -> Iterator[Styled]:
@@ -58,7 +58,7 @@ def _head(plan: Plan, width: int) -> Iterator[Styled]:
 
 
 def title(plan: Plan) -> str:
-    return f"{plan.namespace}/{plan.cluster}" + (f" (git {plan.commits})" if plan.commits else "")
+    return "/".join(filter(None, (plan.namespace, plan.cluster))) + (f" (git {plan.commits})" if plan.commits else "")
 
 
 def versions_of(plan: Plan) -> str:
@@ -80,7 +80,7 @@ def headline(plan: Plan) -> str:
     if idle and not plan.removals:
         return f"cannot tell whether machines are replaced{unread}" if unread else plan.sentence
     machines = sum(_count(pool) if plan.looked_at and not _is_unseen(pool) else pool.replicas for pool in plan.pools)
-    order = ", in the order below" if plan.enforced else " at the same time"
+    order = ", in the order below" if plan.enforced or plan.sequential else " at the same time"
     pools = f" in {len(plan.pools)} pools{order}" if len(plan.pools) > 1 else ""
     feasible = "feasible" if plan.exit == 0 else "not feasible"
     unknown = (
@@ -88,9 +88,10 @@ def headline(plan: Plan) -> str:
         if plan.looked_at and plan.pools and not plan.left
         else ""
     )
-    parts = [f"{_machines(machines)} to replace{pools}"] if plan.pools or not (plan.removals or unread) else []
+    parts = [f"{plural(machines, 'machine')} to replace{pools}"] if plan.pools or not (plan.removals or unread) else []
     what = ", ".join((*parts, *_removed(plan.removals))) or "cannot tell whether machines are replaced"
-    return f"{feasible}: {what}{unknown}{unread}"
+    not_checked = f"; not checked: {few(plan.not_checked)}" if plan.not_checked else ""
+    return f"{feasible}: {what}{unknown}{unread}{not_checked}"
 
 
 def _is_unseen(pool: PoolPlan) -> bool:
@@ -103,15 +104,12 @@ def _count(pool: PoolPlan) -> int:
     return min(len(pool.machines), pool.replicas)
 
 
-def _machines(count: int) -> str:
-    return f"{count} machine{'s' * (count != 1)}"
-
-
 def _removed(removals: tuple[PoolRemoval, ...]) -> Iterator[str]:
     counts = [each.deleted for each in removals]
     if any(count != 0 for count in counts):
         known = sum(filter(None, counts))
-        number = _machines(known) if None not in counts else f"{known} or more machines" if known else "machines"
+        at_least = f"{known} or more machines" if known else "machines"
+        number = at_least if None in counts else plural(known, "machine")
         yield f"{number} to delete without replacement"
     if kept := [each.name for each in removals if each.deleted == 0]:
         yield f"no longer applied: {few(kept)}"

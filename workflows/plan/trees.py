@@ -13,7 +13,7 @@ from workflows.verify.tree import Tree, load
 
 
 @contextmanager
-def two_trees(folder: str, commits: str) -> Iterator[tuple[Tree, Tree]]:
+def two_trees(folder: str, commits: str, helm: str | None = None) -> Iterator[tuple[Tree, Tree]]:
     """(after, before). `A..B`: B, and where it has left A; without B the last commit. `A`: the working tree.
 
     Raises NoCommit, BadSettings, TooMany.
@@ -25,7 +25,7 @@ def two_trees(folder: str, commits: str) -> Iterator[tuple[Tree, Tree]]:
         later = Sources(Without(after, folder, patterns, repository.holds))
         earlier = Sources(Without(before, folder, patterns), later, is_same)
         remotes = repository.remotes()
-        yield load(later, folder, repository.top, remotes, None), load(earlier, folder, repository.top, remotes, None)
+        yield load(later, folder, repository.top, remotes, helm), load(earlier, folder, repository.top, remotes, helm)
     finally:
         repository.close()
 

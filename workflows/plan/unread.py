@@ -1,20 +1,31 @@
 """Changes that may replace machines and that `plan` cannot evaluate. While there is one, "none" is never the answer."""
 
+import re
 from collections.abc import Iterator
+from fnmatch import fnmatchcase
+from itertools import islice
 from typing import Any
 
 from guards.kube.access import CLUSTER
 from workflows.plan.changes import Place, is_comparable, place_of
 from workflows.verify.appliers.model import Applier
 from workflows.verify.files import below
-from workflows.verify.findings import Finding, warning
+from workflows.verify.findings import Finding, Level, warning
+from workflows.verify.objects import Object
 from workflows.verify.rules import topology
+from workflows.verify.rules.appliers import OTHERS
 from workflows.verify.rules.changes import both, diff, differences
 from workflows.verify.rules.class_changes import Seen
 from workflows.verify.rules.pruned import has_machines
-from workflows.verify.rules.references import templates_of
-from workflows.verify.tree import Tree
+from workflows.verify.rules.references import referred, templates_of
+from workflows.verify.tree import PLACEHOLDER, Tree, name_of
 from workflows.yamls.located import Node
+
+_HOLDS = ("topology.cluster.x-k8s.io/defer-upgrade", "topology.cluster.x-k8s.io/hold-upgrade-sequence")
+"""Removing one of these annotations from a pool of a topology starts an upgrade that was held back."""
+_VALUES = (".yaml", ".yml", ".json")
+_ROOT = re.compile(r"^(\$[\w-]+/|\.{0,2}/)+")
+_VARIABLE = re.compile(r"\{\{.*?\}\}")
 
 
 def unread_objects(after: Tree, before: Tree, since: str) -> Iterator[tuple[Place, Finding]]:
@@ -29,6 +40,9 @@ def unread_objects(after: Tree, before: Tree, since: str) -> Iterator[tuple[Plac
             what = "that"
         elif has_machines(item) and not item.is_pool:
             fields = [path for path, _ in differences(item, old) if path != "spec.replicas"]
+            was = {other.key: other for _, other in referred(before, had, old)}
+            parts = (part for _, part in referred(after, applier, item) if not part.is_a(CLUSTER))
+            fields += [str(part) for part in parts if any(differences(part, was.get(part.key, part)))]
             what = "an unsupported control plane" if item.is_control_plane else "this kind"
         else:
             continue
@@ -36,6 +50,15 @@ def unread_objects(after: Tree, before: Tree, since: str) -> Iterator[tuple[Plac
             text = f"{fields[0]} differs from {since}; plan cannot evaluate {what}, so its machines may be replaced"
             found = warning("unread", item, item.place("spec"), text, next=diff(since, item.place()))
             yield place_of(after, (applier, item)), found
+
+
+def unapplied(after: Tree, before: Tree) -> Iterator[tuple[Place, Finding]]:
+    """Yield a warning for each changed Cluster or pool that nothing in the tree applies. A person may apply it."""
+    for (applier, item), (_, old) in both(after.of(reached=False), before):
+        is_real = has_machines(item) and PLACEHOLDER not in item.name
+        for field, place in islice(differences(item, old), 1) if is_real else ():
+            text = f"{field} has changed, but nothing in this tree applies it; applying it may replace machines"
+            yield place_of(after, (applier, item)), warning("unread", item, place, text)
 
 
 def _inputs(seen: Seen) -> dict[str, Any]:
@@ -57,7 +80,8 @@ def _topology_inputs(seen: Seen, spec: Node) -> dict[str, Any]:
         for pool in spec.items("workers", field):
             evaluated = field == "machineDeployments" and of_class
             keys = ("variables",) if evaluated else ("variables", "class")
-            found[f"pool {pool.text('name')}"] = [_plain(pool, key) for key in keys]
+            holds = pool.entries("metadata", "annotations").keys() & _HOLDS
+            found[f"pool {pool.text('name')}"] = [holds, *(_plain(pool, key) for key in keys)]
     if of_class is None:
         return found | {"its ClusterClass": spec.text("classRef", "name") or spec.text("class")}
     parts = ("patches",), ("variables",), ("workers", "machinePools")
@@ -74,20 +98,63 @@ def _plain(node: Node, *path: str) -> Any:
     return found.plain() if found else None
 
 
+def is_incomplete(tree: Tree, applier: Applier) -> bool:
+    """Return whether it may apply more than was read: from charts, plugins, remote bases or other repositories."""
+    is_elsewhere = any(each.by is applier.by for each in tree.elsewhere)
+    return is_elsewhere or any(each.rule == "unread" for each in applier.problems)
+
+
+def has_unread_sources(tree: Tree) -> bool:
+    return bool(_others(tree)) or any(is_incomplete(tree, each) for each in tree.subjects)
+
+
 def unread_sources(after: Tree, before: Tree) -> Iterator[str]:
-    """Name each changed applier whose output is not fully read: charts, plugins, remote bases, other repositories."""
-    earlier = {applier.identity: applier for applier in before.appliers}
-    elsewhere = {id(each.by) for each in after.elsewhere}
-    for applier in after.subjects:
-        if id(applier.by) in elsewhere or any(each.rule == "unread" for each in applier.problems):
-            old = earlier.get(applier.identity)
-            has_pools = any(map(has_machines, applier.objects))  # its variables may come from any file
-            if has_pools or (old and _content(after, applier) != _content(before, old)):
-                yield applier.label
+    """Name each changed or removed applier whose output is not fully read, now or before."""
+    later = {applier.identity: applier for applier in after.appliers}
+    incomplete = {applier.identity: applier for applier in after.subjects if is_incomplete(after, applier)}
+    for applier in incomplete.values():
+        if any(map(has_machines, applier.objects)):  # its variables may come from any file
+            yield applier.label
+    for old in before.subjects:
+        is_broken = old.identity != "folder" and any(each.level is Level.ERROR for each in old.problems)
+        if old.identity in incomplete or is_incomplete(before, old) or is_broken:
+            new = later.get(old.identity)
+            if new is None or _content(after, new) != _content(before, old):
+                yield old.label
+    others = _others(after)
+    yield from (name for name, content in _others(before).items() if others.get(name) != content)
+
+
+def _others(tree: Tree) -> dict[str, Any]:
+    """Return the inputs of the objects that apply something in a way that is not followed."""
+    found = (item for _, item in tree.judged if (item.group, item.kind) in OTHERS)
+    return {str(item): _inputs_of(tree, item) for item in found}
 
 
 def _content(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
     by = applier.by
     charts = tree.charts.folders - tree.charts.used if by is None else {build.folder for build in applier.builds}
     inside = (path for chart in charts & tree.charts.folders for path in below(chart, [*tree.templates, *tree.paths]))
-    return by and _plain(by.root, "spec"), {path: tree.sources.text(path) for path in {*applier.files, *inside}}
+    return by and _inputs_of(tree, by), {path: tree.sources.text(path) for path in {*applier.files, *inside}}
+
+
+def _inputs_of(tree: Tree, by: Object) -> tuple[Any, set[str], dict[str, str | None]]:
+    """Return an applier's spec with the objects and files that it names, such as sources and values."""
+    nodes = list(_nodes(by.root.at("spec") or by.root))
+    named = (each for node in nodes if node.text("kind") for each in _named(tree, node))
+    patterns = {_VARIABLE.sub("*", _ROOT.sub("", node.text())) for node in nodes if node.text().endswith(_VALUES)}
+    paths = (path for pattern in patterns for path in tree.paths if fnmatchcase(f"/{path}", f"*/{pattern}"))
+    return _plain(by.root, "spec"), set(named), {path: tree.sources.text(path) for path in paths}
+
+
+def _named(tree: Tree, reference: Node) -> Iterator[str]:
+    for applier in tree.subjects[:1]:
+        for _, item in tree.around(applier, name_of).get(reference.text("name"), []):
+            if item.kind == reference.text("kind"):
+                yield repr([_plain(item.root, key) for key in ("spec", "data", "stringData")])
+
+
+def _nodes(node: Node) -> Iterator[Node]:
+    yield node
+    for child in (*node.entries().values(), *node.items()):
+        yield from _nodes(child)

@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import shutil
 import subprocess
 import tempfile
 from collections.abc import Iterable
@@ -23,6 +22,7 @@ MOST = 64 * 2**20
 """Characters of the manifests of one chart."""
 LACKS_CHARTS = "missing in charts/ directory"
 """In what helm says where nobody has run `helm dependency build`; Argo CD and Flux do."""
+NOT_VERIFIED = "objects are not verified; `--helm` does it with helm on PATH"
 _PARTS = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
 """What a chart has in its folder, by Helm's rules or by custom."""
 _SOURCE = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
@@ -82,9 +82,7 @@ class Charts:
         build.files.add(os.path.normpath(f"{folder}/Chart.yaml"))
         place = release.at.place if release else Place(os.path.normpath(f"{folder}/Chart.yaml"), 1)
         if self._helm is None:
-            text = (
-                f"the chart {folder} is not rendered, its objects are not verified; `--helm` does it with helm on PATH"
-            )
+            text = f"the chart {folder} is not rendered, its {NOT_VERIFIED}"
             build.problems.append(warning("unread", place.path, place, text, next=_verified(folder, release)))
             return build
         try:
@@ -98,8 +96,7 @@ class Charts:
         if self._helm is not None or len(folders) < 2:
             return [self.build(each, None) for each in folders]
         place = Place(os.path.normpath(f"{folders[0]}/Chart.yaml"), 1)
-        seen = f"{len(folders)} charts are not rendered ({few(folders)})"
-        text = f"{seen}, their objects are not verified; `--helm` does it with helm on PATH"
+        text = f"{len(folders)} charts are not rendered ({few(folders)}), their {NOT_VERIFIED}"
         command = "python -m workflows verify . --helm"
         unread = warning("unread", place.path, place, text, next=command)
         return [Build(folders[0], problems=[unread])]
@@ -159,16 +156,6 @@ def _not_rendered(folder: str, release: Release | None, place: Place, error: str
         text = f"the chart {folder} cannot be rendered with its own values, its objects are not verified: {error}"
         return warning("unread", place.path, place, text, next=template)
     return finding("build", place.path, place, f"the chart {folder} cannot be rendered: {error}", next=template)
-
-
-def with_helm(wanted: bool) -> str | None:
-    """The program; None when charts are not to be rendered. Raises FileNotFoundError."""
-    if not wanted:
-        return None
-    found = shutil.which("helm")
-    if found is None:
-        raise FileNotFoundError("helm is not on PATH")
-    return found
 
 
 def as_text(values: Node) -> str:

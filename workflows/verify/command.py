@@ -8,6 +8,7 @@ import typer
 
 from guards.exits import Exit
 from workflows.terminal.console import Problem, reported, say
+from workflows.terminal.helm import Helm, with_helm
 from workflows.verify import shell
 from workflows.verify.form import Form
 
@@ -38,7 +39,7 @@ def verify(
     exclude: Annotated[
         list[str] | None, typer.Option(metavar="PATTERN", help="Skip matching files and folders. Repeatable.")
     ] = None,
-    helm: Annotated[bool, typer.Option("--helm", help="Render local charts with `helm template`.")] = False,
+    helm: Helm = False,
     output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TABLE,
 ) -> None:
     """Validate a GitOps repository: sync order, rollout strategies, references, locking, triggers, Secrets and changes.
@@ -46,7 +47,6 @@ def verify(
     Works offline and runs only git (and helm, with --helm). Findings name the file and line, including in patches.
     Exits with code 3 on errors, 0 if there are only warnings, and 2 if there is nothing to verify.
     """
-    from workflows.verify.charts import with_helm
     from workflows.verify.deadline import SECONDS, at_most
     from workflows.verify.judge import Options, judge
     from workflows.verify.settings import BadSettings
@@ -57,36 +57,32 @@ def verify(
         options = Options(COMMIT if since is None else since, tuple(exclude or ()), only, with_helm(helm))
         with at_most(SECONDS):
             report = judge(folder, options)
-    except FileNotFoundError as error:
-        raise Problem(Exit.USAGE, f"--helm: {error}. Next: python -m workflows verify . (without --helm)") from error
     except BadSettings as error:
-        raise Problem(
-            Exit.USAGE, shell.printable(f"{error}. Next: ${{EDITOR:-vi}} {folder}/.capi-rollout-verify.yaml")
-        ) from error
+        raise _usage(f"{error}. Next: ${{EDITOR:-vi}} {folder}/.capi-rollout-verify.yaml") from error
     except TooMany as error:
         text = f"{shell.path(folder)}: more than {error}, nothing was verified. Next: name a folder, or --exclude"
-        raise Problem(Exit.USAGE, text) from error
+        raise _usage(text) from error
     _tell(report, output, folder, options, asked=since is not None)
+
+
+def _usage(text: str) -> Problem:
+    return Problem(Exit.USAGE, shell.printable(text))
 
 
 def _asked_for(paths: list[Path]) -> tuple[str, frozenset[str]]:
     """(folder, files of it whose findings are told; none for all). Raises Problem."""
     for path in paths:
         if not path.exists():
-            raise Problem(
-                Exit.USAGE, shell.printable(f"{path}: no such file or folder. Next: python -m workflows verify .")
-            )
+            raise _usage(f"{path}: no such file or folder. Next: python -m workflows verify .")
     if any(path.is_dir() for path in paths):
         if len(paths) > 1:
-            raise Problem(
-                Exit.USAGE, "expected either one folder or a list of files. Next: python -m workflows verify ."
-            )
+            raise _usage("expected either one folder or a list of files. Next: python -m workflows verify .")
         return os.path.relpath(paths[0]), frozenset()
     files = frozenset(os.path.relpath(path) for path in paths)
     for file in sorted(files):
         if file.startswith(".."):
             text = f"{file} is outside the current directory. Next: cd to the repository's root"
-            raise Problem(Exit.USAGE, shell.printable(text))
+            raise _usage(text)
     return ".", files
 
 
@@ -101,16 +97,14 @@ def _tell(report: "Report", output: Form, folder: str, options: "Options", *, as
     if not report.files and report.left_out:
         text = f"{where}: all {report.left_out} YAML files are excluded (--exclude, {NAME}), nothing was verified"
         without = f"python -m workflows verify {where}" if options.exclude else f"cat {where}/{NAME}"
-        raise Problem(Exit.USAGE, f"{text}. Next: {without}")
+        raise _usage(f"{text}. Next: {without}")
     if not report.files:
         hidden = f"find {where} -name '*.y*ml' -not -path '*/.*'"
-        raise Problem(
-            Exit.USAGE, f"{where}: no YAML files outside of hidden folders, nothing was verified. Next: {hidden}"
-        )
+        raise _usage(f"{where}: no YAML files outside of hidden folders, nothing was verified. Next: {hidden}")
     if report.missed:
         message = f"{few(list(map(shell.printable, report.missed)))}: not a YAML file that this tree uses"
         if len(report.missed) == len(options.only):
-            raise Problem(Exit.USAGE, f"{message}, nothing was verified. Next: python -m workflows verify .")
+            raise _usage(f"{message}, nothing was verified. Next: python -m workflows verify .")
         say(message)
     missing = report.unseen if asked else ""
     if text := rendered(report, output, missing):
@@ -124,11 +118,10 @@ def _tell(report: "Report", output: Form, folder: str, options: "Options", *, as
     if report.count(Level.ERROR):
         raise typer.Exit(Exit.REFUSED)
     if missing:
-        message = shell.printable(f"--since {options.since}: {missing}, nothing was compared with it")
-        raise Problem(Exit.USAGE, f"{message}. Next: {report.fetch or 'git log'}")
+        message = f"--since {options.since}: {missing}, nothing was compared with it"
+        raise _usage(f"{message}. Next: {report.fetch or 'git log'}")
     if not report.objects and not report.unreached:
-        raise Problem(
-            Exit.USAGE,
+        raise _usage(
             f"{where}: {report.files} YAML files and no relevant objects (MachineDeployment, "
             "control plane, …), nothing was verified. Next: grep -rl 'kind: MachineDeployment' .",
         )

@@ -24,6 +24,8 @@ T = TypeVar("T")
 FLUX = "kustomize.toolkit.fluxcd.io"
 FLUX_HELM = "helm.toolkit.fluxcd.io"
 FLUX_SOURCE = "source.toolkit.fluxcd.io"
+AUTOSCALER = "cluster.x-k8s.io/cluster-api-autoscaler-node-group"
+MACHINE_KINDS = ("MachineDeployment", "MachinePool", "MachineSet", "Machine")
 
 APPLIERS = {
     *((ARGO, "Application"), (ARGO, "ApplicationSet")),
@@ -122,6 +124,16 @@ class Object:
     def is_pool(self) -> bool:
         """A MachineDeployment or a supported control plane."""
         return self.adapter is not None or self.is_a(MACHINE_DEPLOYMENT)
+
+    @property
+    def is_machine_kind(self) -> bool:
+        return self.group == CLUSTER.group and self.kind in MACHINE_KINDS
+
+    @property
+    def is_empty(self) -> bool:
+        """A MachineDeployment with 0 replicas that no autoscaler may have scaled up."""
+        scaled = self.annotation(f"{AUTOSCALER}-max-size")
+        return self.is_a(MACHINE_DEPLOYMENT) and self.root.text("spec", "replicas") == "0" and not scaled
 
     @property
     def is_control_plane(self) -> bool:

@@ -8,6 +8,7 @@ import os
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
+from guards.core.wording import plural
 from workflows.verify.findings import RULES, Finding, Level
 from workflows.verify.form import Form
 from workflows.verify.shell import printable
@@ -33,24 +34,20 @@ def rendered(report: "Report", form: Form, missing: str = "") -> str:
 def summary(report: "Report") -> str:
     errors, warnings = report.count(Level.ERROR), report.count(Level.WARNING)
     more = [
-        (report.unreached, f"{_count(report.unreached, 'object')} not applied"),
-        (report.left_out, f"{_count(report.left_out, 'file')} excluded"),
-        (report.elsewhere, f"{_count(report.elsewhere, 'finding')} in other files"),
+        (report.unreached, f"{plural(report.unreached, 'object')} not applied"),
+        (report.left_out, f"{plural(report.left_out, 'file')} excluded"),
+        (report.elsewhere, f"{plural(report.elsewhere, 'finding')} in other files"),
     ]
     return ", ".join(
         [
-            f"{_count(errors, 'error')}, {_count(warnings, 'warning')} in {_seen(report)}",
+            f"{plural(errors, 'error')}, {plural(warnings, 'warning')} in {_seen(report)}",
             *(text for number, text in more if number),
         ]
     )
 
 
 def _seen(report: "Report") -> str:
-    return f"{_count(report.objects, 'object')} of {_count(report.files, 'file')}"
-
-
-def _count(number: int, what: str) -> str:
-    return f"{number} {what}{'' if number == 1 else 's'}"
+    return f"{plural(report.objects, 'object')} of {plural(report.files, 'file')}"
 
 
 def _block(each: Finding) -> str:

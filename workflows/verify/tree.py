@@ -9,8 +9,9 @@ from functools import cached_property
 from itertools import chain
 from operator import attrgetter
 
-from guards.kube.access import CLUSTER
+from guards.kube.access import ARGO, CLUSTER
 from workflows.manifests.kustomize import FILE_NAMES
+from workflows.manifests.metadata import SYNC_WAVE
 from workflows.verify.appliers import arrivals
 from workflows.verify.appliers.argo_cds import ArgoCds, settings_of
 from workflows.verify.appliers.context import Context
@@ -167,12 +168,19 @@ def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
         [path for path in loose if path not in files],
         tree.folder,
     )
+    engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
     yield from named
     for applier in rest:
-        yield from _reached(applier, known)
+        yield from _reached(replace(applier, engine=engine), known)
     left = sorted(each for each in context.charts.folders - context.charts.used if _makes_objects(tree, each))
     if charts := context.charts.alone(left):
-        yield Applier("charts", Engine.UNKNOWN, charts, reached=not known)
+        yield Applier("charts", engine, charts, reached=not known)
+
+
+def _has_only_flux(tree: Tree) -> bool:
+    of_argo_cd = (each.kind.startswith("Application") and each.group == ARGO for each in tree.written)
+    has_flux = any(".fluxcd." in f".{each.group}" for each in tree.written)
+    return has_flux and not any(of_argo_cd) and not any(each.annotation(SYNC_WAVE) for each in tree.written)
 
 
 def _makes_objects(tree: Tree, chart: str) -> bool:

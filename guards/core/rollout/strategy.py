@@ -35,6 +35,8 @@ def _resolved(machines: int | None, pool: Pool) -> str:
 
 def strategy_of(pool: Pool) -> Iterator[Finding]:
     """Only a strategy that deletes first, one by one, can finish without a spare machine."""
+    if pool.scope is Scope.WORKERS and pool.replicas == 0:
+        return  # it creates no machine
     if pool.strategy.type != "RollingUpdate":
         yield Finding(
             "strategy",

@@ -1,7 +1,6 @@
 """Flux: Kustomizations, with what they write into a kustomization or make of plain files, and HelmReleases."""
 
 import os
-from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import PurePath
 
@@ -13,7 +12,7 @@ from workflows.verify.appliers.model import Applier, Elsewhere, Engine
 from workflows.verify.appliers.places import address
 from workflows.verify.appliers.substitution import Variables
 from workflows.verify.charts import Release, as_text
-from workflows.verify.files import YAML
+from workflows.verify.files import YAML, trail_of
 from workflows.verify.findings import finding, verify_what, warning
 from workflows.verify.kustomize import transforms
 from workflows.verify.kustomize.build import Build, Overlay
@@ -116,15 +115,10 @@ def _generated(item: Object, folder: str, context: Context) -> Node:
     root, ignore = os.path.normpath(folder + "/.." * depth), context.ignores.get(_source(item), "")
     there = (path for path in context.walked(folder) if path.endswith(YAML))
     files = [path for path in there if not is_ignored(path, root, ignore, context.sources)]
-    entries = (next(filter(context.kustomized, _between(folder, path)), path) for path in files)
+    trails = ([os.path.normpath(f"{folder}/{at}") for at in trail_of(os.path.relpath(path, folder))] for path in files)
+    entries = (next(filter(context.kustomized, above), path) for *above, path in trails)
     resources = dict.fromkeys(os.path.relpath(each, folder) for each in entries)
     return written({"resources": list(resources)}, item.place("spec", "path"))
-
-
-def _between(top: str, path: str) -> Iterator[str]:
-    """Folders below `top` that hold the file, the uppermost first."""
-    parts = os.path.relpath(path, top).split("/")
-    return (os.path.normpath("/".join((top, *parts[:end]))) for end in range(1, len(parts)))
 
 
 def _substitute(item: Object, build: Build, around: list[Object], context: Context) -> None:

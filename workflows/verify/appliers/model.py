@@ -75,6 +75,11 @@ class Applier:
         return self.by if self.engine in (Engine.FLUX, Engine.HELM) else None
 
     @property
+    def by_unseen_flux(self) -> bool:
+        """Whether only a Flux object outside the tree can apply this, so that its order and settings are unknown."""
+        return self.engine is Engine.FLUX and self.by is None
+
+    @property
     def suspended(self) -> bool:
         """Whether somebody has turned it off, as one does to put another one in its place."""
         return self.by_flux is not None and self.by_flux.root.text("spec", "suspend") == "True"

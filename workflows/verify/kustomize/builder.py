@@ -172,7 +172,7 @@ class Builder:
             if not entry.text("target", "name"):
                 build.stop(entry.place, "patchesJson6902 has a target without a name, must have one")
             self._patch(folder, entry, build)
-        configured = "replicas" in limits.configured(self.sources, folder, content)
+        configured = "replicas" in limits.configured(self.sources, folder, content, build)
         for replica in () if configured else content.items("replicas"):
             self._try(build, replica, partial(transforms.scaled, replica=replica))
 

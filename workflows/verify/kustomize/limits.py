@@ -39,7 +39,7 @@ def unfollowed(sources: Sources, folder: str, content: Node, build: Build) -> No
     for key in ADD_UNSEEN:
         if (node := content.at(key)) and node.value:
             build.unread(node.place, f"{key}: what the charts hold is not verified", Level.WARNING)
-    for key in configured(sources, folder, content) if judged else ():
+    for key in configured(sources, folder, content, build) if judged else ():
         build.unread(content.value[key].place, f"with `configurations`, {key} may change any field of {judged}")
     for entry in content.items("labels"):
         if judged and (fields := entry.at("fields")):
@@ -64,12 +64,13 @@ def _is_target(target: Node, item: Object) -> bool:
         return True
 
 
-def configured(sources: Sources, folder: str, content: Node) -> list[str]:
-    """The keys of the kustomization that its configurations turn on fields of their own."""
-    files = [os.path.normpath(f"{folder}/{entry.value}") for entry in content.items("configurations")]
+def configured(sources: Sources, folder: str, content: Node, build: Build) -> list[str]:
+    """The keys of the kustomization that its configurations, or those of its bases, turn on fields of their own."""
+    own = {at: each for at in build.folders if (each := sources.kustomization(at))} | {folder: content}
+    files = [os.path.normpath(f"{at}/{entry.value}") for at in own for entry in own[at].items("configurations")]
     keys = {key for file in files for document in sources.documents(file) or [] for key in document.entries()}
     found = {CONFIGURED[key] for key in keys if key in CONFIGURED} | set(RENAMES if "nameReference" in keys else ())
-    if content.items("crds"):
+    if any(each.items("crds") for each in own.values()):
         found |= set(RENAMES)
     if "labels" in found:
         found.add("commonLabels")

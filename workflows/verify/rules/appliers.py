@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from guards.core.wording import few
 from guards.kube.access import CLUSTER
 from workflows.verify import shell
+from workflows.verify.appliers.arrivals import is_applier
 from workflows.verify.appliers.model import Applier, Elsewhere
 from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import Key, Object, grouped, objects_in
@@ -62,13 +63,16 @@ def elsewhere(tree: Tree) -> Iterator[Finding]:
 
 
 def unlisted(tree: Tree) -> Iterator[Finding]:
+    orphans = {f"/{at}/" for by, item in tree.applied if item.is_pool and not by.by for at in (item.path, by.folder)}
     for document in tree.documents:
         path = document.place.path
         if path in tree.used or not tree.governed(path) or os.path.realpath(path) in tree.used_behind_links:
             continue
         nearest = next(at for at in folders_above(path, tree.folder) if at in tree.kustomized)
         for item in objects_in(document):
-            if item.judged and not is_component(tree.sources, nearest):
+            applies = (item.root.text("spec", "path") or item.root.text("spec", "source", "path")).strip("./")
+            matters = item.judged or (is_applier(item) and any(f"/{applies}/" in each for each in orphans))
+            if matters and not is_component(tree.sources, nearest):
                 text = f"is in no kustomization, expected in `resources` of {nearest}: it is never applied"
                 yield warning("unlisted", item, item.root.place, text)
 

@@ -44,10 +44,10 @@ class Seen:
 
 def rolling(now: Seen, was: Seen) -> Iterator[tuple[Object, Place]]:
     """Each pool that rolls, and where that is said."""
-    earlier = {pool.text("name"): pool for pool in topology.pools_of(was.cluster)}
+    earlier = {pool.text("name"): pool for pool in topology.pools_of(was.cluster) if pool.text("replicas") != "0"}
     for pool in topology.pools_of(now.cluster):
         old = earlier.get(pool.text("name"))
-        if old and (place := next(_reasons(now, pool, was, old), None)):
+        if old and pool.text("replicas") != "0" and (place := next(_reasons(now, pool, was, old), None)):
             yield topology.deployment(now.cluster, pool, Node(None, pool.place)), place
 
 

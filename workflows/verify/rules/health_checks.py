@@ -21,10 +21,8 @@ FIELDS = {
 
 def health_checks(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.judged:
-        if item.is_a(MACHINE_HEALTH_CHECK) and item.version in FIELDS:
-            yield from _startup_timeout(item)
-        elif item.is_a(CLUSTER):
-            for each in topology.health_checks(tree, applier, item):
+        for each in topology.health_checks(tree, applier, item) if item.is_a(CLUSTER) else (item,):
+            if each.is_a(MACHINE_HEALTH_CHECK) and each.version in FIELDS:
                 yield from _startup_timeout(each)
 
 

@@ -6,7 +6,7 @@ from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from workflows.manifests.metadata import SYNC_WAVE
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import BOOTSTRAP_TEMPLATES, Object, same_namespace
-from workflows.verify.rules.references import cluster_of, references_of
+from workflows.verify.rules.references import cluster_of, references_of, referred
 from workflows.verify.tree import PLACEHOLDER, Applied, Tree
 from workflows.yamls.located import Node
 
@@ -17,16 +17,16 @@ NO_POOL = "\0"
 def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
     """(first, then): a bootstrap template before its MachineDeployments, these before their control plane."""
     # A name that clusterctl has yet to fill in relates objects of one template only.
-    return ((first, then) for first, then in _pairs(tree) if first[0] is then[0] or PLACEHOLDER not in then[1].name)
+    found = ((first, then) for first, then in _pairs(tree) if first[0] is then[0] or PLACEHOLDER not in then[1].name)
+    return (pair for pair in found if not any(applier.by_unseen_flux for applier, _ in pair))
 
 
 def _pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
     for applier, item in tree.judged:
         if item.is_a(MACHINE_DEPLOYMENT):
-            for reference in references_of(item):
-                for other in tree.meant(applier, reference.name, reference.means)[:1]:
-                    if any(map(other[1].is_a, BOOTSTRAP_TEMPLATES)):
-                        yield other, (applier, item)
+            for other in referred(tree, applier, item):
+                if any(map(other[1].is_a, BOOTSTRAP_TEMPLATES)):
+                    yield other, (applier, item)
         elif item.adapter:
             yield from ((each, (applier, item)) for each in _workers_of(tree, applier, item))
 

@@ -57,6 +57,8 @@ def _permit_of(item: Object) -> str:
 
 def rolls(item: Object, old: Object) -> list[tuple[str, ...]]:
     """The fields that make a MachineDeployment roll."""
+    if item.is_empty or old.is_empty:
+        return []
     after, before = (each.root.text(*rollout_after_path(each.version)) for each in (item, old))
     date = [rollout_after_path(item.version)] if after != before else []
     return date + [field for field in ROLLS if item.root.text(*field) != old.root.text(*field)]

@@ -15,13 +15,12 @@ from guards.kube.fields import replicas
 from guards.parameters import Scope
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level, finding, warning
-from workflows.verify.objects import Object
+from workflows.verify.objects import AUTOSCALER, Object
 from workflows.verify.rules.exempt import is_exempt
 from workflows.verify.rules.parallel import gated
 from workflows.verify.rules.topology import control_plane, deployments
 from workflows.verify.tree import Tree
 
-AUTOSCALER = "cluster.x-k8s.io/cluster-api-autoscaler-node-group"
 ON_DELETE = "rollout strategy is OnDelete: runs skip it, and its machines stay outdated until you delete them"
 BLANK_POOL = Pool(
     kind="",
@@ -48,6 +47,9 @@ def pools(tree: Tree) -> Iterator[Finding]:
         elif item.group == CONTROL_PLANE and not item.judged and re.search("ControlPlane(Template)?$", item.kind):
             text = f"{registry.unsupported(item.kind.removesuffix('Template'))}; only the workers are verified"
             yield warning("unread", item, item.place("kind"), text, next="python -m workflows submit --scope workers")
+        elif item.is_machine_kind:
+            text = "belongs to no MachineDeployment or control plane, so no run gates or verifies its replacement"
+            yield warning("unread", item, item.place("kind"), text)
         elif item.is_a(CLUSTER):
             for each in (*deployments(tree, applier, item), *control_plane(tree, applier, item)):
                 yield from _judged(tree, applier, item, each)
@@ -76,7 +78,8 @@ def _pool(item: Object) -> Iterator[Finding]:
         return
     for found in (*strategy_of(pool), *(size_of(pool, allow_two=False) if not workers else ())):
         where = (*root, *found.field) if found.field else _replicas_path(item)
-        yield finding(found.rule, item, item.place(*where), found.text)
+        report, when = (warning, " before you scale it up from 0") if item.is_empty else (finding, "")
+        yield report(found.rule, item, item.place(*where), found.text + when)
 
 
 def written(item: Object) -> Pool:
@@ -94,11 +97,11 @@ def _strategy_path(item: Object) -> tuple[str, ...]:
 
 
 def _size(item: Object) -> int:
-    """Cluster API begins with the autoscaler's least, where both its limits are said and no number is."""
+    """Cluster API begins with the autoscaler's least. A MachineDeployment is judged with at least one machine."""
     least, most = (item.root.text("metadata", "annotations", f"{AUTOSCALER}-{which}-size") for which in ("min", "max"))
     if item.is_a(MACHINE_DEPLOYMENT) and most and least.isdecimal() and not item.root.text("spec", "replicas"):
-        return int(least)
-    return replicas(item.plain, *_replicas_path(item))
+        return max(int(least), 1)
+    return replicas(item.plain, *_replicas_path(item)) or int(item.is_a(MACHINE_DEPLOYMENT))
 
 
 def _replicas_path(item: Object) -> tuple[str, ...]:

@@ -50,8 +50,7 @@ def _realms(tree: Tree, applier: Applier, item: Object) -> list[str]:
 
 
 def has_machines(item: Object) -> bool:
-    workers = item.group == CLUSTER.group and item.kind in ("Cluster", "MachineDeployment", "MachinePool", "MachineSet")
-    return workers or item.is_control_plane
+    return item.is_a(CLUSTER) or item.is_machine_kind or item.is_control_plane
 
 
 def deletes(by: Object, item: Object) -> bool:

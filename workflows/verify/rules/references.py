@@ -4,12 +4,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.core.wording import few
-from guards.kube.access import BOOTSTRAP, CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
+from guards.kube.access import BOOTSTRAP, CLUSTER, CONTROL_PLANE
 from guards.naming import CLUSTER_LABEL
 from workflows.verify import shell
+from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level, finding, warning
 from workflows.verify.objects import CLUSTER_CLASS, Object, same_namespace
-from workflows.verify.tree import Tree
+from workflows.verify.tree import Applied, Tree
 from workflows.yamls.located import Place
 
 TEMPLATE = ("spec", "template", "spec")
@@ -39,9 +40,10 @@ class Reference:
 
 
 def references_of(item: Object) -> Iterator[Reference]:
-    if item.is_a(MACHINE_DEPLOYMENT):
-        yield from _reference(item, *CONFIG)
-        yield from _reference(item, *INFRASTRUCTURE)
+    if item.is_machine_kind:
+        spec = ("spec",) if item.kind == "Machine" else TEMPLATE
+        yield from _reference(item, *spec, "bootstrap", "configRef")
+        yield from _reference(item, *spec, "infrastructureRef")
         yield from _cluster_of(item)
     elif item.adapter:
         yield from _reference(item, *item.adapter.infrastructure_path)
@@ -51,6 +53,11 @@ def references_of(item: Object) -> Iterator[Reference]:
         yield from _reference(item, "spec", "infrastructureRef")
     elif item.is_a(CLUSTER_CLASS):
         yield from templates_of(item).values()
+
+
+def referred(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
+    """Return the objects of the tree that an object refers to."""
+    return [found for each in references_of(item) for found in tree.meant(applier, each.name, each.means)[:1]]
 
 
 def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
@@ -116,12 +123,11 @@ def _dangling(tree: Tree, reference: Reference) -> Finding:
     if there or reference.group in (BOOTSTRAP, CONTROL_PLANE):
         seen = f"the tree has {few(there, 4)}" if there else "the tree has none"
         return finding("reference", reference.of, reference.place, f"refers to {reference}, which must exist; {seen}")
-    group = f".{reference.group}" if reference.group else ""
-    namespace, kind = shell.name(reference.namespace, "NAMESPACE"), shell.name(reference.kind.lower() + group, "KIND")
-    return warning(
-        "reference",
-        reference.of,
-        reference.place,
-        f"refers to {reference}, which cannot be checked: no {reference.kind} is in this tree",
-        next=f"kubectl -n {namespace} get {kind} {shell.name(reference.name)}",
-    )
+    return not_checked(reference, f"no {reference.kind} is in this tree")
+
+
+def not_checked(reference: Reference, why: str) -> Finding:
+    kind = shell.name(f"{reference.kind.lower()}.{reference.group}".removesuffix("."), "KIND")
+    command = f"kubectl -n {shell.name(reference.namespace, 'NAMESPACE')} get {kind} {shell.name(reference.name)}"
+    text = f"refers to {reference}, which cannot be checked: {why}"
+    return warning("reference", reference.of, reference.place, text, next=command)

@@ -1,12 +1,11 @@
 """Encrypted Secrets: decrypted on the way into the cluster, by whoever applies them."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from workflows.verify import shell
 from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, Level, finding, warning
+from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.kustomize.generators import EXEC, KSOPS, encrypted_files
 from workflows.verify.objects import Object, grouped
 from workflows.verify.rules.plaintext import files_of, is_encrypted
@@ -37,7 +36,7 @@ def build(tree: Tree) -> Iterator[Finding]:
 
 def _generated(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[Finding]:
     """Only Flux decrypts what a secretGenerator reads."""
-    if applier.by_flux is not None and _decrypts(applier.by_flux):
+    if applier.by_unseen_flux or (applier.by_flux is not None and _decrypts(applier.by_flux)):
         return
     folders = sorted({folder for each in applier.builds for folder in each.folders} - skipped)
     contents = filter(None, map(tree.sources.kustomization, folders))
@@ -46,10 +45,8 @@ def _generated(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[Find
             if (text := tree.sources.text(file)) and is_encrypted(text):
                 how = "its Kustomization must have decryption.provider: sops" if applier.by_flux else KSOPS_FROM
                 message = f"{at.value} is included without being decrypted: {how}"
-                level = Level.ERROR if applier.by else Level.WARNING  # it may be Flux, from elsewhere
-                yield replace(
-                    finding("secret-build", f"secretGenerator {entry.text('name')}", at.place, message), level=level
-                )
+                report = finding if applier.by else warning  # it may be Flux, from elsewhere
+                yield report("secret-build", f"secretGenerator {entry.text('name')}", at.place, message)
 
 
 def _decrypts(by: Object) -> bool:
@@ -63,7 +60,7 @@ def _not_decrypted(judged: set[Applier], item: Object, appliers: list[Applier]) 
     if not appliers and judged:
         text = "is encrypted and in no build, must be in `files` of a ksops generator (with Flux: in `resources`)"
         yield finding("secret-build", item, item.place("sops"), text)
-    elif any(each.by_flux is None for each in subjects):
+    elif any(each.by_flux is None and not each.by_unseen_flux for each in subjects):
         text = "is applied still encrypted, must be in `files` of a ksops generator instead: Argo CD decrypts nothing"
         yield finding("secret-build", item, item.place("sops"), text)
     for by in (each.by_flux for each in subjects):

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
-from workflows.verify.rules.references import TEMPLATE, references_of
+from workflows.verify.rules.references import TEMPLATE, referred
 from workflows.verify.rules.talos import configurations
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
@@ -42,9 +42,7 @@ def pools(tree: Tree) -> Iterator[SideroPool]:
     """Yield the pools under verification whose machines come from Sidero Metal."""
     for applier, item in tree.judged:
         if item.is_pool:
-            related = [
-                found for each in references_of(item) for _, found in tree.meant(applier, each.name, each.means)[:1]
-            ]
+            related = [found for _, found in referred(tree, applier, item)]
             for template in (each.root for each in related if each.kind == "MetalMachineTemplate"):
                 server_class = _server_class(tree, applier, template.text(*TEMPLATE, "serverClassRef", "name"))
                 for owner in (item, *related):

@@ -8,7 +8,7 @@ from workflows.talos.patches import CONTRACT, SUPPORTED, minor
 from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import Object
 from workflows.verify.rules import topology
-from workflows.verify.rules.references import TEMPLATE, references_of
+from workflows.verify.rules.references import TEMPLATE, referred
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
@@ -28,19 +28,14 @@ def configurations(item: Object) -> list[Node]:
 
 def versions(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.judged:
-        if item.is_a(TALOS_CONTROL_PLANE):
-            for spec in configurations(item):
-                yield from _fit(item, spec, ("spec", "version"))
-        elif item.is_a(MACHINE_DEPLOYMENT):
-            named = [each for each in references_of(item) if each.kind == TALOS_CONFIG_TEMPLATE.name]
-            found = [other for each in named for _, other in tree.meant(applier, each.name, each.means)[:1]]
-            for spec in (spec for template in found for spec in configurations(template)):
-                yield from _fit(item, spec, (*TEMPLATE, "version"))
+        owners = [item] if item.is_a(TALOS_CONTROL_PLANE) else []
+        field: tuple[str, ...] = ("spec", "version")
+        if item.is_a(MACHINE_DEPLOYMENT):
+            owners, field = [other for _, other in referred(tree, applier, item)], (*TEMPLATE, "version")
         elif item.is_a(CLUSTER):
-            for spec in (
-                spec for made_from in topology.made_from(tree, applier, item) for spec in configurations(made_from)
-            ):
-                yield from _fit(item, spec, (*topology.TOPOLOGY, "version"))
+            owners, field = list(topology.made_from(tree, applier, item)), (*topology.TOPOLOGY, "version")
+        for spec in (spec for owner in owners for spec in configurations(owner)):
+            yield from _fit(item, spec, field)
         for spec in configurations(item):
             talos = spec.at("talosVersion")
             if talos is not None and CONTRACT.match(str(talos.value)) is None:

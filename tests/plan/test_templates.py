@@ -1,0 +1,79 @@
+"""A reference to a template that the tree does not apply is an error if that is evident, and otherwise not checked."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.plan.test_files import errors, newer
+from tests.plan.test_removals import Manifests, compare
+from tests.verify import test_topology as topology
+from tests.verify.trees import CLUSTER, flux
+from workflows.plan.document import of_files
+from workflows.plan.screen import headline
+
+pytestmark = pytest.mark.thorough
+
+DOCUMENTS = CLUSTER.split("---\n")
+TEMPLATE = "---\n" + next(each for each in DOCUMENTS if "\nkind: MetalMachineTemplate\n" in each)
+POOLS = "---\n".join(each for each in DOCUMENTS if "\nkind: MetalMachineTemplate\n" not in each)
+OUTSIDE = {"lab/all.yaml": POOLS, "by.yaml": flux("lab", "lab")}
+APART = OUTSIDE | {"metal/template.yaml": TEMPLATE, "metal.yaml": flux("metal", "metal")}
+INSIDE = OUTSIDE | {"lab/template.yaml": TEMPLATE}
+
+
+def pointed(pool: str, old: str = "MetalMachineTemplate, name: homelab", new: str = "") -> Manifests:
+    head, name, rest = POOLS.partition(f"name: homelab-{pool}\n")
+    assert old in rest
+    return {"lab/all.yaml": head + name + rest.replace(old, new or f"{old}x", 1)}
+
+
+@pytest.mark.parametrize("tree", [INSIDE, APART], ids=["inside", "apart"])
+@pytest.mark.parametrize(
+    "after",
+    [
+        pointed("workers"),
+        pointed("cp", "MetalMachineTemplate\n    name: homelab"),
+        pointed("workers", "name: homelab-v1"),
+        pointed("workers", "MetalMachineTemplate"),
+    ],
+    ids=["workers", "control-plane", "bootstrap", "kind"],
+)
+def test_a_misspelt_template_is_not_feasible(tree: Manifests, after: Manifests, tmp_path: Path) -> None:
+    found = of_files(compare(tmp_path, tree, after))
+    assert (found.exit, [each.rule for each in found.insights]) == (3, ["reference"])
+
+
+@pytest.mark.parametrize("tree", [OUTSIDE, APART | {"metal/template.yaml": TEMPLATE.replace("homelab", "south")}])
+def test_a_template_that_is_kept_elsewhere_is_not_checked(tree: Manifests, tmp_path: Path) -> None:
+    found = of_files(compare(tmp_path, tree, pointed("workers")))
+    assert headline(found.clusters[0]) == (
+        "feasible: 4 machines to replace; not checked: MetalMachineTemplate default/homelabx"
+    )
+
+
+def test_a_template_that_may_come_from_a_remote_base_is_not_checked(tmp_path: Path) -> None:
+    remote = {"metal/kustomization.yaml": "resources: [template.yaml, 'https://git.example.org/metal.git//base']\n"}
+    assert of_files(compare(tmp_path, APART | remote, pointed("workers"))).clusters[0].not_checked
+
+
+def test_a_new_template_that_no_kustomization_lists_is_not_feasible(tmp_path: Path) -> None:
+    before = APART | {"metal/kustomization.yaml": "resources: [template.yaml]\n"}
+    after = pointed("workers") | {"metal/new.yaml": TEMPLATE.replace("homelab", "homelabx")}
+    assert errors(compare(tmp_path / "unlisted", before, after)) == {"reference"}
+    listed = {"metal/kustomization.yaml": "resources: [template.yaml, new.yaml]\n"}
+    assert compare(tmp_path / "listed", before, after | listed).objections == ()
+
+
+def test_removing_a_template_that_is_in_use_is_not_feasible(tmp_path: Path) -> None:
+    assert errors(compare(tmp_path, INSIDE, {"lab/template.yaml": ""})) == {"reference"}
+
+
+def test_an_older_misspelling_counts_only_when_the_cluster_rolls_out(tmp_path: Path) -> None:
+    before = INSIDE | pointed("workers")
+    assert compare(tmp_path / "idle", before, {"other.yaml": "a: 1\n"}).objections == ()
+    assert errors(compare(tmp_path / "rolls", before, newer("workers", text=before["lab/all.yaml"]))) == {"reference"}
+
+
+def test_a_misspelt_template_of_a_class_is_not_feasible(tmp_path: Path) -> None:
+    after = topology.changed("class.yaml", "name: config", "name: confg")
+    assert "reference" in errors(compare(tmp_path, topology.TREE, after))

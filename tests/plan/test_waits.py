@@ -1,0 +1,75 @@
+"""`plan --git` lists what the run would wait for, and refuses windows that leave no time."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.checks.test_config import METAL, POOL, query
+from tests.plan.test_enforced import GATED, change
+from tests.plan.test_files import newer
+from tests.verify.trees import CLUSTER
+from workflows import template
+from workflows.plan.document import Commits, of_files
+from workflows.site import load
+
+pytestmark = pytest.mark.thorough
+
+SLOW = query("ceph") | {"stableFor": "2h"}
+
+
+def planned(folder: Path, cluster: dict | None = None, pool: str = "workers", **settings: object) -> Commits:
+    clusters = [{"name": "homelab", "infrastructure": METAL} | (cluster or {})]
+    document = {"image": {"tag": "1"}, "enforce": True, "clusters": clusters} | settings
+    (folder / "rollout.yaml").write_text(yaml.safe_dump(document))
+    exported = yaml.safe_dump(template.build(load(folder / "rollout.yaml")))
+    text = f"{GATED if document['enforce'] else CLUSTER}---\n{exported}"
+    return of_files(change(folder / "tree", text, newer(pool, text=text)))
+
+
+def by_rule(found: Commits) -> dict[str, str]:
+    return {each.rule: each.what for each in found.insights if each.rule}
+
+
+def test_every_wait_is_listed(tmp_path: Path) -> None:
+    hooks = {"beforeMachine": [{"name": "snapshot", "templateRef": {"name": "backups", "template": "run"}}]}
+    stops = {"afterFirstMachine": True}
+    found = planned(tmp_path, soak="10m", approval=stops, windows=["sat 22:00 6h"], checks=[SLOW], hooks=hooks)
+    assert by_rule(found) == {
+        "window": "homelab: windows: sat 22:00 6h; the longest lasts 6h, which leaves 3h57m20s for a replacement",
+        "soak": "homelab: Soak times add 40m (after each machine: homelab-workers 10m)",
+        "approval": "homelab: The run stops after the first machine of homelab-workers",
+        "check": "homelab: checks that must pass before each machine: ceph for 2h",
+    }
+    assert "homelab: hooks: beforeMachine snapshot" in [each.what for each in found.insights]
+    assert {each.level for each in found.insights} == {"info"}
+
+
+@pytest.mark.parametrize(
+    ("windows", "level"),
+    [
+        (["sat 22:00 2h2m40s"], "error"),
+        (["sat 22:00 2h3m"], "warning"),
+        (["sat 22:00 2h", "sun 00:00 2h"], "info"),
+    ],
+)
+def test_a_window_must_leave_time_after_the_checks(windows: list[str], level: str, tmp_path: Path) -> None:
+    found = planned(tmp_path, windows=windows, checks=[SLOW])
+    assert [each.level for each in found.insights if "window" in each.rule] == [level]
+    assert (found.exit, found.clusters[0].exit) == ((3, 3) if level == "error" else (0, 0))
+
+
+@pytest.mark.parametrize(("pool", "code"), [("workers", 0), ("storage", 3)])
+def test_a_pools_check_counts_only_when_that_pool_rolls_out(pool: str, code: int, tmp_path: Path) -> None:
+    cluster = {"workers": [POOL | {"name": "homelab-storage", "checks": [SLOW]}]}
+    assert planned(tmp_path, cluster, pool, windows=["sat 22:00 2h"]).exit == code
+
+
+def test_a_window_holds_nothing_in_watch_mode(tmp_path: Path) -> None:
+    found = planned(tmp_path, enforce=False, windows=["sat 22:00 30s"])
+    assert (found.exit, by_rule(found)) == (0, {"window": "homelab: windows: sat 22:00 30s"})
+
+
+def test_waits_are_not_checked_without_the_workflow_template(tmp_path: Path) -> None:
+    found = of_files(change(tmp_path, GATED, newer("workers", text=GATED)))
+    assert ["not checked" in each.what for each in found.insights if each.level == "warning"] == [True]

@@ -1,0 +1,37 @@
+"""Control planes that consist of Machines without a pool. No controller protects their etcd quorum."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+
+from guards.core.wording import few
+from guards.parameters import Scope
+from workflows.plan.changes import Place, place_of
+from workflows.plan.commit import Removal
+from workflows.status.insight import Insight, Level
+from workflows.verify.objects import Object
+from workflows.verify.rules.pruned import has_machines
+from workflows.verify.tree import Tree
+
+MACHINE = "Machine"
+CONTROL_PLANE_LABEL = "cluster.x-k8s.io/control-plane"
+
+
+def is_control_plane_machine(item: Object) -> bool:
+    return (
+        item.is_machine_kind and item.kind == MACHINE and CONTROL_PLANE_LABEL in item.root.entries("metadata", "labels")
+    )
+
+
+def lost_members(after: Tree, removals: Mapping[Place, Sequence[Removal]]) -> Iterator[Insight]:
+    """A commit may delete one such Machine if three remain, or the whole Cluster."""
+    kept = [(place_of(after, each), each[1]) for each in after.judged if has_machines(each[1])]
+    members = Counter(place for place, item in kept if is_control_plane_machine(item))
+    for place in sorted(removals.keys() & {place for place, _ in kept}):
+        machines = (each for each in removals[place] if each.kind == MACHINE and each.scope is Scope.CONTROL_PLANE)
+        if gone := [each.name for each in machines if each.deleted]:
+            yield Insight(
+                level=Level.ERROR if len(gone) > 1 or members[place] < 3 else Level.WARNING,
+                rule="control-plane-size",
+                what=f"Control-plane Machine {few(gone)}: deleted without a permit, and {members[place]} would remain",
+                impact="Delete one per commit, keep 3 or more, and remove its etcd member yourself.",
+            )

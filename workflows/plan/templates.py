@@ -1,0 +1,79 @@
+"""Templates that a pool refers to and that the tree does not apply: evidently missing, or not checked."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, replace
+
+from guards.core.wording import few
+from guards.kube.access import CLUSTER
+from workflows.plan.changes import Place, place_of
+from workflows.plan.unread import is_incomplete
+from workflows.verify.appliers.model import Applier
+from workflows.verify.findings import Finding, finding
+from workflows.verify.objects import Object, same_namespace
+from workflows.verify.rules import topology
+from workflows.verify.rules.changes import both
+from workflows.verify.rules.pruned import has_machines
+from workflows.verify.rules.references import Reference, not_checked, references_of
+from workflows.verify.tree import PLACEHOLDER, Applied, Tree
+
+
+@dataclass(frozen=True, slots=True)
+class Missing:
+    place: Place
+    reference: Reference
+    finding: Finding
+    """An error if the tree evidently lacks the template; otherwise a warning that it was not checked."""
+    is_new: bool
+    """The commit has introduced the reference, or removed the template."""
+
+
+def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> Iterator[Missing]:
+    """Yield those that the commit is responsible for, and all of a cluster that rolls out."""
+    earlier = {(id(applier), id(item)): old for (applier, item), old in both(after, before)}
+    for applier, item in (each for each in after.judged if has_machines(each[1])):
+        place, old = place_of(after, (applier, item)), earlier.get((id(applier), id(item)))
+        former = {str(each): _owners(before, old[0], each) for each in _templates(before, old)} if old else {}
+        current = {str(each): each for each in _templates(after, (applier, item))}
+        for name, reference in current.items():
+            is_new = bool(former.get(name, True))
+            if not _owners(after, applier, reference) and (is_new or place in rolling):
+                replaced = [owners for key, owners in former.items() if key == name or key not in current]
+                found = _finding(after, reference, is_evident=_is_evident(after, applier, reference, replaced))
+                yield Missing(place, reference, found, is_new)
+
+
+def _templates(tree: Tree, applied: Applied) -> list[Reference]:
+    """Return the references of a pool, or of a Cluster's ClusterClass."""
+    applier, item = applied
+    source = topology.class_of(tree, applier, item) if item.is_a(CLUSTER) else item
+    found = (each for each in (references_of(source) if source else ()) if each.kind != CLUSTER.name)
+    return [replace(each, namespace=each.namespace or applier.namespace) for each in found]
+
+
+def _owners(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]:
+    return [owner for owner, _ in tree.meant(applier, reference.name, reference.means)]
+
+
+def _is_evident(tree: Tree, applier: Applier, reference: Reference, replaced: list[list[Applier]]) -> bool:
+    """Return whether the tree is where this pool's templates are kept, and all of that place was read.
+
+    `replaced`: for each reference that this one may have replaced, what applied its template.
+    """
+    former = {owner.identity for owners in replaced for owner in owners}
+    sources = [applier, *(each for each in tree.appliers if each.identity in former)]
+    if PLACEHOLDER in reference.name or any(is_incomplete(tree, each) for each in sources):
+        return False
+    return bool(former) or any(_is_alike(reference, item) for item in applier.objects)
+
+
+def _is_alike(reference: Reference, item: Object) -> bool:
+    return reference.is_kind_of(item) and same_namespace(reference.namespace, item.namespace)
+
+
+def _finding(tree: Tree, reference: Reference, *, is_evident: bool) -> Finding:
+    if is_evident:
+        there = sorted({item.name for each, item in tree.applied if each.reached and _is_alike(reference, item)})
+        text = f"refers to {reference}, which this tree does not apply, so no new machine can be created"
+        text += f"; it applies {few(there, 4)}" if there else ""
+        return finding("reference", reference.of, reference.place, text)
+    return not_checked(reference, "it may be applied from outside this tree")

@@ -1,0 +1,19 @@
+"""The flag `--helm` of the commands that read a GitOps tree."""
+
+import shutil
+from typing import Annotated
+
+import typer
+
+from guards.exits import Exit
+from workflows.terminal.console import Problem
+
+Helm = Annotated[bool, typer.Option("--helm", help="Render local charts with `helm template`.")]
+
+
+def with_helm(wanted: bool) -> str | None:
+    """Return the path of helm, or None if charts are not to be rendered. Raises Problem."""
+    found = shutil.which("helm") if wanted else None
+    if wanted and found is None:
+        raise Problem(Exit.USAGE, "--helm: helm is not on PATH. Next: install it, or run the command without --helm")
+    return found
