@@ -3,13 +3,17 @@
 from pathlib import Path
 
 import pytest
+import yaml
 
+from tests.checks.test_config import METAL
 from tests.plan.test_files import errors, newer
 from tests.plan.test_removals import Manifests, compare
 from tests.verify import test_topology as topology
-from tests.verify.trees import CLUSTER, flux
+from tests.verify.trees import CLUSTER, flux, written
+from workflows import template
 from workflows.plan.document import of_files
 from workflows.plan.screen import headline
+from workflows.site import load
 
 pytestmark = pytest.mark.thorough
 
@@ -40,7 +44,7 @@ def pointed(pool: str, old: str = "MetalMachineTemplate, name: homelab", new: st
 )
 def test_a_misspelt_template_is_not_feasible(tree: Manifests, after: Manifests, tmp_path: Path) -> None:
     found = of_files(compare(tmp_path, tree, after))
-    assert (found.exit, [each.rule for each in found.insights]) == (3, ["reference"])
+    assert (found.exit, [each.rule for each in found.insights]) == (3, ["missing-template"])
 
 
 @pytest.mark.parametrize("tree", [OUTSIDE, APART | {"metal/template.yaml": TEMPLATE.replace("homelab", "south")}])
@@ -59,21 +63,32 @@ def test_a_template_that_may_come_from_a_remote_base_is_not_checked(tmp_path: Pa
 def test_a_new_template_that_no_kustomization_lists_is_not_feasible(tmp_path: Path) -> None:
     before = APART | {"metal/kustomization.yaml": "resources: [template.yaml]\n"}
     after = pointed("workers") | {"metal/new.yaml": TEMPLATE.replace("homelab", "homelabx")}
-    assert errors(compare(tmp_path / "unlisted", before, after)) == {"reference"}
+    assert errors(compare(tmp_path / "unlisted", before, after)) == {"missing-template"}
     listed = {"metal/kustomization.yaml": "resources: [template.yaml, new.yaml]\n"}
     assert compare(tmp_path / "listed", before, after | listed).objections == ()
 
 
 def test_removing_a_template_that_is_in_use_is_not_feasible(tmp_path: Path) -> None:
-    assert errors(compare(tmp_path, INSIDE, {"lab/template.yaml": ""})) == {"reference"}
+    assert errors(compare(tmp_path, INSIDE, {"lab/template.yaml": ""})) == {"missing-template"}
 
 
 def test_an_older_misspelling_counts_only_when_the_cluster_rolls_out(tmp_path: Path) -> None:
     before = INSIDE | pointed("workers")
     assert compare(tmp_path / "idle", before, {"other.yaml": "a: 1\n"}).objections == ()
-    assert errors(compare(tmp_path / "rolls", before, newer("workers", text=before["lab/all.yaml"]))) == {"reference"}
+    assert errors(compare(tmp_path / "rolls", before, newer("workers", text=before["lab/all.yaml"]))) == {
+        "missing-template"
+    }
 
 
 def test_a_misspelt_template_of_a_class_is_not_feasible(tmp_path: Path) -> None:
     after = topology.changed("class.yaml", "name: config", "name: confg")
-    assert "reference" in errors(compare(tmp_path, topology.TREE, after))
+    assert "missing-template" in errors(compare(tmp_path, topology.TREE, after))
+
+
+@pytest.mark.parametrize(("waiver", "code"), [("missing-template/homelabx", 0), ("missing-template/other", 3)])
+def test_a_waiver_of_the_run_applies_to_the_plan(waiver: str, code: int, tmp_path: Path) -> None:
+    clusters = [{"name": "homelab", "infrastructure": METAL, "enforce": True}]
+    config = {"image": {"tag": "1"}, "clusters": clusters, "preconditions": {"waive": [waiver]}}
+    site = load(written(tmp_path, {"rollout.yaml": yaml.safe_dump(config)}) / "rollout.yaml")
+    before = INSIDE | {"lab/run.yaml": yaml.safe_dump(template.build(site))}
+    assert of_files(compare(tmp_path / "tree", before, pointed("workers"))).exit == code

@@ -162,7 +162,7 @@ def _findings(after: Tree, before: Tree, since: str, rolled: Rolled, missing: li
     for rule in of_a_change:
         yield from rule(after)
     yield from (each.finding for each in missing)
-    reported = {(each.finding.rule, each.finding.place, each.reference.kind) for each in missing}
+    reported = {("reference", each.finding.place, each.reference.kind) for each in missing}
     for place, part in focused(after, rolled):
         names = {change.pool.name for change in rolled[place]}
         for rule in (*OF_WHAT_ROLLS, *((health.health,) if any(map(_is_minor, rolled[place])) else ())):

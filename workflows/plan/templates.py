@@ -5,16 +5,21 @@ from dataclasses import dataclass, replace
 
 from guards.core.wording import few
 from guards.kube.access import CLUSTER
+from guards.preconditions import is_waived
 from workflows.plan.changes import Place, place_of
+from workflows.plan.enforced import names_in
 from workflows.plan.unread import is_incomplete
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, finding
+from workflows.verify.findings import Finding, Level, finding
 from workflows.verify.objects import Object, same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.changes import both
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import Reference, not_checked, references_of
 from workflows.verify.tree import PLACEHOLDER, Applied, Tree
+
+RULE = "missing-template"
+"""The precondition that a run evaluates for the live objects."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +44,8 @@ def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> 
             if not _owners(after, applier, reference) and (is_new or place in rolling):
                 replaced = [owners for key, owners in former.items() if key == name or key not in current]
                 found = _finding(after, reference, is_evident=_is_evident(after, applier, reference, replaced))
+                if is_waived(names_in(after, place, "waive"), RULE, reference.name):
+                    found = replace(found, level=Level.WARNING, text=f"waived: {found.text}")
                 yield Missing(place, reference, found, is_new)
 
 
@@ -75,5 +82,5 @@ def _finding(tree: Tree, reference: Reference, *, is_evident: bool) -> Finding:
         there = sorted({item.name for each, item in tree.applied if each.reached and _is_alike(reference, item)})
         text = f"refers to {reference}, which this tree does not apply, so no new machine can be created"
         text += f"; it applies {few(there, 4)}" if there else ""
-        return finding("reference", reference.of, reference.place, text)
+        return finding(RULE, reference.of, reference.place, text)
     return not_checked(reference, "it may be applied from outside this tree")
