@@ -12,9 +12,10 @@ import yaml
 
 from guards.naming import triggered_workflow
 from guards.simulator import Simulation
-from tests.cli.fakeapi import not_found
+from tests.cli.fakeapi import not_found, status
 from tests.signals.management import Management
 from workflows.exporter.overlay import rendered
+from workflows.manifests.admission import protection
 from workflows.site import Site
 
 Document = dict[str, Any]
@@ -55,10 +56,23 @@ class Installation(Management):
             return 201, body | {"status": {"allowed": self._may(**body["spec"])}}
         if url.path in ("/apis/apps", "/apis/apiextensions.k8s.io", "/apis/admissionregistration.k8s.io"):
             return 200, {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": "v1"}]}
+        if "/rolloutpermits/" in url.path:
+            return self._permit(method, path, body)
         found = STORED.fullmatch(url.path)
         if method != "GET" or found is None:
             return super().answer(method, EVERYWHERE.sub(r"\1/namespaces/default\2", path), body)
         return self._stored(parse_qs(url.query).get("labelSelector", [""])[0], **found.groupdict())
+
+    def _permit(self, method: str, path: str, body: Any) -> tuple[int, Any]:
+        """Add what the simulator lacks of `protect`: the exported metadata, and the rejection of the probe."""
+        bound = any(_name(each).startswith(protection.binding_name("default", "")) for each in self.objects)
+        if method == "PUT" and bound and body["status"].get("message") == protection.PROBE:
+            return status(422, f"denied request: {protection.PROBE} rejected")
+        code, answer = super().answer(method, path, body)
+        for each in (each for each in self.objects if code == 200 and each["kind"] == "RolloutPermit"):
+            if _name(each) == _name(answer):
+                answer = answer | {"metadata": answer["metadata"] | each["metadata"]}
+        return code, answer
 
     def _stored(
         self, selector: str, group: str | None, version: str, namespace: str | None, plural: str, name: str | None

@@ -315,7 +315,7 @@ def test_two_kubeconfigs_that_do_not_agree(run: Run, cluster: Installation, fold
 def test_every_check_can_fail() -> None:
     elsewhere = {"context", "clusters", "credentials", "notify", "health-checks"}
     elsewhere |= {"admission-gate", "gate-provider", "gate-overrides", "gate-leftovers", "self-managed"}
-    elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period"}
+    elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period", "protect"}
     assert {name for name, *_ in BAD.values()} | elsewhere == {check.name for check in CHECKS}
 
 

@@ -137,6 +137,7 @@ def test_an_unsupported_cluster_is_named_and_left_out(init: Run, cluster: Instal
     edit(cluster, CLUSTERS, lambda items: items.append(items[0] | other))
     assert re.search("default/old: left out: .*Kubeadm", init().stderr)
     assert [each.name for each in load(folder / "rollout.yaml").enforced] == ["homelab"]
+    assert load(folder / "rollout.yaml").protect
 
 
 def old_provider(cluster: Installation) -> None:

@@ -51,7 +51,7 @@ def without_hook(cluster: Installation) -> None:
 
 
 def stale_policy(cluster: Installation) -> None:
-    policy = cluster.the("ValidatingAdmissionPolicy", "")
+    policy = cluster.the("ValidatingAdmissionPolicy", "capi-rollout-gate")
     policy.update(json.loads(json.dumps(policy).replace("cacppt-system:default", "cacppt-system:default-2")))
 
 

@@ -36,22 +36,25 @@ class Gate:
     """Clusters `a` and `b` are enforced, `watched` is not. Another `group` makes a private copy of the CRD.
 
     `provider` is the `controlPlaneProvider` of `a` and `watched`. `exempt` is the config key of that name for `a`.
+    `keys` are further config keys, by cluster.
     """
 
     def __init__(
-        self, management: Management, group: str, provider: str = "talos", exempt: Object | None = None
+        self, management: Management, group: str, provider: str = "talos", exempt: Object | None = None, **keys: Object
     ) -> None:
         self._client = DynamicClient(config.new_client_from_config(str(management.kubeconfig)))
         self.group, self.namespace = group, f"policy-{uuid4().hex[:8]}"
         document = load(SITE).model_dump(by_alias=True)
         base = {"namespace": self.namespace, "infrastructure": document["clusters"][0]["infrastructure"]}
         clusters = [base | {"name": name, "enforce": name != "watched"} for name in ("a", "b", "watched")]
+        clusters = [each | keys.get(each["name"], {}) for each in clusters]
         for cluster in (clusters[0], clusters[2]):
             cluster["controlPlaneProvider"] = provider
         clusters[0]["exempt"] = exempt or {}
         self.site = Site.model_validate(document | {"argo": {"namespace": self.namespace}, "clusters": clusters})
         exported = json.loads(json.dumps(objects.files(self.site)).replace(GROUP, group))
-        (self.crd,), self.permits, (self.policy, *self.bindings) = exported.values()
+        (self.crd,), self.permits, (self.policy, *others) = exported.values()
+        self.bindings, self.protection = others[:2], others[2:]
 
     def send(self, method: str, path: str, body: Object | None = None, user: str = "", **options: object) -> Answer:
         """Send one request; a PATCH is a merge patch."""
@@ -127,11 +130,11 @@ class Gate:
         self.apply(self.crd)
         collection = path_of(self.permits[0]).rpartition("/")[0]
         wait_for("the CRD", lambda: self.send("GET", collection).code == 200, 30, 0.1)
-        self.apply(*self.permits, self.policy, *reversed(self.bindings), *rbac.build(self.site))
+        self.apply(*self.permits, self.policy, *self.protection, *reversed(self.bindings), *rbac.build(self.site))
         until(self.probe, "gate is live")
 
     def remove(self) -> None:
-        for each in (*self.bindings, self.policy, *([self.crd] if self.group != GROUP else [])):
+        for each in (*self.protection, *self.bindings, self.policy, *([self.crd] if self.group != GROUP else [])):
             self.send("DELETE", path_of(each))
         for plural in ("machines", "machinesets"):
             for each in self.must("DELETE", self.capi(plural))["items"]:
@@ -169,10 +172,10 @@ def until(request: Callable[[], Answer], expected: int | str) -> None:
 
 @contextmanager
 def gated(
-    management: Management, group: str = GROUP, provider: str = "talos", exempt: Object | None = None
+    management: Management, group: str = GROUP, provider: str = "talos", exempt: Object | None = None, **keys: Object
 ) -> Iterator[Gate]:
     """Provide a live gate, with Machine NAME and MachineSet NAME for each cluster NAME."""
-    gate = Gate(management, group, provider, exempt)
+    gate = Gate(management, group, provider, exempt, **keys)
     gate.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": gate.namespace}})
     try:
         gate.install()

@@ -16,6 +16,7 @@ from workflows.doctor.checks import (
     health,
     installed,
     programs,
+    protection,
     providers,
     referenced,
     scheduling,
@@ -128,6 +129,12 @@ CHECKS = (
         "enforce mode: the gate holds the provider's release, or its ServiceAccount and hook",
         _DEPLOYMENTS,
         gate.if_enforced(providers.gateable),
+    ),
+    Check(
+        "protect",
+        "`protect: true`: its policies are applied as exported and in effect, and admit Cluster API's core controller",
+        "kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
+        protection.pools,
     ),
     Check(
         "gate-overrides",

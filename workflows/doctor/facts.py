@@ -1,7 +1,7 @@
 """What the cluster answered. Whoever uses an answer that could not be had gets what went wrong: a KubeError."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
 from typing import TypeVar
@@ -45,9 +45,14 @@ class Facts:
         return tuple(dict.fromkeys(filter(None, map(self.site.adapter_of, self.site.clusters))))
 
     health_checks: tuple[Tried, ...] = ()
+    protections: Mapping[tuple[str, str], Proof | KubeError] = field(default_factory=dict)
+    """As `proofs`, for the policy of `protect`."""
 
     def proof(self, cluster: Cluster) -> Proof:
         return _had(self.proofs[cluster.namespace, cluster.name])
+
+    def protection(self, cluster: Cluster) -> Proof:
+        return _had(self.protections[cluster.namespace, cluster.name])
 
     def version(self, kind: Kind) -> str:
         return _had(self.served[kind])

@@ -5,6 +5,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 
+from guards.core.permits import Gate
 from guards.hooks import Phase
 from guards.kube.access import (
     CLUSTER,
@@ -20,9 +21,10 @@ from guards.kube.access import (
 from guards.kube.api.client import Client
 from guards.kube.api.permissions import missing_permissions
 from guards.kube.capi.control_planes import registry
-from guards.kube.errors import KubeError, Malformed
+from guards.kube.errors import Invalid, KubeError, Malformed
 from guards.kube.fields import text
-from guards.kube.ports import Object
+from guards.kube.permits import with_status
+from guards.kube.ports import ManagementCluster, Object
 from guards.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
 from workflows.doctor.controllers import IMAGE, config_map_of, container_of
 from workflows.doctor.facts import Facts
@@ -43,6 +45,7 @@ from workflows.doctor.kinds import (
     SERVICE_ACCOUNT,
 )
 from workflows.manifests import rbac, settings
+from workflows.manifests.admission import objects, protection
 from workflows.manifests.metadata import BACKSTOP
 from workflows.plan.ahead import NODE
 from workflows.sensor import NAME as TRIGGER
@@ -83,7 +86,22 @@ def look(client: Client, site: Site) -> Facts:
             client, site.argo.namespace, ((c.namespace, c.name, k) for c in site.enforced for k in checks_of(site, c))
         ),
         proofs={(c.namespace, c.name): _answer(partial(prove, client, c.namespace, c.name)) for c in site.enforced},
+        protections={
+            (c.namespace, c.name): _answer(partial(prove, client, c.namespace, c.name, _probe_protection))
+            for c in filter(site.protects, site.clusters)
+        },
     )
+
+
+def _probe_protection(cluster: ManagementCluster, gate: Gate) -> str | None:
+    if gate.missing:
+        return gate.missing
+    body = with_status(gate, {"message": protection.PROBE})
+    try:
+        cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
+    except Invalid as error:
+        return None if protection.PROBE in str(error) else f"the admission policy cannot be evaluated ({error})"
+    return "no admission policy rejected the probe"
 
 
 def _answer(ask: Callable[[], T]) -> T | KubeError:
@@ -119,6 +137,10 @@ def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
         yield SERVICE_ACCOUNT, namespace, name
     yield from ((LEASE, cluster.namespace, lease_name(cluster.name)) for cluster in site.clusters)
     yield from ((BINDING, EVERYWHERE, binding_name(cluster.namespace, cluster.name)) for cluster in site.clusters)
+    watched = (cluster for cluster in site.clusters if not site.enforces(cluster))
+    yield from ((BINDING, EVERYWHERE, protection.binding_name(each.namespace, each.name)) for each in watched)
+    for each in (each for namespace in site.namespaces for each in objects.protecting(site, namespace)):
+        yield POLICY if each["kind"] == POLICY.name else BINDING, EVERYWHERE, each["metadata"]["name"]
     yield from {(POLICY, EVERYWHERE, policy_name(cluster.namespace)) for cluster in site.enforced}
     yield from ((ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)) for cluster in site.enforced)
     yield WORKFLOW_TEMPLATE_KIND, argo, WORKFLOW_TEMPLATE

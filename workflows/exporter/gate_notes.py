@@ -7,12 +7,16 @@ from pathlib import Path
 
 from guards.naming import policy_name
 from workflows.exporter.changes import Change
-from workflows.manifests.admission import crd
+from workflows.manifests.admission import crd, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site
 from workflows.yamls.hints import did_you_mean
 
-_BINDING = re.compile(rf"^  name: ({re.escape(policy_name(''))}[a-z0-9-]+\.[a-z0-9-]+)$", re.MULTILINE)
+_UNBOUND = {
+    policy_name(""): "A cluster leaves enforce mode. Once its binding is deleted, all its held pools roll out at once.",
+    protection.policy_name(""): "The pools of a cluster are no longer protected.",
+}
+"""Prefix of a binding's name -> the effect of its removal."""
 
 
 def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
@@ -24,18 +28,16 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
                 f"kubectl apply -f {shlex.quote(str(root / change.path))} && "
                 f"kubectl wait --for condition=Established crd/{crd.NAME}"
             )
-        if change.path.name == POLICY_FILE and (removed := _bindings(change.old) - _bindings(change.new)):
-            yield (
-                "A cluster leaves enforce mode. Once its binding is deleted, all its held pools roll out at once. "
-                "Unless your GitOps tool prunes: "
-                f"kubectl delete validatingadmissionpolicybinding {' '.join(sorted(removed))}"
-            )
+        for prefix, effect in _UNBOUND.items() if change.path.name == POLICY_FILE else ():
+            if removed := _bindings(prefix, change.old) - _bindings(prefix, change.new):
+                delete = f"kubectl delete validatingadmissionpolicybinding {' '.join(sorted(removed))}"
+                yield f"{effect} Unless your GitOps tool prunes: {delete}"
     yield from _unknown_workers(site)
     yield from _misspelt_exemptions(site)
 
 
-def _bindings(text: str | None) -> set[str]:
-    return set(_BINDING.findall(text or ""))
+def _bindings(prefix: str, text: str | None) -> set[str]:
+    return set(re.findall(rf"^  name: ({re.escape(prefix)}[a-z0-9-]+\.[a-z0-9-]+)$", text or "", re.MULTILINE))
 
 
 def _unknown_workers(site: Site) -> Iterator[str]:

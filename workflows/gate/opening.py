@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.core.gate import commands
-from guards.core.gate.accounting import counted, is_open, remaining, unavailable
+from guards.core.gate.accounting import counted, gate_of, is_open, remaining, unavailable
 from guards.core.gate.checks import checks_of
 from guards.core.gate.data_safety import with_data
 from guards.core.gate.plan import plan
@@ -16,8 +16,10 @@ from guards.core.permits import MACHINE, Permit
 from guards.core.remediation.quorum import quorum
 from guards.core.wording import few
 from guards.exits import Exit
+from guards.kube.fields import label
 from guards.naming import DELETE_MACHINE
 from guards.parameters import SCOPES, BudgetScope, Scope
+from workflows.manifests.admission.protection import BUDGET_LABEL
 from workflows.status.gate import exempt_deployments
 from workflows.status.insight import ours
 from workflows.status.replacements import holding_back
@@ -48,6 +50,8 @@ def for_pool(look: Look, name: str) -> Opening:
         raise Problem(Exit.USAGE, f"{seen}. Next: use --pool with one of {', '.join(pools)}")
     (pool,) = found
     effect = "It rolls out without permits, order or budget until the gate is closed, even after later commits."
+    if label(dict(gate_of(look.snapshot).stored), BUDGET_LABEL):
+        effect += "\nIt can also be deleted or scaled down with all its machines. A pending sync may do so at once."
     risk = "the provider can remove the next machine before the previous replacement is Ready"
     target = Permit(pool.kind, pool.name, "")
     warnings = (*_budget(look, pool, ()), *_hold(look, pool))

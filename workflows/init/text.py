@@ -1,7 +1,7 @@
 """Render the first config file, with a comment on each key."""
 
 import json
-from collections.abc import Iterable
+from collections.abc import Sequence
 from datetime import timedelta
 
 from guards.durations import format_duration
@@ -23,6 +23,7 @@ image:                       # the step image, which you build and push: docs/in
   {digest}
 
 enforce: true                # hold each machine until a run permits its removal: docs/enforce-setup.md
+protect: {protect:<19} # reject deleting a pool, or scaling it down by many machines: docs/protect.md
 {sync_period:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
 preconditions:               # verified before each permit: docs/preconditions.md
   references: true           # the referenced templates exist
@@ -40,7 +41,7 @@ events:
 
 
 def site(
-    runs: Runs, clusters: Iterable[Cluster], image: Image, *, bundle: bool, sync_period: timedelta | None = None
+    runs: Runs, clusters: Sequence[Cluster], image: Image, *, bundle: bool, sync_period: timedelta | None = None
 ) -> str:
     """Return the file. Names are quoted, because YAML would read `no` or `2024` as another type."""
     return FILE.format(
@@ -48,6 +49,7 @@ def site(
         instance=f"instanceID: {json.dumps(runs.instance_id)}" if runs.instance_id else "# instanceID: NAME",
         image=image,
         digest=f"digest: {image.digest}" if image.digest else "# digest: sha256:…         # pin it in production",
+        protect=json.dumps(any(each.enforce for each in clusters)),
         sync_period=f"syncPeriod: {format_duration(sync_period)}" if sync_period else "# syncPeriod: 1m",
         bundle=json.dumps(bundle),
         clusters="".join(map(_cluster, clusters)),

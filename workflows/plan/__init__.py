@@ -11,5 +11,6 @@ changes     which pools roll between them, those of a ClusterClass too (classes)
 removals    which machines are deleted instead;  unread: which changes cannot be evaluated
 machines    control planes made of Machines without a pool;  templates: references that lead nowhere
 focus       the part of a tree that one rollout depends on;  waits: its windows, soak times, approvals and checks
+protection  which of those deletions `protect: true` rejects
 files       that, and what the rules of verify say of it;  commit: a cluster as it would be then
 """

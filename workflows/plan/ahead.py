@@ -113,13 +113,19 @@ def look_ahead(
         refusals=tuple(refused),
         manages_itself=_manages_itself(reader.cluster, parameters),
         commits=files.commits if files else "",
-        written=files.objections if files else (),
+        written=_objections(files, snapshot) if files else (),
         elsewhere=tuple(_elsewhere(files, snapshot)) if files else (),
         removals=tuple(_removals(snapshot, [*_here(files.removed, snapshot.cluster)] if files else [])),
         unread=tuple(dict.fromkeys((*_unreadable(look), *(_unread(files, snapshot) if files else ())))),
         deadline=_deadline(reader.cluster, now.namespace, deadline),
         exempt=exempt,
     )
+
+
+def _objections(files: "Files", snapshot: Snapshot) -> tuple[Insight, ...]:
+    from workflows.plan import protection  # it imports the readers of git trees, which a plain `plan` does not need
+
+    return protection.of_snapshot(snapshot, _here(files.removed, snapshot.cluster), files.objections)
 
 
 def _deadline(cluster: ManagementCluster, namespace: str, configured: str) -> timedelta:

@@ -38,6 +38,12 @@ class Removal:
     remaining: int | None
     """How many it will have; None if it is left as it is, without being applied any more."""
     why: str
+    whole: bool = False
+    """The pool itself is deleted."""
+    with_cluster: bool = False
+    """Its Cluster is no longer applied either."""
+    topology: bool = False
+    """It is an entry of a Cluster's topology, so the live pool has a generated name."""
 
     @property
     def deleted(self) -> int | None:

@@ -10,6 +10,7 @@ from guards.core.gate.versions import heeds_control_plane, numbers
 from guards.core.rollout.strategy import strategy_of
 from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
+from workflows.plan import protection
 from workflows.plan.changes import Place, place_of, rolled, written
 from workflows.plan.commit import Change, Removal
 from workflows.plan.enforced import enforced, names_in, values_at
@@ -115,6 +116,7 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
         *map(_insight, (*findings.values(), *(found for _, found in opaque))),
         *_skipped_minors(after, before),
         *lost_members(after, removals),
+        *protection.of_trees(after, before, removals),
         *_control_plane_sizes(
             after, {at: each for at, each in removals.items() if Scope.CONTROL_PLANE not in exempt[at]}
         ),

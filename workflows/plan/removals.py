@@ -1,6 +1,7 @@
 """Machines that a commit deletes without a replacement: by scale-down, or by no longer applying their pool."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
@@ -32,12 +33,12 @@ def _scaled_down(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
         pools = _pools(item)
         for key, (scope, had) in _pools(old).items():
             if key not in pools:
-                removal = Removal(*key, scope, had, 0, f"removed from the topology of Cluster {item.name}")
+                removal = Removal(*key, scope, had, 0, f"removed from the topology of Cluster {item.name}", whole=True)
             elif had is not None and (left := _at_most(item, pools[key][1])) is not None and left < had:
                 removal = Removal(*key, scope, had, left, f"replicas {had} → {left}")
             else:
                 continue
-            yield place_of(after, (applier, item)), removal
+            yield place_of(after, (applier, item)), replace(removal, topology=item.is_a(CLUSTER))
 
 
 def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
@@ -56,7 +57,7 @@ def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
                 if pruned.has_machines(other[1]) and place_of(before, other) == place:
                     pools |= _pools(other[1])
         for key, (scope, had) in pools.items():
-            yield place, Removal(*key, scope, had, None if kept else 0, why)
+            yield place, Removal(*key, scope, had, None if kept else 0, why, not kept, with_cluster=item.is_a(CLUSTER))
 
 
 def _pools(item: Object) -> Pools:

@@ -219,6 +219,8 @@ class Cluster(Part):
     """Overrides the top-level `notify` for this cluster."""
     enforce: bool | None = None
     """Overrides the top-level `enforce` for this cluster."""
+    protect: bool | None = None
+    """Overrides the top-level `protect` for this cluster."""
     windows: tuple[WindowText, ...] | None = Field(default=None, strict=False)
     """Replaces the top-level `windows` for this cluster's runs; `[]` means at any time."""
     preconditions: ClusterPreconditions = ClusterPreconditions()

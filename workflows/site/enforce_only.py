@@ -7,7 +7,7 @@ from pydantic import ValidationError
 from pydantic.alias_generators import to_camel
 from pydantic_core import InitErrorDetails
 
-KEYS = ("soak", "approval", "checks", "hooks", "max_concurrent_clusters")
+KEYS = ("protect", "soak", "approval", "checks", "hooks", "max_concurrent_clusters")
 """Attributes of the site, a cluster or a pool."""
 _Location = tuple[str | int, ...]
 

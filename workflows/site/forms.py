@@ -29,6 +29,7 @@ OBJECT_NAME = r"^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$"
 LABEL_VALUE = r"^[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$"
 PROVIDER = rf"^({'|'.join(PROVIDERS)})$"
 SERVICE_ACCOUNT = f"{DNS_LABEL[:-1]}/{OBJECT_NAME[1:]}"
+USER_NAME = r"^[A-Za-z0-9][-A-Za-z0-9_.:@/#]{0,252}$"
 BOOTLOADER = r"^(auto|dual-boot|grub|sd-boot)$"
 NOT_BLANK = r"\S"
 CHECKED_CLUSTER = r"^(workload|management)$"
@@ -44,6 +45,7 @@ FORMS = {
     BOOTLOADER: "auto, dual-boot, grub or sd-boot",
     NOT_BLANK: "text that is not empty",
     PROVIDER: f"one of {', '.join(PROVIDERS)} (other: an unsupported control plane, such as RKE2)",
+    USER_NAME: "a Kubernetes user name like system:serviceaccount:capi-system:capi-manager",
     SERVICE_ACCOUNT: "a ServiceAccount as NAMESPACE/NAME",
     DNS_LABEL: "up to 63 lowercase letters, digits and hyphens",
     LABEL_VALUE: "a label value: up to 63 letters, digits, hyphens, underscores and dots",

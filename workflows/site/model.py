@@ -36,6 +36,7 @@ from workflows.site.enforce_only import require_enforce
 from workflows.site.forms import (
     ENCRYPTED,
     FORMS,
+    USER_NAME,
     Part,
     Provider,
     ServiceAccount,
@@ -73,6 +74,10 @@ class Site(Part):
     """Block each machine's removal until a run permits it. If false, runs only monitor. See docs/enforce-setup.md."""
     preconditions: Preconditions = Preconditions()
     """What must hold before a machine is replaced. See docs/preconditions.md."""
+    protect: bool = False
+    """Enforce mode: reject deleting a pool that has machines, or a scale-down over the budget. See docs/protect.md."""
+    cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
+    """With `protect`: the user name of Cluster API's core controller, unless it is a ServiceAccount `capi-manager`."""
     soak: Soak | None = None
     """Enforce mode: time to wait after each replacement has become available, such as `10m`."""
     approval: Approval | None = None
@@ -264,6 +269,10 @@ class Site(Part):
     def enforced(self) -> tuple[Cluster, ...]:
         """The clusters in enforce mode."""
         return tuple(filter(self.enforces, self.clusters))
+
+    def protects(self, cluster: Cluster) -> bool:
+        """Return whether the gate protects the pools of a cluster from deletion and large scale-downs."""
+        return self.enforces(cluster) and (self.protect if cluster.protect is None else cluster.protect)
 
     def provider_of(self, cluster: Cluster) -> str:
         """Return a cluster's `controlPlaneProvider`."""

@@ -1,9 +1,11 @@
 """Find out from the management cluster whether a Cluster is enforced, and whether its gate is live."""
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from enum import StrEnum
 
+from guards.core.permits import Gate
 from guards.flags import BadInput, read_parameters
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import Conflict, Forbidden, Malformed, NotFound, NotServed, Unreachable
@@ -17,6 +19,8 @@ PROBES = 3
 """A run may write the RolloutPermit during a probe."""
 _APPLIED = {"clusterName", "enforce", "workerOrder", "checks", "canary", "exempt", "controlPlaneProvider", "syncPeriod"}
 _APPLIED |= {"preconditions", "waive"}
+Probe = Callable[[ManagementCluster, Gate], str | None]
+"""Returns why a policy is not in effect, or None."""
 
 
 class Liveness(StrEnum):
@@ -99,11 +103,11 @@ def _of_template(cluster: ManagementCluster, namespace: str, asked: Parameters) 
         return None
 
 
-def prove(cluster: ManagementCluster, namespace: str, name: str) -> Proof:
+def prove(cluster: ManagementCluster, namespace: str, name: str, send: Probe = probe) -> Proof:
     """Probe a Cluster's gate with a dry run, which needs `update` on rolloutpermits/status and stores nothing."""
     for _ in range(PROBES):
         try:
-            why = probe(cluster, read_gate(cluster, namespace, name))
+            why = send(cluster, read_gate(cluster, namespace, name))
         except (Conflict, NotFound) as error:
             proof = Proof(Liveness.UNVERIFIED, str(error))
         except (Forbidden, Unreachable) as error:

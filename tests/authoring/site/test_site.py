@@ -120,7 +120,8 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     ),
     "unknown key of the site": (
         lambda d: d.update(holidays=[]),
-        "holidays: unknown key, expected one of argo, image, clusters, enforce, preconditions, soak, "
+        "holidays: unknown key, expected one of argo, image, clusters, enforce, preconditions, "
+        "protect, clusterApiUser, soak, "
         "approval, checks, hooks, "
         "maxConcurrentClusters, controlPlaneProvider, "
         "controlPlaneServiceAccount, syncPeriod, parameters, podTemplate, "

@@ -138,5 +138,8 @@ def _remove(management: Management, namespace: str) -> None:
     management.kubectl("-n", namespace, "delete", "workflows,clusters", "--all", "--wait=false")
     wait_for(f"the Cluster in {namespace} to be deleted", lambda: not management.list("clusters", namespace), 150, 2)
     policy = f"capi-rollout-gate.{namespace}"
-    gate = f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"
+    gate = [f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"]
+    protect, scale = f"capi-rollout-protect.{namespace}", f"capi-rollout-protect-scale.{namespace}"
+    gate += [f"validatingadmissionpolicybinding/{name}" for name in (f"{protect}.{CLUSTER}", scale)]
+    gate += [f"validatingadmissionpolicy/{name}" for name in (protect, scale)]
     management.kubectl("delete", *gate, f"namespace/{namespace}", "--ignore-not-found", "--wait=false")

@@ -27,6 +27,7 @@ from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import BINDING, EVERYWHERE, NAMESPACE, POLICY
 from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE
 from workflows.manifests.applied import applied_values
 from workflows.site import Cluster
@@ -111,7 +112,8 @@ def _install_permit(facts: Facts, cluster: Cluster) -> str:
 
 def leftovers(facts: Facts) -> Iterator[Row]:
     """A binding holds a watch-mode cluster forever, because its runs grant no permits."""
-    watched = {binding_name(c.namespace, c.name): c for c in facts.site.clusters if not facts.site.enforces(c)}
+    names, site = (binding_name, protection.binding_name), facts.site
+    watched = {name(c.namespace, c.name): c for c in site.clusters if not site.enforces(c) for name in names}
     try:
         left = [name for name in watched if facts.get(BINDING, EVERYWHERE, name)]
     except NotServed:

@@ -4,16 +4,18 @@ A binding without its RolloutPermit rejects every update of the cluster's Machin
 the last sync wave of the gate, which Argo CD prunes first. All waves precede those of a cluster's overlay (-2 to 0).
 """
 
+from guards.flags import read_parameters
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
-from workflows.manifests.admission import crd, policy
+from workflows.manifests.admission import crd, policy, protection
 from workflows.manifests.metadata import PART_OF, SYNC_WAVE, Manifest, manifest
 from workflows.site import Cluster, Site
 
 CRD_FILE, PERMITS_FILE, POLICY_FILE = "gate-crd.yaml", "gate-permits.yaml", "gate-policy.yaml"
 
 _ADMISSION = "admissionregistration.k8s.io/v1"
+_POLICY, _BINDING = "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"
 _SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 _NEVER_PRUNED = {
     _SYNC_OPTIONS: "Prune=false,Delete=false",
@@ -30,8 +32,12 @@ def files(site: Site) -> dict[str, list[Manifest]]:
     namespaces = dict.fromkeys(cluster.namespace for cluster in site.enforced)
     return {
         CRD_FILE: [definition()],
-        PERMITS_FILE: [_permit(cluster) for cluster in site.enforced],
-        POLICY_FILE: [*(_policy(site, namespace) for namespace in namespaces), *map(_binding, site.enforced)],
+        PERMITS_FILE: [permit(site, cluster) for cluster in site.enforced],
+        POLICY_FILE: [
+            *(_policy(site, namespace) for namespace in namespaces),
+            *map(_binding, site.enforced),
+            *(each for namespace in namespaces for each in protecting(site, namespace)),
+        ],
     }
 
 
@@ -41,10 +47,39 @@ def definition() -> Manifest:
     return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", head, spec=crd.spec())
 
 
-def _permit(cluster: Cluster) -> Manifest:
+def permit(site: Site, cluster: Cluster) -> Manifest:
+    """Return the RolloutPermit of a cluster. Its metadata holds the settings of `protect`."""
     head = _metadata(permit_name(cluster.name), -5, {_SYNC_OPTIONS: "SkipDryRunOnMissingResource=true"})
     head |= {"namespace": cluster.namespace, "labels": PART_OF | {CLUSTER_LABEL: cluster.name}}
+    if site.protects(cluster):
+        budget = read_parameters({"clusterName": cluster.name} | _budget(site, cluster)).max_concurrent_unavailable
+        head["labels"][protection.BUDGET_LABEL] = str(budget)
+        if cluster.exempt.keys:
+            head["annotations"][protection.EXEMPT_ANNOTATION] = ",".join(cluster.exempt.keys)
     return manifest(policy.PERMIT_API, ROLLOUT_PERMIT.name, head)
+
+
+def _budget(site: Site, cluster: Cluster) -> dict[str, str]:
+    given = site.parameters | cluster.parameters
+    return {key: value for key, value in given.items() if key == "maxConcurrentUnavailable"}
+
+
+def protecting(site: Site, namespace: str) -> list[Manifest]:
+    """Return the policies and bindings for the protected clusters of a namespace."""
+    clusters = [each.name for each in site.clusters_in(namespace) if site.protects(each)]
+    if not clusters:
+        return []
+    runs, scale = site.argo.namespace, protection.scale_name(namespace)
+    policies = {
+        protection.policy_name(namespace): protection.spec(runs, namespace, clusters, site.cluster_api_user),
+        scale: protection.scale_spec(runs, namespace),
+    }
+    bindings = {protection.binding_name(namespace, each): protection.binding_spec(namespace, each) for each in clusters}
+    bindings[scale] = protection.scale_binding_spec(namespace)
+    return [
+        *(manifest(_ADMISSION, _POLICY, _metadata(name, -4), spec=spec) for name, spec in policies.items()),
+        *(manifest(_ADMISSION, _BINDING, _metadata(name, -3), spec=spec) for name, spec in bindings.items()),
+    ]
 
 
 def _policy(site: Site, namespace: str) -> Manifest:
@@ -55,7 +90,7 @@ def _policy(site: Site, namespace: str) -> Manifest:
     exempt = [f"{cluster.name}/{pool}" for cluster in clusters for pool in cluster.exempt.keys]
     gated = list(filter(None, deletes))
     spec = policy.spec(site.argo.namespace, namespace, list(adapters), control_planes, gated, exempt)
-    return manifest(_ADMISSION, "ValidatingAdmissionPolicy", _metadata(policy_name(namespace), -4), spec=spec)
+    return manifest(_ADMISSION, _POLICY, _metadata(policy_name(namespace), -4), spec=spec)
 
 
 def _gated_delete(site: Site, cluster: Cluster) -> policy.GatedDelete | None:
@@ -68,7 +103,7 @@ def _gated_delete(site: Site, cluster: Cluster) -> policy.GatedDelete | None:
 def _binding(cluster: Cluster) -> Manifest:
     head = _metadata(binding_name(cluster.namespace, cluster.name), -3)
     spec = policy.binding_spec(cluster.namespace, cluster.name)
-    return manifest(_ADMISSION, "ValidatingAdmissionPolicyBinding", head, spec=spec)
+    return manifest(_ADMISSION, _BINDING, head, spec=spec)
 
 
 def _metadata(name: str, wave: int, annotations: dict[str, str] | None = None) -> Manifest:

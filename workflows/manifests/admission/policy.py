@@ -202,9 +202,9 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
         return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
 
     rules = [
-        _rule("UPDATE", CAPI, MACHINE.plural, MACHINE_SET.plural),
-        _rule("CREATE", CAPI, MACHINE_SET.plural),
-        _rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
+        rule("UPDATE", CAPI, MACHINE.plural, MACHINE_SET.plural),
+        rule("CREATE", CAPI, MACHINE_SET.plural),
+        rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
     ]
     probe = dict(_PROBE)
     if deletes:
@@ -217,13 +217,13 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
         held(_SAME_SPEC, "the new spec: a permit for the previous one is still pending", Scope.ALL),
     ]
     if deletes:
-        rules.append(_rule("DELETE", CAPI, MACHINE.plural))
+        rules.append(rule("DELETE", CAPI, MACHINE.plural))
         variables |= {"remediating": _REMEDIATING, "providerDeletes": _provider_deletes(deletes, clusters)}
         validations.append(held(_REMOVES_BY_DELETE, "removing this control-plane machine", Scope.ALL))
     return {
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": PERMIT_API, "kind": ROLLOUT_PERMIT.name},
-        "matchConstraints": _match(namespace, clusters) | {"resourceRules": rules},
+        "matchConstraints": match(namespace, clusters) | {"resourceRules": rules},
         "matchConditions": [{"name": "not-deleting", "expression": _NOT_DELETING}],
         "variables": [{"name": name, "expression": expression} for name, expression in variables.items()],
         "validations": validations,
@@ -244,8 +244,8 @@ def binding_spec(namespace: str, cluster: str) -> Manifest:
     }
 
 
-def _match(namespace: str, clusters: Iterable[str]) -> Manifest:
-    """Server defaults are spelled out: these structs are atomic, so GitOps tools would report them as drift."""
+def match(namespace: str, clusters: Iterable[str]) -> Manifest:
+    """Return the selectors with the server's defaults, which GitOps tools would otherwise report as drift."""
     return {
         "matchPolicy": "Equivalent",
         "namespaceSelector": {
@@ -256,8 +256,8 @@ def _match(namespace: str, clusters: Iterable[str]) -> Manifest:
     }
 
 
-def _rule(operation: str, group: str, *resources: str) -> Manifest:
-    """All versions, so that no request needs a conversion webhook."""
+def rule(operation: str, group: str, *resources: str) -> Manifest:
+    """Return a rule for all versions, so that no request needs a conversion webhook."""
     return {
         "apiGroups": [group],
         "apiVersions": ["*"],

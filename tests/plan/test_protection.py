@@ -1,0 +1,101 @@
+"""`plan` reports the removals that `protect: true` rejects."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import yaml
+
+from guards.core.permits import Gate, Override
+from tests.plan.test_enforced import SITE
+from tests.plan.test_removals import commit, control_plane, without
+from tests.status.world import Person, parameters, reader
+from tests.verify.test_pruned import ARGO
+from tests.verify.trees import CLUSTER
+from workflows.manifests.admission import objects
+from workflows.plan import protection
+from workflows.plan.ahead import look_ahead
+from workflows.plan.commit import Removal
+from workflows.plan.document import Commits, Plan, of_cluster, of_files
+from workflows.site.clusters import Exempt
+from workflows.status.mode import Mode
+
+
+def permit(**keys: object) -> dict[str, object]:
+    return objects.permit(SITE, SITE.clusters[0].model_copy(update={"protect": True} | keys))
+
+
+def gate(**keys: object) -> str:
+    return f"---\n{yaml.safe_dump(permit(**keys))}"
+
+
+def rejected(found: Plan | Commits) -> list[str]:
+    """Return the pools in the printed commands."""
+    return [each.commands[0].split()[4] for each in found.insights if each.rule == "protect"]
+
+
+RENAMED = CLUSTER.replace("name: homelab-workers\n", "name: homelab-general\n")
+assert CLUSTER.count("replicas: 4") == 1
+ONE_LESS, TWO_LESS = (CLUSTER.replace("replicas: 4", f"replicas: {left}") for left in (3, 2))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("after", "keys", "pools"),
+    [
+        (RENAMED, {}, ["homelab-workers"]),
+        (RENAMED, {"protect": False}, []),
+        (RENAMED, {"exempt": Exempt.model_validate({"machineDeployments": ["homelab-workers"]})}, []),
+        (without("Cluster"), {}, []),
+        (ONE_LESS, {}, []),
+        (TWO_LESS, {}, ["homelab-workers"]),
+        (TWO_LESS, {"parameters": {"maxConcurrentUnavailable": "2"}}, []),
+        (control_plane(1), {}, ["homelab-cp"]),
+    ],
+    ids=["rename", "off", "exempt", "with-cluster", "one", "two", "budget", "control-plane"],
+)
+def test_a_commit_in_git(tmp_path: Path, after: str, keys: dict[str, object], pools: list[str]) -> None:
+    found = of_files(commit(tmp_path, after + gate(**keys), CLUSTER + gate(**keys)))
+    assert rejected(found) == pools
+    assert not pools or found.exit == 3
+
+
+@pytest.mark.thorough
+def test_a_pool_that_is_not_pruned_is_not_rejected(tmp_path: Path) -> None:
+    assert rejected(of_files(commit(tmp_path, RENAMED + gate(), CLUSTER + gate(), ARGO))) == []
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("added", [True, False])
+def test_protection_must_be_in_both_trees(tmp_path: Path, added: bool) -> None:
+    assert rejected(of_files(commit(tmp_path, RENAMED + gate(protect=added), CLUSTER + gate(protect=not added)))) == []
+
+
+@pytest.mark.thorough
+def test_the_live_gate_outranks_git(tmp_path: Path) -> None:
+    live = replace(reader(Person(cluster="homelab", enforce=True)), mode=Mode(enforce=True))
+    live.poller.observer.parameters = parameters(enforce="true")
+    files = commit(tmp_path, RENAMED + gate(), CLUSTER + gate())
+    assert rejected(of_files(files)) == ["homelab-workers"]
+    assert rejected(of_cluster(look_ahead(live, parameters(), files))) == []
+
+
+@pytest.mark.parametrize(
+    ("name", "remaining", "opened", "expected"),
+    [
+        ("homelab-web-x7k2p", 0, False, True),
+        ("homelab-web-x7k2p", 0, True, False),
+        ("homelab-web-x7k2p", 3, False, False),
+        ("homelab-web-x7k2p", 2, False, True),
+        ("homelab-web", 0, False, True),
+        ("homelab-web", 0, True, False),
+    ],
+)
+def test_a_live_pool_is_judged_by_its_machines(name: str, remaining: int, opened: bool, expected: bool) -> None:
+    snapshot = reader(Person(cluster="homelab", workers={"homelab-web-x7k2p": 4}, enforce=True)).look().look.snapshot
+    pool = snapshot.pools[-1]
+    overrides = (Override(pool.kind, pool.name, "alice", "test", None),) * opened
+    snapshot = replace(snapshot, gate=Gate(overrides=overrides, stored=permit()))
+    removal = Removal(pool.kind, name, pool.scope, None, remaining, "", not remaining, topology=name != pool.name)
+    found = protection.of_snapshot(snapshot, [removal], ())
+    assert [each.commands[0].split()[4] for each in found] == [pool.name] * expected

@@ -1,0 +1,76 @@
+"""`protect`: the applied objects equal the export, the policy is in effect, and a Cluster can still be deleted."""
+
+from collections.abc import Iterator
+
+from guards.kube.access import ROLLOUT_PERMIT
+from guards.kube.fields import annotation, describe, label
+from guards.kube.ports import Object
+from guards.naming import permit_name
+from workflows.doctor.checks.installed import GRANT
+from workflows.doctor.checks.programs import CAPI, running
+from workflows.doctor.checks.providers import EXPORT, account_of
+from workflows.doctor.controllers import option
+from workflows.doctor.facts import Facts
+from workflows.doctor.kinds import BINDING, EVERYWHERE, POLICY
+from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.manifests.admission import objects
+from workflows.manifests.admission.protection import BUDGET_LABEL, CORE_ACCOUNT, EXEMPT_ANNOTATION
+from workflows.site import Cluster
+from workflows.status.mode import Liveness
+
+APPLY = f"python -m workflows export && {GRANT}"
+
+
+def pools(facts: Facts) -> Iterator[Row]:
+    site = facts.site
+    for namespace in site.namespaces:
+        differences = list(_differences(facts, namespace))
+        yield from differences
+        for cluster in site.clusters_in(namespace):
+            yield from _cluster(facts, cluster, as_exported=not differences)
+    if any(map(site.protects, site.clusters)):
+        yield from _core_controller(facts)
+
+
+def _differences(facts: Facts, namespace: str) -> Iterator[Row]:
+    for wanted in objects.protecting(facts.site, namespace):
+        kind, name = POLICY if wanted["kind"] == POLICY.name else BINDING, wanted["metadata"]["name"]
+        if (found := facts.get(kind, EVERYWHERE, name)) is None:
+            yield bad(f"{kind} {name} does not exist", APPLY)
+        elif found.get("spec") != wanted["spec"]:
+            yield bad(f"{kind} {name} differs from the export", APPLY)
+
+
+def _cluster(facts: Facts, cluster: Cluster, *, as_exported: bool) -> Iterator[Row]:
+    where, site = f"{cluster.namespace}/{cluster.name}", facts.site
+    permit = facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)) if site.enforces(cluster) else None
+    if _settings(permit or {}) != _settings(objects.permit(site, cluster)):
+        yield bad(f"{where}: its RolloutPermit lacks the config file's protect, budget or exempt pools", APPLY)
+    elif not site.protects(cluster):
+        keys = "protect: true" if site.enforces(cluster) else "enforce: true and protect: true"
+        yield good(f"{where}: off, so deleting a pool deletes all its machines; {keys} would reject that")
+    elif (proof := facts.protection(cluster)).state is Liveness.DOWN:
+        yield bad(f"{where} is not protected: {proof.reason}")
+    elif proof.state is Liveness.UNVERIFIED:
+        yield unknown(f"{where} could not be probed: {proof.reason}")
+    elif as_exported:
+        yield good(f"{where}: active, the policy rejected a dry-run probe")
+
+
+def _settings(permit: Object) -> tuple[str | None, str | None]:
+    return label(permit, BUDGET_LABEL), annotation(permit, EXEMPT_ANNOTATION)
+
+
+def _core_controller(facts: Facts) -> Iterator[Row]:
+    """The policy admits the deletions of one user. With another one, a deleted Cluster keeps its pools."""
+    configured, found = facts.site.cluster_api_user, running(facts, CAPI)
+    expected = configured or f"a ServiceAccount named {CORE_ACCOUNT}"
+    if not found:
+        yield unknown(f"no Deployment runs {CAPI}; a Cluster can be deleted only if it runs as {expected}")
+    for each in found:
+        user = f"system:serviceaccount:{account_of(each).replace('/', ':')}"
+        if option(each, "kubeconfig", image=CAPI):
+            yield unknown(f"{describe(each)} authenticates with --kubeconfig, perhaps not as {expected}")
+        elif not (user == configured if configured else user.endswith(f":{CORE_ACCOUNT}")):
+            seen = f"{describe(each)} does not run as {expected}, so it cannot delete the pools of a deleted Cluster"
+            yield bad(seen, f"set clusterApiUser: {user} {EXPORT}")

@@ -1,0 +1,208 @@
+"""The policies of `protect: true`: a pool that has machines is neither deleted nor scaled down beyond the budget.
+
+A Scale has no labels, so no selector can tie it to a cluster. It has a policy of its own, which keeps the selectors
+of the first one narrow. Both read the budget and the exempt pools from the metadata of the RolloutPermit.
+"""
+
+import json
+from collections.abc import Iterable
+
+from guards.kube.access import CAPI, CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT
+from guards.kube.capi.control_planes.registry import KINDS, POOL_KINDS
+from guards.naming import CLUSTER_LABEL, MARK, permit_name
+from guards.parameters import Scope
+from workflows.manifests.admission import policy
+from workflows.manifests.metadata import Manifest
+
+BUDGET_LABEL = f"{MARK}protect"
+"""On the RolloutPermit of a protected cluster: how many machines a scale-down may remove at once."""
+EXEMPT_ANNOTATION = f"{MARK}exempt"
+"""On the same object: the keys of the exempt pools, separated by commas."""
+PROBE = "capi-rollout protection probe"
+"""The policy rejects this `status.message` of a RolloutPermit, and quotes it."""
+CORE_ACCOUNT = "capi-manager"
+"""The name of the ServiceAccount of Cluster API's core controller. Its namespace differs between distributions."""
+TOPOLOGY_NAME = "topology.cluster.x-k8s.io/deployment-name"
+
+_FOR_MOVE = "clusterctl.cluster.x-k8s.io/delete-for-move"
+_COLLECTORS = [f"system:serviceaccount:kube-system:{n}" for n in ("generic-garbage-collector", "namespace-controller")]
+_CLUSTER = f"params.metadata.name.substring({len(permit_name(''))})"
+_KIND = json.dumps({kind.plural: name for name, kind in POOL_KINDS.items()}).replace('"', "'")
+
+_PROTECTED = {"name": "protected", "expression": f"params.metadata.?labels[?'{BUDGET_LABEL}'].hasValue()"}
+_NOT_DELETING = {"name": "not-deleting", "expression": "!has(oldObject.metadata.deletionTimestamp)"}
+_SAME_CLUSTER = {
+    "name": "same-cluster",
+    "expression": f"('{CLUSTER_LABEL}=' + {_CLUSTER}) in oldObject.?status.?selector.orValue('').split(',')",
+}
+
+_OF_A_POOL = {
+    "cluster": _CLUSTER,
+    "budget": f"int(params.metadata.labels['{BUDGET_LABEL}'])",
+    "overrides": "params.?status.?overrides.orValue({})",
+    "exempt": f"params.metadata.?annotations[?'{EXEMPT_ANNOTATION}'].orValue('').split(',')",
+    "pools": f"""\
+// The pool, as KIND/NAME. A MachineSet stands for its MachineDeployment. Other objects have none.
+request.resource.resource in {_KIND}
+? [{_KIND}[request.resource.resource] + '/' + oldObject.metadata.name]
+: oldObject.metadata.?ownerReferences.orValue([])
+  .filter(o, o.kind == 'MachineDeployment').map(o, o.kind + '/' + o.name)""",
+    "clusterOpen": "('Cluster/' + variables.cluster) in variables.overrides",
+    "open": f"""\
+variables.clusterOpen || variables.pools.all(pool, pool in variables.overrides
+  || (pool.startsWith('MachineDeployment/') ? pool.replace('MachineDeployment/', '{Scope.WORKERS}/')
+    : '{Scope.CONTROL_PLANE}') in variables.exempt)""",
+    "before": "oldObject.?spec.?replicas.orValue(0)",
+    "after": "object.?spec.?replicas.orValue(0)",
+    "machines": """\
+// Machines that are still being deleted count, so quick small steps add up.
+oldObject.?status.?replicas.orValue(variables.before)""",
+}
+_OF_A_TOPOLOGY = {
+    "entries": "oldObject.?spec.?topology.?workers.?machineDeployments.orValue([])",
+    "settled": """\
+// The Cluster has no more workers than its topology lists. At v1beta1 the count is below status.v1beta2.
+[oldObject.?status.?v1beta2.?workers.?replicas.orValue(oldObject.?status.?workers.?replicas.orValue(-1))]
+  .all(n, n >= 0 && n <= variables.entries.map(e, int(e.?replicas.orValue(0))).sum())""",
+    "openNames": f"""\
+// The open and exempt MachineDeployments, without the random suffix that the topology controller appends.
+(variables.overrides.map(key, string(key).replace('MachineDeployment/', '{Scope.WORKERS}/')) + variables.exempt)
+  .filter(key, key.contains('-')).map(key, key.substring(0, key.lastIndexOf('-')))""",
+    "dropped": f"""\
+variables.entries
+  .filter(e, !object.?spec.?topology.?workers.?machineDeployments.orValue([]).exists(kept, kept.name == e.name))
+  .filter(e, e.?replicas.orValue(1) > 0 || !variables.settled)
+  .filter(e, !(('{Scope.WORKERS}/' + variables.cluster + '-' + e.name) in variables.openNames))""",
+}
+
+_SCALE_DOWN = """\
+// A scale-down removes no more machines than the budget allows.
+request.operation != 'UPDATE' || variables.after >= variables.before
+|| variables.machines - variables.after <= variables.budget || variables.open"""
+_DELETE = f"""\
+// A pool that has machines is deleted only with its Cluster, or by clusterctl move.
+request.operation != 'DELETE' || variables.machines == 0 || variables.open || variables.teardown
+|| oldObject.metadata.?annotations[?'{_FOR_MOVE}'].hasValue()"""
+_TOPOLOGY = """\
+// The topology controller deletes with the identity that tears a Cluster down, so it is stopped at the Cluster.
+request.kind.kind != 'Cluster' || variables.clusterOpen || size(variables.dropped) == 0"""
+_PROBE = {
+    "expression": f"request.kind.kind != '{ROLLOUT_PERMIT.name}' || object.?status.?message.orValue('') != '{PROBE}'",
+    "message": f"{PROBE} rejected",
+    "reason": "Invalid",
+}
+
+
+def policy_name(namespace: str) -> str:
+    """Return the name of the policy for the pools of a namespace."""
+    return f"capi-rollout-protect.{namespace}"
+
+
+def binding_name(namespace: str, cluster: str) -> str:
+    """Return the name of a cluster's binding of that policy."""
+    return f"{policy_name(namespace)}.{cluster}"
+
+
+def scale_name(namespace: str) -> str:
+    """Return the name of the policy for the scale subresource, and of its only binding."""
+    return f"capi-rollout-protect-scale.{namespace}"
+
+
+def open_command(namespace: str, cluster: str, pool: str) -> str:
+    """Return the command that lifts the protection of a pool."""
+    return f"capi-rollout gate open --pool {pool} --cluster {cluster} --cluster-namespace {namespace} --reason intended"
+
+
+def generated_name(namespace: str, cluster: str, entry: str) -> str:
+    """Return a shell substitution for the name of the MachineDeployment of a topology entry."""
+    labels = f"{CLUSTER_LABEL}={cluster},{TOPOLOGY_NAME}={entry}"
+    return f"$(kubectl -n {namespace} get machinedeployments -l {labels} -o name | cut -d/ -f2)"
+
+
+def spec(run_namespace: str, namespace: str, clusters: Iterable[str], core_user: str | None = None) -> Manifest:
+    """Return the policy for the protected clusters of a namespace. `core_user` is the config key `clusterApiUser`."""
+    user = "request.userInfo.username"
+    core = f"{user} == '{core_user}'" if core_user else f"{user}.matches('^system:serviceaccount:.+:{CORE_ACCOUNT}$')"
+    teardown = f"// Cluster API and Kubernetes delete what a deleted owner leaves.\n{core}\n|| {user} in {_COLLECTORS}"
+    control_planes = [kind.plural for kind in KINDS.values()]
+    rules = [
+        policy.rule("UPDATE", CAPI, CLUSTER.plural, MACHINE_DEPLOYMENT.plural),
+        policy.rule("DELETE", CAPI, MACHINE_DEPLOYMENT.plural, MACHINE_SET.plural),
+        *(policy.rule(operation, CONTROL_PLANE, *control_planes) for operation in ("UPDATE", "DELETE")),
+        policy.rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
+    ]
+    deleted = (
+        f"{_text('request.kind.kind')} {_text('oldObject.metadata.name')} has {_text('variables.machines')} "
+        "machine(s), and deleting it removes them all at once"
+    )
+    entry = _text("variables.dropped[0].name")
+    dropped = f"removing {entry} from the topology of Cluster {_CLUSTER_TEXT} deletes all its machines at once"
+    validations = [
+        _scale_down(run_namespace, namespace),
+        _denial(_DELETE, deleted, run_namespace, namespace, _POOL_TEXT),
+        _denial(_TOPOLOGY, dropped, run_namespace, namespace, generated_name(namespace, _CLUSTER_TEXT, entry)),
+        _PROBE,
+    ]
+    match = policy.match(namespace, clusters) | {"resourceRules": rules}
+    return _spec(match, _NOT_DELETING, _OF_A_POOL | _OF_A_TOPOLOGY | {"teardown": teardown}, validations)
+
+
+def scale_spec(run_namespace: str, namespace: str) -> Manifest:
+    """Return the policy for the scale subresource. A pool's `status.selector` names its cluster."""
+    rules = [policy.rule("UPDATE", kind.group, f"{kind.plural}/scale") for kind in POOL_KINDS.values()]
+    match = policy.match(namespace, ()) | {"objectSelector": {}, "resourceRules": rules}
+    return _spec(match, _SAME_CLUSTER, _OF_A_POOL, [_scale_down(run_namespace, namespace)])
+
+
+def binding_spec(namespace: str, cluster: str) -> Manifest:
+    """Return the binding of one cluster. It fails closed without its RolloutPermit."""
+    return policy.binding_spec(namespace, cluster) | {"policyName": policy_name(namespace)}
+
+
+def scale_binding_spec(namespace: str) -> Manifest:
+    """Return the binding for all protected clusters of a namespace.
+
+    It also matches clusters in watch mode, so it must not fail closed. Without its RolloutPermit, the gate holds the
+    machines of a cluster anyway.
+    """
+    selector = {"matchExpressions": [{"key": BUDGET_LABEL, "operator": "Exists"}]}
+    return {
+        "policyName": scale_name(namespace),
+        "validationActions": ["Deny"],
+        "paramRef": {"selector": selector, "namespace": namespace, "parameterNotFoundAction": "Allow"},
+    }
+
+
+def _text(expression: str) -> str:
+    """Return the value of a CEL expression as a part of a string literal."""
+    return f"' + string({expression}) + '"
+
+
+_CLUSTER_TEXT, _POOL_TEXT = _text("variables.cluster"), _text("variables.pools[0].split('/')[1]")
+
+
+def _scale_down(run_namespace: str, namespace: str) -> Manifest:
+    pool, machines = _text("variables.pools[0].replace('/', ' ')"), _text("variables.machines")
+    cause = (
+        f"{pool} has {machines} machines, and scaling it to {_text('variables.after')} removes more than "
+        f"{_text('variables.budget')} at once (maxConcurrentUnavailable). "
+        "Scale down in steps, each after the previous machines are gone"
+    )
+    return _denial(_SCALE_DOWN, cause, run_namespace, namespace, _POOL_TEXT)
+
+
+def _denial(expression: str, cause: str, run_namespace: str, namespace: str, pool: str) -> Manifest:
+    command = f"{open_command(namespace, _CLUSTER_TEXT, pool)} --namespace {run_namespace}"
+    message = f"'protected by capi-rollout: {cause}. To allow it: {command}'"
+    return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
+
+
+def _spec(match: Manifest, condition: Manifest, variables: dict[str, str], validations: list[Manifest]) -> Manifest:
+    return {
+        "failurePolicy": "Fail",
+        "paramKind": {"apiVersion": policy.PERMIT_API, "kind": ROLLOUT_PERMIT.name},
+        "matchConstraints": match,
+        "matchConditions": [dict(_PROTECTED), dict(condition)],
+        "variables": [{"name": name, "expression": expression} for name, expression in variables.items()],
+        "validations": [dict(each) for each in validations],
+    }

@@ -1,0 +1,109 @@
+"""The removals of a commit that `protect: true` rejects."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+
+from guards.canary import pool_key
+from guards.core.gate.accounting import gate_of, is_open
+from guards.core.model import Pool, Snapshot
+from guards.kube.access import MACHINE_DEPLOYMENT, ROLLOUT_PERMIT
+from guards.kube.capi.control_planes.registry import POOL_KINDS
+from guards.kube.fields import annotation, label
+from guards.kube.ports import Object
+from guards.naming import permit_name
+from guards.parameters import Scope
+from workflows.manifests.admission import protection
+from workflows.plan.changes import Place
+from workflows.plan.commit import Removal
+from workflows.status.insight import Insight, Level
+from workflows.verify.objects import same_namespace
+from workflows.verify.tree import Tree
+
+RULE = "protect"
+
+
+def of_trees(after: Tree, before: Tree, removals: Mapping[Place, list[Removal]]) -> Iterator[Insight]:
+    """Go by the RolloutPermits in git. Protection that the same commit adds may be applied too late."""
+    for place in sorted(removals):
+        if _budget(_permit(before, place)) is not None:
+            yield from _rejected(_permit(after, place), place.namespace or "default", place.cluster, removals[place])
+
+
+def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterable[Insight]) -> tuple[Insight, ...]:
+    """Return `written` with the verdicts of `of_trees` replaced by those of the live gate, if that was read."""
+    if not (permit := dict(gate_of(snapshot).stored)):
+        return tuple(written)
+    closed = filter(None, (_live(snapshot, each) for each in removals))
+    found = _rejected(permit, snapshot.cluster.namespace, snapshot.cluster.name, closed)
+    return (*found, *(each for each in written if each.rule != RULE))
+
+
+def _live(snapshot: Snapshot, removal: Removal) -> Removal | None:
+    """Return the removal with its pool's name and machines; None if the pool is open."""
+    pool = next((each for each in snapshot.pools if _is_about(removal, each)), None)
+    if pool is None:
+        return removal if removal.topology else None  # a ClusterClass can choose any name
+    if is_open(snapshot, pool):
+        return None
+    return replace(removal, kind=pool.kind, name=pool.name, machines=len(snapshot.machines_in(pool)), topology=False)
+
+
+def _is_about(removal: Removal, pool: Pool) -> bool:
+    if removal.topology and removal.scope is Scope.CONTROL_PLANE:
+        return pool.scope is Scope.CONTROL_PLANE
+    return (removal.kind, removal.name) == (pool.kind, _stem(pool.name) if removal.topology else pool.name)
+
+
+def _stem(name: str) -> str:
+    """Return a generated name without its random suffix."""
+    return name.rpartition("-")[0]
+
+
+def _permit(tree: Tree, place: Place) -> Object:
+    permits = (
+        item.plain
+        for applier, item in tree.applied
+        if item.is_a(ROLLOUT_PERMIT) and item.name == permit_name(place.cluster) and applier.realm == place.realm
+        if same_namespace(item.namespace or applier.namespace, place.namespace)
+    )
+    return next(permits, {})
+
+
+def _budget(permit: Object) -> int | None:
+    given = label(permit, protection.BUDGET_LABEL) or ""
+    return int(given) if given.isdecimal() else None
+
+
+def _rejected(permit: Object, namespace: str, cluster: str, removals: Iterable[Removal]) -> Iterator[Insight]:
+    if (budget := _budget(permit)) is None:
+        return
+    exempt = (annotation(permit, protection.EXEMPT_ANNOTATION) or "").split(",")
+    for each in filter(lambda removal: _is_protected(removal, exempt), removals):
+        if each.whole and each.machines != 0:
+            what, instead = f"deleting {each.kind} {each.name}", "Keep the pool, or scale it to 0 in steps first"
+        elif (each.deleted or 0) > budget:
+            what = f"scaling {each.kind} {each.name} from {each.machines} to {each.remaining}"
+            instead = f"Remove at most {budget} at a time"
+        else:
+            continue
+        yield Insight(
+            level=Level.ERROR,
+            rule=RULE,
+            what=f"{cluster} has protect: true, so {what} will be rejected",
+            impact=f"The machines stay. {instead}. To allow it:",
+            commands=(protection.open_command(namespace, cluster, _pool_argument(namespace, cluster, each)),),
+        )
+
+
+def _is_protected(removal: Removal, exempt: list[str]) -> bool:
+    supported = removal.kind in POOL_KINDS or (removal.topology and removal.scope is Scope.CONTROL_PLANE)
+    keys = [*exempt, *map(_stem, exempt)] if removal.topology else exempt
+    return supported and not removal.with_cluster and pool_key(removal.scope, removal.name) not in keys
+
+
+def _pool_argument(namespace: str, cluster: str, removal: Removal) -> str:
+    if not removal.topology:
+        return removal.name
+    if removal.kind == MACHINE_DEPLOYMENT.name:
+        return protection.generated_name(namespace, cluster, removal.name.removeprefix(f"{cluster}-"))
+    return f"$(kubectl -n {namespace} get cluster {cluster} -o jsonpath={{.spec.controlPlaneRef.name}})"
