@@ -39,6 +39,10 @@ def sync_period(period: str) -> Iterator[None]:
         processes.run(core)
 
 
+def core_process() -> processes.Record:
+    return next(each for each in processes.records() if each.name == "core")
+
+
 def grant(lab: Lab, pool: str) -> float:
     """Permit the removal of the pool's only machine, and return the time of the write."""
     metadata = lab.sets(pool)[version(pool, 0)]["metadata"]
@@ -50,12 +54,14 @@ def grant(lab: Lab, pool: str) -> float:
 
 def delays(lab: Lab) -> dict[str, float]:
     """Return the seconds from each pool's permit to the departure of its machine."""
+    controller = core_process()
     lab.commit(1, *HOLDS)
     began, granted = time.monotonic(), {}
     for pool, hold in HOLDS.items():
         Event().wait(began + hold - time.monotonic())
         granted[pool] = grant(lab, pool)
     wait_for("every permit to be used", lambda: len(lab.seen.departures) == len(HOLDS), 1000, 5)
+    assert core_process() == controller, "the core controller was restarted; run no other cluster test meanwhile"
     assert all(each.authority == "permit" for each in lab.seen.departures), lab.seen.departures
     return {each.pool: each.at - granted[each.pool] for each in lab.seen.departures}
 
