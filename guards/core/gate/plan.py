@@ -9,7 +9,7 @@ from guards.core.gate.data_safety import blocked_replicas
 from guards.core.gate.holds import Request, first_hold, needs_control_plane_run
 from guards.core.gate.hooks import is_due
 from guards.core.gate.order import living, pools_in_order
-from guards.core.gate.preconditions import NEEDS_COMMIT
+from guards.core.gate.preconditions import NEEDS_COMMIT, precondition_holds, precondition_waits
 from guards.core.gate.records import open_replacements
 from guards.core.gate.removals import Removal, removals
 from guards.core.gate.versions import awaits_version
@@ -73,7 +73,12 @@ def _turn(
     holds: list[Finding] = []
     deliberate: list[Wait] = []
     for removal in found:
-        if hold := first_hold(Request(look, pool, removal, claimed, (*earlier, *((pool, each) for each in allowed)))):
+        hold = first_hold(Request(look, pool, removal, claimed, (*earlier, *((pool, each) for each in allowed))))
+        if hold and (causes := _causes_of(hold, look, pool, removal)):
+            final = next(precondition_holds(look, pool, removal), None)
+            holds += [final] if final else []
+            deliberate += [] if final else causes
+        elif hold:
             holds.append(hold)
         elif its_waits := waits(look, pool, removal):
             deliberate += its_waits
@@ -81,6 +86,17 @@ def _turn(
             allowed.append(removal)
     holds += [Finding(each.rule, each.text) for each in deliberate]
     return Turn(pool, found, tuple(allowed), next(iter(holds), None), tuple(deliberate))
+
+
+def _causes_of(hold: Finding, look: Look, pool: Pool, removal: Removal) -> list[Wait]:
+    """Return the failed preconditions that may be behind a hold while no machine is being replaced.
+
+    A controller that lacks a template creates no MachineSet and updates no status, so such a hold never ends.
+    """
+    if hold.rule not in ("order", "unknown") or _is_replacing(look):
+        return []
+    failed = (each for each in precondition_waits(look, pool, removal) if each.urgent)
+    return [replace(each, pool=str(pool), before=str(removal)) for each in failed]
 
 
 def wanted(look: Look, step: Scope) -> tuple[Permit, ...]:

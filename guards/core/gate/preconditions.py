@@ -96,13 +96,14 @@ def disabled_probes(look: Look) -> list[Probe]:
 def _holding(look: Look, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome, str]]:
     """Yield each unmet precondition that holds this removal, with its message.
 
-    Any of them holds every available machine. A repair waits only for what would keep its own successor from starting,
-    and a machine that never served may go whatever its host reports, so that a revert can recover.
+    Any of them holds every machine whose Node works. A broken one waits only for what would keep its own successor from
+    starting, and one that never served may go whatever its host reports, so that a revert can recover.
     """
     going = {machine.name for machine in removal.machines} if removal.loss is not Loss.NOTHING else set()
     for each in unmet(look):
         own = each.pool == str(pool)
-        if not removal.is_repair or (own and removal.machines and (not each.machine or each.machine in going)):
+        concerned = own and removal.machines and (not each.machine or each.machine in going)
+        if removal.loss > Loss.BROKEN or concerned:
             yield each, finding(each).text if own else f"{each.pool}: {finding(each).text}"
 
 
