@@ -20,7 +20,7 @@ from workflows.plan.canary import soak_and_stops
 from workflows.plan.deadline import past_the_deadline
 from workflows.plan.enforced import how_it_starts
 from workflows.plan.preconditions import precondition_insights
-from workflows.plan.versions import versions
+from workflows.plan.versions import delayed_workers
 from workflows.status.gate import is_gated
 from workflows.status.gate_insights import gate_health, gate_insights, split_commands
 from workflows.status.insight import Insight, Level, whole, worst_first
@@ -30,6 +30,8 @@ from workflows.status.screen import about
 
 SOON = timedelta(days=1)
 """A roll whose length nobody knows is taken to be over by then."""
+_JUDGED_LIVE = ("minor-skip", "downgrade", "version-skew")
+"""The running machines tell more than two commits: a revert can undo an unfinished upgrade."""
 
 
 def concerns(ahead: Ahead) -> tuple[Insight, ...]:
@@ -51,8 +53,13 @@ def _refused(ahead: Ahead) -> Iterator[Insight]:
         yield Insight(level=Level.WARNING, what=f"A run would poll again before refusing: {awaited}")
 
 
+def _preconditions(ahead: Ahead) -> Iterator[Insight]:
+    return precondition_insights(ahead.look)
+
+
 def _of_files(ahead: Ahead) -> Iterator[Insight]:
-    yield from ahead.written
+    all_live = not (ahead.unread or ahead.elsewhere) and ahead.look.parameters.scope is Scope.ALL
+    yield from (each for each in ahead.written if not (all_live and each.rule in _JUDGED_LIVE))
     if ahead.elsewhere:
         yield Insight(
             level=Level.WARNING,
@@ -77,8 +84,7 @@ def _versions(ahead: Ahead) -> Iterator[Insight]:
     snapshot = ahead.look.snapshot
     rolling = [pool for pool in ahead.look.pools if is_outdated(snapshot, pool)]
     waiting = [pool for pool in rolling if waits_for_control_plane(snapshot, pool)]
-    yield from precondition_insights(ahead.look)
-    yield from versions((), None, waiting, gated=is_gated(snapshot))
+    yield from delayed_workers(waiting, gated=is_gated(snapshot))
 
 
 def _window(ahead: Ahead) -> Iterator[Insight]:
@@ -159,6 +165,7 @@ def _of_status(ahead: Ahead) -> Iterator[Insight]:
 
 SOURCES: tuple[Callable[[Ahead], Iterator[Insight]], ...] = (
     _refused,
+    _preconditions,
     _of_files,
     _moving_all_the_same,
     _versions,

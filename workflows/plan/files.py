@@ -20,7 +20,7 @@ from workflows.plan.removals import removed
 from workflows.plan.templates import Missing, missing_templates
 from workflows.plan.trees import two_trees
 from workflows.plan.unread import has_unread_sources, unapplied, unread_objects, unread_sources
-from workflows.plan.versions import skipped_minor, versions
+from workflows.plan.versions import delayed_workers, version_skew, version_step
 from workflows.status.insight import Insight, Level, worst_first
 from workflows.verify.findings import Finding
 from workflows.verify.findings import Level as Severity
@@ -114,7 +114,7 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
         findings.setdefault((found.rule, whose, found.text), _lowered(found, postponed))
     objections = (
         *map(_insight, (*findings.values(), *(found for _, found in opaque))),
-        *_skipped_minors(after, before),
+        *_version_steps(after, before),
         *lost_members(after, removals),
         *protection.of_trees(after, before, removals),
         *_control_plane_sizes(
@@ -174,7 +174,7 @@ def _findings(after: Tree, before: Tree, since: str, rolled: Rolled, missing: li
                     yield found
 
 
-def _skipped_minors(after: Tree, before: Tree) -> Iterator[Insight]:
+def _version_steps(after: Tree, before: Tree) -> Iterator[Insight]:
     for (applier, item), (_, old) in both(after, before):
         path = item.adapter.version_path if item.adapter else ("spec", "version")
         if item.is_a(CLUSTER):
@@ -183,7 +183,8 @@ def _skipped_minors(after: Tree, before: Tree) -> Iterator[Insight]:
                 continue  # Cluster API chains the upgrades itself
         elif item.group != CONTROL_PLANE:
             continue
-        yield from skipped_minor(f"{item.kind} {item.name}", [old.root.text(*path)], item.root.text(*path))
+        waivers = names_in(after, place_of(after, (applier, item)), "waive")
+        yield from version_step(item.kind, item.name, old.root.text(*path), item.root.text(*path), waivers)
 
 
 def _control_plane_sizes(after: Tree, removals: dict[Place, list[Removal]]) -> Iterator[Insight]:
@@ -215,4 +216,5 @@ def _versions(after: Tree, place: Place, changes: Iterable[Change], *, gated: bo
     control_plane = next((written(item) for applier, item in planes if place_of(after, (applier, item)) == place), None)
     upgrades = any(each.pool.scope is Scope.CONTROL_PLANE and each.before != each.pool.version for each in changes)
     rolling = [change.pool for change in changes if not change.pool.from_topology]  # upgraded after the control plane
-    yield from versions(rolling, control_plane, filter(heeds_control_plane, rolling) if upgrades else (), gated=gated)
+    yield from version_skew(rolling, control_plane, names_in(after, place, "waive"), gated=gated)
+    yield from delayed_workers(filter(heeds_control_plane, rolling) if upgrades else (), gated=gated)

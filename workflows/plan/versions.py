@@ -1,41 +1,49 @@
-"""Kubernetes versions that hold workers up: asked of the cluster, and of the files of a commit."""
+"""The version preconditions for the files of a commit, and the delay that an upgrade causes for workers."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
-from guards.core.gate.versions import never_created, numbers
+from guards.core.gate.upgrade_path import minor, unsupported_step
+from guards.core.gate.versions import never_created
 from guards.core.model import Pool
 from guards.parameters import Scope
+from guards.preconditions import is_waived
 from workflows.status.insight import Insight, Level
 
 
-def skipped_minor(control_plane: str, running: Iterable[str], wanted: str) -> Iterator[Insight]:
-    """Reject a version more than one minor version away from an API server that is running."""
-    target = numbers(wanted)[:2]
-    for version in sorted(running, key=numbers):
-        current = numbers(version)[:2]
-        if len(current) == len(target) == 2 and (current[0] != target[0] or abs(target[1] - current[1]) > 1):
-            step = f"v{current[0]}.{current[1] + (1 if target > current else -1)}"
-            yield Insight(
-                level=Level.ERROR,
-                what=f"{control_plane}: {version} → {wanted} skips a Kubernetes minor version",
-                impact=f"API servers may differ by one minor version at most. Complete a rollout to {step} first.",
-            )
-            return
+def version_step(kind: str, name: str, before: str, wanted: str, waivers: Collection[str]) -> Iterator[Insight]:
+    """Yield why a control plane cannot change between two committed versions."""
+    if step := unsupported_step([before], wanted):
+        rule, text = step
+        waived = is_waived(waivers, rule, name)
+        may_undo = (minor(before) or 0) - 1 == minor(wanted)
+        impact = "If this reverts an unfinished upgrade, a run accepts it: plan with --context." if may_undo else ""
+        yield Insight(
+            level=Level.WARNING if waived or may_undo else Level.ERROR,
+            rule=rule,
+            what=f"{kind} {name}: {'waived: ' if waived else ''}{text}",
+            impact=impact,
+        )
 
 
-def versions(
-    rolling: Iterable[Pool], control_plane: Pool | None, waiting: Iterable[Pool], *, gated: bool
+def version_skew(
+    rolling: Iterable[Pool], control_plane: Pool | None, waivers: Collection[str], *, gated: bool
 ) -> Iterator[Insight]:
-    """What Cluster API's own checks of versions make of MachineDeployments that roll."""
+    """Yield the MachineDeployments for which Cluster API would create no machine."""
     for pool in rolling:
         if pool.scope is Scope.WORKERS and control_plane and (why := never_created(pool, control_plane)):
+            waived = is_waived(waivers, "version-skew", pool.name)
             yield Insight(
-                level=Level.ERROR,
-                what=f"{pool}: {why}",
+                level=Level.WARNING if waived else Level.ERROR,
+                rule="version-skew",
+                what=f"{pool}: {'waived: ' if waived else ''}{why}",
                 impact="No run permits removing its machines."
-                if gated
+                if gated and not waived
                 else "A worker is deleted, and Cluster API never creates its replacement.",
             )
+
+
+def delayed_workers(waiting: Iterable[Pool], *, gated: bool) -> Iterator[Insight]:
+    """Warn of workers that Cluster API deletes during the control plane's upgrade, and replaces only after it."""
     for pool in () if gated else waiting:
         yield Insight(
             level=Level.WARNING,
