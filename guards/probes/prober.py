@@ -10,7 +10,7 @@ from guards.core.gate.accounting import outstanding
 from guards.core.gate.preconditions import RULES_OF, pools_to_replace
 from guards.core.model import Pool, Snapshot
 from guards.core.outcomes import Outcome, Probed, Status
-from guards.kube.errors import Conflict, Forbidden, Malformed, NotFound, NotServed, Unauthenticated
+from guards.kube.errors import Conflict, Forbidden, KubeError, Malformed, NotFound, NotServed, Unauthenticated
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters
 from guards.preconditions import Probe, is_waived
@@ -73,6 +73,11 @@ def _evaluate(probe: Probe, context: Context, pools: list[Pool]) -> Iterator[Out
         except Unauthenticated:
             raise
         except (Conflict, Forbidden, Malformed, NotFound, NotServed) as error:
-            fix = "; export and apply the Roles" if isinstance(error, Forbidden) else ""
-            text = f"preconditions.{probe}: {printable(str(error), 400)}{fix}"
+            text = f"preconditions.{probe}: {_cause(error)}"
             yield Outcome(RULES_OF[probe][0], Status.UNKNOWN, str(pool), pool.name, text)
+
+
+def _cause(error: KubeError) -> str:
+    if isinstance(error, Malformed) and error.path:  # its message quotes the value, which may be a secret
+        return f"field {'.'.join(error.path)} of an object that the pool refers to does not match its API"
+    return printable(str(error), 400) + ("; export and apply the Roles" if isinstance(error, Forbidden) else "")

@@ -14,7 +14,7 @@ from guards.parameters import Scope
 from guards.probes.context import Context
 from guards.text import printable
 
-_METAL3_SECRETS = ("userData", "metaData", "networkData")
+_METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")
 
 
 def references(context: Context, pool: Pool) -> Iterator[Outcome]:
@@ -44,8 +44,15 @@ def references(context: Context, pool: Pool) -> Iterator[Outcome]:
                 yield _missing_template(context, pool, named, deleting=found is not None)
             else:
                 spec = mapping(found, "spec", "template", "spec")
-                secrets += _secrets_in(spec) if named.group == BOOTSTRAP else _metal3_secrets(named, spec)
-                templates += _metal3_data_template(context, named, spec)
+                secrets += _secrets_in(spec) if named.group == BOOTSTRAP else []
+                for key, name, namespace in _metal3_references(named, spec):
+                    if namespace not in ("", context.namespace):
+                        message = f"{key} of {named} is in another namespace"
+                        yield Outcome("missing-secret", Status.SKIPPED, str(pool), name, message)
+                    elif key == "dataTemplate":
+                        templates.append(Reference(named.group, "Metal3DataTemplate", name))
+                    else:
+                        secrets.append((name, ""))
     for name, key in dict.fromkeys(secrets):
         yield from _secret(context, pool, name, key)
 
@@ -63,15 +70,10 @@ def _secrets_in(config: Object) -> list[tuple[str, str]]:
     return [(text(each, "name"), text(each, "key")) for each in sources if text(each, "name")]
 
 
-def _metal3_secrets(named: Reference, spec: Object) -> list[tuple[str, str]]:
-    sources = (mapping(spec, key) for key in _METAL3_SECRETS if named.kind == "Metal3MachineTemplate")
-    return [(text(each, "name"), "") for each in sources if text(each, "name") and not text(each, "namespace")]
-
-
-def _metal3_data_template(context: Context, named: Reference, spec: Object) -> list[Reference]:
-    source = mapping(spec, "dataTemplate") if named.kind == "Metal3MachineTemplate" else {}
-    local = text(source, "name") and text(source, "namespace") in ("", context.namespace)
-    return [Reference(named.group, "Metal3DataTemplate", text(source, "name"))] if local else []
+def _metal3_references(named: Reference, spec: Object) -> list[tuple[str, str, str]]:
+    """Return the field, name and namespace of each object that a Metal3MachineTemplate refers to."""
+    keys = _METAL3_REFERENCES if named.kind == "Metal3MachineTemplate" else ()
+    return [(key, name, text(spec, key, "namespace")) for key in keys if (name := text(spec, key, "name"))]
 
 
 def _secret(context: Context, pool: Pool, name: str, key: str) -> Iterator[Outcome]:

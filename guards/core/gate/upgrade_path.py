@@ -62,7 +62,8 @@ def _of_control_plane(snapshot: Snapshot, pool: Pool) -> Iterator[tuple[RuleId, 
         yield (
             "kubelet-skew",
             (
-                f"the kubelet of {names(old)} would be more than {OLDEST} minor versions behind {pool.version}; "
+                f"the kubelet of {names(old)} ({old[0].version} in {old[0].pool or 'no pool'}) would be more than "
+                f"{OLDEST} minor versions behind {pool.version}; "
                 "revert the control plane's version in git, and upgrade the workers first"
             ),
         )
