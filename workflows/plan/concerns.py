@@ -13,6 +13,7 @@ from guards.core.rollout.done import is_outdated
 from guards.core.rollout.preflight import refused_too_soon
 from guards.core.wording import few
 from guards.exits import Exit
+from guards.parameters import Scope
 from guards.rules import PRECONDITIONS
 from guards.windows import openings, parse_windows
 from workflows.plan.ahead import Ahead
