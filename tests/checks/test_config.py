@@ -35,7 +35,14 @@ def loaded(folder: Path, *checks: dict, enforce: bool = True, **of_cluster: obje
     ]
     document = {"image": {"tag": "1"}, "checks": list(checks), "clusters": clusters}
     (folder / "rollout.yaml").write_text(yaml.safe_dump(json.loads(json.dumps(document)), sort_keys=False))
-    return load(folder / "rollout.yaml")
+    return load(folder / "rollout.yaml", for_export=True)
+
+
+@pytest.mark.parametrize("check", [objects(selector="app: db"), objects(expression="false"), query(query="up == 0")])
+def test_file_with_a_check_that_can_never_pass_still_opens_outside_export(tmp_path: Path, check: dict) -> None:
+    with pytest.raises(SiteError):
+        loaded(tmp_path, check)
+    assert [each.name for each in load(tmp_path / "rollout.yaml").checks] == ["a"]
 
 
 @pytest.mark.parametrize(

@@ -1,11 +1,11 @@
 """The `checks` of the config file. Attribute docstrings become the schema and the reference page."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import timedelta
 from typing import Annotated, Any
 from urllib.parse import urlsplit
 
-from pydantic import AfterValidator, Field, ValidationError, model_validator
+from pydantic import AfterValidator, Field, ValidationError, ValidationInfo, model_validator
 from pydantic_core import InitErrorDetails
 
 from guards.canary import pool_key
@@ -18,6 +18,14 @@ from workflows.site.check_mistakes import object_mistakes, passable_query, valid
 from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESOURCE, KindName, Name, Part
 
 KUBECONFIGS = "capi-rollout-kubeconfigs"
+FOR_EXPORT = {"export": True}
+"""The validation context that rejects a check that can never pass. Other commands must still open such a file."""
+
+
+def _on_export(validate: Callable[[str], str]) -> Callable[[str, ValidationInfo], str]:
+    return lambda text, info: validate(text) if info.context == FOR_EXPORT else text
+
+
 LONGEST = 4000
 """Characters of an expression or a query."""
 
@@ -70,7 +78,7 @@ class Objects(Part):
     """Default: all namespaces of a workload cluster, or the Cluster's namespace in the management cluster."""
     name: _Text | None = None
     """Name of one object. Default: all objects."""
-    selector: Annotated[_Text, AfterValidator(valid_selector)] | None = None
+    selector: Annotated[_Text, AfterValidator(_on_export(valid_selector))] | None = None
     """Label selector in kubectl's syntax, such as `app=db,tier!=test`."""
     expression: Annotated[_Text, AfterValidator(_cel)]
     """CEL expression over `object` and `now` that returns a boolean."""
@@ -80,7 +88,7 @@ class Objects(Part):
     """Pass if no object is selected. The kind and `namespace` must exist. Not allowed with `name`."""
 
     @model_validator(mode="after")
-    def _is_consistent(self) -> "Objects":
+    def _is_consistent(self, info: ValidationInfo) -> "Objects":
         if self.name and self.selector:
             raise ValueError("name and selector exclude each other")
         if self.name and self.allow_empty:
@@ -90,7 +98,9 @@ class Objects(Part):
             )
         if self.cluster == "management" and "secret" in self.model_fields_set:
             raise ValueError("secret is for a workload cluster; the management cluster is read with exported RBAC")
-        _raise(((key,), text) for key, text in object_mistakes(self.spec()))  # `spec` refuses Secrets
+        check = self.spec()  # refuses Secrets
+        if info.context == FOR_EXPORT:
+            _raise(((key,), text) for key, text in object_mistakes(check))
         return self
 
     def spec(self) -> ObjectCheck:
@@ -112,7 +122,7 @@ class Prometheus(Part):
 
     url: Annotated[str, AfterValidator(_url)]
     """Base URL that the step pods can reach, without `/api/v1`."""
-    query: Annotated[_Text, AfterValidator(passable_query)]
+    query: Annotated[_Text, AfterValidator(_on_export(passable_query))]
     """PromQL. Write comparisons with `bool`, such as `max(ceph_health_status) == bool 0`."""
     secret: Name | None = None
     """Secret in `argo.namespace` with a bearer `token` or `username` and `password`, a `ca.crt`, or both. Needs an

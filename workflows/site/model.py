@@ -23,7 +23,7 @@ from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
 from guards.parameters import Notify, Scope
 from workflows.site.canary import Approval, Level, Soak, canary_parameter
-from workflows.site.checks import Checks, checks_of, require_valid_checks
+from workflows.site.checks import FOR_EXPORT, Checks, checks_of, require_valid_checks
 from workflows.site.clusters import (
     OF_RUNS,
     Cluster,
@@ -401,14 +401,14 @@ def schema() -> str:
     return json.dumps(draft | SiteFile.model_json_schema(), indent=2) + "\n"
 
 
-def load(path: str | os.PathLike[str]) -> Site:
-    """Read and validate a config file. See `Site.load`."""
+def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
+    """Read and validate a config file; see `Site.load`. `for_export` also rejects a check that can never pass."""
     path = Path(path)
     found: list[str] = []
     sources = PatchSources()
     root = written_out(_read(path), path.parent, found, sources)
     try:
-        site = SiteFile.model_validate(root.plain())
+        site = SiteFile.model_validate(root.plain(), context=FOR_EXPORT if for_export else None)
     except ValidationError as error:
         found += mistakes(root, SiteFile, error, FORMS, dict.fromkeys(OF_THE_SITE, "parameters"))
     if found:

@@ -133,11 +133,11 @@ def target(site_file: Path | None, namespace: str | None, given: dict[str, str])
     return resolve(site, namespace, given)
 
 
-def load_site(path: Path) -> "Site":
+def load_site(path: Path, *, for_export: bool = False) -> "Site":
     from workflows.site import SiteError, load
 
     try:
-        return load(path)
+        return load(path, for_export=for_export)
     except SiteError as error:
         unread = isinstance(error.__cause__, OSError | UnicodeDecodeError)
         raise Problem(
