@@ -2,7 +2,7 @@
 
 from guards.check_specs import ObjectCheck
 from guards.checks.expression import Expression
-from guards.checks.outcome import Outcome, State, Unusable, counted
+from guards.checks.outcome import Outcome, State, counted
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.api.transport import TooLarge
@@ -10,20 +10,11 @@ from guards.kube.errors import Forbidden, Invalid, NotFound, NotServed
 from guards.kube.ports import Object
 
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
-TOO_MUCH = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
-"""Cluster-wide permissions that reveal a kubeconfig as more than read-only."""
 
 
 def kind_of(check: ObjectCheck) -> Kind:
     group, _, version = check.api_version.rpartition("/")
     return Kind(check.kind, group, check.resource, (version,))
-
-
-def require_read_only(client: Client, where: str) -> None:
-    """Refuse a copy of an admin kubeconfig, whatever its Secret is called."""
-    for verb, resource in TOO_MUCH:
-        if client.allowed(verb, "", resource, ""):
-            raise Unusable(f"{where} may {verb} {resource}; expected a read-only kubeconfig (docs/checks.md)")
 
 
 def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespace: str) -> Outcome:

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 
 from guards.kube.errors import Malformed
 from guards.kube.ports import Object
+from guards.labels import Selector
 
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)")
 MAX_REPLICAS = 10_000
@@ -162,6 +163,13 @@ def strings(item: Object, *path: str) -> dict[str, str]:
         if not isinstance(value, str):
             raise Malformed(describe(item), f"{'.'.join(path)}.{key} is {str(value)[:80]!r}, expected a string", path)
     return found
+
+
+def selector(item: Object, *path: str) -> Selector:
+    """A label selector; the empty one when absent."""
+    rows = items(item, *path, "matchExpressions")
+    expressions = tuple((text(row, "key"), text(row, "operator"), texts(row, "values")) for row in rows)
+    return Selector(strings(item, *path, "matchLabels"), expressions)
 
 
 def controller(item: Object) -> Object | None:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from guards.core.model import Pool, Snapshot
 from guards.core.outcomes import Outcome
@@ -17,6 +17,11 @@ from guards.kube.fields import mapping, required, whole
 from guards.kube.ports import ManagementCluster, Object
 from guards.naming import CLUSTER_LABEL
 from guards.parameters import Parameters, Scope
+
+T = TypeVar("T")
+
+SECONDS = 4.0
+"""The time that a probe may spend outside the management cluster, for all pools. A permit needs a recent poll."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,10 +45,18 @@ class Context:
     kept: dict[Any, Any] = field(default_factory=dict)
     """Results that stay valid between the evaluations of one process. Each user prefixes its keys."""
     _lists: dict[tuple[Kind, str, str], Mapping[str, Object] | KubeError] = field(default_factory=dict)
+    _shared: dict[Any, Any] = field(default_factory=dict)
 
     @property
     def namespace(self) -> str:
         return self.snapshot.cluster.namespace
+
+    def once(self, read: Callable[["Context"], T]) -> T:
+        """Return the result of `read`, which is called once for all pools."""
+        if read not in self._shared:
+            self._shared[read] = read(self)
+        found: T = self._shared[read]
+        return found
 
     def listed(self, kind: Kind, namespace: str, labels: str = "") -> Mapping[str, Object]:
         """Return the objects of a kind by name. An empty namespace lists a cluster-scoped kind."""

@@ -6,7 +6,7 @@ from dataclasses import replace
 from importlib import import_module
 
 from guards.check_specs import decode
-from guards.checks import evaluator
+from guards.checks import session
 from guards.checks.evaluator import Evaluator
 from guards.checks.outcome import State
 from guards.kube.api.client import Client
@@ -22,7 +22,7 @@ PATIENCE = 300
 def main(url: str, checks: str, times: str, *modules: str) -> None:
     for module in ("guards.start", *modules):
         import_module(module)
-    evaluator.LIMITS = replace(evaluator.LIMITS, total=PATIENCE, read=PATIENCE)
+    session.LIMITS = replace(session.LIMITS, total=PATIENCE, read=PATIENCE)
     client = Client(Connection("bench", "default", lambda: Endpoint(url)))
     observer = Observer(client, client, Parameters.model_validate({"clusterName": "homelab"}))
     evaluators = [

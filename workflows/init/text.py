@@ -27,6 +27,8 @@ protect: {protect:<19} # reject deleting a pool, or scaling it down by many mach
 {sync_period:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
 preconditions:               # verified before each permit: docs/preconditions.md
   references: true           # the referenced templates exist
+  # images: true             # the installer or OS image exists; the pods must reach it
+  # disruptionBudgets: {{secret: capi-rollout-kubeconfigs}}  # no budget makes a drain impossible
 bundle: {bundle:<20} # export overlay/install for kubectl; the RolloutPermit CRD must be installed first
 
 clusters:                    # with Talos, add overlay, controlPlane and workers to export their manifests too

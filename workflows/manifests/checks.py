@@ -10,9 +10,11 @@ from workflows.site.checks import checks_of
 ROLE = "capi-rollout-checks"
 
 
-def secrets(site: Site) -> list[str]:
-    """Return the names of the Secrets that checks refer to."""
-    return sorted({check.source.secret for _, check in _all(site) if check.source.secret})
+def secrets(site: Site, *, of_checks: bool = True) -> list[str]:
+    """Return the names of the Secrets that `preconditions.disruptionBudgets` and the checks refer to."""
+    budgets = site.preconditions.disruption_budgets
+    names = {check.source.secret for _, check in _all(site) if check.source.secret and of_checks}
+    return sorted(names | ({budgets.secret} if budgets and site.enforced else set()))
 
 
 def rules(site: Site) -> dict[str, tuple[Rule, ...]]:

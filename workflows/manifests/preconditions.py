@@ -24,6 +24,8 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
 def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     """Yield each rule that the enabled probes need for this cluster, after its namespace or CLUSTER_WIDE."""
     yield from ((cluster.namespace, rule) for rule in _templates(site, cluster))
+    if site.preconditions.images and any(each.machines == "MetalMachine" for each in cluster.infrastructure):
+        yield CLUSTER_WIDE, Rule("metal.sidero.dev", ("environments", "serverclasses"), _LIST)
 
 
 def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:

@@ -92,7 +92,7 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
             _tmp(),
             *([_talos(site)] if remediates else []),
             *(_receivers(site) if tells else []),
-            *(_of_checks(site) if acts or evaluates else []),
+            *(_of_checks(site, verb) if acts or evaluates or verb == "preflight" else []),
         ],
         service_account_name=REMEDIATOR if remediates else None,
         retry_strategy=RETRY if retried else None,
@@ -210,9 +210,9 @@ def _receivers(site: Site) -> list[SecretVolume]:
     return _numbered("notify", NOTIFY_FOLDER, secrets)
 
 
-def _of_checks(site: Site) -> list[SecretVolume]:
+def _of_checks(site: Site, verb: str) -> list[SecretVolume]:
     """Optional: without its Secret a check fails and says why, and a broken machine can still be replaced."""
-    return _numbered("checks", SECRETS_FOLDER, checks.secrets(site))
+    return _numbered("checks", SECRETS_FOLDER, checks.secrets(site, of_checks=verb != "preflight"))
 
 
 def _talos(site: Site) -> SecretVolume:

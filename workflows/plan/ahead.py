@@ -99,7 +99,7 @@ def look_ahead(
         files = replace(files, rolled={at: [c for c in each if c not in exempt] for at, each in files.rolled.items()})
         snapshot = applied(snapshot, _here(files.rolled, snapshot.cluster))
     else:  # the probes read live objects, which a commit has yet to change
-        snapshot = probed(reader.cluster, parameters, snapshot)
+        snapshot = probed(reader.cluster, parameters, snapshot, applied=now.mode.from_template)
     ledger, holder = Fence(reader.cluster, reader.poller.clock, parameters).peek()
     look = advance(with_history(Memory(started_at=snapshot.taken_at), ledger), snapshot, parameters)
     holder = None if now.live else holder  # the new run would wait for the lock, and find the Lease free

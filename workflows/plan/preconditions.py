@@ -4,6 +4,7 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
+from guards.checks.outcome import Unusable
 from guards.core.gate.preconditions import (
     RULES_OF,
     disabled_probes,
@@ -20,17 +21,29 @@ from guards.parameters import Parameters
 from guards.preconditions import Probe, parse_probes
 from guards.probes.context import Tools
 from guards.probes.prober import Prober
+from workflows.status.checks import secrets_in
 from workflows.status.insight import Insight, Level, whole
 
 _LOCAL = (Probe.REFERENCES,)
 """Probes that contact only the management cluster. `plan` evaluates them even if runs do not."""
 
 
-def probed(cluster: ManagementCluster, parameters: Parameters, snapshot: Snapshot) -> Snapshot:
-    """Return the snapshot with the results of the applied probes and the local ones."""
+def probed(cluster: ManagementCluster, parameters: Parameters, snapshot: Snapshot, *, applied: bool) -> Snapshot:
+    """Return the snapshot with the results of the enabled probes and the local ones.
+
+    `applied`: the parameters are those of the applied WorkflowTemplate. Only then may they name a Secret to use.
+    """
+    secrets = secrets_in(cluster, parameters.workflow_namespace) if applied else _not_applied
     probes = dict.fromkeys((*_LOCAL, *parse_probes(parameters.preconditions)))
-    tools = Tools(talosctl=lambda: Path(found) if (found := shutil.which("talosctl")) else None)
+    tools = Tools(
+        secrets=secrets,
+        talosctl=lambda: Path(found) if (found := shutil.which("talosctl")) else None,
+    )
     return Prober(cluster, parameters, probes, tools).with_results(snapshot)
+
+
+def _not_applied(secret: str, _key: str) -> bytes | None:
+    raise Unusable(f"no applied WorkflowTemplate names Secret {secret}; export and sync")
 
 
 def precondition_insights(look: Look) -> Iterator[Insight]:

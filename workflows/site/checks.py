@@ -203,6 +203,9 @@ def _raise(mistakes: Iterable[tuple[_Location, str]]) -> None:
 
 def _mistakes(site: Any) -> Iterator[tuple[_Location, str]]:
     admin = {admin_secret(cluster.name) for cluster in site.clusters}
+    if (budgets := site.preconditions.disruption_budgets) and budgets.secret in admin:
+        text = f"{budgets.secret} is Cluster API's admin kubeconfig; expected a read-only one (docs/checks.md)"
+        yield ("preconditions", "disruptionBudgets", "secret"), text
     yield from _mistakes_in((), site.checks, (), admin)
     for index, cluster in enumerate(site.clusters):
         for path, pool, checks in _levels(cluster):

@@ -7,13 +7,14 @@ from dataclasses import dataclass
 from functools import cache
 
 from guards.check_specs import Check
+from guards.checks.credentials import Secrets
 from guards.checks.evaluator import Evaluator
 from guards.checks.outcome import Outcome, State
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.fields import mapping
-from guards.kube.ports import Object
+from guards.kube.ports import ManagementCluster, Object
 
 SECRET = Kind("Secret", "", "secrets", ("v1",))
 AT_ONCE = 16
@@ -36,18 +37,25 @@ class Tried:
         return f"check {self.check} {verb}: {self.outcome.seen}"
 
 
-def try_checks(client: Client, run_namespace: str, checks: Iterable[tuple[str, str, Check]]) -> tuple[Tried, ...]:
-    """`checks`: each with its Cluster's namespace and name. Their Secrets are read from `run_namespace`."""
+def secrets_in(cluster: ManagementCluster, run_namespace: str) -> Secrets:
+    """Return a reader of the Secrets that a step pod would have mounted."""
 
     @cache
     def data(secret: str) -> Object:
         try:
-            return mapping(client.get(SECRET, run_namespace, secret), "data")
+            return mapping(cluster.get(SECRET, run_namespace, secret), "data")
         except NotFound:
             return {}
 
     def read(secret: str, key: str) -> bytes | None:
         return base64.b64decode(data(secret).get(key) or "") or None
+
+    return read
+
+
+def try_checks(client: Client, run_namespace: str, checks: Iterable[tuple[str, str, Check]]) -> tuple[Tried, ...]:
+    """`checks`: each with its Cluster's namespace and name. Their Secrets are read from `run_namespace`."""
+    read = secrets_in(client, run_namespace)
 
     def evaluate(each: tuple[str, str, Check]) -> Tried:
         namespace, cluster, check = each

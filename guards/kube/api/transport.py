@@ -75,7 +75,7 @@ class Transport:
         """One request and its whole answer, whatever the status, within `seconds`."""
         read = min(self._limits.read, seconds)
         with self._exchange(partial(self._request, method, url, headers, body), read=read, total=seconds) as response:
-            return Response(response.status, response.headers, self._read(response))
+            return Response(response.status, response.headers, b"" if method == "HEAD" else self._read(response))
 
     @contextmanager
     def stream(

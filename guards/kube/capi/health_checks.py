@@ -7,8 +7,9 @@ from datetime import timedelta
 from guards.core.model import HealthCheck
 from guards.durations import go_seconds
 from guards.kube.errors import Malformed
-from guards.kube.fields import MAX_SECONDS, describe, items, required, seconds, strings, text, texts
+from guards.kube.fields import MAX_SECONDS, describe, items, required, seconds, selector, text
 from guards.kube.ports import Object
+from guards.labels import Selector
 
 DEFAULT_STARTUP = timedelta(minutes=10)
 """Cluster API's own, where the field is absent."""
@@ -20,24 +21,16 @@ class HealthCheckRow:
     name: str
     cluster: str
     startup_timeout: timedelta | None
-    labels: Mapping[str, str]
-    expressions: tuple[tuple[str, str, tuple[str, ...]], ...]
-    """(key, operator, values)."""
+    selector: Selector
     unhealthy_timeout: timedelta | None = None
 
 
 def health_check_row(item: Object, version: str) -> HealthCheckRow:
-    selector = ("spec", "selector")
-    expressions = tuple(
-        (text(row, "key"), text(row, "operator"), texts(row, "values"))
-        for row in items(item, *selector, "matchExpressions")
-    )
     return HealthCheckRow(
         name=required(item, "metadata", "name"),
         cluster=text(item, "spec", "clusterName"),
         startup_timeout=_startup(item, version),
-        labels=strings(item, *selector, "matchLabels"),
-        expressions=expressions,
+        selector=selector(item, "spec", "selector"),
         unhealthy_timeout=min(_unhealthy_timeouts(item, version), default=None),
     )
 
@@ -75,22 +68,7 @@ def go_duration(item: Object, written: str, path: tuple[str, ...]) -> timedelta:
 
 def selects(check: HealthCheckRow, labels: Mapping[str, str]) -> bool:
     """Whether the check's label selector matches a Machine with these labels. An unheard-of operator matches."""
-    if any(labels.get(key) != value for key, value in check.labels.items()):
-        return False
-    return all(_holds(labels, *expression) for expression in check.expressions)
-
-
-def _holds(labels: Mapping[str, str], key: str, operator: str, values: tuple[str, ...]) -> bool:
-    match operator:
-        case "In":
-            return labels.get(key) in values
-        case "NotIn":
-            return labels.get(key) not in values
-        case "Exists":
-            return key in labels
-        case "DoesNotExist":
-            return key not in labels
-    return True
+    return check.selector.matches(labels)
 
 
 def health_checks(

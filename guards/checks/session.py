@@ -1,0 +1,73 @@
+"""A client with a time limit, and the read-only kubeconfig that connects it to a workload cluster."""
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from guards.check_specs import admin_secret
+from guards.checks.credentials import Secrets, from_kubeconfig
+from guards.checks.outcome import LIMITS, Unusable
+from guards.kube.api.client import Client
+from guards.kube.api.endpoint import Connection
+from guards.kube.errors import KubeError, Unreachable
+from guards.naming import talosconfig_key
+
+TOO_MUCH = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
+"""Cluster-wide permissions that reveal a kubeconfig as more than read-only."""
+
+
+@contextmanager
+def session(connection: Connection, seconds: float) -> Iterator[Client]:
+    """Yield a client that is closed after `seconds`. A request that this interrupts raises Unreachable."""
+    stop = threading.Event()
+    client = Client(connection, LIMITS, stop=stop)
+    timer = threading.Timer(seconds, client.close)
+    timer.daemon = True
+    timer.start()
+    try:
+        yield client
+    except KubeError as error:
+        if not stop.is_set():
+            raise
+        raise Unreachable(f"{connection.server}: no result within {seconds:.0f}s") from error
+    finally:
+        timer.cancel()
+        client.close()
+
+
+@dataclass
+class WorkloadCluster:
+    """Each session reads the kubeconfig again. Not thread-safe."""
+
+    namespace: str
+    name: str
+    secrets: Secrets
+    _read_only: bytes | None = field(default=None, init=False, repr=False)
+    """The kubeconfig whose permissions have been reviewed."""
+
+    @contextmanager
+    def session(self, secret: str, seconds: float) -> Iterator[Client]:
+        """Yield a client for the kubeconfig in this Secret. Raises Unusable unless it is read-only, and KubeError."""
+        key = talosconfig_key(self.namespace, self.name)
+        where = f"key {key} of Secret {secret}"
+        if secret == admin_secret(self.name):
+            raise Unusable(f"Secret {secret} is Cluster API's admin kubeconfig; expected a read-only one")
+        if not (kubeconfig := self.secrets(secret, key)):
+            raise Unusable(f"{where} is missing; expected a read-only kubeconfig (docs/checks.md)")
+        with TemporaryDirectory() as folder:
+            endpoint = from_kubeconfig(kubeconfig, where, Path(folder))
+            with session(Connection(key, "", lambda: endpoint), seconds) as client:
+                if kubeconfig != self._read_only:
+                    require_read_only(client, where)
+                    self._read_only = kubeconfig
+                yield client
+
+
+def require_read_only(client: Client, where: str) -> None:
+    """Refuse a copy of an admin kubeconfig, whatever its Secret is called."""
+    for verb, resource in TOO_MUCH:
+        if client.allowed(verb, "", resource, ""):
+            raise Unusable(f"{where} may {verb} {resource}; expected a read-only kubeconfig (docs/checks.md)")

@@ -1,0 +1,132 @@
+"""Decide whether a PodDisruptionBudget makes a drain impossible, by the rules of the Eviction API."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import combinations
+
+from guards.core.model import Machine, Pool, Ready
+from guards.core.outcomes import Outcome, Status
+from guards.labels import Selector
+
+DRAIN_LABEL = "cluster.x-k8s.io/drain"
+_FINISHED = ("Succeeded", "Failed")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Budget:
+    """A PodDisruptionBudget with the status that the disruption controller has written."""
+
+    namespace: str
+    name: str
+    selector: Selector | None
+    """None selects no pod."""
+    counts_pods: bool
+    """`minAvailable` is a number, so `expected` counts pod objects instead of their controllers' replicas."""
+    evicts_unhealthy: bool
+    """`unhealthyPodEvictionPolicy` is AlwaysAllow."""
+    observed: bool
+    """The status is that of the current spec."""
+    sync_failed: bool
+    expected: int
+    desired: int
+    allowed: int
+
+    def selects(self, pod: "Pod") -> bool:
+        return pod.namespace == self.namespace and self.selector is not None and self.selector.matches(pod.labels)
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pod:
+    namespace: str
+    node: str
+    labels: Mapping[str, str]
+    phase: str
+    ready: bool
+    terminating: bool
+    mirror: bool
+    controller: str
+    """The kind of its controller; empty if it has none."""
+
+
+@dataclass(frozen=True, slots=True)
+class Obstacle:
+    """A budget that refuses the eviction of a pod however long a drain waits."""
+
+    budget: str
+    status: Status
+    cause: str
+    fix: str
+
+
+def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
+    """Return the namespaces whose pods are needed: a budget allows nothing now, or two may select one pod."""
+    found = set()
+    selectors: dict[str, list[Selector]] = {}
+    for budget in budgets:
+        if budget.selector is not None:
+            selectors.setdefault(budget.namespace, []).append(budget.selector)
+            if not _allows_now(budget):
+                found.add(budget.namespace)
+    found |= {name for name, each in selectors.items() if any(a.may_overlap(b) for a, b in combinations(each, 2))}
+    return sorted(found)
+
+
+def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, set[str]]:
+    """Return each obstacle with the Nodes whose drain it stops. `pods` must cover whole namespaces."""
+    found: dict[Obstacle, set[str]] = {}
+    refusals = {str(each): _refusal(each, [pod for pod in pods if each.selects(pod)]) for each in budgets}
+    for pod in filter(_needs_a_budget, pods):
+        selecting = sorted((each for each in budgets if each.selects(pod)), key=str)
+        if not selecting:
+            continue
+        budget, *others = selecting
+        if others:
+            cause = f"selects a pod that {others[0]} selects too, and the Eviction API refuses such a pod"
+            overlap = Obstacle(str(budget), Status.FAILED, cause, "delete one, or narrow its selector")
+            found.setdefault(overlap, set()).add(pod.node)
+        elif (refusal := refusals[str(budget)]) and (pod.ready or not budget.evicts_unhealthy):
+            found.setdefault(refusal, set()).add(pod.node)
+    return found
+
+
+def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obstacle, set[str]]) -> Iterator[Outcome]:
+    """Yield each obstacle for the first Ready machine that it stops, and for all that may need a repair."""
+    for each in sorted(found, key=lambda each: (each.budget, each.cause)):
+        stopped = [machine for machine in drained if machine.node in found[each]]
+        ready = [machine for machine in stopped if machine.ready is Ready.TRUE]
+        for machine in (*ready[:1], *(machine for machine in stopped if machine.ready is not Ready.TRUE)):
+            text = f"PodDisruptionBudget {each.budget} {each.cause}, so Node {machine.node} cannot be drained"
+            yield Outcome("disruption-budget", each.status, str(pool), each.budget, f"{text}; {each.fix}", machine.name)
+
+
+def _needs_a_budget(pod: Pod) -> bool:
+    """Return whether Cluster API evicts the pod, and the Eviction API consults a budget for it."""
+    behavior = pod.labels.get(DRAIN_LABEL, "").lower()
+    skipped = pod.mirror or pod.controller == "DaemonSet" or behavior in ("skip", "wait-completed", "waitcompleted")
+    return not (skipped or pod.terminating or pod.phase in ("Pending", *_FINISHED))
+
+
+def _allows_now(budget: Budget) -> bool:
+    return budget.observed and budget.allowed > 0
+
+
+def _refusal(budget: Budget, selected: Sequence[Pod]) -> Obstacle | None:
+    """Return why the budget would allow no eviction if all its pods were healthy."""
+    name, describe = str(budget), f"run kubectl -n {budget.namespace} describe pdb {budget.name}"
+    if _allows_now(budget):
+        return None
+    if budget.sync_failed:  # the controller then leaves observedGeneration as it was
+        return Obstacle(name, Status.FAILED, "cannot be computed by its controller (SyncFailed)", describe)
+    if not budget.observed:
+        return Obstacle(name, Status.UNKNOWN, "has no status for its current spec yet", describe)
+    if not budget.expected:
+        return Obstacle(name, Status.FAILED, "expects no pods and allows no eviction", "set minAvailable to a number")
+    alive = [pod for pod in selected if pod.phase not in _FINISHED]
+    at_best = len(alive) if budget.counts_pods else budget.expected + sum(not pod.controller for pod in alive)
+    if at_best > budget.desired:
+        return None
+    cause = f"requires {budget.desired} of {at_best} pods to stay healthy"
+    return Obstacle(name, Status.FAILED, cause, "add a replica, or relax the budget")

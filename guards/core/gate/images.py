@@ -1,0 +1,118 @@
+"""Where an image can be looked up, and what the responses mean."""
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from guards.core.outcomes import Status
+
+_PART = r"[a-z0-9]+(?:[._-]+[a-z0-9]+)*"
+_REFERENCE = re.compile(
+    r"(?:(?P<host>(?:[-A-Za-z0-9.]+|\[[0-9A-Fa-f:]+\]):\d{1,5}|localhost|[-A-Za-z0-9]+(?:\.[-A-Za-z0-9]+)+)/)?"
+    rf"(?P<repository>{_PART}(?:/{_PART})*)(?::(?P<tag>\w[-\w.]{{0,127}}))?(?:@(?P<digest>[a-z0-9]+:[0-9a-f]{{32,}}))?",
+    re.ASCII,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """Why an image has not been found. The cause never quotes a URL's user information or query."""
+
+    status: Status
+    cause: str
+
+
+@dataclass(frozen=True, slots=True)
+class Image:
+    """A file or a container image that a new machine needs."""
+
+    label: str
+    """Its address without user information and query."""
+    sources: tuple[str | Problem, ...]
+    """The URLs that a machine tries in order, or why one cannot be requested."""
+    in_registry: bool = False
+
+    @property
+    def name(self) -> str:
+        """Its name in a waiver."""
+        return re.sub(r"[^-A-Za-z0-9._/]", "-", self.label.rpartition("://")[2])[:320]
+
+
+@dataclass(frozen=True, slots=True)
+class Mirror:
+    endpoints: tuple[tuple[str, bool], ...]
+    """Each URL, and whether its path replaces `/v2`."""
+    skip_fallback: bool
+
+
+def host_of(url: str) -> str:
+    """Return the host and port of an http(s) URL; empty for any other text."""
+    try:
+        parts = urlsplit(url)
+        valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
+    except ValueError:
+        return ""
+    return parts.netloc.rpartition("@")[2] if valid else ""
+
+
+def public(url: str) -> str:
+    """Return an http(s) URL without user information, query and fragment."""
+    return f"{urlsplit(url).scheme}://{host_of(url)}{urlsplit(url).path}" if host_of(url) else "(URL not shown)"
+
+
+def source(url: str) -> str | Problem:
+    """Return the URL if it can be requested anonymously."""
+    if not host_of(url):
+        return Problem(Status.SKIPPED, "the address is not a valid http or https URL")
+    return Problem(Status.SKIPPED, f"{host_of(url)} needs credentials") if "@" in urlsplit(url).netloc else url
+
+
+def at_url(url: str) -> Image:
+    """Return the image behind an http(s) or oci URL."""
+    if url.startswith("oci://"):
+        return in_registry(url.removeprefix("oci://"), {}, ())
+    return Image(public(url), (source(url),))
+
+
+def in_registry(reference: str, mirrors: Mapping[str, Mirror], private: Iterable[str]) -> Image:
+    """Return a container image. `private` names the hosts that have credentials or TLS settings of their own."""
+    if not (match := _REFERENCE.fullmatch(reference)):
+        return Image("(reference not shown)", (Problem(Status.FAILED, "it is not a valid image reference"),))
+    host, repository = match["host"] or "docker.io", match["repository"]
+    if host == "docker.io" and "/" not in repository:
+        repository = f"library/{repository}"
+    path = f"/{repository}/manifests/{match['digest'] or match['tag'] or 'latest'}"
+    mirror = mirrors.get(host) or mirrors.get("*") or Mirror((), skip_fallback=False)
+    urls = [f"{_api(url, overrides)}{path}?ns={host}" for url, overrides in mirror.endpoints]
+    if not (urls and mirror.skip_fallback):
+        urls.append(f"https://{'registry-1.docker.io' if host == 'docker.io' else host}/v2{path}")
+    closed = {"registry-1.docker.io" if each == "docker.io" else each for each in private}
+    sources = (
+        Problem(Status.SKIPPED, f"{host_of(url)} needs credentials or TLS settings")
+        if host_of(url) in closed
+        else source(url)
+        for url in urls
+    )
+    return Image(reference, tuple(sources), in_registry=True)
+
+
+def _api(endpoint: str, overrides_path: bool) -> str:
+    base = endpoint.rstrip("/")
+    return base if overrides_path or base.endswith("/v2") else f"{base}/v2"
+
+
+def judge(url: str, code: int) -> Problem | None:
+    """Return what the final HTTP status of a lookup means; None if the image exists."""
+    if code == 200:
+        return None
+    if code in (401, 403):
+        return Problem(Status.SKIPPED, f"{host_of(url)} needs credentials (HTTP {code})")
+    return Problem(Status.FAILED if code in (404, 410) else Status.UNKNOWN, f"{host_of(url)} returns HTTP {code}")
+
+
+def combined(problems: Sequence[Problem]) -> Problem:
+    """Return the result when no source has shown the image. It is missing only if every source lacks it."""
+    statuses = {each.status for each in problems}
+    status = next(each for each in (Status.SKIPPED, Status.UNKNOWN, Status.FAILED) if each in statuses)
+    return Problem(status, ", ".join(dict.fromkeys(each.cause for each in problems)))

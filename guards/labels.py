@@ -1,0 +1,35 @@
+"""Kubernetes label selectors."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class Selector:
+    """An empty selector matches everything, and so does an unknown operator."""
+
+    labels: Mapping[str, str]
+    expressions: tuple[tuple[str, str, tuple[str, ...]], ...] = ()
+    """(key, operator, values)."""
+
+    def matches(self, labels: Mapping[str, str]) -> bool:
+        if any(labels.get(key) != value for key, value in self.labels.items()):
+            return False
+        return all(_holds(labels, *expression) for expression in self.expressions)
+
+    def may_overlap(self, other: "Selector") -> bool:
+        """Return False if the two require different values of one label."""
+        return all(other.labels.get(key, value) == value for key, value in self.labels.items())
+
+
+def _holds(labels: Mapping[str, str], key: str, operator: str, values: tuple[str, ...]) -> bool:
+    match operator:
+        case "In":
+            return labels.get(key) in values
+        case "NotIn":
+            return labels.get(key) not in values
+        case "Exists":
+            return key in labels
+        case "DoesNotExist":
+            return key not in labels
+    return True

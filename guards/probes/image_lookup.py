@@ -1,0 +1,122 @@
+"""Look an image up anonymously, on a web server or through the registry API, without downloading it."""
+
+import re
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from dataclasses import replace
+from urllib.parse import urlencode, urljoin, urlsplit
+
+from guards.checks.outcome import LIMITS, RESPONSE_BYTES
+from guards.core.gate.images import Image, Problem, combined, host_of, judge, source
+from guards.core.outcomes import Status
+from guards.kube.api.endpoint import Endpoint, sendable
+from guards.kube.api.strict import parse
+from guards.kube.api.transport import Response, Transport
+from guards.kube.errors import KubeError, NotConfigured
+
+REDIRECTS = 5
+_AGENT = {"User-Agent": "capi-rollout"}
+_MANIFESTS = (
+    "application/vnd.oci.image.index.v1+json",
+    "application/vnd.oci.image.manifest.v1+json",
+    "application/vnd.docker.distribution.manifest.list.v2+json",
+    "application/vnd.docker.distribution.manifest.v2+json",
+)
+"""A registry returns 404 for a manifest whose type is not accepted."""
+_CAUSES = {
+    "its certificate": "its TLS certificate is not trusted",
+    "gaierror": "its name does not resolve",
+    "TimeoutError": "no response in time",
+}
+
+
+class _Stopped(Exception):
+    """A lookup has ended before the server said whether the image exists."""
+
+    def __init__(self, cause: str, status: Status = Status.UNKNOWN) -> None:
+        self.problem = Problem(status, cause)
+
+
+def look_up(image: Image, deadline: float) -> Problem | None:
+    """Return None if a source has the image. The sources share the time until `deadline` of `time.monotonic`."""
+    problems = []
+    for index, each in enumerate(image.sources):
+        now = time.monotonic()
+        until = now + (deadline - now) / (len(image.sources) - index)
+        try:
+            problem = each if isinstance(each, Problem) else _ask(each, image.in_registry, until)
+        except _Stopped as stopped:
+            problem = stopped.problem
+        if problem is None:
+            return None
+        problems.append(problem)
+    return combined(problems)
+
+
+def _ask(url: str, in_registry: bool, until: float) -> Problem | None:
+    headers = _AGENT | {"Accept": ", ".join(_MANIFESTS) if in_registry else "*/*"}
+    token: dict[str, str] = {}
+    for _ in range(REDIRECTS + 1):
+        answer = _head(url, headers | token, until)
+        if in_registry and answer.status == 401 and not token and (token := _anonymous_token(url, answer, until)):
+            answer = _head(url, headers | token, until)
+        if answer.status not in (301, 302, 303, 307, 308):
+            return judge(url, answer.status)
+        url, token = _target(url, answer.headers.get("Location", "")), {}
+    return Problem(Status.UNKNOWN, f"more than {REDIRECTS} redirects")
+
+
+def _target(url: str, location: str) -> str:
+    with suppress(ValueError):
+        if location and isinstance(found := source(urljoin(url, location)), str):
+            return found
+    raise _Stopped(f"{host_of(url)} redirects to an address that is not an anonymous http or https URL")
+
+
+def _head(url: str, headers: dict[str, str], until: float) -> Response:
+    with _connected(url, until) as (transport, seconds):
+        answer = transport.send("HEAD", url, headers, seconds=seconds)
+    if answer.status not in (405, 501):
+        return answer
+    with _connected(url, until) as (transport, seconds), transport.stream(url, headers, seconds=seconds) as (answer, _):
+        return answer
+
+
+def _anonymous_token(url: str, refusal: Response, until: float) -> dict[str, str]:
+    """Return the header that answers a Bearer challenge; none for another challenge."""
+    scheme, _, rest = refusal.headers.get("WWW-Authenticate", "").partition(" ")
+    if scheme.lower() != "bearer":
+        return {}
+    challenge = dict(re.findall(r'\b(\w{1,20})="([^"]*)"', rest))
+    realm, service = challenge.get("realm", ""), f"the token service of {host_of(url)}"
+    # The registry receives what the realm returns, so it must not choose a plain-HTTP service of the pod's network.
+    own = realm.startswith(f"http://{host_of(url)}/") and url.startswith("http:")
+    if not isinstance(source(realm), str) or not (own or realm.startswith("https://")):
+        raise _Stopped(f"{service} is not an anonymous https URL")
+    query = urlencode({key: challenge[key] for key in ("service", "scope") if key in challenge})
+    with _connected(realm, until) as (transport, seconds):
+        answer = transport.send(
+            "GET", f"{realm}{'&' if urlsplit(realm).query else '?'}{query}", _AGENT, seconds=seconds
+        )
+    if answer.status in (401, 403):
+        raise _Stopped(f"{service} needs credentials (HTTP {answer.status})", Status.SKIPPED)
+    with suppress(ValueError, LookupError, AttributeError, NotConfigured):
+        if answer.status == 200:
+            body = parse(answer.body)
+            return {"Authorization": sendable(f"Bearer {body.get('token') or body['access_token']}", service)}
+    raise _Stopped(f"{service} returns HTTP {answer.status} without a token")
+
+
+@contextmanager
+def _connected(url: str, until: float) -> Iterator[tuple[Transport, float]]:
+    """Yield a connection and its time limit. Of an error only the kind is kept: the rest can quote the URL."""
+    if (seconds := until - time.monotonic()) <= 0:
+        raise _Stopped(f"no time was left to ask {host_of(url)}")
+    try:
+        with closing(Transport(Endpoint(url), replace(LIMITS, body=RESPONSE_BYTES))) as transport:
+            yield transport, seconds
+    except (KubeError, ValueError) as error:
+        kind = re.split("[:,]", str(error))[0] if isinstance(error, KubeError) else "invalid URL"
+        kind = "TimeoutError" if kind.startswith("no complete response") else kind
+        raise _Stopped(f"{host_of(url)} cannot be reached ({_CAUSES.get(kind, kind)})") from None

@@ -1,0 +1,157 @@
+"""The precondition `disruptionBudgets`. tests/cluster/test_disruption_budgets.py compares it with the Eviction API."""
+
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Any
+
+import pytest
+
+from guards.core.gate.disruption_budgets import DRAIN_LABEL, namespaces_to_inspect, obstacles
+from guards.core.model import Machine, Ready
+from guards.core.outcomes import Outcome, Status
+from guards.kube.ports import Object
+from guards.parameters import Scope
+from guards.probes import disruption_budgets as probe
+from guards.probes.context import Context, Tools
+from tests.checks.sources import KUBECONFIGS, TOKEN, Source
+from tests.core.builders import deleting, machine, old, parameters, pool, snapshot
+from tests.kube.api.faulty import failure, reply
+from tests.preconditions.workers import Stored, stored
+
+FAILED, UNKNOWN = [Status.FAILED], [Status.UNKNOWN]
+APP = {"app": "db"}
+SYNC_FAILED = {"observedGeneration": 0, "conditions": [{"reason": "SyncFailed"}]}
+
+
+def budget(name: str = "db", spec: Object | None = None, **status: Any) -> Object:
+    """By default it requires its only replica."""
+    return {
+        "metadata": {"namespace": "apps", "name": name, "generation": 1},
+        "spec": {"selector": {"matchLabels": APP}} | (spec or {}),
+        "status": {"observedGeneration": 1, "expectedPods": 1, "desiredHealthy": 1} | status,
+    }
+
+
+def pod(
+    node: str = "w-1", phase: str = "Running", ready: str = "True", owner: str = "ReplicaSet", **head: Any
+) -> Object:
+    owners = [{"kind": owner, "controller": True}] if owner else []
+    return {
+        "metadata": {"namespace": "apps", "name": node, "labels": APP, "ownerReferences": owners} | head,
+        "spec": {"nodeName": f"node-{node}"},
+        "status": {"phase": phase, "conditions": [{"type": "Ready", "status": ready}]},
+    }
+
+
+ALWAYS = budget(spec={"unhealthyPodEvictionPolicy": "AlwaysAllow"})
+ONE = budget(spec={"minAvailable": 1}, expectedPods=2)
+CASES = {
+    "every replica is required": ([budget()], [pod()], FAILED),
+    "exhausted for now": ([budget(expectedPods=2)], [pod()], []),
+    "a pending replica may become healthy": ([ONE], [pod(), pod(phase="Pending")], []),
+    "a finished pod is no replica": ([ONE], [pod(), pod(phase="Failed")], FAILED),
+    "an unmanaged pod may become healthy": ([budget()], [pod(), pod(ready="False", owner="")], []),
+    "no expected pods": ([budget(expectedPods=0, desiredHealthy=0)], [pod(owner="")], FAILED),
+    "sync failed": ([budget(**SYNC_FAILED)], [pod()], FAILED),
+    "stale status": ([budget(observedGeneration=0, disruptionsAllowed=1)], [pod()], UNKNOWN),
+    "allowed now": ([budget(disruptionsAllowed=1)], [pod()], []),
+    "two budgets": (
+        [budget(disruptionsAllowed=1), budget("all", {"selector": {}}, disruptionsAllowed=1)],
+        [pod()],
+        FAILED,
+    ),
+    "no selector": ([budget(spec={"selector": None})], [pod()], []),
+    "other labels": ([budget()], [pod(labels={})], []),
+    "other namespace": ([budget()], [pod(namespace="other")], []),
+    "DaemonSet": ([budget()], [pod(owner="DaemonSet")], []),
+    "mirror": ([budget()], [pod(annotations={"kubernetes.io/config.mirror": ""})], []),
+    "terminating": ([budget()], [pod(deletionTimestamp="2026-01-01T00:00:00Z")], []),
+    "not running": ([budget()], [pod(phase=each) for each in ("Pending", "Succeeded", "Failed")], []),
+    "drain label": ([budget()], [pod(labels=APP | {DRAIN_LABEL: each}) for each in ("Skip", "wait-completed")], []),
+    "unknown drain label": ([budget()], [pod(labels=APP | {DRAIN_LABEL: "no"})], FAILED),
+    "unready": ([budget()], [pod(ready="False")], FAILED),
+    "unready under AlwaysAllow": ([ALWAYS], [pod(ready="False")], []),
+    "ready under AlwaysAllow": ([ALWAYS], [pod()], FAILED),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_only_a_budget_that_never_allows_the_eviction_is_an_obstacle(case: str) -> None:
+    listed, pods, expected = CASES[case]
+    budgets = [probe.read_budget(each) for each in listed]
+    assert [each.status for each in obstacles(budgets, [probe.read_pod(each) for each in pods])] == expected
+    assert not expected or namespaces_to_inspect(budgets) == ["apps"]
+
+
+def test_pods_are_not_needed_for_disjoint_budgets_that_allow_an_eviction() -> None:
+    other = budget("web", {"selector": {"matchLabels": {"app": "web"}}}, disruptionsAllowed=1)
+    assert namespaces_to_inspect(map(probe.read_budget, (budget(disruptionsAllowed=1), other))) == []
+
+
+def listing(version: str, kind: str, *items: Object) -> bytes:
+    return reply(200, {"apiVersion": version, "kind": kind, "metadata": {"resourceVersion": "7"}, "items": items})
+
+
+@pytest.fixture
+def workload() -> Iterator[Source]:
+    with closing(Source()) as server:
+        server.versions["policy"] = ["v1"]
+        pods = listing("v1", "PodList", *(pod(name) for name in ("cp-1", "w-1", "w-2", "w-3")))
+        server.script = [listing("policy/v1", "PodDisruptionBudgetList", budget()), pods]
+        yield server
+
+
+def evaluated(workload: Source, *machines: Machine, **fields: Any) -> list[Outcome]:
+    management = Stored([stored("Machine", each.name) | fields for each in machines])
+    enabled = parameters(preconditions=f"disruptionBudgets={KUBECONFIGS}")
+    context = Context(management, enabled, snapshot(*machines), Tools(lambda *key: workload.secrets.get(key)))
+    return [
+        each
+        for scope in (Scope.CONTROL_PLANE, Scope.WORKERS)
+        for each in probe.disruption_budgets(context, pool(scope))
+    ]
+
+
+def test_pools_share_the_lists_and_each_broken_machine_is_named(workload: Source) -> None:
+    found = evaluated(workload, old("cp-1"), old("w-1"), old("w-2"), old("w-3", ready=Ready.FALSE))
+    assert [(each.name, each.status, each.machine) for each in found] == [
+        ("apps/db", Status.FAILED, name) for name in ("cp-1", "w-1", "w-3")
+    ]
+    assert len(workload.seen) == 2
+
+
+def test_only_machines_that_are_still_to_be_replaced_count(workload: Source) -> None:
+    assert evaluated(workload, machine("w-1"), deleting("w-2"), old("w-4")) == []
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"spec": {"deletion": {"nodeDrainTimeoutSeconds": 60}}}, []),
+        ({"spec": {"deletion": {"nodeDrainTimeoutSeconds": 0}}}, FAILED),
+        ({"metadata": {"name": "w-1", "annotations": {"machine.cluster.x-k8s.io/exclude-node-draining": ""}}}, []),
+    ],
+)
+def test_a_limited_or_excluded_drain_is_not_impossible(workload: Source, fields: Object, expected: list) -> None:
+    assert [each.status for each in evaluated(workload, old("w-1"), **fields)] == expected
+
+
+@pytest.mark.parametrize("code", [401, 403, 500])
+def test_an_error_of_the_workload_cluster_is_unknown(workload: Source, code: int) -> None:
+    workload.script = [failure(code, f"rejected {TOKEN}")]
+    (found,) = evaluated(workload, old("w-1"))
+    assert (found.status, TOKEN in found.text) == (Status.UNKNOWN, False)
+
+
+def test_a_silent_workload_cluster_is_unknown(workload: Source, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(probe, "SECONDS", 0.2)
+    workload.script = [workload.hold]
+    (found,) = evaluated(workload, old("w-1"))
+    assert (found.status, "no result within 0s" in found.text) == (Status.UNKNOWN, True)
+
+
+def test_a_privileged_or_missing_kubeconfig_is_not_used(workload: Source) -> None:
+    workload.may = {("delete", "pods")}
+    assert [each.status for each in evaluated(workload, old("w-1"))] == UNKNOWN
+    workload.may, workload.secrets = set(), {}
+    assert ([each.status for each in evaluated(workload, old("w-1"))], workload.seen) == (UNKNOWN, [])

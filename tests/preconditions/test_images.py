@@ -1,0 +1,233 @@
+"""The precondition `images`, against loopback servers and a real registry."""
+
+import hashlib
+import json
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+import urllib3
+import yaml
+
+from guards.core.outcomes import Outcome, Status
+from guards.kube.ports import Object
+from guards.parameters import Scope
+from guards.preconditions import valid_waiver
+from guards.probes import images as probe
+from guards.probes.context import Context
+from guards.probes.image_lookup import REDIRECTS
+from tests.checks.sources import AUTHORITY, TLS
+from tests.core.builders import after, old, parameters, pool, snapshot
+from tests.image import registry
+from tests.kube.api.faulty import Faulty, Reply, reply, reset
+from tests.preconditions.workers import Stored, stored, workers
+
+FAILED, UNKNOWN, SKIPPED = Status.FAILED, Status.UNKNOWN, Status.SKIPPED
+SECRET = "hunter2"
+
+
+@pytest.fixture
+def server() -> Iterator[Faulty]:
+    with closing(Faulty()) as found:
+        yield found
+
+
+def evaluated(objects: list[Object], *, kept: Any = None, at: float = 0, pools: int = 1, **knobs: Any) -> list[Outcome]:
+    poll = snapshot(old("w-1"), at=after(at))
+    context = Context(Stored(objects), parameters(**knobs), poll, kept={} if kept is None else kept)
+    found = [each for _ in range(pools) for each in probe.images(context, pool(Scope.WORKERS))]
+    for each in found:
+        valid_waiver(f"{each.rule}/{each.name}")
+        assert SECRET not in repr(each)
+    return found
+
+
+def statuses(objects: list[Object], **options: Any) -> list[Status]:
+    return [each.status for each in evaluated(objects, **options)]
+
+
+def metal3(url: str, checksum: str = "0" * 64, **more: str) -> list[Object]:
+    return workers("Metal3MachineTemplate", {"image": {"url": url, "checksum": checksum, **more}})
+
+
+def patches(*mirrors: str, image: str = "talos/installer:v1") -> Object:
+    """The fallback is off, so that only the mirrors are contacted."""
+    registries = {"mirrors": {"*": {"endpoints": list(mirrors), "skipFallback": True}}}
+    machine = {"install": {"image": f"registry.invalid/{image}"}, "registries": registries}
+    return {"strategicPatches": [yaml.safe_dump({"machine": machine})]}
+
+
+def talos(*mirrors: str, **options: str) -> list[Object]:
+    return workers("DevMachineTemplate", {}, patches(*mirrors, **options))
+
+
+def challenge(realm: str) -> bytes:
+    return reply(401, WWW_Authenticate=f'Bearer realm="{realm}",service="r",scope="repository:talos/installer:pull"')
+
+
+@pytest.mark.parametrize(
+    ("script", "expected"),
+    [
+        ([reply(200, Content_Length="9999999999", Content_Encoding="gzip")], []),
+        ([reply(404)], [FAILED]),
+        ([reply(410)], [FAILED]),
+        ([reply(401)], [SKIPPED]),
+        ([reply(403)], [SKIPPED]),
+        ([reply(429)], [UNKNOWN]),
+        ([reply(503)], [UNKNOWN]),
+        ([reset], [UNKNOWN]),
+        ([f"HEAD /os?key={SECRET}\r\n\r\n".encode()], [UNKNOWN]),
+        ([reply(405), reply(200, Content_Length="9999999999")], []),
+        ([reply(405), reply(404)], [FAILED]),
+        ([reply(302, Location="/moved"), reply(200)], []),
+        ([reply(302, Location=f"/moved?key={SECRET}"), reply(404)], [FAILED]),
+        ([reply(302, Location="file:///image"), reply(200)], [UNKNOWN]),
+        ([reply(302, Location="http://["), reply(200)], [UNKNOWN]),
+        ([reply(302), reply(200)], [UNKNOWN]),
+    ],
+)
+def test_only_a_definite_answer_passes_or_fails(server: Faulty, script: list[Reply], expected: list[Status]) -> None:
+    server.script = list(script)
+    assert statuses(metal3(f"{server.url}/os?key={SECRET}")) == expected
+    assert (server.seen[0].method, server.seen[0].path) == ("HEAD", f"/os?key={SECRET}")
+
+
+def test_a_redirect_loop_ends(server: Faulty) -> None:
+    server.script = [reply(302, Location="/os")]
+    assert (statuses(metal3(f"{server.url}/os")), len(server.seen)) == ([UNKNOWN], REDIRECTS + 1)
+
+
+def test_a_url_with_a_login_is_not_requested(server: Faulty) -> None:
+    url = server.url.replace("//", f"//user:{SECRET}@")
+    assert (statuses(metal3(url)), server.seen) == ([SKIPPED], [])
+    server.script = [reply(302, Location=url)]
+    assert (statuses(metal3(server.url)), len(server.seen)) == ([UNKNOWN], 1)
+
+
+def test_a_checksum_url_is_requested_except_for_a_live_iso(server: Faulty) -> None:
+    server.script = [reply(200), reply(404), reply(200), reply(404)]
+    (missing,) = evaluated(metal3(f"{server.url}/os", f"{server.url}/os.sha256"))
+    assert (missing.status, missing.name.rpartition("/")[2]) == (FAILED, "os.sha256")
+    assert statuses(metal3(f"{server.url}/os", f"{server.url}/os.sha256", diskFormat="live-iso")) == []
+
+
+def test_an_oci_url_needs_a_trusted_certificate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(Faulty(TLS)) as secure:
+        secure.script = [reply(200)]
+        objects = metal3(secure.url.replace("https", "oci") + "/os:1")
+        assert statuses(objects) == [UNKNOWN]
+        (tmp_path / "ca").write_bytes(AUTHORITY.crt)
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca"))
+        assert (statuses(objects), secure.seen[0].path) == ([], "/v2/os/manifests/1")
+
+
+@pytest.mark.parametrize(
+    ("script", "expected"),
+    [
+        ([reply(200, {"token": "t"}), reply(200)], []),
+        ([reply(200, {"access_token": "t"}), reply(404)], [FAILED]),
+        ([reply(200, {"token": "t"}), reply(401)], [SKIPPED]),
+        ([reply(403)], [SKIPPED]),
+        ([reply(404)], [UNKNOWN]),
+        ([reply(200, [])], [UNKNOWN]),
+        ([reply(200, {"token": f"{SECRET}\nX: y"})], [UNKNOWN]),
+    ],
+)
+def test_a_registry_is_asked_with_an_anonymous_token(server: Faulty, script: list[Reply], expected: list) -> None:
+    server.script = [challenge(f"{server.url}/token"), *script]
+    assert statuses(talos(server.url)) == expected
+    assert server.seen[1].path == "/token?service=r&scope=repository%3Atalos%2Finstaller%3Apull"
+    assert [each.headers.get("authorization") for each in server.seen] == [None, None, "Bearer t"][: len(script) + 1]
+
+
+def test_another_http_server_neither_gets_nor_issues_the_token(server: Faulty) -> None:
+    with closing(Faulty()) as other:
+        other.script, server.script = [reply(200)], [challenge(f"{other.url}/token")]
+        assert (statuses(talos(server.url)), other.seen) == ([UNKNOWN], [])
+        server.script = [challenge(f"{server.url}/token"), reply(200, {"token": "t"}), reply(307, Location=other.url)]
+        assert statuses(talos(server.url)) == []
+        assert "authorization" not in other.seen[0].headers
+
+
+@pytest.mark.parametrize(
+    ("codes", "expected"), [((404, 200), []), ((404, 404), [FAILED]), ((500, 404), [UNKNOWN]), ((401, 500), [SKIPPED])]
+)
+def test_an_image_is_missing_only_if_every_mirror_lacks_it(server: Faulty, codes: tuple, expected: list) -> None:
+    server.script = [reply(code) for code in codes]
+    assert statuses(talos(f"{server.url}/a", f"{server.url}/b")) == expected
+
+
+def test_pools_share_a_lookup_and_only_a_found_image_is_remembered(server: Faulty) -> None:
+    server.script, kept, objects = [reply(404), reply(200), reply(404)], {}, metal3(server.url)
+    assert statuses(objects, kept=kept, pools=2) == [FAILED, FAILED]
+    assert [statuses(objects, kept=kept, at=at) for at in (1, 600, 601)] == [[], [], [FAILED]]
+
+
+def test_all_lookups_share_one_deadline(server: Faulty, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(probe, "SECONDS", 0.2)
+    server.script = [server.hold]
+    assert statuses(metal3(f"{server.url}/os", f"{server.url}/sum")) == [UNKNOWN, UNKNOWN]
+    assert "/sum" not in [each.path for each in server.seen]
+
+
+def test_a_waived_image_is_not_requested(server: Faulty) -> None:
+    assert (statuses(metal3(f"{server.url}/os"), waive="missing-image/*/os"), server.seen) == ([SKIPPED], [])
+
+
+def test_a_pool_without_an_image_is_not_reported_as_passed() -> None:
+    assert statuses(workers("DevMachineTemplate", {})) == [SKIPPED]
+    assert statuses(workers("DevMachineTemplate", {}, {})) == [SKIPPED]
+    assert statuses(workers("Metal3MachineTemplate", {"customDeploy": {"method": "x"}})) == [SKIPPED]
+    assert statuses(workers("MetalMachineTemplate", {"serverRef": {"name": "x"}})) == [SKIPPED]
+    assert statuses(metal3(f"file:///os?{SECRET}")) == [SKIPPED]
+    assert statuses(metal3("")[:1]) == [UNKNOWN]
+    assert statuses(workers("MetalMachineTemplate", {"serverClassRef": {"name": "absent"}})) == [UNKNOWN]
+    assert statuses(workers("DevMachineTemplate", {}, {"strategicPatches": [f"[{SECRET}"]})) == [UNKNOWN]
+
+
+def environment(name: str, initrd: str = "new", status: str = "True") -> Object:
+    url = f"http://user:{SECRET}@boot.invalid"
+    spec = {"kernel": {"url": f"{url}/kernel"}, "initrd": {"url": f"{url}/new"}}
+    conditions = [{"url": f"{url}/kernel", "status": "True"}, {"url": f"{url}/{initrd}", "status": status}]
+    return stored("Environment", name, spec=spec, status={"conditions": conditions})
+
+
+@pytest.mark.parametrize(
+    ("reference", "environments", "failed"),
+    [
+        (None, [environment("default")], []),
+        (None, [environment("default", "old")], ["default"]),
+        ({"name": "own"}, [environment("default", "old"), environment("own")], []),
+        ({"name": "own"}, [environment("default"), environment("own", status="False")], ["own"]),
+        ({"name": "own"}, [environment("default")], ["own"]),
+    ],
+)
+def test_sidero_must_have_downloaded_the_environment(reference: Object, environments: list, failed: list) -> None:
+    objects = workers("MetalMachineTemplate", {"serverClassRef": {"name": "any"}})
+    objects += [stored("ServerClass", "any", spec={"environmentRef": reference}), *environments]
+    assert [(each.name, each.status) for each in evaluated(objects)] == [(name, FAILED) for name in failed]
+
+
+def test_the_patches_of_a_server_class_set_the_installer(server: Faulty) -> None:
+    server.script = [reply(404)]
+    objects = workers("MetalMachineTemplate", {"serverClassRef": {"name": "any"}}, {})
+    objects += [stored("ServerClass", "any", spec=patches(server.url)), environment("default")]
+    assert statuses(objects) == [FAILED]
+
+
+def test_a_real_registry_has_only_the_pushed_tag(tmp_path: Path, must_have: Callable[[str], Any]) -> None:
+    if not registry.is_there():
+        must_have("no docker-registry or skopeo")
+    with registry.serving(tmp_path) as address, urllib3.PoolManager() as http:
+        base, digest = f"http://{address}/v2/talos/installer", f"sha256:{hashlib.sha256(b'{}').hexdigest()}"
+        upload = http.request("POST", f"{base}/blobs/uploads/").headers["Location"]
+        assert http.request("PUT", f"{upload}&digest={digest}", body=b"{}").status == 201
+        kind = "application/vnd.oci.image.manifest.v1+json"
+        config = {"mediaType": "application/vnd.oci.image.config.v1+json", "digest": digest, "size": 2}
+        manifest = json.dumps({"schemaVersion": 2, "mediaType": kind, "config": config, "layers": []})
+        assert http.request("PUT", f"{base}/manifests/v1", body=manifest, headers={"Content-Type": kind}).status == 201
+        pinned = f"talos/installer@sha256:{hashlib.sha256(manifest.encode()).hexdigest()}"
+        names = ("talos/installer:v1", pinned, "talos/installer:v2", "talos/instaler:v1")
+        assert [statuses(talos(f"http://{address}", image=name)) for name in names] == [[], [], [FAILED], [FAILED]]

@@ -1,0 +1,110 @@
+"""The installer image and its sources, as Talos patches set them."""
+
+from typing import Any
+
+import pytest
+import yaml
+
+from guards.core.gate.images import Problem, in_registry
+from guards.core.gate.installer import installer
+from guards.core.outcomes import Status
+from guards.preconditions import is_waived, valid_waiver
+from guards.probes.images import patches_of
+
+IMAGE = {"machine": {"install": {"image": "r.example/talos:v1"}}}
+PATH = "/talos/manifests/v1"
+ORIGIN, MIRRORED = f"https://r.example/v2{PATH}", f"http://m.example/v2{PATH}?ns=r.example"
+DIGEST = "sha256:" + "a" * 64
+
+
+def strategic(*documents: Any) -> dict[str, Any]:
+    return {"strategicPatches": [yaml.safe_dump(each) for each in documents]}
+
+
+def operation(verb: str, path: str, value: Any = None) -> dict[str, Any]:
+    return {"op": verb, "path": path, "value": value}
+
+
+def mirror(name: str = "r.example", url: str = "http://m.example", **more: Any) -> dict[str, Any]:
+    return {"machine": {"registries": {"mirrors": {name: {"endpoints": [url], **more}}}}}
+
+
+@pytest.mark.parametrize(
+    ("specs", "expected"),
+    [
+        ([{}], None),
+        ([strategic(IMAGE, {"machine": {"install": {"disk": "/dev/sda", "image": ""}}})], "r.example/talos:v1"),
+        ([strategic(IMAGE, {"machine": {"install": {"$patch": "delete"}}})], None),
+        ([strategic(IMAGE, [operation("remove", "/machine/install/image")])], None),
+        ([{"configPatches": [operation("replace", "/machine/install", {"image": "a:1"})]}], "a:1"),
+        (
+            [{"configPatches": [operation("add", "/machine/install/image", "a:1")]} | strategic(IMAGE)],
+            "r.example/talos:v1",
+        ),
+        ([strategic(IMAGE), {"configPatches": [operation("add", "/machine/install/image", "a:1")]}], "a:1"),
+        ([strategic(IMAGE, [operation("move", "/machine/install/extraKernelArgs/0")])], "r.example/talos:v1"),
+        ([{"generateType": "none", "data": yaml.safe_dump(IMAGE)}], "r.example/talos:v1"),
+        ([{"generateType": "worker", "data": yaml.safe_dump(IMAGE)}], None),
+    ],
+)
+def test_the_last_patch_decides_the_image(specs: list[dict[str, Any]], expected: str | None) -> None:
+    found = installer(patches_of(*specs))
+    assert (found and found.label) == expected
+
+
+@pytest.mark.parametrize(
+    ("patches", "expected"),
+    [
+        ([], [ORIGIN]),
+        ([mirror()], [MIRRORED, ORIGIN]),
+        ([mirror("other.example")], [ORIGIN]),
+        ([mirror("*", skipFallback=True)], [MIRRORED]),
+        ([mirror("*", "http://x.example"), mirror(url="http://m.example/v2/")], [MIRRORED, ORIGIN]),
+        ([mirror(url="http://m.example/v2/p", overridePath=True)], [MIRRORED.replace("/v2", "/v2/p"), ORIGIN]),
+        ([mirror(), mirror(url="http://n.example")], [MIRRORED, MIRRORED.replace("//m", "//n"), ORIGIN]),
+        ([mirror(), [operation("remove", "/machine/registries/mirrors/r.example/endpoints/0")]], [ORIGIN]),
+        (
+            [{"kind": "RegistryMirrorConfig", "name": "r.example", "endpoints": [{"url": "http://m.example"}]}],
+            [MIRRORED, ORIGIN],
+        ),
+        ([mirror(url="http://u:p@m.example")], [Status.SKIPPED, ORIGIN]),
+        ([{"machine": {"registries": {"config": {"r.example": {"auth": {"password": "p"}}}}}}], [Status.SKIPPED]),
+        ([mirror(), {"kind": "RegistryTLSConfig", "name": "m.example"}], [Status.SKIPPED, ORIGIN]),
+    ],
+)
+def test_sources_follow_the_registry_settings(patches: list[Any], expected: list[object]) -> None:
+    found = installer(patches_of(strategic(IMAGE, *patches)))
+    assert found is not None
+    assert [each.status if isinstance(each, Problem) else each for each in found.sources] == expected
+
+
+@pytest.mark.parametrize(
+    "patch",
+    ["token: [hunter2", "hunter2", "machine: {install: {image: [hunter2]}}", "[{op: copy, path: /machine/install}]"],
+)
+def test_an_unreadable_patch_is_an_error_that_does_not_quote_it(patch: str) -> None:
+    with pytest.raises(ValueError, match="cannot be determined") as raised:
+        installer(patches_of({"strategicPatches": [patch]}))
+    assert "hunter2" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("reference", "url"),
+    [
+        ("talos", "https://registry-1.docker.io/v2/library/talos/manifests/latest"),
+        ("a/b:1", "https://registry-1.docker.io/v2/a/b/manifests/1"),
+        ("registry:5000/a/b:v1", "https://registry:5000/v2/a/b/manifests/v1"),
+        (f"[fd00::1]:5000/a:v1@{DIGEST}", f"https://[fd00::1]:5000/v2/a/manifests/{DIGEST}"),
+    ],
+)
+def test_a_reference_has_a_manifest_url_and_a_name_for_waivers(reference: str, url: str) -> None:
+    image = in_registry(reference, {}, ())
+    assert image.sources == (url,)
+    assert is_waived([valid_waiver(f"missing-image/{image.name}")], "missing-image", image.name)
+
+
+@pytest.mark.parametrize("reference", ["https://r.example/a:1", "u:hunter2@r.example/a", "r.example/a:${TAG}"])
+def test_an_invalid_reference_fails_without_being_quoted(reference: str) -> None:
+    image = in_registry(reference, {}, ())
+    assert [each.status for each in image.sources if isinstance(each, Problem)] == [Status.FAILED]
+    assert "r.example" not in repr(image)

@@ -1,0 +1,62 @@
+"""What `preconditions.images` and `preconditions.disruptionBudgets` export, and when `plan` reads the Secret."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from guards.check_specs import SECRETS_FOLDER
+from guards.kube.access import Kind
+from guards.preconditions import Probe
+from tests.checks.test_config import METAL, query
+from tests.core.builders import old, parameters, snapshot
+from tests.preconditions.workers import Stored
+from workflows import template
+from workflows.manifests.preconditions import CLUSTER_WIDE, rules
+from workflows.plan.preconditions import probed
+from workflows.site import Site, SiteError, load
+
+
+def loaded(folder: Path, **preconditions: Any) -> Site:
+    cluster = {"name": "homelab", "infrastructure": METAL, "checks": [query(secret="token")]}
+    document = {"image": {"tag": "1"}, "enforce": True, "preconditions": preconditions, "clusters": [cluster]}
+    (folder / "rollout.yaml").write_text(yaml.safe_dump(document))
+    return load(folder / "rollout.yaml")
+
+
+def steps_with(site: Site, secret: str) -> set[str]:
+    steps = (each for each in template.build(site)["spec"]["templates"] if "script" in each)
+    path = f"{SECRETS_FOLDER}/{secret}"
+    return {each["name"] for each in steps if path in [m["mountPath"] for m in each["script"].get("volumeMounts", ())]}
+
+
+def test_the_kubeconfig_is_mounted_on_preflight_and_on_the_steps_that_evaluate_checks(tmp_path: Path) -> None:
+    site = loaded(tmp_path, disruptionBudgets={"secret": "reader"})
+    assert steps_with(site, "reader") == {"preflight", "control-plane", "workers"} | steps_with(site, "token")
+    assert "preflight" not in steps_with(site, "token")
+
+
+def test_the_admin_kubeconfig_is_rejected(tmp_path: Path) -> None:
+    with pytest.raises(SiteError, match=r"preconditions\.disruptionBudgets\.secret"):
+        loaded(tmp_path, disruptionBudgets={"secret": "homelab-kubeconfig"})
+
+
+@pytest.mark.parametrize("images", [False, True])
+def test_environments_may_be_listed_only_with_images(tmp_path: Path, images: bool) -> None:
+    found = rules(loaded(tmp_path, references=True, images=images)).get(CLUSTER_WIDE, ())
+    assert any(rule.allows("list", "metal.sidero.dev", "environments") for rule in found) is images
+
+
+@pytest.mark.parametrize(("applied", "expected"), [(False, []), (True, [("argo", "reader")])])
+def test_plan_reads_the_secret_only_for_applied_settings(applied: bool, expected: list) -> None:
+    read = []
+
+    class Recording(Stored):
+        def get(self, _kind: Kind, namespace: str, name: str) -> dict:
+            read.append((namespace, name))
+            return {}
+
+    asked = parameters(preconditions="disruptionBudgets=reader", workflowNamespace="argo")
+    found = probed(Recording([]), asked, snapshot(old("w-1")), applied=applied).probed.outcomes
+    assert ([each.status for each in found[Probe.DISRUPTION_BUDGETS]], read) == (["unknown"], expected)
