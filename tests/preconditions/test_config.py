@@ -1,0 +1,49 @@
+"""The key `preconditions` in the config file."""
+
+import pytest
+
+from tests.authoring.site.test_canary import received, written
+from workflows.manifests.rbac import grants
+from workflows.site import SiteError, load
+from workflows.template import build
+
+ENFORCE = "enforce: true\n"
+
+
+def granted(folder, keys: str) -> set[tuple]:
+    return {(name, rule) for name, _, rules, _ in grants(load(written(folder, site=keys))) for rule in rules}
+
+
+def test_without_the_key_a_run_has_no_probe_and_cannot_read_infrastructure_templates(tmp_path):
+    parameters = received(build(load(written(tmp_path, site=ENFORCE))))
+    assert (parameters.preconditions, parameters.waive) == ("", ())
+    rules = repr(granted(tmp_path, ENFORCE))
+    assert [each for each in ("preconditions", "devmachinetemplates", "secrets") if each in rules] == []
+
+
+@pytest.mark.parametrize(
+    ("mode", "key"), [(ENFORCE, "{references: false}"), (ENFORCE, "{waive: [downgrade]}"), ("", "{references: true}")]
+)
+def test_nothing_is_granted_for_a_probe_that_does_not_run(tmp_path, mode, key):
+    assert granted(tmp_path, f"{mode}preconditions: {key}") == granted(tmp_path, mode)
+
+
+def test_references_grants_only_list_on_templates(tmp_path):
+    new = granted(tmp_path, f"{ENFORCE}preconditions: {{references: true}}") - granted(tmp_path, ENFORCE)
+    assert {verb for _, rule in new for verb in rule.verbs} == {"list"}
+    assert {each for _, rule in new for each in rule.resources} == {"devmachinetemplates", "talosconfigtemplates"}
+
+
+def test_run_receives_the_probe_and_the_waivers_of_both_levels(tmp_path):
+    site = f"{ENFORCE}preconditions: {{references: true, waive: [downgrade]}}"
+    path = written(tmp_path, site=site, cluster="preconditions: {waive: [host-power/server-*]}")
+    parameters = received(build(load(path)))
+    assert (parameters.preconditions, parameters.waive) == ("references", ("downgrade", "host-power/server-*"))
+
+
+@pytest.mark.parametrize(("level", "line"), [("site", 2), ("cluster", 6)])
+@pytest.mark.parametrize("waiver", ["minorskip", "quorum", "*", "downgrade/", "downgrade,minor-skip", "downgrade/a b"])
+def test_bad_waiver_is_an_error_with_its_line_and_the_valid_rules(tmp_path, waiver, level, line):
+    with pytest.raises(SiteError, match=rf"rollout.yaml:{line}: \S*preconditions.waive") as error:
+        load(written(tmp_path, **{level: f"preconditions: {{waive: ['{waiver}']}}"}))
+    assert (waiver in str(error.value), "kubelet-skew" in str(error.value)) == (True, True)

@@ -1,0 +1,113 @@
+"""Seeded commits: `plan` and the run report the same reasons not to start, and healthy rollouts have none."""
+
+import re
+from collections import Counter
+from dataclasses import replace
+from random import Random
+
+import pytest
+
+from guards.rules import PRECONDITIONS
+from tests.preconditions.served import METAL, TALOS, Probing
+from tests.status.world import Person, parameters, reader
+from workflows.plan.ahead import look_ahead
+from workflows.plan.document import Plan, of_cluster
+from workflows.status.mode import Mode
+
+pytestmark = pytest.mark.thorough
+
+
+class Live(Probing, Person):
+    """A cluster that both `plan` and a run can read."""
+
+    def planned(self, **given: str) -> Plan:
+        live = replace(reader(self), mode=Mode(enforce=True))
+        asked = live.poller.observer.parameters = parameters(enforce="true", preconditions="references", **given)
+        return of_cluster(look_ahead(live, asked))
+
+
+MISTAKES = {
+    "minor-skip": lambda lab: lab.change("cp", version="v1.37.0"),
+    "downgrade": lambda lab: [lab.change(pool, version="v1.34.0") for pool in ("cp", "w")],
+    "version-skew": lambda lab: lab.change("w", version="v1.38.0"),
+    "control-plane template": lambda lab: lab.misspell("cp"),
+    "worker template": lambda lab: lab.misspell("w", METAL),
+    "bootstrap template": lambda lab: lab.misspell("w", TALOS),
+    "hold": lambda lab: lab.hold(),
+}
+
+
+def commit(seed: int) -> tuple[Live, dict[str, str]]:
+    """Return a cluster after a commit with up to two mistakes, and the parameters of its run."""
+    random, lab = Random(seed), Live(workers={"w": 1})
+    if seed % 6 == 0:
+        lab.change("w", version="v1.32.0")
+        lab.run().succeeded()
+        lab.change("cp", version="v1.36.0")
+    lab.commit(*random.choice([["cp"], ["w"], ["cp", "w"]]))
+    for name in random.sample(sorted(MISTAKES), random.choice([0, 1, 1, 2]) if seed % 6 else 0):
+        MISTAKES[name](lab)
+    if seed % 6 == 1:
+        lab.misspell("w")
+    lab.advance(10)
+    return lab, random.choice([{}, {}, {}, {"waive": "missing-template/typo,minor-skip"}])
+
+
+def compared(lab: Live, **given: str) -> tuple[set[str], set[str], bool]:
+    """Return the errors of `plan`, the preconditions that the run reports as failed, and whether it grants a permit."""
+    errors = {each.rule for each in lab.planned(**given).insights if each.level == "error"}
+    before = len(lab.grants)
+    run = lab.run(40, until=lambda: lab.grants[before:], **given)
+    text = " ".join(line for line in (*run.log.splitlines(), run.sentence) if "waived:" not in line)
+    return errors, set(re.findall(r"\[([a-z-]+)\]", text)) & PRECONDITIONS.keys(), bool(lab.grants[before:])
+
+
+@pytest.mark.xfail(strict=True, reason="a refusal lists only the failures that need a commit")
+def test_refused_run_also_reports_the_missing_template():
+    lab = Live()
+    MISTAKES["downgrade"](lab)
+    lab.misspell("w")
+    lab.advance(10)
+    assert compared(lab) == ({"downgrade", "missing-template"}, {"downgrade", "missing-template"}, False)
+
+
+def test_plan_and_the_run_report_the_same_reasons_and_an_infeasible_plan_gets_no_permit():
+    reached = Counter()
+    for seed in range(30):
+        lab, given = commit(seed)
+        errors, reported, granted = compared(lab, **given)
+        assert granted == (not errors), (seed, errors)
+        # The test above covers a missing template beside a refusal.
+        omitted = {"missing-template"} if len(errors) > 1 else set()
+        assert "hold" in errors or errors - omitted <= reported <= errors, (seed, errors, reported)
+        reached.update(errors or ["feasible"])
+    kinds = ("feasible", "minor-skip", "downgrade", "kubelet-skew", "version-skew", "missing-template", "hold")
+    assert [kind for kind in kinds if reached[kind] < 2] == [], reached
+
+
+HEALTHY = ["patch", "minor", "patch in two commits", "minor in two commits", "template", "revert", "revert a minor"]
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("change", HEALTHY)
+def test_healthy_rollout_is_not_refused_without_the_new_parameters(change, seed):
+    """A config file without the key `preconditions` gives a run neither `preconditions` nor `waive`."""
+    random = Random(f"{change}/{seed}")
+    minor, patch = random.choice([9, 29, 35]), random.randint(1, 9)
+    old = f"v1.{minor}.{patch}"
+    lab = Probing(seed=seed, version=old, workers={"w": random.randint(1, 2)})
+    lab.denied |= {METAL, TALOS}
+    new = {"version": f"v1.{minor + 1}.0" if "minor" in change else f"v1.{minor}.{patch + 1}"}
+    for pools in [["cp"], ["w"]] if "two" in change else [["cp", "w"]]:
+        for pool in pools:
+            lab.change(pool, **{"infrastructure": "metal-2"} if change == "template" else new)
+        lab.advance(5)
+        if "revert" in change:
+            lab.on_ready(f"cp-{3 + seed}", lab.lose_pod)
+            lab.run(preconditions=None)
+            lab.stop_run()
+            for pool in pools:
+                lab.change(pool, version=old)
+            lab.advance(5)
+        lab.run(preconditions=None, acknowledge=str("revert" in change).lower()).succeeded()
+    assert (len(lab.removed) >= 2, lab.reads) == (True, {})

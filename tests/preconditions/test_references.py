@@ -1,0 +1,221 @@
+"""The `references` probe finds each template and Secret that docs/preconditions.md lists."""
+
+from dataclasses import replace
+
+import pytest
+
+from guards.core.gate.findings import findings
+from guards.core.gate.preconditions import not_checked, reasons_not_to_start
+from guards.core.look import Look
+from guards.core.outcomes import Outcome, Status
+from guards.kube.errors import Unreachable
+from guards.preconditions import Probe
+from guards.probes.context import Tools
+from guards.probes.prober import Prober
+from tests.kube import wire
+from tests.kube.kubeadm import OLD, Kubeadm, permitted
+from tests.permits.polls import cases
+from tests.preconditions.served import ServesReferences
+
+CP, WORKERS = "KubeadmControlPlane homelab-cp", "MachineDeployment homelab-workers"
+METAL3, BOOTSTRAP, DATA = "Metal3MachineTemplate", "KubeadmConfigTemplate", "Metal3DataTemplate"
+PASSWORD = "hunter2-do-not-print"
+
+
+class Metal3(ServesReferences, Kubeadm):
+    """Both pools are outdated. The control plane has the template `m`; the workers have `big` and `workers-2`."""
+
+    def __init__(self, api: str) -> None:
+        super().__init__(api)
+        self.outdate()
+        self.roll_workers(OLD)
+        self.machine = self.workers["spec"]["template"]["spec"]
+        self.machine["infrastructureRef"] = wire.reference(api, wire.INFRASTRUCTURE, METAL3, "big")
+        for key in ((METAL3, "m"), (METAL3, "big"), (BOOTSTRAP, "workers-2")):
+            self.templates[key] = {"template": {"spec": {}}}
+        self.kcp["spec"]["kubeadmConfigSpec"] = {}
+        self.home = self.look().snapshot.cluster.namespace
+
+    def spec(self, kind: str, name: str) -> dict:
+        return self.templates[kind, name]["template"]["spec"]
+
+    def probed(self) -> Look:
+        look = self.look(preconditions="references")
+        prober = Prober(self.port, look.parameters, {Probe.REFERENCES: ""}, Tools())
+        return replace(look, snapshot=prober.with_results(look.snapshot, fresh=True))
+
+    def outcomes(self) -> tuple[Outcome, ...]:
+        return self.probed().snapshot.probed.outcomes[Probe.REFERENCES]
+
+    def results(self) -> list[tuple]:
+        return [(each.rule, each.status, each.pool, each.name) for each in self.outcomes()]
+
+
+@pytest.fixture(params=["v1beta2", "v1beta1"])
+def lab(request) -> Metal3:
+    return Metal3(request.param)
+
+
+def test_existing_templates_pass_with_one_list_of_each_kind(lab):
+    assert lab.results() == []
+    assert lab.reads == {METAL3: 1, BOOTSTRAP: 1}
+    assert permitted(lab.probed()) == ["cp-1"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "pool"), [(METAL3, "m", CP), (METAL3, "big", WORKERS), (BOOTSTRAP, "workers-2", WORKERS)]
+)
+def test_missing_template_fails_and_is_named(lab, kind, name, pool):
+    del lab.templates[kind, name]
+    assert lab.results() == [("missing-template", Status.FAILED, pool, name)]
+    assert (f"{kind} {name}" in lab.outcomes()[0].text, permitted(lab.probed())) == (True, [])
+
+
+def test_template_of_another_kind_with_the_same_name_does_not_count(lab):
+    lab.templates[BOOTSTRAP, "big"] = lab.templates.pop((METAL3, "big"))
+    assert lab.results() == [("missing-template", Status.FAILED, WORKERS, "big")]
+
+
+def test_all_missing_templates_are_reported_at_once(lab):
+    lab.templates.clear()
+    assert sorted(each.name for each in lab.outcomes()) == ["big", "m", "workers-2"]
+
+
+@pytest.mark.parametrize(("template", "pool"), [("m", CP), ("big", WORKERS)])
+def test_metal3_data_template_must_exist(lab, template, pool):
+    lab.spec(METAL3, template)["dataTemplate"] = {"name": "network"}
+    assert lab.results() == [("missing-template", Status.FAILED, pool, "network")]
+    lab.templates[DATA, "network"] = {}
+    assert lab.results() == []
+
+
+def test_misspelt_kind_holds_the_run(lab):
+    lab.machine["infrastructureRef"]["kind"] = "Metal3MashineTemplate"
+    lab.unserved.add("Metal3MashineTemplate")
+    (only,) = lab.outcomes()
+    assert (only.rule, "Metal3MashineTemplate" in only.text, permitted(lab.probed())) == ("missing-template", True, [])
+
+
+@pytest.mark.parametrize("kind", [METAL3, BOOTSTRAP, DATA])
+@pytest.mark.xfail(strict=True, reason="a forbidden list is skipped, and the run grants a permit")
+def test_forbidden_list_is_not_checked_and_holds_the_run(lab, kind):
+    lab.spec(METAL3, "big")["dataTemplate"] = {"name": "network"}
+    lab.templates[DATA, "network"] = {}
+    lab.denied.add(kind)
+    look = lab.probed()
+    assert ({each.status for each in lab.outcomes()}, permitted(look)) == ({Status.UNKNOWN}, [])
+    assert any("not checked" in each.text and f"{kind.lower()}s" in each.text for each in findings(look)), [
+        *findings(look)
+    ]
+
+
+def test_unreachable_api_is_no_pass(lab, monkeypatch):
+    def refuse(_request):
+        raise Unreachable("connection refused")
+
+    monkeypatch.setattr(lab, "_count", refuse)
+    try:
+        statuses = {each.status for each in lab.outcomes()}
+    except Unreachable:  # the poller repeats the poll
+        statuses = {Status.UNKNOWN}
+    assert statuses == {Status.UNKNOWN}
+
+
+def from_secret(key: str = "value") -> dict:
+    return {"secret": {"name": "vault", "key": key}}
+
+
+def files(*entries: dict) -> dict:
+    return {"files": [{"path": "/etc/inline", "content": PASSWORD}, *({"path": "/etc/a"} | each for each in entries)]}
+
+
+FILE, USER = files({"contentFrom": from_secret()}), {"users": [{"name": "root", "passwdFrom": from_secret()}]}
+
+
+def in_workers_bootstrap(fields):
+    return WORKERS, lambda lab: lab.spec(BOOTSTRAP, "workers-2").update(fields)
+
+
+def in_control_plane(fields):
+    return CP, lambda lab: lab.kcp["spec"]["kubeadmConfigSpec"].update(fields)
+
+
+def in_metal3(field, pool=WORKERS, template="big"):
+    return pool, lambda lab: lab.spec(METAL3, template).update({field: {"name": "vault"}})
+
+
+WITH_A_KEY = {
+    "worker-file": in_workers_bootstrap(FILE),
+    "worker-user": in_workers_bootstrap(USER),
+    "control-plane-file": in_control_plane(FILE),
+    "control-plane-user": in_control_plane(USER),
+}
+SECRETS = WITH_A_KEY | {
+    "dataSecretName": (WORKERS, lambda lab: lab.machine.update(bootstrap={"dataSecretName": "vault"})),
+    "userData": in_metal3("userData"),
+    "metaData": in_metal3("metaData"),
+    "networkData": in_metal3("networkData"),
+    "control-plane-networkData": in_metal3("networkData", CP, "m"),
+}
+DATA_KEYS = dict.fromkeys(("value", "userData", "metaData", "networkData"), PASSWORD)
+
+
+@pytest.mark.parametrize(("pool", "refer"), **cases(SECRETS))
+def test_referenced_secret_must_exist(lab, pool, refer):
+    refer(lab)
+    assert lab.results() == [("missing-secret", Status.FAILED, pool, "vault")]
+    assert ("vault" in lab.outcomes()[0].text, permitted(lab.probed())) == (True, [])
+    lab.secrets[lab.home, "vault"] = DATA_KEYS
+    assert lab.results() == []
+
+
+@pytest.mark.parametrize(("pool", "refer"), **cases(WITH_A_KEY))
+def test_referenced_key_must_exist_and_no_value_is_reported(lab, pool, refer):
+    refer(lab)
+    lab.secrets[lab.home, "vault"] = {"other": PASSWORD}
+    look = lab.probed()
+    assert lab.results() == [("missing-secret", Status.FAILED, pool, "vault")]
+    assert "value" in lab.outcomes()[0].text
+    reported = repr([look.snapshot, *reasons_not_to_start(look), *findings(look), *not_checked(look)])
+    assert [each for each in ("hunter2", "aHVudGVyMi1k") if each in reported] == []
+
+
+def test_each_key_of_one_secret_is_verified(lab):
+    lab.spec(BOOTSTRAP, "workers-2").update(files(*({"contentFrom": from_secret(key)} for key in ("first", "second"))))
+    lab.secrets[lab.home, "vault"] = {"first": ""}
+    (only,) = lab.outcomes()
+    assert ("second" in only.text, "first" in only.text) == (True, False)
+
+
+@pytest.mark.parametrize(("pool", "refer"), **cases(SECRETS))
+def test_forbidden_secret_is_not_read_is_reported_as_not_checked_and_holds_nothing(lab, pool, refer):
+    refer(lab)
+    lab.denied.add("vault")
+    look = lab.probed()
+    assert lab.results() == [("missing-secret", Status.SKIPPED, pool, "vault")]
+    assert (lab.reads["get vault"], permitted(look)) == (0, ["cp-1"])
+    assert ["vault" in each.text for each in not_checked(look)] == [True]
+
+
+@pytest.mark.xfail(strict=True, reason="the Secret is looked up in the Cluster's namespace")
+def test_metal3_secret_is_read_in_the_namespace_that_it_names(lab):
+    lab.spec(METAL3, "big")["networkData"] = {"name": "vault", "namespace": "hosts"}
+    lab.secrets[lab.home, "vault"] = DATA_KEYS
+    assert [each.status for each in lab.outcomes()] == [Status.FAILED]
+    lab.secrets = {("hosts", "vault"): DATA_KEYS}
+    assert lab.results() == []
+
+
+MALFORMED = {
+    "files": {"files": PASSWORD},
+    "file": {"files": [PASSWORD]},
+    "contentFrom": files({"contentFrom": PASSWORD}),
+    "name": files({"contentFrom": {"secret": {"name": [PASSWORD], "key": "value"}}}),
+}
+
+
+@pytest.mark.parametrize("fields", **cases(MALFORMED))
+def test_malformed_template_is_no_pass_and_its_content_is_not_reported(lab, fields):
+    lab.spec(BOOTSTRAP, "workers-2").update(fields)
+    (only,) = lab.outcomes()
+    assert (only.status, "hunter2" in only.text) == (Status.UNKNOWN, False), only.text

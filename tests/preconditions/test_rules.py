@@ -1,0 +1,429 @@
+"""Which removals a precondition holds, one poll at a time.
+
+The expectations come from docs/preconditions.md and from Kubernetes' version skew policy.
+"""
+
+import re
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from guards.core.gate.plan import dead_end, plan, wanted
+from guards.core.gate.preconditions import are_current, disabled_probes, not_checked, reasons_not_to_start
+from guards.core.ledger import Ledger
+from guards.core.look import Look
+from guards.core.outcomes import Outcome, Probed, Status
+from guards.core.rollout.preflight import preflight
+from guards.parameters import Scope
+from guards.preconditions import Probe
+from tests.permits.polls import NEW, OLD, cases, machine_set, poll, record
+
+POOLS = {"cp": "TalosControlPlane cp", "w": "MachineDeployment w", "x": "MachineDeployment x"}
+WAITING = ["missing-template", "missing-secret", "host-match", "host-power", "host-contention"]
+WAITING += ["missing-image", "disruption-budget"]
+PAUSED = {"paused": ("MachineDeployment x",)}
+
+
+def failed(pool, rule="missing-template", name="thing", machine="", status=Status.FAILED) -> Outcome:
+    return Outcome(rule, status, POOLS[pool], name, f"the cause of {name}", machine)
+
+
+def probed(*outcomes: Outcome, **state) -> Look:
+    """Return a poll in which the one enabled probe has these outcomes."""
+    look = poll(**{"preconditions": "references"} | state)
+    return with_results(look, Probed(look.now, {Probe.REFERENCES: outcomes}))
+
+
+def with_results(look: Look, results: Probed) -> Look:
+    return replace(look, snapshot=replace(look.snapshot, probed=results))
+
+
+def versioned(cp: str, w: str = "", x: str = "", *, states=(), **rest) -> Look:
+    """Each pool is `MACHINE MACHINE MACHINE > TARGET`, with versions such as 35.1. One machine stands for three."""
+    described, versions = {}, {}
+    for name, text in {"cp": cp, "w": w or cp.split()[0], "x": x}.items():
+        if not text:
+            continue
+        running, _, target = text.partition(" > ")
+        machines = running.split() * (1 if " " in running else 3)
+        target = target or machines[0]
+        versions |= {f"{name}-{number}": full(each) for number, each in enumerate(machines, 1)}
+        described[name] = dict(states).get(name) or " ".join("new" if each == target else "old" for each in machines)
+        described[f"{name}_pool"] = {"version": full(target)} | rest.pop(f"{name}_pool", {})
+    look = poll(**described, **rest)
+    machines = tuple(replace(each, version=versions[each.name]) for each in look.snapshot.machines)
+    return replace(look, snapshot=replace(look.snapshot, machines=machines))
+
+
+def full(version: str) -> str:
+    return "" if version == "-" else version if version[0] == "v" else f"v1.{version}{'' if '.' in version else '.0'}"
+
+
+def reasons(look: Look) -> list[str]:
+    return [each.rule for each in reasons_not_to_start(look)]
+
+
+def permitted(look: Look) -> list[str]:
+    return [each.name for each in wanted(look, Scope.WORKERS)]
+
+
+def hold_of(look: Look, pool: str):
+    return next(turn.hold for turn in plan(look) if turn.pool.name == pool)
+
+
+# Versions
+
+CONTROL_PLANE = {
+    "patch": ("35.0 > 35.9", []),
+    "patch-downgrade": ("35.9 > 35.0", []),
+    "one-minor": ("35.9 > 36.0", []),
+    "one-minor-to-a-lower-patch": ("35.0 > 36.12", []),
+    "numeric-order": ("9 > 10", []),
+    "pre-release": ("35 > v1.36.0-rc.1", []),
+    "build-metadata": ("v1.35.1+k3s1 > v1.36.0+k3s9", []),
+    "two-minors": ("35.9 > 37.0", ["minor-skip"]),
+    "two-minors-in-numeric-order": ("9 > 11", ["minor-skip"]),
+    "three-minors": ("35 > 38", ["minor-skip"]),
+    "mid-upgrade": ("35 36 36 > 36", []),
+    "next-minor-before-the-last-machine": ("35 36 36 > 37", ["minor-skip"]),
+    "oldest-machine-last": ("36 36 35 > 37", ["minor-skip"]),
+    "downgrade": ("35.0 > 34.9", ["downgrade"]),
+    "downgrade-in-numeric-order": ("10 > 9", ["downgrade"]),
+    "undo-after-one-machine": ("36 35 35 > 35", []),
+    "undo-after-two-machines": ("36 36 35 > 35", []),
+    "undo-to-another-patch": ("36 36 35.4 > 35.2", []),
+    "undo-too-far": ("36 35 35 > 34", ["downgrade"]),
+    "undo-after-the-last-machine": ("36 36 36 > 35", ["downgrade"]),
+    "machine-without-a-version": ("35 - 35 > 36", []),
+    "skip-beside-a-machine-without-a-version": ("35 - 35 > 37", ["minor-skip"]),
+}
+
+
+@pytest.mark.parametrize(("versions", "expected"), **cases(CONTROL_PLANE))
+def test_control_plane_moves_by_at_most_one_minor_version(versions, expected):
+    look = versioned(versions, "-")
+    assert reasons(look) == expected
+    assert bool(permitted(look)) == (not expected)
+
+
+@pytest.mark.parametrize("target", ["v2.0.0", "v2.35.0", "v2.36.0", "v0.35.0"])
+def test_another_major_version_is_refused(target):
+    look = versioned(f"35 > {target}", "-")
+    assert (permitted(look), reasons(look)) == ([], ["downgrade" if target < "v1" else "minor-skip"])
+
+
+@pytest.mark.parametrize(
+    ("versions", "rule", "words"),
+    [("35.1 > 37.2", "minor-skip", ["v1.35", "v1.37.2", "v1.36"]), ("35.1 > 34.2", "downgrade", ["v1.35", "v1.34.2"])],
+)
+def test_version_failure_ends_the_run_and_names_the_pool_the_versions_and_the_waiver(versions, rule, words):
+    look = versioned(versions, "34")
+    result = preflight(look, Ledger(), None, None)
+    assert (result.exit, dead_end(look).rule) == (3, rule)
+    assert [each for each in (*words, POOLS["cp"], f"[{rule}]", "waive", f"{rule}/cp") if each not in result.text] == []
+
+
+UNDO = {
+    "last-replacement-has-not-joined": ("old old old+hostless", []),
+    "last-replacement-has-a-host-but-no-node": ("old old old+nodeless", []),
+    "last-replacement-has-joined": ("old old old", ["downgrade"]),
+    "last-replacement-has-joined-and-is-broken": ("old old old+broken", ["downgrade"]),
+}
+
+
+@pytest.mark.parametrize(("states", "expected"), **cases(UNDO))
+def test_upgrade_can_be_undone_until_the_last_replacement_has_joined(states, expected):
+    look = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", was_ready=False)])
+    assert reasons(look) == expected
+
+
+def test_machine_that_has_not_joined_does_not_allow_a_downgrade_by_two_minor_versions():
+    assert "downgrade" in reasons(versioned("36 > 34", "34", states={"cp": "old old old+hostless"}))
+
+
+def test_control_plane_that_has_finished_a_skip_is_no_reason():
+    assert reasons(versioned("37", "35 > 37")) == []
+
+
+WORKERS = {
+    "with-the-control-plane": ("35 > 36", "35 > 36", []),
+    "after-the-control-plane": ("36", "35 > 36", []),
+    "skip-minors": ("36", "33 > 36", []),
+    "return-one-minor": ("36", "36 > 35", []),
+    "return-three-minors": ("36", "36 > 33", []),
+    "return-four-minors": ("36", "36 > 32", ["version-skew"]),
+    "ahead-by-a-patch": ("36.0", "36.0 > 36.5", []),
+    "ahead-by-a-minor": ("36", "36 > 37", ["version-skew"]),
+    "left-three-behind": ("35 > 36", "33", []),
+    "left-four-behind": ("35 > 36", "32", ["kubelet-skew"]),
+    "four-behind-until-their-turn": ("35 > 36", "32 > 36", ["kubelet-skew"]),
+    "one-machine-four-behind": ("35 > 36", "35 32 35 > 35", ["kubelet-skew"]),
+    "three-behind-during-a-patch": ("35.0 > 35.1", "32", []),
+    "catch-up-from-four-behind": ("36", "32 > 36", []),
+}
+
+
+@pytest.mark.parametrize(("cp", "w", "expected"), **cases(WORKERS))
+def test_workers_stay_within_three_minor_versions_behind_the_control_plane(cp, w, expected):
+    look = versioned(cp, w)
+    assert reasons(look) == expected
+    assert bool(permitted(look)) == (not expected)
+    assert (dead_end(look) is not None) == bool(expected)
+
+
+@pytest.mark.xfail(strict=True, reason="the message names neither the pool nor its version")
+def test_kubelet_skew_names_the_workers_and_both_versions():
+    (only,) = reasons_not_to_start(versioned("35 > 36", "35", "32.4"))
+    assert [each for each in (POOLS["x"], "v1.32", "v1.36", "waive") if each not in str(only)] == [], str(only)
+
+
+@pytest.mark.parametrize("pool", [PAUSED, {"wrong_strategy": "maxSurge is 1"}], ids=["paused", "surging"])
+def test_kubelets_of_a_pool_that_does_not_roll_still_hold_the_control_plane(pool):
+    look = versioned("35 > 36", "35", "32", x_pool=pool)
+    assert (reasons(look), permitted(look)) == (["kubelet-skew"], [])
+
+
+def test_kubelet_skew_holds_a_run_of_the_control_plane_alone():
+    look = versioned("35 > 36", "32", scope="control-plane")
+    assert (reasons(look), permitted(look)) == (["kubelet-skew"], [])
+
+
+def test_empty_pool_has_no_kubelet_to_leave_behind():
+    look = versioned("35 > 36", "35")
+    empty = poll(x="", x_pool={"version": "v1.30.0", "replicas": 0}).snapshot.pools[-1]
+    look = replace(look, snapshot=replace(look.snapshot, pools=(*look.snapshot.pools, empty)))
+    assert (reasons(look), permitted(look)) == ([], ["cp-1"])
+
+
+def test_worker_version_that_is_never_created_holds_the_control_plane():
+    look = versioned("35.0 > 35.1", "35 > 36")
+    assert (permitted(look), dead_end(look).rule) == ([], "version-skew")
+
+
+def test_preflight_lists_all_failures_that_need_a_commit():
+    text = preflight(versioned("35 > 37", "33", "35 > 38"), Ledger(), None, None).text
+    assert [rule for rule in ("minor-skip", "kubelet-skew", "version-skew") if f"[{rule}]" not in text] == []
+
+
+@pytest.mark.parametrize(("versions", "exit_code"), [("35 > 36", 0), ("35 > 37", 3), ("35 > 34", 3)])
+def test_watch_mode_verifies_versions_and_prints_the_pause_commands(versions, exit_code):
+    look = versioned(versions, "34", enforce=False)
+    result = preflight(replace(look, snapshot=replace(look.snapshot, gate=None)), Ledger(), None, None)
+    assert (result.exit, bool(result.commands)) == (exit_code, bool(exit_code))
+
+
+def test_exempt_control_plane_is_no_reason_to_refuse_a_run():
+    assert reasons(versioned("35 > 37", "35", cp_pool={"exempt": True})) == []
+
+
+def test_version_skip_does_not_hold_the_repair_of_a_worker():
+    assert permitted(versioned("35 > 34", "34.0 > 34.1", states={"w": "old+broken old old"})) == ["w-old"]
+
+
+def test_version_skip_holds_a_broken_control_plane_machine():
+    look = versioned("35 > 37", states={"cp": "old+broken old old"})
+    assert (permitted(look), hold_of(look, "cp").rule) == ([], "minor-skip")
+
+
+# What holds which removal
+
+STATES = {"healthy": OLD, "degraded": "old+degraded old old", "broken": "old+broken old old"}
+STATES |= {"never-joined": "old+hostless old old"}
+ELSEWHERE = {"healthy": True, "broken": False, "never-joined": False}
+CONCERNS = {
+    "own-pool": (failed("w"), dict.fromkeys(STATES, True)),
+    "own-host": (failed("w", "host-power", machine="w-1"), {"healthy": True, "degraded": True, "broken": True}),
+    "other-pool": (failed("x"), ELSEWHERE),
+    "host-of-a-peer": (failed("w", "host-power", machine="w-3"), ELSEWHERE),
+    "host-in-another-pool": (failed("x", "host-power", machine="x-1"), ELSEWHERE),
+}
+HELD = {
+    f"{name}-{state}": (outcome, STATES[state], held)
+    for name, (outcome, by_state) in CONCERNS.items()
+    for state, held in by_state.items()
+}
+
+
+@pytest.mark.parametrize("status", [Status.FAILED, Status.UNKNOWN])
+@pytest.mark.parametrize(("outcome", "workers", "held"), **cases(HELD))
+def test_failure_holds_available_machines_everywhere_and_broken_ones_of_its_own(outcome, workers, held, status):
+    assert permitted(probed(w=workers, x=OLD)) == ["w-old"]
+    assert permitted(probed(replace(outcome, status=status), w=workers, x=OLD)) == ([] if held else ["w-old"])
+
+
+@pytest.mark.parametrize("rule", [*WAITING, "talos-config"])
+def test_mistake_in_the_workers_holds_the_control_plane(rule):
+    look = probed(failed("w", rule), cp=OLD, w=OLD)
+    hold = hold_of(look, "cp")
+    assert (permitted(look), hold.rule, reasons(look)) == ([], rule, [rule])
+    assert [each for each in ("the cause of thing", POOLS["w"], f"{rule}/thing") if each not in hold.text] == []
+
+
+@pytest.mark.parametrize(("pool", "expected"), [("w", ["cp-1"]), ("cp", [])])
+def test_broken_control_plane_machine_waits_only_for_its_own_pool(pool, expected):
+    assert permitted(probed(failed(pool), cp="old+broken old old", w=OLD)) == expected
+
+
+@pytest.mark.parametrize("rule", WAITING)
+def test_run_waits_for_a_failure_that_needs_no_commit(rule):
+    look = probed(failed("w", rule), w=OLD)
+    (turn,) = plan(look)
+    assert (dead_end(look), preflight(look, Ledger(), None, None).exit) == (None, 0)
+    assert [(each.rule, each.until, each.suspends) for each in turn.waits] == [(rule, None, False)]
+
+
+def test_rejected_talos_configuration_ends_the_run():
+    look = probed(failed("w", "talos-config"), w=OLD)
+    assert (dead_end(look).rule, preflight(look, Ledger(), None, None).exit) == ("talos-config", 3)
+
+
+def test_failure_that_needs_a_commit_ends_a_run_that_would_also_wait():
+    look = probed(failed("w"), failed("w", "talos-config"), w=OLD)
+    assert (dead_end(look).rule, sorted(reasons(look))) == ("talos-config", ["missing-template", "talos-config"])
+
+
+def test_replacement_in_progress_is_supervised_before_the_run_ends():
+    look = probed(failed("w", "talos-config"), w="old old new+rebooting")
+    assert (permitted(look), dead_end(look)) == ([], None)
+
+
+def test_missing_template_is_named_although_cluster_api_creates_no_machine_set_for_it():
+    look = probed(failed("w"), w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
+    (turn,) = plan(look)
+    assert (turn.hold.rule, [each.rule for each in turn.waits]) == ("missing-template", ["missing-template"])
+
+
+@pytest.mark.parametrize("rule", ["missing-template", "talos-config"])
+def test_no_approval_is_requested_while_a_precondition_is_unmet(rule):
+    asked = {"w": OLD, "canary": '{"": {"beforeWorkers": true}}'}
+    assert hold_of(probed(**asked), "w").rule == "approval"
+    assert hold_of(probed(failed("w", rule), **asked), "w").rule == rule
+
+
+# Pools that the run does not replace
+
+IGNORED = {
+    "up-to-date": {"x": NEW},
+    "paused": {"x": OLD, "x_pool": PAUSED},
+    "empty": {"x": "", "x_pool": {"replicas": 0}},
+    "outside-the-scope": {"x": OLD, "scope": "control-plane"},
+}
+
+
+@pytest.mark.parametrize("rule", ["missing-template", "talos-config"])
+@pytest.mark.parametrize("state", **cases(IGNORED))
+def test_failure_of_a_pool_that_the_run_does_not_replace_holds_nothing(state, rule):
+    look = probed(failed("x", rule), cp=OLD, **state)
+    assert (permitted(look), reasons(look)) == (["cp-1"], [])
+
+
+def test_failure_of_an_exempt_control_plane_is_no_reason():
+    assert reasons(probed(failed("cp"), cp=OLD, cp_pool={"exempt": True}, w=OLD)) == []
+
+
+def test_failure_in_the_workers_holds_a_run_of_the_workers():
+    look = probed(failed("x"), w=OLD, x=OLD, scope="workers")
+    assert (permitted(look), reasons(look)) == ([], ["missing-template"])
+
+
+def test_converged_cluster_has_no_reason():
+    look = probed(failed("cp"), failed("w", "talos-config"))
+    assert (reasons(look), preflight(look, Ledger(), None, None).exit) == ([], 0)
+
+
+# Waivers
+
+WAIVERS = {
+    "host-power": True,
+    "host-power/server-3": True,
+    "host-power/server-*": True,
+    "host-power/*": True,
+    "downgrade,host-power/server-3": True,
+    "host-power/server-": False,
+    "host-power/server-33": False,
+    "host-power/Server-3": False,
+    "host-power/w": False,
+    "host-match": False,
+    "host-match/server-3": False,
+}
+
+
+@pytest.mark.parametrize("status", [Status.FAILED, Status.UNKNOWN])
+@pytest.mark.parametrize(("waive", "covered"), WAIVERS.items())
+def test_waiver_covers_its_rule_and_name_only(waive, covered, status):
+    look = probed(failed("w", "host-power", "server-3", status=status), w=OLD, waive=waive)
+    assert permitted(look) == (["w-old"] if covered else [])
+    assert reasons(look) == (["host-power"] if status is Status.FAILED and not covered else [])
+
+
+def test_waiver_leaves_the_other_failures_of_its_rule():
+    look = probed(failed("w", name="a"), failed("w", name="b"), w=OLD, waive="missing-template/a")
+    (only,) = reasons_not_to_start(look)
+    assert (permitted(look), "the cause of b" in only.text) == ([], True)
+
+
+VERSION_FAILURES = {
+    "minor-skip": ("35 > 37", "35"),
+    "downgrade": ("35 > 34", "34"),
+    "kubelet-skew": ("35 > 36", "32"),
+    "version-skew": ("35", "35 > 36"),
+}
+
+
+@pytest.mark.parametrize(("rule", "pools"), VERSION_FAILURES.items(), ids=list(VERSION_FAILURES))
+def test_version_failure_is_lifted_by_the_waiver_in_its_message(rule, pools):
+    (only,) = reasons_not_to_start(versioned(*pools))
+    (printed,) = re.findall(rf"{rule}/\S+", only.text)
+    for waive in (rule, printed):
+        look = versioned(*pools, waive=waive)
+        assert (reasons(look), len(permitted(look))) == ([], 1), waive
+    assert permitted(versioned(*pools, waive=f"{rule}/another,missing-image")) == []
+
+
+# Not checked
+
+
+@pytest.mark.parametrize("rule", [*WAITING, "talos-config"])
+def test_unknown_result_waits_and_is_reported_as_not_checked(rule):
+    look = probed(failed("w", rule, status=Status.UNKNOWN), w=OLD)
+    hold = hold_of(look, "w")
+    assert (permitted(look), dead_end(look), hold.rule) == ([], None, rule)
+    assert ("not checked" in hold.text, "the cause of thing" in hold.text) == (True, True)
+
+
+def test_failure_is_not_reported_as_not_checked():
+    look = probed(failed("w"), w=OLD)
+    assert ("not checked" in hold_of(look, "w").text, list(not_checked(look))) == (False, [])
+
+
+@pytest.mark.parametrize("rule", ["missing-secret", "talos-config"])
+def test_skipped_precondition_is_reported_and_holds_nothing(rule):
+    look = probed(failed("w", rule, status=Status.SKIPPED), w=OLD)
+    (only,) = not_checked(look)
+    assert (permitted(look), reasons(look), only.rule) == (["w-old"], [], rule)
+    assert ("not checked" in only.text, "the cause of thing" in only.text) == (True, True)
+
+
+@pytest.mark.parametrize("evaluated", [{}, {Probe.REFERENCES: ()}], ids=["none", "one of two"])
+def test_enabled_probe_without_a_result_allows_no_grant(evaluated):
+    look = poll(w=OLD, preconditions="references,hosts")
+    look = with_results(look, Probed(look.now if evaluated else None, evaluated))
+    assert not (permitted(look) and are_current(look))
+
+
+@pytest.mark.parametrize(("age", "current"), [(0, True), (120, False)])
+def test_grant_needs_results_of_its_own_poll(age, current):
+    look = poll(w=OLD, preconditions="references")
+    assert are_current(with_results(look, Probed(look.now - timedelta(seconds=age), {Probe.REFERENCES: ()}))) is current
+
+
+def test_run_without_probes_needs_no_results():
+    look = poll(w=OLD)
+    assert (permitted(look), are_current(look)) == (["w-old"], True)
+
+
+def test_disabled_probes_are_reported_as_not_checked():
+    look = probed(w=OLD)
+    assert set(disabled_probes(look)) == set(Probe) - {Probe.REFERENCES}
+    assert "not checked: talosctl" in preflight(look, Ledger(), None, None).text

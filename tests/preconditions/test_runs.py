@@ -1,0 +1,293 @@
+"""Simulated runs: a mistake that can be known in advance costs no machine."""
+
+import pytest
+
+from guards.simulator import faults
+from tests.gate.harness import CP, LEASE, W
+from tests.hooks.argo import BEFORE, START
+from tests.preconditions.served import METAL, TALOS, Probing, ProbingWithHooks
+from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, HOUR, SOAK, SOAKING, Lab
+
+pytestmark = pytest.mark.thorough
+
+RECHECK = 120 + 30
+"""Seconds: the documented two minutes between evaluations, and one poll."""
+MISSPELT = pytest.mark.parametrize(("pool", "kind"), [("cp", METAL), ("w", METAL), ("w", TALOS)])
+
+
+def upgrade(lab: Lab, version: str, *pools: str) -> None:
+    for pool in pools or ("cp", "w"):
+        lab.change(pool, version=version)
+    lab.advance(5)
+
+
+def misspelt(pool: str = "w", kind: str = METAL, *, lab: type[Probing] = Probing, **options) -> Probing:
+    cluster = lab(**options)
+    cluster.misspell(pool, kind)
+    cluster.advance(5)
+    return cluster
+
+
+def untouched(lab: Lab) -> bool:
+    return (lab.grants, lab.removed) == ([], [])
+
+
+# Versions
+
+
+@pytest.mark.parametrize("probes", ["references", None], ids=["references", "an older config file"])
+@pytest.mark.parametrize(("version", "rule"), [("v1.37.0", "minor-skip"), ("v1.34.0", "downgrade")])
+def test_version_jump_costs_no_machine_and_the_corrected_commit_rolls_out(version, rule, probes):
+    lab = Probing()
+    upgrade(lab, version)
+    run = lab.run(preconditions=probes)
+    run.refused(rule)
+    lab.advance(HOUR)
+    assert (untouched(lab), version in run.sentence) == (True, True)
+    assert any(f"[{rule}]" in each.text for each in lab.urgent)
+    upgrade(lab, "v1.36.0")
+    lab.run(preconditions=probes).succeeded()
+    assert lab.removed == CP + W
+
+
+def test_waived_version_jump_rolls_out():
+    lab = Probing()
+    upgrade(lab, "v1.37.0")
+    lab.run(waive="minor-skip").succeeded()
+
+
+def test_version_jump_in_mid_rollout_stops_the_next_machine_and_needs_no_acknowledgement():
+    lab = Probing()
+    upgrade(lab, "v1.36.0")
+    lab.on_ready("cp-4", lambda: lab.change("cp", version="v1.37.0"))
+    first = lab.run()
+    assert (lab.removed, "[minor-skip]" in first.sentence + lab.run().sentence) == (["cp-1"], True)
+    upgrade(lab, "v1.36.0", "cp")
+    lab.run().succeeded()
+
+
+@pytest.mark.parametrize("replaced", [0, 1, 2])
+def test_unfinished_minor_upgrade_can_be_undone(replaced):
+    lab = Probing()
+    upgrade(lab, "v1.36.0")
+    if replaced:
+        lab.on_ready(f"cp-{3 + replaced}", lab.lose_pod)
+        lab.run()
+        lab.stop_run()
+    upgrade(lab, "v1.35.0")
+    lab.run(acknowledge="true").succeeded()
+    assert len(lab.removed) == 2 * replaced
+
+
+def test_finished_control_plane_cannot_be_reverted_but_its_workers_can():
+    lab = Probing()
+    upgrade(lab, "v1.36.0")
+    lab.run().succeeded()
+    upgrade(lab, "v1.35.0")
+    lab.run().refused("downgrade")
+    upgrade(lab, "v1.36.0", "cp")
+    lab.run().succeeded()
+    assert lab.removed == [*CP, *W, "w-4", "w-5", "w-6"]
+
+
+# Templates
+
+
+@MISSPELT
+def test_misspelt_template_costs_no_machine_and_the_corrected_commit_rolls_out(pool, kind):
+    lab = misspelt(pool, kind)
+    lab.commit("cp")
+    corrected = {"infrastructure" if kind == METAL else "config": "corrected"}
+    lab.at(1500, lambda: lab.change(pool, **corrected))
+    first = lab.run()
+    assert f"{kind} typo" in first.logged("missing-template")
+    assert (first.logged("back-off"), first.logged("delete-machine")) == ("", "")
+    lab.run().succeeded()
+    assert lab.grants[0].at >= 1500
+    assert len(lab.removed) == (3 if pool == "cp" else 6)
+
+
+@MISSPELT
+def test_same_run_continues_when_the_template_is_created(pool, kind):
+    lab = misspelt(pool, kind)
+    lab.at(1000, lambda: lab.create_template("typo", kind))
+    lab.run().succeeded()
+    assert 1000 <= lab.grants[0].at <= 1000 + RECHECK
+
+
+def test_waiver_lets_the_rollout_start():
+    misspelt().run(waive="missing-template/typo").succeeded()
+
+
+def test_disabled_probe_reads_no_template_and_is_reported():
+    lab = misspelt()
+    run = lab.run(preconditions=None)
+    assert (run.exit, lab.reads, "not checked: references" in run.log) == (0, {}, True)
+
+
+@pytest.mark.xfail(strict=True, reason="a forbidden list is skipped, and the run grants a permit")
+def test_forbidden_list_holds_the_run_until_the_permission_exists():
+    lab = Probing("w")
+    lab.denied.add(METAL)
+    lab.at(1000, lab.denied.clear)
+    run = lab.run()
+    run.succeeded()
+    assert "not checked" in run.log
+    assert 1000 <= lab.grants[0].at <= 1000 + RECHECK
+
+
+@pytest.mark.parametrize("pool", ["cp", "w"])
+@pytest.mark.parametrize("moment", ["between two machines", "just before the permit", "during a soak"])
+def test_deleted_template_stops_the_next_machine(pool, moment):
+    lab = Probing(pool)
+    delay = {"between two machines": 0, "just before the permit": SOAK - 2, "during a soak": SOAK / 2}[moment]
+    lab.on_ready(f"{pool}-4", lab.delete_template, "metal-1", delay=delay)
+    lab.at(1500, lambda: lab.create_template("metal-1"))
+    lab.run(**SOAKING if delay else {}).succeeded()
+    assert lab.grants[0].at < 100 < 1500 <= lab.grants[1].at
+
+
+@pytest.mark.parametrize("pool", ["cp", "w"])
+def test_deleted_template_revokes_an_unused_permit(pool):
+    lab = Probing(pool)
+    lab.stall(pool)
+    lab.on_grant(lab.delete_template, "metal-1", delay=1)
+    run = lab.run(900)
+    (only,) = lab.grants
+    assert (only.ended - only.at <= RECHECK, lab.removed, lab.unrevoked, run.exit) == (True, [], [], None)
+
+
+def test_broken_worker_is_repaired_while_another_pool_lacks_its_template():
+    lab = misspelt("x", workers={"w": 3, "x": 1})
+    lab.commit("w")
+    lab.at(300, lambda: faults.not_ready(lab, "w-2"))
+    run = lab.run(1500)
+    assert (lab.removed, run.exit) == (["w-2"], None)
+
+
+def test_exempt_pool_with_a_missing_template_holds_nothing():
+    lab = Probing("w", workers={"w": 1, "x": 1})
+    lab.admission.exempt.add("x")
+    lab.judge_ignores("x")
+    lab.misspell("x")
+    assert (lab.run(exempt="workers/x").exit, lab.permitted) == (0, ["w-1"])
+
+
+def test_paused_pool_with_a_missing_template_holds_nothing():
+    lab = misspelt("x", workers={"w": 1, "x": 1})
+    faults.pause(lab, "MachineDeployment", "x")
+    lab.commit("w")
+    lab.run(600)
+    assert lab.removed == ["w-1"]
+
+
+# The wait
+
+
+def test_before_hooks_wait_for_the_template():
+    lab = misspelt(lab=ProbingWithHooks, workers={"w": 1})
+    lab.at(600, lambda: lab.create_template("typo"))
+    lab.run().succeeded()
+    assert (lab.order[:2], lab.calls[0].started >= 600) == ([(START, ""), (BEFORE, "w-1")], True)
+
+
+def test_no_hook_runs_for_a_version_jump():
+    lab = ProbingWithHooks()
+    upgrade(lab, "v1.37.0")
+    lab.run().refused("minor-skip")
+    assert lab.called(START) + lab.called(BEFORE) == []
+
+
+def test_template_that_is_deleted_during_a_before_hook_stops_the_machine():
+    lab = ProbingWithHooks("w", workers={"w": 1})
+    lab.during(BEFORE, lab.delete_template, "metal-1")
+    lab.run(600)
+    assert (len(lab.called(BEFORE)), untouched(lab)) == (1, True)
+
+
+def test_approval_is_requested_only_once_the_template_exists():
+    lab, asked = misspelt(), []
+    lab.at(900, lambda: lab.create_template("typo"))
+    lab.once(lambda: lab.runs and lab.runs[-1].approval, lambda: asked.append(lab.seconds))
+    lab.at(1200, lambda: lab.runs[-1].approve())
+    lab.run(**APPROVAL).succeeded()
+    assert asked[0] >= 900
+    assert [each.text for each in lab.messages if each.at < 900 and "approve" in each.text] == []
+
+
+def test_template_that_is_deleted_before_the_approval_stops_the_machine():
+    lab = Probing("w")
+    lab.at(300, lambda: lab.delete_template("metal-1"))
+    lab.at(301, lambda: lab.runs[-1].approve())
+    assert (lab.run(900, **APPROVAL).exit, untouched(lab)) == (None, True)
+
+
+@pytest.mark.parametrize("wait", [{}, {"windows": CLOSED_WINDOW}], ids=["at once", "before a window"])
+def test_missing_template_is_notified_once_within_minutes(wait):
+    lab = misspelt()
+    lab.run(1800, **wait)
+    sent = [each for each in lab.messages if "[missing-template]" in each.text and each.event != "started"]
+    assert [(each.at < 300, f"{METAL} typo" in each.text) for each in sent] == [(True, True)]
+
+
+@pytest.mark.xfail(strict=True, reason="a run that waits for a window does not notify of it")
+def test_template_that_is_deleted_while_the_run_waits_for_a_window_is_notified():
+    lab = Probing("w")
+    lab.at(600, lambda: lab.delete_template("metal-1"))
+    lab.run(1200, windows=CLOSED_WINDOW)
+    assert [600 <= each.at <= 600 + RECHECK for each in lab.messages if "[missing-template]" in each.text] == [True]
+
+
+@pytest.mark.parametrize("pool", ["cp", "w"])
+def test_wait_outlasts_the_timeouts_and_raises_the_alert(pool):
+    lab, alerts = misspelt(pool), []
+    lab.at(1.5 * HOUR, lambda: (alerts.append(lab.alerting), lab.create_template("typo")))
+    lab.run(2 * HOUR, deadline="20m").succeeded()
+    assert (alerts, lab.alerting, lab.grants[0].at >= 1.5 * HOUR) == ([True], False, True)
+    assert any("[missing-template]" in each.text for each in lab.urgent)
+
+
+def test_waiting_run_gives_up_its_fleet_slot_and_finishes_later():
+    lab, yielded = misspelt(), []
+    lab.once(lambda: lab.runs and lab.runs[-1].suspensions, lambda: yielded.append(lab.seconds))
+    lab.at(1.5 * HOUR, lambda: lab.create_template("typo"))
+    run = lab.run(2 * HOUR, queue=True)
+    run.succeeded()
+    assert ([each.rule for each in run.suspensions], yielded[0] <= HOUR + 60) == (["missing-template"], True)
+    assert 1.5 * HOUR <= lab.grants[0].at <= 1.5 * HOUR + RECHECK
+
+
+WAITS = {"window": {"windows": CLOSED_WINDOW}, "approval": APPROVAL, "missing-template": {}}
+
+
+@pytest.mark.parametrize("pools", [1, 20])
+@pytest.mark.parametrize("rule", WAITS)
+def test_waiting_run_sends_at_most_15_requests_a_minute(rule, pools):
+    """As in docs/benchmarks.md, the renewals of the Lease are not counted."""
+    names, counts, written = [f"w{number}" for number in range(pools)], [], []
+    lab = Probing(*names, workers=dict.fromkeys(names, 1))
+    if rule == "missing-template":
+        lab.misspell(names[-1])
+    lab.around_write = lambda body, send: (written.append(body["metadata"]["name"]), send())[1]
+    for seconds in (120, 480):
+        lab.at(seconds, lambda: counts.append(lab.requests - written.count(LEASE)))
+    run = lab.run(490, **WAITS[rule])
+    assert (run.exit, untouched(lab), bool(run.logged(rule))) == (None, True, True)
+    assert (counts[1] - counts[0]) / 6 <= 15
+
+
+# Watch mode
+
+
+def test_watch_mode_fails_for_a_version_jump_and_prints_the_pause_commands():
+    lab = Probing(enforce=False)
+    lab.change("cp", version="v1.37.0")
+    result = lab.start(enforce="false").step("preflight")
+    assert (result.exit, "[minor-skip]" in result.sentence) == (3, True)
+    assert any("paused" in each for each in result.commands)
+
+
+def test_watch_mode_runs_no_probe():
+    lab = Probing(enforce=False)
+    lab.misspell("w")
+    assert (lab.run(enforce="false").exit, lab.reads) == (0, {})
