@@ -1,6 +1,6 @@
 """What a probe can read. One evaluation shares each list between all probes and pools."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
@@ -44,8 +44,7 @@ class Context:
     tools: Tools = field(default_factory=Tools)
     kept: dict[Any, Any] = field(default_factory=dict)
     """Results that stay valid between the evaluations of one process. Each user prefixes its keys."""
-    _lists: dict[tuple[Kind, str, str], Mapping[str, Object] | KubeError] = field(default_factory=dict)
-    _shared: dict[Any, Any] = field(default_factory=dict)
+    _results: dict[Hashable, Any] = field(default_factory=dict)
 
     @property
     def namespace(self) -> str:
@@ -53,20 +52,23 @@ class Context:
 
     def once(self, read: Callable[["Context"], T]) -> T:
         """Return the result of `read`, which is called once for all pools."""
-        if read not in self._shared:
-            self._shared[read] = read(self)
-        found: T = self._shared[read]
-        return found
+        return self.shared(read, lambda: read(self))
 
     def listed(self, kind: Kind, namespace: str, labels: str = "") -> Mapping[str, Object]:
         """Return the objects of a kind by name. An empty namespace lists a cluster-scoped kind."""
-        key = kind, namespace, labels
-        if key not in self._lists:
+        return self.shared(
+            (kind, namespace, labels), lambda: dict(self.cluster.list(kind, namespace, labels, _by_name))
+        )
+
+    def shared(self, key: Hashable, read: Callable[[], T]) -> T:
+        """Call `read` once in this evaluation, and repeat its result or API error afterwards."""
+        if key not in self._results:
             try:
-                self._lists[key] = dict(self.cluster.list(kind, namespace, labels, _by_name))
+                self._results[key] = read()
             except KubeError as error:
-                self._lists[key] = error
-        if isinstance(found := self._lists[key], KubeError):
+                self._results[key] = error
+        found: T | KubeError = self._results[key]
+        if isinstance(found, KubeError):
             raise found
         return found
 

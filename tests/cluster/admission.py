@@ -10,6 +10,7 @@ from kubernetes import config
 from kubernetes.client import ApiException
 from kubernetes.dynamic import DynamicClient
 
+from guards.kube.access import pluralized
 from tests.cluster.api import Object
 from tests.cluster.management import SITE, Management, wait_for
 from workflows.manifests import rbac
@@ -152,7 +153,7 @@ def owned_by(kind: str, name: str) -> list[Object]:
 
 def path_of(manifest: Object) -> str:
     head, api = manifest["metadata"], manifest["apiVersion"]
-    plural = f"{manifest['kind'].lower()}s".replace("policys", "policies")
+    plural = pluralized(manifest["kind"])
     namespace = f"/namespaces/{head['namespace']}" if "namespace" in head else ""
     return f"/{'api' if api == 'v1' else 'apis'}/{api}{namespace}/{plural}/{head['name']}"
 

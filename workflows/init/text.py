@@ -6,6 +6,7 @@ from datetime import timedelta
 
 from guards.durations import format_duration
 from guards.kube.capi.control_planes import registry
+from guards.probes.hosts import READERS
 from workflows.init.found import Cluster, Runs
 from workflows.site import Image
 
@@ -27,6 +28,7 @@ protect: {protect:<19} # reject deleting a pool, or scaling it down by many mach
 {sync_period:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
 preconditions:               # verified before each permit: docs/preconditions.md
   references: true           # the referenced templates exist
+{hosts}\
   # images: true             # the installer or OS image exists; the pods must reach it
   # disruptionBudgets: {{secret: capi-rollout-kubeconfigs}}  # no budget makes a drain impossible
 bundle: {bundle:<20} # export overlay/install for kubectl; the RolloutPermit CRD must be installed first
@@ -40,13 +42,17 @@ events:
   enabled: {events:<17} # start a run when a control plane changes; needs Argo Events
   eventBus: {bus:<16} # in argo.namespace
 """
+HOSTS = "  hosts: true                # each freed host comes back; Sidero Metal needs a ClusterRole: docs/rbac.md\n"
 
 
 def site(
     runs: Runs, clusters: Sequence[Cluster], image: Image, *, bundle: bool, sync_period: timedelta | None = None
 ) -> str:
     """Return the file. Names are quoted, because YAML would read `no` or `2024` as another type."""
+    clusters = tuple(clusters)
+    bare_metal = any((kind.group, f"{kind.name}Template") in READERS for each in clusters for kind in each.machines)
     return FILE.format(
+        hosts=HOSTS if bare_metal else "",
         namespace=json.dumps(runs.namespace),
         instance=f"instanceID: {json.dumps(runs.instance_id)}" if runs.instance_id else "# instanceID: NAME",
         image=image,

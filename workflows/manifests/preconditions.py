@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from guards.kube.access import BOOTSTRAP, Rule, pluralized
+from guards.kube.access import BOOTSTRAP, INFRASTRUCTURE, METAL3, SIDERO, Rule, pluralized
 from workflows.site import Site
 from workflows.site.clusters import Cluster
 
@@ -24,8 +24,10 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
 def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     """Yield each rule that the enabled probes need for this cluster, after its namespace or CLUSTER_WIDE."""
     yield from ((cluster.namespace, rule) for rule in _templates(site, cluster))
+    if site.preconditions.hosts:
+        yield from _hosts(cluster)
     if site.preconditions.images and any(each.machines == "MetalMachine" for each in cluster.infrastructure):
-        yield CLUSTER_WIDE, Rule("metal.sidero.dev", ("environments", "serverclasses"), _LIST)
+        yield CLUSTER_WIDE, Rule(SIDERO, ("environments", "serverclasses"), _LIST)
 
 
 def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
@@ -35,3 +37,13 @@ def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
     for each in cluster.infrastructure:
         kinds = (each.templates, *(["Metal3DataTemplate"] if each.machines == "Metal3Machine" else []))
         yield Rule(each.group, tuple(map(pluralized, kinds)), _LIST)
+
+
+def _hosts(cluster: Cluster) -> Iterator[tuple[str, Rule]]:
+    """MetalMachines of every namespace compete for Sidero's Servers. The runner's own Role covers Metal3Machines."""
+    kinds = {(each.group, each.machines) for each in cluster.infrastructure}
+    if (INFRASTRUCTURE, "MetalMachine") in kinds:
+        yield CLUSTER_WIDE, Rule(SIDERO, ("servers", "serverclasses"), _LIST)
+        yield CLUSTER_WIDE, Rule(INFRASTRUCTURE, ("serverbindings", "metalmachines"), _LIST)
+    if (INFRASTRUCTURE, "Metal3Machine") in kinds:
+        yield cluster.namespace, Rule(METAL3, ("baremetalhosts",), _LIST)

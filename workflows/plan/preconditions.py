@@ -2,6 +2,7 @@
 
 import shutil
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from guards.checks.outcome import Unusable
@@ -24,7 +25,7 @@ from guards.probes.prober import Prober
 from workflows.status.checks import secrets_in
 from workflows.status.insight import Insight, Level, whole
 
-_LOCAL = (Probe.REFERENCES,)
+_LOCAL = (Probe.REFERENCES, Probe.HOSTS)
 """Probes that contact only the management cluster. `plan` evaluates them even if runs do not."""
 
 
@@ -39,7 +40,12 @@ def probed(cluster: ManagementCluster, parameters: Parameters, snapshot: Snapsho
         secrets=secrets,
         talosctl=lambda: Path(found) if (found := shutil.which("talosctl")) else None,
     )
-    return Prober(cluster, parameters, probes, tools).with_results(snapshot)
+    results = Prober(cluster, parameters, probes, tools).with_results(snapshot).probed
+    found = dict(results.outcomes)
+    statuses = {each.status for each in found[Probe.HOSTS]}
+    if statuses and Status.FAILED not in statuses and Probe.HOSTS not in parse_probes(parameters.preconditions):
+        del found[Probe.HOSTS]  # few operators may list hosts; unless runs need it, it is only listed as not checked
+    return replace(snapshot, probed=replace(results, outcomes=found))
 
 
 def _not_applied(secret: str, _key: str) -> bytes | None:

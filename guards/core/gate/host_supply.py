@@ -1,0 +1,175 @@
+"""Whether each machine that a pool still has to replace will leave its successor a host.
+
+A host that does not come back needs a free host of its own. Providers choose among free hosts without regard for other
+machines, so every competitor is assumed to take one that this pool could have used.
+"""
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+
+from guards.core.gate.order import living
+from guards.core.hosts import Claim, Host, HostState, Inventory, Problem
+from guards.core.model import Machine, Pool, Snapshot
+from guards.core.outcomes import Outcome, Status
+from guards.core.wording import few
+from guards.preconditions import is_waived
+from guards.rules import RuleId
+
+_SHORTAGE = "too few other hosts are free"
+
+
+@dataclass(frozen=True, slots=True)
+class _Fault:
+    """Why the successor of a machine may not get its host."""
+
+    rule: RuleId
+    host: Host
+    problem: Problem
+
+
+@dataclass(frozen=True, slots=True)
+class _Demand:
+    """What one pool needs until its rollout ends."""
+
+    pool: Pool
+    accepted: frozenset[str]
+    """The hosts that its new machines could take."""
+    freed: tuple[Host, ...]
+    faults: tuple[_Fault, ...]
+    lost: frozenset[str]
+    """The freed hosts with a fault that is not waived."""
+    surplus: int
+    """Its machines with a host, minus its replicas. Negative while a replica waits for a host."""
+    unidentified: tuple[Machine, ...]
+
+    @property
+    def spares_needed(self) -> int:
+        return len(self.lost) - max(0, self.surplus)
+
+
+def host_outcomes(
+    snapshot: Snapshot, pool: Pool, inventory: Inventory, waivers: Collection[str] = ()
+) -> Iterator[Outcome]:
+    """Yield `host-match`, `host-power` and `host-contention` for a pool that has a template in the inventory."""
+    if unknown := inventory.templates[str(pool)].unknown:
+        yield Outcome("host-match", Status.UNKNOWN, str(pool), pool.name, unknown)
+        return
+    demands = [
+        _demand(snapshot, each, inventory, waivers) for each in snapshot.pools if str(each) in inventory.templates
+    ]
+    own = next(each for each in demands if each.pool == pool)
+    for machine in own.unidentified:
+        text = f"the host of Machine {machine.name} cannot be identified; check its infrastructure machine"
+        yield Outcome("host-match", Status.UNKNOWN, str(pool), machine.name, text, machine.name)
+
+    free, releasing = _supply(snapshot, inventory, waivers)
+    local, foreign = _claims(snapshot, own, demands, inventory)
+    local = _serve(local, releasing, own.accepted)  # a successor in mid-replacement waits for its predecessor's host
+    others = [each for each in demands if each is not own]
+    certain = dict.fromkeys(_unmet(own, others, [*local, *foreign], free | releasing, waivers))
+    uncertain = dict.fromkeys([] if certain else _unmet(own, others, [*local, *foreign], free, waivers))
+    for fault in dict.fromkeys((*own.faults, *certain, *uncertain)):
+        fix = fault.problem.fix
+        if fault.problem.blocks_deletion:
+            yield _outcome(pool, fault, Status.FAILED, f"the deletion of the Machine would not finish; {fix}")
+        elif fault in certain:
+            yield _outcome(pool, fault, Status.FAILED, f"{_SHORTAGE}; {fix}, or add a host")
+        elif fault in uncertain:
+            pending = few(str(host) for host in inventory.hosts if host.name in releasing)
+            yield _outcome(pool, fault, Status.UNKNOWN, f"{_SHORTAGE} yet; wait for the cleaning of {pending}")
+        elif _is_waived(fault, waivers):
+            yield _outcome(pool, fault, Status.FAILED, f"no other host is set aside for it; {fix}")
+
+
+def _outcome(pool: Pool, fault: _Fault, status: Status, ending: str) -> Outcome:
+    host = fault.host
+    text = f"{host} of Machine {host.machine} {fault.problem.cause}, and {ending}"
+    return Outcome(fault.rule, status, str(pool), host.name, text, host.machine)
+
+
+def _is_waived(fault: _Fault, waivers: Collection[str]) -> bool:
+    return is_waived(waivers, fault.rule, fault.host.name)
+
+
+def _demand(snapshot: Snapshot, pool: Pool, inventory: Inventory, waivers: Collection[str]) -> _Demand:
+    misfits = inventory.templates[str(pool)].misfits
+    hosts = {host.machine: host for host in inventory.hosts}
+    housed = [m for m in living(snapshot.machines_in(pool)) if m.name in hosts or m.has_host or m.node]
+    moving = {each.uid for each in pool.sets if each.moves}
+    old = {each.uid for each in pool.sets if each.outdated}
+    going = [
+        m for m in housed if (m.outdated or m.machine_set in old) and not m.updating and m.machine_set not in moving
+    ]
+    freed = tuple(hosts[m.name] for m in going if m.name in hosts)
+    faults = []
+    for host in freed:
+        if misfit := misfits.get(host.name):
+            faults.append(_Fault("host-match", host, misfit))
+        if host.power:
+            faults.append(_Fault("host-power", host, host.power))
+    return _Demand(
+        pool=pool,
+        accepted=frozenset(host.name for host in inventory.hosts if host.name not in misfits),
+        freed=freed,
+        faults=tuple(faults),
+        lost=frozenset(each.host.name for each in faults if not _is_waived(each, waivers)),
+        surplus=len(housed) - pool.replicas,
+        unidentified=tuple(m for m in going if m.name not in hosts),
+    )
+
+
+def _supply(snapshot: Snapshot, inventory: Inventory, waivers: Collection[str]) -> tuple[set[str], set[str]]:
+    """Return the usable hosts that are free, and those that are about to be."""
+    deleting = {m.name for m in snapshot.machines if m.deleting_since}
+    usable = [host for host in inventory.hosts if not host.power or is_waived(waivers, "host-power", host.name)]
+    return (
+        {host.name for host in usable if host.state is HostState.FREE},
+        {host.name for host in usable if host.state is HostState.RELEASING or host.machine in deleting},
+    )
+
+
+def _claims(
+    snapshot: Snapshot, own: _Demand, demands: list[_Demand], inventory: Inventory
+) -> tuple[list[Claim], list[Claim]]:
+    """Return who needs a host now: in this Cluster, and in others. The pool's own replicas have no name."""
+    local, counted = [], {m.name for m in snapshot.machines if m.deleting_since}
+    for each in demands:  # replicas count even before their Machines exist
+        members = {m.name for m in snapshot.machines_in(each.pool)}
+        counted |= members
+        hosts = each.accepted.union(*(claim.hosts for claim in inventory.waiting if claim.machine in members))
+        claim = Claim("", own.accepted) if each is own else Claim(f"a new machine of {each.pool}", hosts)
+        local += [claim] * -each.surplus
+    ours = {m.name for m in snapshot.machines}
+    local += [claim for claim in inventory.waiting if claim.machine in ours - counted]
+    return local, [claim for claim in inventory.waiting if claim.machine not in ours]
+
+
+def _serve(claims: Iterable[Claim], hosts: set[str], wanted: frozenset[str]) -> list[Claim]:
+    """Remove one of `hosts` for each claim, preferably a wanted one. Return the claims that get none."""
+    unserved = []
+    for claim in sorted(claims, key=lambda each: len(each.hosts & hosts)):
+        if options := claim.hosts & hosts:
+            hosts.remove(min(options & wanted or options))
+        else:
+            unserved.append(claim)
+    return unserved
+
+
+def _unmet(
+    own: _Demand, others: list[_Demand], claims: list[Claim], supply: set[str], waivers: Collection[str]
+) -> list[_Fault]:
+    """Return the pool's faults, unless the supply covers all of them after everybody else has been served."""
+    left = set(supply)
+    rivals = [claim for claim in _serve(claims, left, own.accepted) if claim.name]
+    _serve((Claim("", each.accepted) for each in others for _ in range(each.spares_needed)), left, own.accepted)
+    returning = [host for host in own.freed if host.name not in own.lost]
+    contended = [fault for host in returning if (fault := _contention(host, rivals))]
+    at_risk = {fault.host.name for fault in contended if not _is_waived(fault, waivers)}
+    taken = min(len(at_risk), sum(not claim.hosts.isdisjoint(at_risk) for claim in rivals))
+    return [*own.faults, *contended] if own.spares_needed + taken > len(left & own.accepted) else []
+
+
+def _contention(host: Host, rivals: list[Claim]) -> _Fault | None:
+    names = sorted({claim.name for claim in rivals if host.name in claim.hosts})
+    cause = f"could be taken by {few(names)}, which is waiting for a host"
+    return _Fault("host-contention", host, Problem(cause, "scale that pool down")) if names else None

@@ -1,0 +1,30 @@
+"""The fields that the infrastructure machines of all bare-metal providers have in common."""
+
+from guards.core.hosts import Claim
+from guards.kube.fields import instant, items, required, text
+from guards.kube.ports import Object
+
+
+def key(item: Object, *path: str) -> tuple[str, str]:
+    """Return the namespace and name in the metadata or reference at `path`."""
+    return text(item, *path, "namespace"), text(item, *path, "name")
+
+
+def is_deleting(item: Object) -> bool:
+    return instant(item, "metadata", "deletionTimestamp") is not None
+
+
+def machine_of(item: Object, namespace: str) -> str:
+    """Return the name of the Machine that owns it; empty if there is none in this namespace."""
+    owners = items(item, "metadata", "ownerReferences") if text(item, "metadata", "namespace") == namespace else []
+    return next((text(each, "name") for each in owners if text(each, "kind") == "Machine"), "")
+
+
+def wants_host(item: Object) -> bool:
+    """Return whether its provider would look for a host. It ignores an infrastructure machine without an owner."""
+    return bool(items(item, "metadata", "ownerReferences")) and not is_deleting(item)
+
+
+def claim(kind: str, item: Object, namespace: str, hosts: frozenset[str]) -> Claim:
+    name = f"{kind} {required(item, 'metadata', 'namespace')}/{required(item, 'metadata', 'name')}"
+    return Claim(name, hosts, machine_of(item, namespace))

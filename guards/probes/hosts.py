@@ -1,0 +1,50 @@
+"""Probe: the bare-metal host of each machine to replace will come back."""
+
+from collections.abc import Callable, Iterator, Mapping
+
+from guards.core.gate.host_supply import host_outcomes
+from guards.core.gate.preconditions import pools_to_replace
+from guards.core.hosts import Inventory
+from guards.core.model import Pool
+from guards.core.outcomes import Outcome, Status
+from guards.kube.access import INFRASTRUCTURE
+from guards.kube.errors import NotServed
+from guards.kube.ports import Object
+from guards.probes import metal3, sidero
+from guards.probes.context import Context
+from guards.text import printable
+
+READERS: dict[tuple[str, str], Callable[[Context, Mapping[Pool, Object]], Inventory]] = {
+    (INFRASTRUCTURE, "MetalMachineTemplate"): sidero.inventory,
+    (INFRASTRUCTURE, "Metal3MachineTemplate"): metal3.inventory,
+}
+"""By the group and kind of a machine template."""
+
+
+def hosts(context: Context, pool: Pool) -> Iterator[Outcome]:
+    """Yield each host that its machine's successor may not get, unless enough other hosts are free."""
+    named = context.infrastructure_of(pool)
+    provider = named.group, named.kind
+    if provider not in READERS:
+        reason = f"hosts are checked only for Sidero Metal and Metal3, not for {named.kind}"
+    elif _template(context, pool) is None:
+        reason = f"hosts cannot be compared with {named}, which does not exist"
+    else:
+        inventory = context.shared(provider, lambda: READERS[provider](context, _templates(context, provider)))
+        yield from host_outcomes(context.snapshot, pool, inventory, context.parameters.waive)
+        return
+    yield Outcome("host-match", Status.SKIPPED, str(pool), pool.name, printable(reason, 400))
+
+
+def _template(context: Context, pool: Pool) -> Object | None:
+    try:
+        return context.template(context.infrastructure_of(pool))
+    except NotServed:
+        return None
+
+
+def _templates(context: Context, provider: tuple[str, str]) -> dict[Pool, Object]:
+    """Return the template of each pool that competes for this provider's hosts."""
+    named = {pool: context.infrastructure_of(pool) for pool in pools_to_replace(context.snapshot)}
+    found = {pool: _template(context, pool) for pool, each in named.items() if (each.group, each.kind) == provider}
+    return {pool: template for pool, template in found.items() if template is not None}

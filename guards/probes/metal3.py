@@ -1,0 +1,159 @@
+"""Read the hosts of Metal3. A machine can take only a BareMetalHost of its own namespace."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import partial
+
+from guards.core.hosts import Host, HostState, Inventory, Problem, Template
+from guards.core.model import Pool
+from guards.kube.access import CAPI, INFRASTRUCTURE, METAL3
+from guards.kube.capi.conditions import condition
+from guards.kube.fields import annotation, flag, items, label, mapping, string_map, strings, text, texts
+from guards.kube.ports import Object
+from guards.parameters import Scope
+from guards.probes.consumers import claim, is_deleting, key, machine_of, wants_host
+from guards.probes.context import Context
+from guards.text import printable
+from guards.values import Ready, Reference
+
+_NODE_REUSE = f"{INFRASTRUCTURE}/node-reuse"
+_PAUSED, _DETACHED = "baremetalhost.metal3.io/paused", "baremetalhost.metal3.io/detached"
+_EXCLUDING = (_PAUSED, "capm3.metal3.io/unhealthy", "capi.metal3.io/unhealthy")
+_PAUSED_WITH_CLUSTER = _PAUSED, "metal3.io/capm3"
+"""The provider sets this annotation while the Cluster is paused, and removes it afterwards."""
+_UNCLAIMED = {
+    "available": HostState.FREE,
+    "ready": HostState.FREE,
+    "deprovisioning": HostState.RELEASING,
+    "preparing": HostState.RELEASING,
+}
+_INTEGER = re.compile(r"[-+]?[0-9]{1,18}")
+
+
+@dataclass(frozen=True, slots=True)
+class _Candidate:
+    """What decides which machines may take a host once it is free."""
+
+    labels: Mapping[str, str]
+    reserved_for: str
+    excluded: Problem | None
+
+
+def inventory(context: Context, templates: Mapping[Pool, Object]) -> Inventory:
+    """Describe every BareMetalHost of the Cluster's namespace, with two list requests."""
+    namespace = context.namespace
+    machines = context.listed(context.cluster.discovered(INFRASTRUCTURE, "Metal3Machine"), namespace)
+    new = {_reuse_name(pool): item for pool, item in templates.items()}
+    hosts, candidates, housed = [], {}, set()
+    for name, item in context.listed(context.cluster.discovered(METAL3, "BareMetalHost"), namespace).items():
+        consumer = mapping(item, "spec", "consumerRef")
+        ours = text(consumer, "kind") == "Metal3Machine" and key(consumer)[0] == namespace
+        holder = machines.get(text(consumer, "name"), {}) if ours else {}
+        housed.add(text(holder, "metadata", "name"))
+        if consumer:
+            state = HostState.RELEASING if is_deleting(holder) else HostState.TAKEN
+        else:
+            state = _UNCLAIMED.get(text(item, "status", "provisioning", "state"), HostState.TAKEN)
+        hosts.append(Host("BareMetalHost", name, state, machine_of(holder, namespace), _power(item)))
+        reserved_for = _reservation(context, holder, new) or label(item, _NODE_REUSE) or ""
+        candidates[name] = _Candidate(string_map(item, "labels"), reserved_for, _excluded(item))
+
+    waiting = []
+    for name, item in machines.items():
+        if name not in housed and wants_host(item) and not text(item, "spec", "providerID"):
+            misfits = _misfits(mapping(item, "spec"), _pool_of(item), candidates)
+            waiting.append(claim("Metal3Machine", item, namespace, frozenset(candidates.keys() - misfits.keys())))
+    accepted = {
+        str(pool): Template(_misfits(mapping(item, "spec", "template", "spec"), _reuse_name(pool), candidates))
+        for pool, item in templates.items()
+    }
+    return Inventory(tuple(hosts), tuple(waiting), accepted)
+
+
+def _reuse_name(pool: Pool) -> str:
+    return f"{'cp' if pool.scope is Scope.CONTROL_PLANE else 'md'}-{pool.name}"
+
+
+def _pool_of(machine: Object) -> str:
+    """Return the value that the node-reuse label has for the pool of this Metal3Machine."""
+    if name := label(machine, f"{CAPI}/deployment-name"):
+        return f"md-{name}"
+    return f"cp-{name}" if (name := label(machine, f"{CAPI}/control-plane-name")) else ""
+
+
+def _reservation(context: Context, holder: Object, new: Mapping[str, Object]) -> str:
+    """Return the node-reuse label that the host gets when this Metal3Machine releases it.
+
+    The old template decides. For a control plane the new one must agree, because provider versions differ in that.
+    """
+    pool, cloned_from = _pool_of(holder), annotation(holder, f"{CAPI}/cloned-from-name") or ""
+    deciding = [context.template(Reference(INFRASTRUCTURE, "Metal3MachineTemplate", cloned_from)) or {}]
+    deciding += [new[pool]] if pool.startswith("cp-") and pool in new else []
+    return pool if all(flag(each, "spec", "nodeReuse") for each in deciding) else ""
+
+
+def _excluded(item: Object) -> Problem | None:
+    if is_deleting(item):
+        return Problem("is being deleted", "register it again")
+    for name in _EXCLUDING:
+        if (value := annotation(item, name)) is not None and (name, value) != _PAUSED_WITH_CLUSTER:
+            return Problem(f"has the annotation {name}", "remove the annotation", blocks_deletion=name == _PAUSED)
+    return None
+
+
+def _power(item: Object) -> Problem | None:
+    """A Machine is not gone until its host has been deprovisioned, which each of these problems prevents.
+
+    `errorMessage` is not quoted: it can contain URLs with credentials, and changes between retries.
+    """
+    problem = partial(Problem, blocks_deletion=True)
+    if annotation(item, _DETACHED) is not None or text(item, "status", "operationalStatus") == "detached":
+        return problem("is detached, so Metal3 does not manage its power", f"remove the annotation {_DETACHED}")
+    error = text(item, "status", "errorType")
+    # A bad image causes this error. Deprovisioning clears it, so it must not hold the revert.
+    provisioning = (
+        mapping(item, "spec", "consumerRef") and text(item, "status", "provisioning", "state") != "provisioned"
+    )
+    if text(item, "status", "errorMessage") and not (provisioning and error == "provisioning error"):
+        return problem(f"reports an error ({printable(error, 60) or 'no type'})", "fix its status.errorMessage")
+    manageable = condition(item, ("status", "conditions"), "Manageable")
+    if manageable.status is Ready.FALSE:
+        return problem(f"is not manageable ({printable(manageable.reason, 60)})", "check its BMC and credentials")
+    return None
+
+
+def _misfits(spec: Object, pool: str, candidates: Mapping[str, _Candidate]) -> dict[str, Problem]:
+    """Return the hosts that a Metal3Machine with this spec would not take."""
+    terms = [(name, "=", (value,)) for name, value in strings(spec, "hostSelector", "matchLabels").items()]
+    terms += [
+        (text(each, "key"), text(each, "operator").lower(), texts(each, "values"))
+        for each in items(spec, "hostSelector", "matchExpressions")
+    ]
+    found = {}
+    for name, host in candidates.items():
+        unmet = next((term for term in terms if not _matches(host.labels.get(term[0]), *term[1:])), None)
+        if host.excluded:
+            found[name] = host.excluded
+        elif host.reserved_for not in ("", pool):
+            cause = f"is reserved for {printable(host.reserved_for, 63)}"
+            found[name] = Problem(cause, f"remove the label {_NODE_REUSE}")
+        elif unmet:
+            term = printable(f"{unmet[0]} {unmet[1]} {','.join(unmet[2])}".strip(), 200)
+            cause = f"does not match the hostSelector of the new template ({term})"
+            found[name] = Problem(cause, "correct the selector in git or the host's labels")
+    return found
+
+
+def _matches(value: str | None, operator: str, values: tuple[str, ...]) -> bool:
+    """Evaluate one requirement. The provider selects no host with an invalid one, such as `DoesNotExist`."""
+    match operator, values:
+        case ("=" | "==", [_]) | ("in", [_, *_]):
+            return value in values
+        case ("!=", [_]) | ("notin", [_, *_]):
+            return value not in values
+        case ("exists" | "!", []):
+            return (value is None) == (operator == "!")
+        case ("gt" | "lt", [limit]) if value and _INTEGER.fullmatch(value) and _INTEGER.fullmatch(limit):
+            return int(value) > int(limit) if operator == "gt" else int(value) < int(limit)
+    return False

@@ -1,0 +1,110 @@
+"""Read the hosts of Sidero Metal. Servers are cluster-scoped, so machines of every namespace compete for them."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import TypeVar
+
+from guards.core.hosts import Host, HostState, Inventory, Problem, Template
+from guards.core.model import Pool
+from guards.kube.access import INFRASTRUCTURE, SIDERO
+from guards.kube.fields import at, flag, mapping, required, text, texts
+from guards.kube.ports import Object
+from guards.probes.consumers import claim, is_deleting, key, machine_of, wants_host
+from guards.probes.context import Context
+from guards.text import printable
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class _Server:
+    """All that is kept of a Server, whose spec can hold the password of its BMC."""
+
+    clean: bool
+    cordoned: bool
+    excluded: Problem | None
+    """Why no machine can use it."""
+    power: Problem | None
+
+
+def inventory(context: Context, templates: Mapping[Pool, Object]) -> Inventory:
+    """Describe every Server, with four list requests."""
+    servers = _listed(context, SIDERO, "Server", _server)
+    classes = _listed(context, SIDERO, "ServerClass", _members)
+    bindings = _listed(context, INFRASTRUCTURE, "ServerBinding", lambda item: key(item, "spec", "metalMachineRef"))
+    kind = context.cluster.discovered(INFRASTRUCTURE, "MetalMachine")
+    machines = dict(context.cluster.list(kind, "", "", lambda item: (key(item, "metadata"), item)))
+
+    hosts = []
+    for name, server in servers.items():
+        holder = machines.get(bindings[name], {}) if name in bindings else {}
+        if name in bindings:
+            state = HostState.RELEASING if is_deleting(holder) else HostState.TAKEN
+        else:
+            state = HostState.FREE if server.clean else HostState.RELEASING
+        hosts.append(Host("Server", name, state, machine_of(holder, context.namespace), server.power))
+
+    bound, waiting = set(bindings.values()), []
+    for named, item in machines.items():
+        if named not in bound and wants_host(item):
+            accepted = servers.keys() - _template(mapping(item, "spec"), servers, classes).misfits.keys()
+            waiting.append(claim(kind.name, item, context.namespace, frozenset(accepted)))
+    specs = {str(pool): mapping(item, "spec", "template", "spec") for pool, item in templates.items()}
+    return Inventory(
+        tuple(hosts), tuple(waiting), {pool: _template(spec, servers, classes) for pool, spec in specs.items()}
+    )
+
+
+def _listed(context: Context, group: str, kind: str, read: Callable[[Object], T]) -> dict[str, T]:
+    served = context.cluster.discovered(group, kind)
+    return dict(context.cluster.list(served, "", "", lambda item: (required(item, "metadata", "name"), read(item))))
+
+
+def _server(item: Object) -> _Server:
+    in_use, clean = flag(item, "status", "inUse"), flag(item, "status", "isClean")
+    excluded = power = None
+    if is_deleting(item):
+        excluded = Problem("is being deleted", "register it again")
+    elif not flag(item, "spec", "accepted"):
+        excluded = Problem("is not accepted", "set spec.accepted")
+    if not (at(item, "spec", "managementApi") or _has_bmc_credentials(item)):
+        cause = "has no power management, so Sidero would never reboot or wipe it"
+        power = Problem(cause, "set spec.bmc with credentials or spec.managementApi")
+    elif text(item, "status", "power") == "unknown" or ((in_use or clean) and not flag(item, "status", "ready")):
+        # A Server is also not ready during its wipe.
+        power = Problem("is not ready, so Sidero may be unable to power-cycle it", "check its BMC and credentials")
+    return _Server(clean and not in_use, flag(item, "spec", "cordoned"), excluded, power)
+
+
+def _has_bmc_credentials(item: Object) -> bool:
+    """`at` quotes no value in its errors, unlike the typed readers."""
+    return all(at(item, "spec", "bmc", each) or at(item, "spec", "bmc", f"{each}From") for each in ("user", "pass"))
+
+
+def _members(item: Object) -> frozenset[str] | None:
+    """Return the Servers of a ServerClass; None until Sidero has reconciled it."""
+    members = (*texts(item, "status", "serversInUse"), *texts(item, "status", "serversAvailable"))
+    return None if at(item, "status") is None else frozenset(members)
+
+
+def _template(spec: Object, servers: Mapping[str, _Server], classes: Mapping[str, frozenset[str] | None]) -> Template:
+    """Evaluate the spec of a MetalMachine. Its `serverRef` takes precedence, and ignores cordons."""
+    pinned, wanted = (printable(text(spec, each, "name"), 253) for each in ("serverRef", "serverClassRef"))
+    members = frozenset({pinned}) if pinned else classes.get(wanted, frozenset())
+    if members is None:
+        return Template(unknown=f"ServerClass {wanted} has no status yet; check that Sidero's controller is running")
+    if pinned:
+        outside = Problem(f"is not the Server {pinned} that the new template names", "correct serverRef in git")
+    elif wanted in classes:
+        outside = Problem(f"is not in ServerClass {wanted} of the new template", "correct the class or its labels")
+    elif wanted:
+        cause = f"cannot be selected by the new template, whose ServerClass {wanted} does not exist"
+        outside = Problem(cause, "correct serverClassRef in git, create the class")
+    else:
+        outside = Problem("cannot be selected by a template without serverClassRef or serverRef", "set one in git")
+    misfits = {}
+    for name, server in servers.items():
+        cordoned = Problem("is cordoned", "unset spec.cordoned") if server.cordoned and not pinned else None
+        if problem := server.excluded or cordoned or (None if name in members else outside):
+            misfits[name] = problem
+    return Template(misfits)

@@ -1,0 +1,76 @@
+"""The permissions and the config key of the probe `hosts`."""
+
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+import yaml
+
+from guards.kube.access import INFRASTRUCTURE, infrastructure_kind
+from workflows import export
+from workflows.init import text
+from workflows.init.found import Cluster, Runs
+from workflows.manifests import rbac
+from workflows.site import Image, Site
+
+
+def site(kind: str, *, hosts: bool = True, runs: str = "argo") -> Site:
+    infrastructure = {"version": "v1", "machines": kind, "templates": f"{kind}Template"}
+    return Site.model_validate(
+        {
+            "argo": {"namespace": runs},
+            "image": {"tag": "test"},
+            "enforce": True,
+            "bundle": True,
+            "preconditions": {"references": True, "hosts": hosts},
+            "clusters": [{"name": "homelab", "infrastructure": infrastructure}],
+        }
+    )
+
+
+def granted(config: Site) -> set[tuple[str, str, str]]:
+    """Return the namespace, resource and verb of each permission."""
+    return {
+        (role["metadata"].get("namespace", ""), resource, verb)
+        for role in rbac.build(config)
+        for rule in role.get("rules", ())
+        for resource in rule["resources"]
+        for verb in rule["verbs"]
+    }
+
+
+@pytest.mark.parametrize(
+    ("kind", "namespace", "resources"),
+    [
+        ("MetalMachine", "", ["servers", "serverclasses", "serverbindings", "metalmachines"]),
+        ("Metal3Machine", "default", ["baremetalhosts"]),
+        ("DevMachine", "", []),
+    ],
+)
+def test_the_key_grants_only_list_for_the_listed_provider(kind: str, namespace: str, resources: list[str]) -> None:
+    added = granted(site(kind)) - granted(site(kind, hosts=False))
+    assert added == {(namespace, resource, "list") for resource in resources}
+
+
+def test_two_installations_share_no_cluster_scoped_name() -> None:
+    exported = [each for runs in ("a", "b") for each in rbac.build(site("MetalMachine", runs=runs))]
+    names = [(each["kind"], each["metadata"]["name"]) for each in exported if "namespace" not in each["metadata"]]
+    assert len(names) == len(set(names)) == 4
+
+
+def test_kustomize_builds_the_bundle_with_the_cluster_role(tool: Callable[[str], str], tmp_path: Path) -> None:
+    config = site("MetalMachine")
+    export(config, tmp_path)
+    built = subprocess.run(
+        [tool("kustomize"), "build", tmp_path / "overlay/install"], capture_output=True, check=True
+    ).stdout
+    found = [each for each in yaml.load_all(built, yaml.CSafeLoader) if each["kind"].startswith("ClusterRole")]
+    assert found == [each for each in rbac.build(config) if "namespace" not in each["metadata"]] != []
+
+
+@pytest.mark.parametrize(("kind", "enabled"), [("MetalMachine", True), ("Metal3Machine", True), ("DevMachine", False)])
+def test_init_enables_it_for_bare_metal(kind: str, enabled: bool) -> None:
+    cluster = Cluster("default", "homelab", (infrastructure_kind(kind, INFRASTRUCTURE, "v1"),))
+    written = text.site(Runs("argo"), iter([cluster]), Image(tag="test"), bundle=False)
+    assert Site.model_validate(yaml.safe_load(written)).preconditions.hosts is enabled

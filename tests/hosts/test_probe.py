@@ -1,0 +1,111 @@
+"""The probe `hosts` on objects in memory. tests/cluster/test_hosts.py has the same cases on a real API server."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+import pytest
+
+from guards.core.outcomes import Outcome, Status
+from guards.kube.access import INFRASTRUCTURE, Kind, pluralized
+from guards.kube.errors import Forbidden
+from guards.kube.ports import Object
+from guards.parameters import Scope
+from guards.preconditions import Probe
+from guards.probes.prober import Prober
+from tests.core import builders
+from tests.hosts.cases import CASES, Case
+from tests.hosts.racks import NEW, NOW, PASSWORD, Metal3, Rack, Sidero
+from workflows.plan.preconditions import probed
+
+MACHINES = {f"cp-{n}": builders.old(f"homelab-cp-{n}", scope=Scope.CONTROL_PLANE, pool="homelab-cp") for n in (1, 2, 3)}
+MACHINES |= {f"w-{n}": builders.old(f"w-{n}") for n in (1, 2)}
+POOLS = builders.pool(Scope.CONTROL_PLANE), builders.pool(Scope.WORKERS, replicas=2)
+SNAPSHOT = builders.snapshot(*MACHINES.values(), pools=POOLS, cluster=replace(builders.CLUSTER, namespace="lab"))
+
+
+@dataclass
+class Api:
+    rack: Rack
+    denied: str = ""
+    lists: list[str] = field(default_factory=list)
+
+    def discovered(self, group: str, name: str) -> Kind:
+        return Kind(name, group, pluralized(name), ("v1",))
+
+    def get(self, kind: Kind, _namespace: str, _name: str) -> Object:
+        spec = {"infrastructureTemplate": self._template(0)}
+        return {"apiVersion": f"{kind.group}/v1alpha3", "metadata": self._metadata(0), "spec": spec}
+
+    def list(self, kind: Kind, namespace: str, _labels: str, read: Callable[[Object], object]) -> object:
+        self.lists.append(kind.name)
+        if kind.name == self.denied:
+            raise Forbidden(f"list {kind.resource}")
+        if kind.name == "MachineDeployment":
+            spec = {"template": {"spec": {"infrastructureRef": self._template(1)}}}
+            return [read({"metadata": self._metadata(1), "spec": spec})]
+        found = [
+            o for o in self.rack.objects if o["kind"] == kind.name and namespace in ("", o["metadata"].get("namespace"))
+        ]
+        deleted = {"deletionTimestamp": NOW}
+        return [read(o | {"metadata": o["metadata"] | deleted} if "deleting" in o else o) for o in found]
+
+    def _template(self, pool: int) -> Object:
+        return {"apiGroup": INFRASTRUCTURE, "kind": f"{self.rack.machine_kind}Template", "name": NEW[POOLS[pool].name]}
+
+    def _metadata(self, pool: int) -> Object:
+        return {"name": POOLS[pool].name, "uid": POOLS[pool].uid, "generation": 1}
+
+
+def rack_of(kind: type[Rack]) -> Rack:
+    return kind("v1", "lab", {host: (m.pool, m.name, m.name) for host, m in MACHINES.items()})
+
+
+def evaluate(api: Api) -> tuple[Outcome, ...]:
+    return Prober(api, builders.parameters(), [Probe.HOSTS]).with_results(SNAPSHOT).probed.outcomes[Probe.HOSTS]
+
+
+@pytest.mark.parametrize("case", CASES, ids=str)
+def test_host_states(case: Case) -> None:
+    rack = rack_of(case.rack)
+    for change in case.changes:
+        change(rack)
+    case.verify(evaluate(Api(rack)))
+
+
+@pytest.mark.parametrize(("kind", "requests"), [(Sidero, 6), (Metal3, 4)])
+def test_each_kind_is_listed_once_for_all_pools(kind: type[Rack], requests: int) -> None:
+    api = Api(rack_of(kind))
+    evaluate(api)
+    assert len(api.lists) == len(set(api.lists)) == requests
+
+
+@pytest.mark.parametrize(("kind", "denied"), [(Sidero, "Server"), (Metal3, "BareMetalHost")])
+def test_a_denied_list_is_unknown_and_not_repeated(kind: type[Rack], denied: str) -> None:
+    api = Api(rack_of(kind), denied)
+    assert [each.status for each in evaluate(api)] == [Status.UNKNOWN] * 2
+    assert api.lists.count(denied) == 1
+
+
+def test_another_provider_is_skipped() -> None:
+    api = Api(rack_of(Sidero))
+    api.rack.machine_kind = "DevMachine"
+    assert [(each.status, "DevMachineTemplate" in each.text) for each in evaluate(api)] == [(Status.SKIPPED, True)] * 2
+
+
+def test_a_malformed_bmc_is_unknown_and_not_quoted() -> None:
+    api = Api(rack_of(Sidero))
+    api.rack.hosts["w-1"]["spec"]["bmc"] = f"admin:{PASSWORD}"
+    assert [(each.status, PASSWORD in each.text) for each in evaluate(api)] == [(Status.UNKNOWN, False)] * 2
+
+
+@pytest.mark.parametrize(
+    ("enabled", "denied", "expected"),
+    [("", "", {Status.FAILED}), ("", "Server", None), ("hosts", "Server", {Status.UNKNOWN})],
+)
+def test_plan_needs_the_key_only_to_report_unknown_hosts(enabled: str, denied: str, expected: object) -> None:
+    api = Api(rack_of(Sidero), denied)
+    api.rack.hosts["w-1"]["spec"]["cordoned"] = True
+    found = probed(api, builders.parameters(preconditions=enabled), SNAPSHOT, applied=True).probed.outcomes.get(
+        Probe.HOSTS
+    )
+    assert (found and {each.status for each in found}) == expected
