@@ -6,7 +6,7 @@ With CAPI_ROLLOUT_HOST_CRDS, the providers' real CRDs validate the objects. Othe
 import json
 import os
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
@@ -88,7 +88,7 @@ def provider_crds(newest: bool) -> Iterator[Object]:
 class HostLab(Lab):
     """A Cluster whose three control-plane machines and two workers are outdated."""
 
-    def __init__(self, kubeconfig: Path, rack: type[Rack], version: str) -> None:
+    def __init__(self, stack: ExitStack, kubeconfig: Path, rack: type[Rack], version: str) -> None:
         super().__init__(kubeconfig)
         self._rack, self._version, kind = rack, version, rack.machine_kind
         infrastructure = {"version": version, "machines": kind, "templates": f"{kind}Template"}
@@ -97,6 +97,8 @@ class HostLab(Lab):
         self.site = Site.model_validate(config | {"preconditions": {"hosts": True}, "clusters": [cluster]})
         self.apply(*rbac.build(self.site))
         self._snapshot: Snapshot | None = None
+        self._written: dict[str, Object] = {}
+        self.runner = stack.enter_context(self.as_runner())
 
         world = Simulation(timings=LAB, namespace=self.namespace, workers={WORKERS: 2})
         kinds = (CLUSTER, TALOS_CONTROL_PLANE, MACHINE_DEPLOYMENT, MACHINE_SET, MACHINE, TALOS_CONFIG)
@@ -114,30 +116,30 @@ class HostLab(Lab):
     def rack(self) -> Rack:
         return self._rack(self._version, self.namespace, self._machines)
 
-    @contextmanager
-    def holding(self, rack: Rack) -> Iterator[None]:
-        """Store the objects with strict field validation, and delete them afterwards."""
-        try:
-            for item in rack.objects:
+    def write(self, rack: Rack) -> None:
+        """Replace the objects of the previous rack with those that differ, under strict field validation."""
+        wanted = {path_of(item): item for item in rack.objects}
+        for path in [path for path, item in self._written.items() if wanted.get(path) != item]:
+            if "deleting" in self._written.pop(path):
+                self.must("PATCH", path, {"metadata": {"finalizers": None}})
+            else:
+                self.must("DELETE", path)
+        for path, item in wanted.items():
+            if path not in self._written:
                 head = item["metadata"] | ({"finalizers": ["test.invalid/hold"]} if "deleting" in item else {})
                 self.apply({key: item[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": head})
+                self._written[path] = item
                 if "status" in item:
-                    self.must("PATCH", f"{path_of(item)}/status", {"status": item["status"]}, query_params=list(STRICT))
+                    self.must("PATCH", f"{path}/status", {"status": item["status"]}, query_params=list(STRICT))
                 if "deleting" in item:
-                    self.must("DELETE", path_of(item))
-            yield
-        finally:
-            for item in rack.objects:
-                if "deleting" in item:
-                    self.send("PATCH", path_of(item), {"metadata": {"finalizers": None}})
-                self.send("DELETE", path_of(item))
+                    self.must("DELETE", path)
 
     def outcomes(self) -> tuple[Outcome, ...]:
-        parameters = Parameters(clusterName="homelab", clusterNamespace=self.namespace)
-        with self.as_runner() as client:
-            snapshot = self._snapshot = self._snapshot or Observer(client, client, parameters).look()
-            assert [bool(m.outdated) for m in snapshot.machines] == [True] * 5
-            return Prober(client, parameters, [Probe.HOSTS]).with_results(snapshot).probed.outcomes[Probe.HOSTS]
+        """Evaluate the probe as the runner. The Cluster API objects never change, so they are read once."""
+        client, parameters = self.runner, Parameters(clusterName="homelab", clusterNamespace=self.namespace)
+        snapshot = self._snapshot = self._snapshot or Observer(client, client, parameters).look()
+        assert [bool(m.outdated) for m in snapshot.machines] == [True] * 5
+        return Prober(client, parameters, [Probe.HOSTS]).with_results(snapshot).probed.outcomes[Probe.HOSTS]
 
 
 Labs = dict[type[Rack], HostLab]
@@ -152,10 +154,10 @@ def labs(
         module = go_module(f"{SIDERO}-{part}-provider-talos@{pins()[f'{pin}_VERSION']}")
         talos |= crds_in(module / "config/crd/bases", kinds, "v1alpha3")
     providers = {each["spec"]["names"]["kind"]: each for each in provider_crds(newest)}
-    with management(tmp_path_factory.mktemp("hosts"), go_module, talos | providers) as kubeconfig:
+    with management(tmp_path_factory.mktemp("hosts"), go_module, talos | providers) as kubeconfig, ExitStack() as stack:
         yield {
-            Sidero: HostLab(kubeconfig, Sidero, "v1alpha2" if newest else "v1alpha1"),
-            Metal3: HostLab(kubeconfig, Metal3, "v1beta2" if newest else "v1beta1"),
+            Sidero: HostLab(stack, kubeconfig, Sidero, "v1alpha2" if newest else "v1alpha1"),
+            Metal3: HostLab(stack, kubeconfig, Metal3, "v1beta2" if newest else "v1beta1"),
         }
 
 
@@ -165,8 +167,8 @@ def test_host_states(labs: Labs, case: Case) -> None:
     rack = lab.rack()
     for change in case.changes:
         change(rack)
-    with lab.holding(rack):
-        case.verify(lab.outcomes())
+    lab.write(rack)
+    case.verify(lab.outcomes())
 
 
 def test_a_missing_cluster_role_binding_is_unknown_and_found_by_doctor(labs: Labs) -> None:
@@ -176,7 +178,8 @@ def test_a_missing_cluster_role_binding_is_unknown_and_found_by_doctor(labs: Lab
         f"system:serviceaccount:{lab.namespace}:{RUNNER}",
         path_of(lab.rack().hosts["w-1"]).removesuffix("/w-1"),
     )
-    with lab.holding(lab.rack()), closing(Client(connect(str(lab._kubeconfig)))) as admin:
+    lab.write(lab.rack())
+    with closing(Client(connect(str(lab._kubeconfig)))) as admin:
         assert _denied(admin, lab.site, RUNNER) == []
         lab.must("DELETE", path_of(binding))
         try:
