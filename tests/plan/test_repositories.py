@@ -44,7 +44,8 @@ def test_a_topology_is_held_to_the_rules_of_written_pools(change: Manifests, rul
 
 
 def test_a_topology_upgrades_its_pools_in_order(tmp_path: Path) -> None:
-    found = of_files(compare(tmp_path, topology.TREE, topology.changed("lab.yaml", "v1.36.1", "v1.37.0")))
+    older = topology.TREE | topology.changed("lab.yaml", "v1.36.1", "v1.35.9")
+    found = of_files(compare(tmp_path, older, topology.TREE))
     assert (headline(found.clusters[0]), found.insights) == (
         "feasible: 5 machines to replace in 3 pools, in the order below",
         (),
