@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
-from guards.kube.access import BOOTSTRAP, SECRET
+from guards.kube.access import BOOTSTRAP, SECRET, pluralized
+from guards.kube.capi.control_planes import registry
 from guards.kube.capi.references import Reference
 from guards.kube.capi.templates import machine_template
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
@@ -37,8 +38,7 @@ def references(context: Context, pool: Pool) -> Iterator[Outcome]:
         except Unauthenticated:
             raise
         except Forbidden:
-            message = f"{named} may not be read; grant list on that kind in namespace {context.namespace}"
-            yield Outcome("missing-template", Status.SKIPPED, str(pool), named.name, message)
+            yield _unreadable_template(context, pool, named)
         else:
             if found is None or instant(found, "metadata", "deletionTimestamp"):
                 yield _missing_template(context, pool, named, deleting=found is not None)
@@ -55,6 +55,15 @@ def references(context: Context, pool: Pool) -> Iterator[Outcome]:
                         secrets.append((name, ""))
     for name, key in dict.fromkeys(secrets):
         yield from _secret(context, pool, name, key)
+
+
+def _unreadable_template(context: Context, pool: Pool, named: Reference) -> Outcome:
+    """The export grants the templates of the configured infrastructure and control-plane provider."""
+    adapter = registry.of_provider(context.parameters.control_plane_provider)
+    known = named.group != BOOTSTRAP or (adapter is not None and named.kind == adapter.bootstrap_template.name)
+    fix = "check `infrastructure` in rollout.yaml, export and sync" if known else "grant that to check it"
+    message = f"{named}: listing {pluralized(named.kind)} in namespace {context.namespace} is forbidden; {fix}"
+    return Outcome("missing-template", Status.UNKNOWN if known else Status.SKIPPED, str(pool), named.name, message)
 
 
 def _missing_template(context: Context, pool: Pool, named: Reference, *, deleting: bool) -> Outcome:

@@ -62,7 +62,6 @@ def compared(lab: Live, **given: str) -> tuple[set[str], set[str], bool]:
     return errors, set(re.findall(r"\[([a-z-]+)\]", text)) & PRECONDITIONS.keys(), bool(lab.grants[before:])
 
 
-@pytest.mark.xfail(strict=True, reason="a refusal lists only the failures that need a commit")
 def test_refused_run_also_reports_the_missing_template():
     lab = Live()
     MISTAKES["downgrade"](lab)
@@ -77,9 +76,7 @@ def test_plan_and_the_run_report_the_same_reasons_and_an_infeasible_plan_gets_no
         lab, given = commit(seed)
         errors, reported, granted = compared(lab, **given)
         assert granted == (not errors), (seed, errors)
-        # The test above covers a missing template beside a refusal.
-        omitted = {"missing-template"} if len(errors) > 1 else set()
-        assert "hold" in errors or errors - omitted <= reported <= errors, (seed, errors, reported)
+        assert "hold" in errors or reported == errors, (seed, errors, reported)
         reached.update(errors or ["feasible"])
     kinds = ("feasible", "minor-skip", "downgrade", "kubelet-skew", "version-skew", "missing-template", "hold")
     assert [kind for kind in kinds if reached[kind] < 2] == [], reached

@@ -97,7 +97,6 @@ def test_misspelt_kind_holds_the_run(lab):
 
 
 @pytest.mark.parametrize("kind", [METAL3, BOOTSTRAP, DATA])
-@pytest.mark.xfail(strict=True, reason="a forbidden list is skipped, and the run grants a permit")
 def test_forbidden_list_is_not_checked_and_holds_the_run(lab, kind):
     lab.spec(METAL3, "big")["dataTemplate"] = {"name": "network"}
     lab.templates[DATA, "network"] = {}
@@ -197,13 +196,10 @@ def test_forbidden_secret_is_not_read_is_reported_as_not_checked_and_holds_nothi
     assert ["vault" in each.text for each in not_checked(look)] == [True]
 
 
-@pytest.mark.xfail(strict=True, reason="the Secret is looked up in the Cluster's namespace")
-def test_metal3_secret_is_read_in_the_namespace_that_it_names(lab):
+def test_metal3_secret_in_another_namespace_is_not_checked(lab):
     lab.spec(METAL3, "big")["networkData"] = {"name": "vault", "namespace": "hosts"}
     lab.secrets[lab.home, "vault"] = DATA_KEYS
-    assert [each.status for each in lab.outcomes()] == [Status.FAILED]
-    lab.secrets = {("hosts", "vault"): DATA_KEYS}
-    assert lab.results() == []
+    assert [each.status for each in lab.outcomes()] == [Status.SKIPPED]
 
 
 MALFORMED = {

@@ -172,7 +172,6 @@ def test_workers_stay_within_three_minor_versions_behind_the_control_plane(cp, w
     assert (dead_end(look) is not None) == bool(expected)
 
 
-@pytest.mark.xfail(strict=True, reason="the message names neither the pool nor its version")
 def test_kubelet_skew_names_the_workers_and_both_versions():
     (only,) = reasons_not_to_start(versioned("35 > 36", "35", "32.4"))
     assert [each for each in (POOLS["x"], "v1.32", "v1.36", "waive") if each not in str(only)] == [], str(only)

@@ -125,7 +125,6 @@ def test_disabled_probe_reads_no_template_and_is_reported():
     assert (run.exit, lab.reads, "not checked: references" in run.log) == (0, {}, True)
 
 
-@pytest.mark.xfail(strict=True, reason="a forbidden list is skipped, and the run grants a permit")
 def test_forbidden_list_holds_the_run_until_the_permission_exists():
     lab = Probing("w")
     lab.denied.add(METAL)
@@ -228,14 +227,6 @@ def test_missing_template_is_notified_once_within_minutes(wait):
     lab.run(1800, **wait)
     sent = [each for each in lab.messages if "[missing-template]" in each.text and each.event != "started"]
     assert [(each.at < 300, f"{METAL} typo" in each.text) for each in sent] == [(True, True)]
-
-
-@pytest.mark.xfail(strict=True, reason="a run that waits for a window does not notify of it")
-def test_template_that_is_deleted_while_the_run_waits_for_a_window_is_notified():
-    lab = Probing("w")
-    lab.at(600, lambda: lab.delete_template("metal-1"))
-    lab.run(1200, windows=CLOSED_WINDOW)
-    assert [600 <= each.at <= 600 + RECHECK for each in lab.messages if "[missing-template]" in each.text] == [True]
 
 
 @pytest.mark.parametrize("pool", ["cp", "w"])

@@ -59,10 +59,11 @@ def _of_control_plane(snapshot: Snapshot, pool: Pool) -> Iterator[tuple[RuleId, 
         yield step
     upgrades = any((minor(each) or target) < target for each in running)
     if upgrades and (old := [m for m in workers if (minor(m.version) or target) < target - OLDEST]):
+        owner = f"MachineDeployment {old[0].pool}" if old[0].pool else "without a pool"
         yield (
             "kubelet-skew",
             (
-                f"the kubelet of {names(old)} ({old[0].version} in {old[0].pool or 'no pool'}) would be more than "
+                f"the kubelet of {names(old)} ({old[0].version}, {owner}) would be more than "
                 f"{OLDEST} minor versions behind {pool.version}; "
                 "revert the control plane's version in git, and upgrade the workers first"
             ),

@@ -10,7 +10,7 @@ from guards.core.gate import commands
 from guards.core.gate.accounting import counted, is_open
 from guards.core.gate.findings import summary, ways_out
 from guards.core.gate.plan import dead_end, has_work
-from guards.core.gate.preconditions import NEEDS_COMMIT, disabled_probes, needing_a_commit
+from guards.core.gate.preconditions import NEEDS_COMMIT, disabled_probes, reasons_not_to_start
 from guards.core.gate.records import is_guarded
 from guards.core.ledger import LastRun, Ledger, with_history
 from guards.core.look import Look, age, allowed, is_hidden, is_paused, is_settling
@@ -94,7 +94,7 @@ def refusals(look: Look, ledger: Ledger, holder: str | None) -> list[Finding]:
 def _dead_ends(look: Look) -> list[Finding]:
     """List all failed preconditions at once, so that one commit can correct them."""
     end = dead_end(look)
-    return [] if end is None else (end.rule in NEEDS_COMMIT and [*needing_a_commit(look)]) or [end]
+    return [] if end is None else (end.rule in NEEDS_COMMIT and reasons_not_to_start(look)) or [end]
 
 
 def step_may_begin(look: Look, ledger: Ledger) -> Result | None:
