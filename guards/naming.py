@@ -20,6 +20,10 @@ INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
 TALOS_FOLDER = "/var/run/capi-rollout/talos"
 """Where the acting steps find the Talos credentials, one file per cluster, named by `talosconfig_key`."""
 
+TALOSCTL_FOLDER = "/var/run/capi-rollout/talosctl"
+TALOSCTL = f"{TALOSCTL_FOLDER}/talosctl"
+"""Where a sidecar puts the program."""
+
 NOTIFY_FOLDER = "/var/run/capi-rollout/notify"
 """Where the steps find who is to be told: a folder for each Secret, with its keys as files."""
 

@@ -17,7 +17,7 @@ from guards.kube.api.clock import ServerClock
 from guards.kube.api.connect import connect
 from guards.kube.argo.progress import NODE_ID, count_as_one
 from guards.kube.errors import NotConfigured
-from guards.naming import NOTIFY_FOLDER, TALOS_FOLDER, talosconfig_key
+from guards.naming import NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
 from guards.notify import Receiver
 from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters, RoundParameters
 from guards.probes.context import Tools
@@ -66,7 +66,7 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
     if command.verb in (*SCOPES, WAIT) and parameters.checks:
         environment = replace(environment, readings=partial(_monitor(parameters, client).follow, stop))
     if parameters.preconditions:
-        environment = replace(environment, tools=_tools())
+        environment = replace(environment, tools=_tools(stop))
     result = run_step(command.verb, environment, parameters)
     if parameters.enforce and command.verb in (*SCOPES, WAIT) and result.exit is Exit.DONE and NODE_ID in os.environ:
         journal.progress(1, 1)
@@ -97,10 +97,11 @@ def _monitor(parameters: Parameters, client: Client) -> "Monitor":
     )
 
 
-def _tools() -> Tools:
+def _tools(stop: threading.Event) -> Tools:
     from guards.checks.credentials import mounted
+    from guards.talos.sidecar import delivered
 
-    return Tools(secrets=mounted(Path(SECRETS_FOLDER)))
+    return Tools(secrets=mounted(Path(SECRETS_FOLDER)), talosctl=delivered(Path(TALOSCTL), stop))
 
 
 def _receiver(parameters: Parameters) -> Receiver | None:

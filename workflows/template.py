@@ -25,6 +25,7 @@ from workflows.manifests.rounds import rounds
 from workflows.manifests.run_defaults import default_of, differs
 from workflows.manifests.scopes import AGAIN, DECISION
 from workflows.manifests.steps import EXPECTS_MORE, of_the_run, output, pod, step, stored_timeline, summary, timeline
+from workflows.manifests.talosctl import with_talosctl
 from workflows.site import Site
 from workflows.site.model import as_site
 
@@ -83,7 +84,7 @@ def build(site: Site | str | os.PathLike[str]) -> Manifest:
             # `argo terminate` skips the exit handler, and a shutdown fails every Suspend node. Without this step a
             # run that was terminated in mid-rollout would be Succeeded.
             Step(name="not-terminated", template=not_terminated)
-    return in_reading_order(_with_hooks(site, pinned(template.to_dict(), RUN_KEPT)))
+    return in_reading_order(_with_hooks(site, pinned(with_talosctl(site, template.to_dict()), RUN_KEPT)))
 
 
 def _call(name: str, template: Script | Steps, *conditions: str) -> None:

@@ -1,5 +1,6 @@
-"""The images a pod of the cluster needs besides the step image, made by hand and kept in the cache: pause, argoexec."""
+"""The images a pod of the cluster needs besides the step image, made by hand and kept in the cache."""
 
+import re
 import subprocess
 import tempfile
 from pathlib import Path
@@ -10,6 +11,7 @@ from ci.image import oci
 
 IMAGES = CACHE / "images"
 PAUSE = "localhost/pause:capi-rollout-1"
+TALOSCTL = "localhost/talosctl"
 PAUSE_SOURCE = r"""
 #include <signal.h>
 #include <sys/wait.h>
@@ -45,6 +47,19 @@ def executor_archive() -> Path:
     archive = IMAGES / f"executor-{pins()['ARGO_WF_VERSION']}.tar"
     if not archive.exists():
         single_program(archive, executor_image(), "bin/argoexec", BIN / "argoexec", "argoexec")
+    return archive
+
+
+def talosctl_archive() -> Path:
+    """The layout of the official image, which has only /talosctl. The conda-forge build also needs the loader."""
+    archive = IMAGES / f"talosctl-{pins()['TALOSCTL_VERSION']}.tar"
+    if not archive.exists():
+        with tempfile.TemporaryDirectory(dir=IMAGES) as scratch:
+            files = {"talosctl": (BIN / "talosctl").read_bytes()}
+            if loader := re.search(rb"/(lib\w*/ld-linux[\w.-]+)", files["talosctl"][:4096]):
+                files[loader[1].decode()] = Path(loader[0].decode()).read_bytes()
+            layer = oci.layer_of_files(files, Path(scratch) / "layer.tar", mode=0o755)
+            oci.write(archive, f"{TALOSCTL}:{pins()['TALOSCTL_VERSION']}", [layer], {"Entrypoint": ["/talosctl"]})
     return archive
 
 

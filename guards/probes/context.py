@@ -31,7 +31,7 @@ class Tools:
     secrets: Callable[[str, str], bytes | None] = lambda _name, _key: None
     """Secret name, key -> the value of a Secret in the namespace of the runs; None if either is missing."""
     talosctl: Callable[[], Path | None] = lambda: None
-    """Return the program, or None if there is none."""
+    """Return the program, or None if there is none. It may raise `Unavailable` to say why."""
 
 
 @dataclass

@@ -1,1 +1,1 @@
-"""The Talos API client that remediation uses to query and reboot machines."""
+"""Talos: the API client that remediation uses to query and reboot machines, and validation with `talosctl`."""

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
+from ci.cluster.settings import pins
 from guards.exits import Exit
 from tests.cli.conftest import ROOT, Run
 from tests.cli.fakeapi import kubeconfig, not_found, status
@@ -138,6 +139,39 @@ def test_an_unsupported_cluster_is_named_and_left_out(init: Run, cluster: Instal
     assert re.search("default/old: left out: .*Kubeadm", init().stderr)
     assert [each.name for each in load(folder / "rollout.yaml").enforced] == ["homelab"]
     assert load(folder / "rollout.yaml").protect
+
+
+@pytest.mark.parametrize(
+    ("talos_version", "os_image", "tag"),
+    [
+        ("v1.5", "", "v1.12.6"),
+        ("v1.99", "", "v1.12.6"),
+        ("v1.13", "", "v1.13.0"),
+        ("v1.5", "Talos (v1.11.3)", "v1.11.3"),
+        ("v1.13.4", "Talos (v1.12.9)", "v1.13.4"),
+    ],
+)
+def test_the_talosctl_tag_is_the_newest_known_talos(
+    init: Run, cluster: Installation, folder: Path, talos_version: str, os_image: str, tag: str
+) -> None:
+    config = {"controlPlaneConfig": {"controlplane": {"talosVersion": talos_version}}}
+    edit(cluster, CONTROL_PLANES, lambda items: items[0]["spec"].update(config))
+    machine = {
+        "metadata": {"name": "a", "namespace": "default", "labels": {"cluster.x-k8s.io/cluster-name": "homelab"}},
+        "status": {"nodeInfo": {"osImage": os_image}},
+    }
+    edit(cluster, "/apis/cluster.x-k8s.io/v1beta2/machines", lambda items: items.__setitem__(slice(None), [machine]))
+    assert init().exit_code == 0
+    image = load(folder / "rollout.yaml").preconditions.talosctl
+    assert image is not None
+    assert image.reference == f"ghcr.io/siderolabs/talosctl:{tag}"
+
+
+@pytest.mark.parametrize(("provider", "tag"), [("talos-community", pins()["TALOSCTL_VERSION"]), ("kubeadm", None)])
+def test_only_talos_clusters_get_talosctl(run: Run, folder: Path, provider: str, tag: str | None) -> None:
+    assert run(*FLAGS, "--site", "new.yaml", "--provider", provider).exit_code == 0
+    image = load(folder / "new.yaml").preconditions.talosctl
+    assert (image and image.tag) == tag
 
 
 def old_provider(cluster: Installation) -> None:

@@ -11,6 +11,7 @@ import pytest
 from guards.core.evidence import Target
 from guards.talos.client import TalosClient
 from guards.talos.connection import Limits
+from tests.authoring.conftest import tool  # noqa: F401 - the fixture
 from tests.talos.apid import Apid, Machines, context
 from tests.talos.pki import NOW, Authority, talosconfig
 

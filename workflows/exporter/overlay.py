@@ -114,7 +114,7 @@ def _argo_workflows(site: Site) -> Iterator[tuple[str, list[Manifest]]]:
     yield f"{folder}/{TEMPLATE_FILE}", [template.build(site)]
     if site.backstop:
         yield f"{folder}/{BACKSTOP_TEMPLATE_FILE}", [backstop.workflow_template(site)]
-    yield f"{folder}/{kustomize.CONFIGURATION}", [kustomize.TRANSFORMERS]
+    yield f"{folder}/{kustomize.CONFIGURATION}", [kustomize.transformers(site)]
     if site.secrets:
         yield f"{folder}/{kustomize.SECRET_GENERATOR}", [kustomize.secret_generator(site)]
 

@@ -7,10 +7,10 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
+from guards.talos import talosctl
 from workflows.site import Cluster, Pool, Site, SiteError
 from workflows.site.patch_source import KEEP_BOM, PatchSource
 from workflows.site.patch_values import respelled
-from workflows.talos import talosctl
 from workflows.talos.configuration import Configuration
 from workflows.talos.patches import Fault, faults
 from workflows.yamls.input_files import BOM, MIB, OverLimit, parse

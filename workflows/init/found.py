@@ -17,7 +17,7 @@ from guards.naming import CLUSTER_LABEL
 from workflows.doctor.checks import providers
 from workflows.doctor.controllers import IMAGE, Controller, config_map_of, container_of
 from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVENT_BUS, EVERYWHERE, NAMESPACE, POLICY
-from workflows.init import advice
+from workflows.init import advice, talosctl
 from workflows.site.installation import Argo
 
 WORKER_TEMPLATE = ("spec", "template", "spec", "infrastructureRef")
@@ -36,6 +36,8 @@ class Cluster:
     provider: str = registry.DEFAULT
     service_account: str | None = None
     """The provider's, if the gate needs it and it is not that of a default installation."""
+    talos: talosctl.Release = talosctl.TESTED
+    """Its newest Talos version, if it uses Talos."""
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
@@ -95,7 +97,8 @@ def _cluster(
     enforce, reasons = advice.gating(adapter, control_plane, machines, found, has_policies)
     notes = (*reasons, *advice.strategy_edits(item, control_plane, adapter, enforce=enforce), *edits(enforce=enforce))
     account = advice.service_account(adapter, found)
-    return Cluster(*key, _machine_kinds(client, templates), enforce, notes, adapter.provider, account)
+    talos = talosctl.release(adapter, control_plane, machines)
+    return Cluster(*key, _machine_kinds(client, templates), enforce, notes, adapter.provider, account, talos)
 
 
 def _control_plane(cluster: Object, listed: Callable[[Kind], list[Object]]) -> tuple[Adapter | None, Object]:

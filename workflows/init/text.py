@@ -7,6 +7,7 @@ from datetime import timedelta
 from guards.durations import format_duration
 from guards.kube.capi.control_planes import registry
 from guards.probes.hosts import READERS
+from workflows.init import talosctl
 from workflows.init.found import Cluster, Runs
 from workflows.site import Image
 
@@ -29,6 +30,7 @@ protect: {protect:<19} # reject deleting a pool, or scaling it down by many mach
 preconditions:               # verified before each permit: docs/preconditions.md
   references: true           # the referenced templates exist
 {hosts}\
+{talosctl}\
   # images: true             # the installer or OS image exists; the pods must reach it
   # disruptionBudgets: {{secret: capi-rollout-kubeconfigs}}  # no budget makes a drain impossible
 bundle: {bundle:<20} # export overlay/install for kubectl; the RolloutPermit CRD must be installed first
@@ -49,7 +51,6 @@ def site(
     runs: Runs, clusters: Sequence[Cluster], image: Image, *, bundle: bool, sync_period: timedelta | None = None
 ) -> str:
     """Return the file. Names are quoted, because YAML would read `no` or `2024` as another type."""
-    clusters = tuple(clusters)
     bare_metal = any((kind.group, f"{kind.name}Template") in READERS for each in clusters for kind in each.machines)
     return FILE.format(
         hosts=HOSTS if bare_metal else "",
@@ -59,11 +60,22 @@ def site(
         digest=f"digest: {image.digest}" if image.digest else "# digest: sha256:…         # pin it in production",
         protect=json.dumps(any(each.enforce for each in clusters)),
         sync_period=f"syncPeriod: {format_duration(sync_period)}" if sync_period else "# syncPeriod: 1m",
+        talosctl=_talosctl(clusters),
         bundle=json.dumps(bundle),
         clusters="".join(map(_cluster, clusters)),
         events=json.dumps(runs.bus is not None),
         bus=json.dumps(runs.bus or "default"),
     )
+
+
+def _talosctl(clusters: Sequence[Cluster]) -> str:
+    releases = [
+        each.talos for each in clusters if (adapter := registry.of_provider(each.provider)) and adapter.uses_talos
+    ]
+    if not releases:
+        return ""
+    setting = f"talosctl: {{tag: {talosctl.tag(releases)}}}"
+    return f"  {setting:<26} # the Talos configuration is valid; keep the tag at your newest Talos version\n"
 
 
 def _cluster(cluster: Cluster) -> str:

@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection
 from typing import Any
 
+from workflows.manifests import talosctl
 from workflows.manifests.metadata import Manifest
 from workflows.site import Image, Site
 from workflows.yamls.reading import documents
@@ -20,6 +21,12 @@ TRANSFORMERS: Manifest = {
     "images": [{"group": "argoproj.io", "kind": "WorkflowTemplate", "path": "spec/templates[]/script/image"}]
 }
 """Without it kustomize's `images:` does not know where a WorkflowTemplate holds one."""
+
+
+def transformers(site: Site) -> Manifest:
+    """Return TRANSFORMERS, with the talosctl sidecar if the site has one."""
+    sidecar = TRANSFORMERS["images"][0] | {"path": "spec/templates[]/sidecars[]/image"}
+    return {"images": [*TRANSFORMERS["images"], *([sidecar] if talosctl.image(site) else [])]}
 
 
 def kustomization(*resources: str, **more: object) -> Manifest:

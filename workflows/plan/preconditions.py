@@ -1,9 +1,7 @@
 """The preconditions of a plan, evaluated by the code that a run uses, with the caller's credentials."""
 
-import shutil
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
 
 from guards.checks.outcome import Unusable
 from guards.core.gate.preconditions import (
@@ -22,6 +20,7 @@ from guards.parameters import Parameters
 from guards.preconditions import Probe, parse_probes
 from guards.probes.context import Tools
 from guards.probes.prober import Prober
+from guards.talos.talosctl import Unavailable, installed
 from workflows.status.checks import secrets_in
 from workflows.status.insight import Insight, Level, whole
 
@@ -35,17 +34,22 @@ def probed(cluster: ManagementCluster, parameters: Parameters, snapshot: Snapsho
     `applied`: the parameters are those of the applied WorkflowTemplate. Only then may they name a Secret to use.
     """
     secrets = secrets_in(cluster, parameters.workflow_namespace) if applied else _not_applied
-    probes = dict.fromkeys((*_LOCAL, *parse_probes(parameters.preconditions)))
-    tools = Tools(
-        secrets=secrets,
-        talosctl=lambda: Path(found) if (found := shutil.which("talosctl")) else None,
-    )
+    probes = dict.fromkeys((*_LOCAL, *_with_talosctl(), *parse_probes(parameters.preconditions)))
+    tools = Tools(secrets=secrets, talosctl=installed)
     results = Prober(cluster, parameters, probes, tools).with_results(snapshot).probed
     found = dict(results.outcomes)
     statuses = {each.status for each in found[Probe.HOSTS]}
     if statuses and Status.FAILED not in statuses and Probe.HOSTS not in parse_probes(parameters.preconditions):
         del found[Probe.HOSTS]  # few operators may list hosts; unless runs need it, it is only listed as not checked
     return replace(snapshot, probed=replace(results, outcomes=found))
+
+
+def _with_talosctl() -> tuple[Probe, ...]:
+    try:
+        installed()
+    except Unavailable:
+        return ()
+    return (Probe.TALOSCTL,)
 
 
 def _not_applied(secret: str, _key: str) -> bytes | None:

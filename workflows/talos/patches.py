@@ -3,10 +3,11 @@
 import re
 from collections.abc import Iterator
 
+from guards.talos.versions import Minor as Minor
+from guards.talos.versions import minor as minor
 from workflows.yamls.hints import did_you_mean
 from workflows.yamls.located import Node
 
-Minor = tuple[int, int]
 SUPPORTED: dict[Minor, tuple[Minor, Minor]] = {
     (1, 2): ((1, 23), (1, 25)),
     (1, 3): ((1, 24), (1, 26)),
@@ -60,11 +61,6 @@ FIELDS = {
 
 Fault = tuple[Node, str]
 """Where, and what was seen and expected."""
-
-
-def minor(version: str) -> Minor | None:
-    found = re.match(r"v?(\d{1,9})\.(\d{1,9})", version)
-    return (int(found[1]), int(found[2])) if found else None
 
 
 def faults(document: Node, talos_version: str) -> Iterator[Fault]:

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from guards.talos import talosctl
 from workflows import Site, export
 from workflows.exporter.patch_checks import BadPatches, check_patches
-from workflows.talos import talosctl
 
 SITE = """\
 image: {tag: "1"}

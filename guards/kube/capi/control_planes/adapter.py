@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from guards.kube.access import Kind, pluralized
+from guards.kube.access import TALOS_CONFIG, Kind, pluralized
 from guards.kube.capi.conditions import Condition
 from guards.kube.capi.templates import Fingerprints
 from guards.kube.ports import Object
@@ -175,6 +175,10 @@ class Adapter(ABC):
     def kinds(self) -> tuple[Kind, ...]:
         """The kinds that a run reads."""
         return (self.kind, self.bootstrap) if self.compares_origins else (self.kind,)
+
+    @property
+    def uses_talos(self) -> bool:
+        return self.bootstrap.name == TALOS_CONFIG.name
 
     @property
     def granted(self) -> tuple[Kind, ...]:

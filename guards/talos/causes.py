@@ -1,0 +1,93 @@
+"""Explain an error of `talosctl` without quoting a value: its own messages do, and patches can contain secrets.
+
+Only the constant texts of this module and the path of an unknown key are ever returned.
+"""
+
+import json
+import re
+from collections.abc import Callable
+from typing import Any
+
+import yaml
+
+FAILED_TEST = "a JSON6902 test operation fails"
+_UNKNOWN_KEYS = re.compile(r"([^\n]*)unknown keys found during decoding:\n(.*)", re.DOTALL)
+_KIND = re.compile(r"error decoding document (\w+)/(\w+)/")
+"""Keys are checked only in a document of a known kind, so the kind is not a user's text."""
+_FIELD = re.compile(r"[a-z][A-Za-z]{0,39}")
+"""Other keys are not named: they may be a user's own, or a value that a missing space has joined to its key."""
+_DEEPEST = 12
+_CAUSES = {
+    "not supported for multi-document": (
+        "JSON6902 cannot patch a configuration of several documents, which talosVersion v1.12 and newer generate "
+        "(use a strategic merge patch)"
+    ),
+    "rfc6902 patches to talos machine config: test": FAILED_TEST,
+    "rfc6902 patches": "a JSON6902 operation is malformed, or its path does not exist",
+    "not registered": "a document has an unknown kind or apiVersion",
+    "missing kind|missing apiVersion": "a document lacks kind or apiVersion",
+    "cannot unmarshal|cannot construct": "a value has the wrong type",
+    "already defined": "a key occurs twice",
+    "duplicate document": "a document occurs twice",
+    "decode error: yaml": "it is not valid YAML",
+    "failed to delete path|patch delete": "`$patch: delete` names something that does not exist",
+    "illegal base64": "a certificate or key is not valid base64",
+    "hostname is already set": "machine.network.hostname or stableHostname conflicts with the HostnameConfig document",
+    "already set in v1alpha1|conflicting documents": "a setting is in two documents",
+    "(only allowed|only be enabled) on control plane|not allowed on non-controlplane": (
+        "a worker has a setting that only a control plane may have"
+    ),
+    "grubUseUKICmdline": "machine.install.extraKernelArgs needs machine.install.grubUseUKICmdline: false",
+    "nodeIP subnet is not valid": "machine.kubelet.nodeIP.validSubnets is invalid",
+    "etcd (advertised|listen) subnet is not valid": "a subnet in cluster.etcd is invalid",
+    "kubelet configuration field": "machine.kubelet.extraConfig overrides a protected field",
+    r"\[networking\.os\.device": "machine.network.interfaces is invalid",
+    "invalid machine node labels": "machine.nodeLabels is invalid",
+    "invalid machine node annotations": "machine.nodeAnnotations is invalid",
+    "invalid machine node taints": "machine.nodeTaints is invalid",
+    "unknown machine type": "machine.type is invalid",
+    "cni name should be|unsupported CNI": "cluster.network.cni is invalid",
+    "controlplane endpoint": "cluster.controlPlane.endpoint is invalid",
+    "inline manifest name": "a name in cluster.inlineManifests is empty or occurs twice",
+    "image is not valid": "an image reference is invalid",
+}
+"""A pattern in the message -> the cause. The first match counts."""
+_WITHHELD = "a setting is invalid (talosctl's message can quote secrets; run `talosctl validate` to see it)"
+
+
+def cause(message: str, knows: Callable[[str], bool]) -> str:
+    """Return why talosctl rejected a configuration. `knows` tells whether it knows every key of a document."""
+    if unknown := _UNKNOWN_KEYS.match(message):
+        return f"unknown key {_first_unknown(unknown[1], unknown[2], knows)}".rstrip()
+    return next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), _WITHHELD)
+
+
+def _first_unknown(heading: str, excerpt: str, knows: Callable[[str], bool]) -> str:
+    """The excerpt includes everything below an unknown key, so ask where the known part of its first path ends."""
+    try:
+        node = yaml.compose(excerpt, yaml.SafeLoader)
+    except (yaml.YAMLError, RecursionError):
+        return ""
+    kind = _KIND.match(heading)
+    head = {"apiVersion": kind[1], "kind": kind[2]} if kind else {}
+    path: list[str | None] = []  # None stands for an item of a list
+    while isinstance(node, yaml.CollectionNode) and node.value and len(path) < _DEEPEST:
+        if isinstance(node, yaml.SequenceNode):
+            node = next((each for each in node.value if each.value), node.value[0])
+            path.append(None)
+            continue
+        key, node = node.value[0]
+        path.append(str(key.value))
+        if not knows(json.dumps(head | _nested(path))):
+            # In `{password: a,b}`, the rest of the value becomes a key without a value.
+            last = "*" if node.tag.endswith(":null") else path[-1]
+            names = (each if _FIELD.fullmatch(each) else "*" for each in (*path[:-1], last) if each is not None)
+            return ".".join(names) + (f" in {kind[2]}" if kind else "")
+    return ""
+
+
+def _nested(path: list[str | None]) -> Any:
+    value: Any = None
+    for key in reversed(path):
+        value = [value] if key is None else {key: value}
+    return value

@@ -1,0 +1,36 @@
+"""Get `talosctl` in a step's pod, where a sidecar of the official image copies it to a shared volume."""
+
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from guards.talos.talosctl import Unavailable, session
+
+PATIENCE = 30.0
+"""Seconds for the pull and the copy. If they take longer, a later evaluation finds the program."""
+
+
+def delivered(program: Path, stop: threading.Event, patience: float = PATIENCE) -> Callable[[], Path]:
+    """Return a function that waits for the program. It raises Unavailable once the time is up."""
+    deadline = time.monotonic() + patience
+
+    def wait() -> Path:
+        while not _runs(program):
+            if time.monotonic() >= deadline or stop.wait(0.5):
+                raise Unavailable(
+                    "the container talosctl has not delivered its program; see `kubectl describe pod` of this step, "
+                    "and set preconditions.talosctl to an image that the nodes can pull"
+                )
+        return program
+
+    return wait
+
+
+def _runs(program: Path) -> bool:
+    """Linux does not execute a file while it is open for writing, so an unfinished copy is never used."""
+    with suppress(OSError, Unavailable), session(program) as talosctl:
+        program.chmod(0o755)
+        return bool(talosctl.version)
+    return False

@@ -1,0 +1,186 @@
+"""Validate patches with `talosctl`, offline: patch a throwaway configuration in a temporary folder."""
+
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from pathlib import Path
+
+from guards.talos.versions import minor
+from guards.text import printable
+
+SWITCH = "CAPI_ROLLOUT_TALOSCTL"
+"""Environment variable: the program to use instead of `talosctl`, or `off`."""
+TIMEOUT = 60
+_UNKNOWN = re.compile(r"unknown keys found|not registered")
+_FILE_ERROR = re.compile(r"(open|read|write) \S+\.yaml: ")
+
+
+class Unavailable(Exception):
+    """talosctl gave no verdict. The text is the reason, and quotes no patch."""
+
+
+@dataclass(frozen=True, slots=True)
+class Base:
+    """A configuration before any patch."""
+
+    machine_type: str
+    talos_version: str
+    kubernetes_version: str = ""
+    data: str = field(default="", repr=False)
+    """A complete configuration, used instead of a generated one."""
+    installs: bool = True
+    """Whether the patched configuration must name an install disk."""
+
+
+@dataclass(frozen=True, slots=True)
+class Rejection:
+    patch: int
+    """Index of the patch from which on the configuration is invalid; -1 if it is invalid without any."""
+    reason: str = field(repr=False)
+    """The message in one line. It can quote secrets."""
+    conclusive: bool
+    """False for a key or kind that may be newer than this talosctl."""
+    message: str = field(default="", repr=False)
+    """What talosctl printed. It can quote secrets."""
+
+    @property
+    def may_be_newer(self) -> bool:
+        """Whether a newer Talos may know the key or kind."""
+        return bool(_UNKNOWN.search(self.message))
+
+
+class Talosctl:
+    """Every method raises Unavailable if the program fails on something other than a patch."""
+
+    def __init__(self, program: str, folder: Path) -> None:
+        self._program, self._folder = program, folder
+        self._files: dict[Base, str] = {}
+        self._results: dict[tuple[Base, tuple[str, ...]], str] = {}
+
+    @cached_property
+    def version(self) -> str:
+        found = re.search(r"v\d+\.\d+\S*", self._must("version", "--client", "--short"))
+        if not found:
+            raise Unavailable(f"{self._program} printed no version")
+        return found[0]
+
+    def rejection(self, machine_type: str, talos_version: str, patches: Sequence[str]) -> Rejection | None:
+        """Return why Talos rejects a `controlplane` or `worker` configuration with these patches, or None."""
+        return self.rejection_of(Base(machine_type, talos_version), patches)
+
+    def rejection_of(self, base: Base, patches: Sequence[str]) -> Rejection | None:
+        """Return why Talos rejects this configuration with these patches, or None."""
+        message = self._error(base, patches)
+        if not message:
+            return None
+        if self._error(replace(base, data=""), ()):
+            raise Unavailable(f"talosctl {self.version} rejects a configuration that it generated; use another version")
+        culprit = len(patches) - 1
+        while culprit >= 0 and self._error(base, patches[:culprit]) == message:
+            culprit -= 1
+        older = (minor(self.version) or (0, 0)) < (minor(base.talos_version) or (0, 0))
+        reason = printable(" ".join(message.split()), 400)
+        return Rejection(culprit, reason, not (older and _UNKNOWN.search(message)), message)
+
+    def knows(self, document: str) -> bool:
+        """Return whether every key of a document is known, whatever its values."""
+        self._write("keys.yaml", document)
+        return "unknown keys found" not in self._run("validate", "--mode", "cloud", "--config", "keys.yaml").stderr
+
+    def _file(self, base: Base) -> str:
+        if base not in self._files:
+            name = f"base-{len(self._files)}.yaml"
+            if base.data:
+                self._write(name, base.data)
+            else:
+                self._generate(base, name)
+            self._files[base] = name
+        return self._files[base]
+
+    def _generate(self, base: Base, name: str) -> None:
+        if not (self._folder / "secrets.yaml").exists():  # v1.5 has no RSA key, which takes a second to generate
+            self._must("gen", "secrets", "--talos-version", "v1.5", "--output-file", "secrets.yaml")
+        self._must(
+            *("gen", "config", "validation", "https://127.0.0.1:6443", "--with-secrets", "secrets.yaml"),
+            *("--talos-version", base.talos_version, "--output-types", base.machine_type, "--output", name),
+            *("--with-docs=false", "--with-examples=false"),
+            *([f"--kubernetes-version={base.kubernetes_version.removeprefix('v')}"] if base.kubernetes_version else []),
+        )
+
+    def _error(self, base: Base, patches: Sequence[str]) -> str:
+        key = base, tuple(patches)
+        if key not in self._results:
+            for number, text in enumerate(patches):
+                self._write(f"patch-{number}.yaml", text)
+            flags = [f"--patch=@patch-{number}.yaml" for number in range(len(patches))]
+            done = self._run("machineconfig", "patch", self._file(base), *flags, "--output", "patched.yaml")
+            if done.returncode == 0:
+                mode = "metal" if base.installs else "cloud"
+                done = self._run("validate", "--mode", mode, "--config", "patched.yaml")
+            if done.returncode not in (0, 1) or _FILE_ERROR.match(done.stderr):  # its output can quote a patch
+                raise Unavailable(
+                    f"talosctl ended with code {done.returncode} and no verdict; check its memory and temporary "
+                    "folder, or use another version"
+                )
+            self._results[key] = _failure(done) if done.returncode else ""
+        return self._results[key]
+
+    def _write(self, name: str, text: str) -> None:
+        try:
+            (self._folder / name).write_bytes(text.encode())
+        except OSError as error:
+            raise Unavailable(f"the files for talosctl cannot be written ({error.strerror})") from error
+
+    def _must(self, *arguments: str) -> str:
+        done = self._run(*arguments)
+        if done.returncode:
+            raise Unavailable(f"talosctl {' '.join(arguments[:2])} failed: {printable(_failure(done), 200)}")
+        return done.stdout
+
+    def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        without_credentials = {"HOME": str(self._folder), "TALOSCONFIG": str(self._folder / "talosconfig")}
+        try:
+            return subprocess.run(  # noqa: S603 - no shell; patches are passed as files
+                [self._program, *arguments],
+                cwd=self._folder,
+                env=os.environ | without_credentials,
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                encoding="utf-8",
+                errors="replace",
+                timeout=TIMEOUT,
+                check=False,
+            )
+        except subprocess.TimeoutExpired as error:
+            raise Unavailable(f"{self._program} did not finish within {TIMEOUT} seconds") from error
+        except OSError as error:
+            raise Unavailable(f"{self._program} cannot be run ({error.strerror})") from error
+
+
+def _failure(done: subprocess.CompletedProcess[str]) -> str:
+    return done.stderr.strip() or done.stdout.strip() or f"exit code {done.returncode}"
+
+
+def installed() -> Path:
+    """Return the user's talosctl. Raises Unavailable if there is none."""
+    name = os.environ.get(SWITCH) or "talosctl"
+    if name == "off":
+        raise Unavailable(f"{SWITCH} is off")
+    program = shutil.which(name)
+    if program is None:
+        raise Unavailable(f"{name} is not on PATH")
+    return Path(program).absolute()
+
+
+@contextmanager
+def session(program: Path | None = None) -> Iterator[Talosctl]:
+    """Yield a talosctl, by default the user's, and delete its files afterwards. Raises Unavailable."""
+    program = program or installed()
+    with tempfile.TemporaryDirectory(prefix="capi-rollout-") as folder:
+        yield Talosctl(str(program), Path(folder))

@@ -1,0 +1,219 @@
+"""The precondition `talos-config`, with the real talosctl and the simulator's objects."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, cast
+
+import pytest
+
+from guards.core.outcomes import Outcome, Status
+from guards.kube.access import Kind
+from guards.kube.capi.observe import Observer
+from guards.kube.ports import ManagementCluster, Object
+from guards.parameters import Scope
+from guards.preconditions import Probe
+from guards.probes.context import Context, Tools
+from guards.probes.talos_config import talos_config
+from guards.simulator import Simulation
+from guards.talos.talosctl import SWITCH
+from tests.status.world import parameters, poller, world
+from workflows.plan.preconditions import probed
+
+PLANTED = "hunter"
+"""Short enough that a YAML error quotes it whole, and spelt like a field."""
+
+
+@dataclass
+class Configured:
+    """The simulated API, where every pool has this bootstrap configuration."""
+
+    simulation: Simulation
+    spec: Object
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.simulation, name)
+
+    def get(self, kind: Kind, namespace: str, name: str) -> Object:
+        return self._edited(kind, self.simulation.get(kind, namespace, name))
+
+    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], Any]) -> Any:
+        return self.simulation.list(kind, namespace, labels, lambda item: read(self._edited(kind, item)))
+
+    def _edited(self, kind: Kind, item: Object) -> Object:
+        changes = {
+            "TalosControlPlane": {
+                "controlPlaneConfig": {"controlplane": {"generateType": "controlplane", **self.spec}}
+            },
+            "TalosConfigTemplate": {"template": {"spec": {"generateType": "worker", **self.spec}}},
+            "Cluster": {"clusterNetwork": {"pods": {"cidrBlocks": ["10.244.0.0/16", "fd00:10::/56"]}}},
+        }
+        return {**item, "spec": {**item["spec"], **changes.get(kind.name, {})}}
+
+
+def context(program: Path | None, provider: str = "talos", **spec: Any) -> Context:
+    simulation = Simulation(seed=3, cluster="homelab", workers={"homelab-workers": 1}, provider=provider)
+    given = parameters(controlPlaneProvider=provider)
+    observer = Observer(simulation, simulation, given)
+    cluster = cast("ManagementCluster", Configured(simulation, {"talosVersion": "v1.11", **spec}))
+    return Context(cluster, given, observer.look(observer.kinds), Tools(talosctl=lambda: program))
+
+
+def evaluated(found: Context, scope: Scope = Scope.WORKERS) -> list[Outcome]:
+    return [each for pool in found.snapshot.pools if pool.scope is scope for each in talos_config(found, pool)]
+
+
+def script(folder: Path, body: str) -> Path:
+    program = folder / "talosctl"
+    program.write_text(f"#!/bin/sh\n{body}\n")
+    program.chmod(0o755)
+    return program
+
+
+@pytest.fixture
+def real(tool: Callable[[str], str]) -> Path:
+    return Path(tool("talosctl"))
+
+
+def strategic(*patches: str, **more: Any) -> Object:
+    return {"strategicPatches": list(patches), **more}
+
+
+def operations(*each: tuple[str, str, Any], **more: Any) -> Object:
+    return {"configPatches": [{"op": op, "path": path, "value": value} for op, path, value in each], **more}
+
+
+FINE = f"machine: {{env: {{TOKEN: {PLANTED}}}}}"
+HEALTHY = {
+    "no patch": {"talosVersion": ""},
+    "the disk comes from a ServerClass": operations(("replace", "/machine/install", {"wipe": False})),
+    "JSON6902 before a second document": operations(
+        ("add", "/machine/network/interfaces", [{"interface": "eth0", "dhcp": True}]),
+        ("replace", "/cluster/network/podSubnets/1", "fd00:20::/56"),
+        ("add", "/machine/env", {"A": "\U0001f600"}),
+        **strategic("{apiVersion: v1alpha1, kind: WatchdogTimerConfig, device: /dev/watchdog0}"),
+    ),
+    "a later patch corrects an earlier one": strategic("machine: {type: x}", "machine: {type: worker}"),
+    "hostname as a field": operations(
+        ("remove", "/machine/network/hostname", None), hostname={"source": "MachineName"}
+    ),
+    "hostname as a document": {"talosVersion": "v1.12.1", "hostname": {"source": "MachineName"}},
+    "a newer talosVersion": strategic(FINE, talosVersion="v1.99", generateType="join"),
+}
+INVALID = {
+    "strategicPatches[1]: unknown key machine.instal;": strategic(FINE, f"machine: {{instal: {{{PLANTED}: a}}}}", FINE),
+    "unknown key machine.network.interfaces.dchp;": strategic(
+        f"machine: {{network: {{interfaces: [{{interface: a}}, {{dchp: {PLANTED}}}]}}}}"
+    ),
+    "unknown key machine.*;": strategic(f"machine: {{token: a,{PLANTED}}}"),
+    "unknown key cluster.*;": strategic(f"cluster: {{token:{PLANTED}: a}}"),
+    "unknown key devise in WatchdogTimerConfig": strategic(
+        f"{{apiVersion: v1alpha1, kind: WatchdogTimerConfig, devise: {PLANTED}}}"
+    ),
+    "unknown kind": strategic(f"{{apiVersion: v1alpha1, kind: {PLANTED}}}"),
+    "wrong type": strategic(f"machine: {{install: {{wipe: {PLANTED}}}}}"),
+    "not valid YAML": strategic(f"machine: *{PLANTED}"),
+    "machine.type is invalid": strategic(f"machine: {{type: {PLANTED}}}"),
+    "validSubnets is invalid": strategic(f"machine: {{kubelet: {{nodeIP: {{validSubnets: [{PLANTED}]}}}}}}"),
+    "a setting is invalid": strategic(f"cluster: {{network: {{dnsDomain: '{PLANTED} !'}}}}"),
+    "only a control plane": strategic(f"cluster: {{etcd: {{extraArgs: {{a: {PLANTED}}}}}}}"),
+    "configPatches[1]: unknown key machine.instal;": operations(
+        ("add", "/debug", True), ("add", "/machine/instal", PLANTED), **strategic(FINE)
+    ),
+    "configPatches[0]: a JSON6902 operation": operations(("add", f"/machine/{PLANTED}/a", PLANTED)),
+    "configPatches[0]: JSON6902 cannot": operations(("add", "/machine/token", PLANTED), talosVersion="v1.12"),
+    "conflicts with the HostnameConfig": strategic(
+        f"machine: {{network: {{hostname: {PLANTED}}}}}", talosVersion="v1.12"
+    ),
+    "rejects data: unknown key machine.tokn;": strategic(
+        FINE, generateType="none", data=f"version: v1alpha1\nmachine: {{tokn: {PLANTED}}}"
+    ),
+}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("case", HEALTHY)
+def test_a_healthy_configuration_passes(real: Path, case: str) -> None:
+    assert evaluated(context(real, **HEALTHY[case])) == []
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("expected", INVALID)
+def test_an_invalid_patch_fails_without_showing_a_value(
+    real: Path, expected: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    recording = script(tmp_path, f'echo "$@" >> {tmp_path}/argv; exec {real} "$@"')
+    found = context(recording, **INVALID[expected])
+    (outcome,) = evaluated(found)
+    assert (outcome.rule, outcome.status) == ("talos-config", Status.FAILED)
+    assert outcome.text.startswith(f"TalosConfigTemplate {outcome.name}: talosctl v")
+    assert expected in outcome.text
+    assert PLANTED not in f"{outcome}{capfd.readouterr()}{(tmp_path / 'argv').read_text()}"
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("provider", ["talos", "talos-community"])
+def test_a_control_plane_is_rendered_as_one(real: Path, provider: str) -> None:
+    etcd = "cluster: {etcd: {extraArgs: {a: b}}}"
+    assert evaluated(context(real, provider, **strategic(etcd)), Scope.CONTROL_PLANE) == []
+    (outcome,) = evaluated(context(real, provider, **strategic("machine: {instal: a}")), Scope.CONTROL_PLANE)
+    assert (outcome.pool, outcome.status) == (f"TalosControlPlane {outcome.name}", Status.FAILED)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("spec", "status"),
+    [
+        (strategic("machine: {fresh: a}", talosVersion="v1.99"), Status.UNKNOWN),
+        (strategic("machine: {fresh: a, install: {image: example.org/installer/0a:v1.99.0}}"), Status.UNKNOWN),
+        (strategic("machine: {install: {wipe: 3}}", talosVersion="v1.99"), Status.FAILED),
+        (operations(("test", "/cluster/clusterName", "homelab")), Status.SKIPPED),
+    ],
+)
+def test_only_a_conclusive_rejection_fails(real: Path, spec: Object, status: Status) -> None:
+    assert [each.status for each in evaluated(context(real, **spec))] == [status]
+
+
+@pytest.mark.thorough
+def test_a_verdict_is_kept_until_the_content_changes(real: Path) -> None:
+    first = context(real, **strategic(FINE))
+    assert evaluated(first) == []
+    same, other = context(None, **strategic(FINE)), context(None, **strategic(FINE, FINE))
+    same.kept = other.kept = first.kept
+    assert evaluated(same) == []
+    assert [each.status for each in evaluated(other)] == [Status.UNKNOWN]
+
+
+def broken() -> Iterator[str]:
+    yield "exit 1"
+    for failure in (
+        f"echo panic: {PLANTED} >&2; exit 2",
+        "kill -9 $$",
+        "echo write patched.yaml: no space left on device >&2; exit 1",
+    ):
+        yield f'case "$*" in version*) echo v1.12.6;; *--patch=*) {failure};; esac'
+    yield 'case "$1" in version) echo v1.12.6;; validate) echo unknown flag >&2; exit 1;; esac'
+
+
+@pytest.mark.parametrize("body", [None, *broken()])
+def test_a_missing_or_broken_talosctl_is_unknown_and_tried_again(body: str | None, tmp_path: Path) -> None:
+    found = context(script(tmp_path, body) if body else None, **strategic(FINE))
+    (outcome,) = evaluated(found)
+    assert outcome.status is Status.UNKNOWN
+    assert PLANTED not in outcome.text
+    found.tools = Tools(talosctl=lambda: script(tmp_path, "echo v1.12.6"))
+    assert evaluated(found) == []
+
+
+@pytest.mark.parametrize("spec", [{"generateType": "none"}, {"generateType": "wroker"}, {"talosVersion": "latest"}])
+def test_a_spec_that_the_provider_rejects_fails_without_talosctl(spec: Object) -> None:
+    assert [each.status for each in evaluated(context(None, **spec))] == [Status.FAILED]
+
+
+def test_plan_evaluates_it_only_with_a_local_talosctl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    simulation = world("healthy")
+    snapshot = poller(simulation).look()
+    assert Probe.TALOSCTL not in probed(simulation, parameters(), snapshot, applied=False).probed.outcomes
+    monkeypatch.setenv(SWITCH, str(script(tmp_path, "echo v1.2.3; [ $1 = version ]")))
+    outcomes = probed(simulation, parameters(), snapshot, applied=False).probed.outcomes[Probe.TALOSCTL]
+    assert {each.status for each in outcomes} == {Status.UNKNOWN}

@@ -1,0 +1,34 @@
+"""A step uses the talosctl that the sidecar copies only once the copy is complete."""
+
+import shutil
+import threading
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from guards.talos.sidecar import delivered
+from guards.talos.talosctl import Unavailable
+
+
+def test_a_missing_program_names_the_image_setting(tmp_path: Path) -> None:
+    with pytest.raises(Unavailable, match=r"set preconditions\.talosctl to an image"):
+        delivered(tmp_path / "talosctl", threading.Event(), patience=0)()
+
+
+def test_a_stopped_step_does_not_wait(tmp_path: Path) -> None:
+    stop = threading.Event()
+    stop.set()
+    with pytest.raises(Unavailable):
+        delivered(tmp_path / "talosctl", stop, patience=3600)()
+
+
+@pytest.mark.thorough
+def test_the_program_is_used_only_after_its_writer_has_closed_it(tool: Callable[[str], str], tmp_path: Path) -> None:
+    program = tmp_path / "talosctl"
+    find = delivered(program, threading.Event(), patience=0)
+    with Path(tool("talosctl")).open("rb") as source, program.open("wb") as copy:
+        shutil.copyfileobj(source, copy)
+        with pytest.raises(Unavailable):
+            find()
+    assert find() == program

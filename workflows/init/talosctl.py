@@ -1,0 +1,33 @@
+"""Choose the tag of the talosctl image."""
+
+import re
+from collections.abc import Iterable, Iterator
+
+from guards.kube.capi.control_planes.adapter import Adapter
+from guards.kube.fields import text
+from guards.kube.ports import Object
+from workflows.talos.patches import SUPPORTED
+
+Release = tuple[int, int, int]
+TESTED: Release = (1, 12, 6)
+_RUNNING = re.compile(r"Talos \(v(\d{1,4})\.(\d{1,4})\.(\d{1,4})\)")
+_CONTRACT = re.compile(r"v?(\d{1,4})\.(\d{1,4})(?:\.(\d{1,4}))?")
+
+
+def release(adapter: Adapter, control_plane: Object, machines: Iterable[Object]) -> Release:
+    """Return the newest Talos of a cluster. An old talosVersion says nothing: it often outlasts many upgrades."""
+    systems = (_RUNNING.fullmatch(text(each, "status", "nodeInfo", "osImage")) for each in machines)
+    running = [(int(each[1]), int(each[2]), int(each[3])) for each in systems if each]
+    return max((*(running or [TESTED]), *_of_contract(text(control_plane, *adapter.config_path, "talosVersion"))))
+
+
+def _of_contract(talos_version: str) -> Iterator[Release]:
+    """Only a minor version that is known to be released has an image."""
+    found = _CONTRACT.fullmatch(talos_version)
+    if found and (int(found[1]), int(found[2])) in SUPPORTED:
+        yield int(found[1]), int(found[2]), int(found[3] or 0)
+
+
+def tag(releases: Iterable[Release]) -> str:
+    """Return the tag of the newest release."""
+    return "v{}.{}.{}".format(*max(releases))

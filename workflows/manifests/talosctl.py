@@ -1,0 +1,58 @@
+"""Give a step the `talosctl` of the official image, which contains nothing else: no shell and no `cp`.
+
+A sidecar copies the program to a shared volume and exits. The step runs it there and captures its output, which can
+quote secrets. An init container would keep the step from starting, and from reporting an image that cannot be pulled.
+"""
+
+from guards.naming import TALOSCTL, TALOSCTL_FOLDER
+from guards.parameters import SCOPES
+from guards.suspension import WAIT
+from workflows.manifests.metadata import Manifest
+from workflows.site import Site
+
+_STEPS = ("preflight", *SCOPES, WAIT)
+_NAME = "talosctl"
+_ROOM = "512Mi"
+"""For memory and disk. The program has about 110 MB, and is read whole."""
+
+
+def image(site: Site) -> str | None:
+    """Return the image of the sidecar; None if no run needs it."""
+    adapters = filter(None, map(site.adapter_of, site.enforced))
+    wanted = site.preconditions.talosctl
+    return wanted.reference if wanted and any(each.uses_talos for each in adapters) else None
+
+
+def with_talosctl(site: Site, template: Manifest) -> Manifest:
+    """Return the WorkflowTemplate with the sidecar in each step that evaluates preconditions."""
+    if (reference := image(site)) is None:
+        return template
+    steps = [_with_sidecar(each, reference) if _evaluates(each) else each for each in template["spec"]["templates"]]
+    return template | {"spec": template["spec"] | {"templates": steps}}
+
+
+def _evaluates(step: Manifest) -> bool:
+    return "script" in step and step["script"]["command"][-1] in _STEPS
+
+
+def _with_sidecar(step: Manifest, reference: str) -> Manifest:
+    script, mount = step["script"], {"name": _NAME, "mountPath": TALOSCTL_FOLDER}
+    resources = script["resources"]
+    sidecar = {
+        "name": _NAME,
+        "image": reference,
+        "imagePullPolicy": "IfNotPresent",
+        # Without a patch, this command writes its input unchanged.
+        "command": ["/talosctl", "machineconfig", "patch", "/talosctl", "--output", TALOSCTL],
+        "resources": {
+            "requests": {"cpu": "10m", "memory": "32Mi"},
+            "limits": resources["limits"] | {"memory": _ROOM},
+        },
+        "securityContext": script["securityContext"],
+        "volumeMounts": [mount],
+    }
+    return step | {
+        "script": script | {"volumeMounts": [*script["volumeMounts"], mount]},
+        "sidecars": [sidecar],
+        "volumes": [*step["volumes"], {"name": _NAME, "emptyDir": {"sizeLimit": _ROOM}}],
+    }
