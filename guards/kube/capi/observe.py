@@ -57,6 +57,8 @@ class Observer:
     _watching: frozenset[Kind] = frozenset()
     _moving: frozenset[Scope] = frozenset()
     """Scopes in which a machine has been deleting or not Ready. Their pools are read, whatever the run's scope."""
+    _workers: frozenset[str] = frozenset()
+    """UIDs of the workers that were not being deleted at the last poll."""
     _denied: str = ""
     """Why the pools outside the run's scope cannot be read."""
     _adapter: Adapter | None = None
@@ -204,6 +206,10 @@ class Observer:
         return replace(seen, infrastructure=infrastructure, unknown=unknown, talos_configs=configs)
 
     def _with_deployments(self, seen: Rows) -> Rows:
+        workers = frozenset(row.uid for row in seen.machines if not row.control_plane and row.deleting_since is None)
+        if self._workers - workers:  # the watch may not have announced the write that caused this departure yet
+            self._listings.forget((MACHINE_SET, MACHINE_DEPLOYMENT))
+        self._workers = workers
         owners = {row.owner.uid for row in seen.machines if row.owner.kind == MACHINE_SET.name}
         sets = self._listings.complete(MACHINE_SET, rows.machine_set_row, _uid, owners)
         owners = {row.owner.uid for row in sets if row.owner.kind == MACHINE_DEPLOYMENT.name}

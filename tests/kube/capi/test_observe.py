@@ -323,3 +323,19 @@ def test_a_worker_of_an_unlabelled_set_is_a_stranger_and_not_ours(serve: Serve, 
     server.objects[f"{CAPI}/v1beta2/machines"][5]["metadata"]["ownerReferences"] = owned_by("MachineSet", "set-9")
     seen = observer(server, clock).look()
     assert [each.name for each in seen.machines if each.foreign] == ["w-3"]
+
+
+@pytest.mark.parametrize("gone", [False, True], ids=["deleting", "gone"])
+def test_a_departure_is_seen_with_the_scale_down_that_caused_it(gone: bool, serve: Serve, clock: StandingClock) -> None:
+    """The watch may announce the MachineSet later. Until then the removal would seem to have no permit."""
+    server = serve()
+    eye = observer(server, clock)
+    eye.look()
+    server.objects[f"{CAPI}/v1beta2/machinesets"] = [machine_set(replicas=2)]
+    server.objects[f"{CAPI}/v1beta2/machinesets"][0]["metadata"]["resourceVersion"] = "9001"
+    assert eye.look().pools[1].sets[0].replicas == 3
+    machines = server.objects[f"{CAPI}/v1beta2/machines"]
+    machines[-1]["metadata"] |= {"deletionTimestamp": "2026-01-01T12:00:00Z", "resourceVersion": "9002"}
+    if gone:
+        machines.pop()
+    assert eye.look().pools[1].sets[0].replicas == 2
