@@ -8,6 +8,7 @@ from hypothesis import settings
 
 SWITCHES = {
     "kind": "need Docker and kind",
+    "nodes": "need real nodes in Docker",
     "gitops": "need Argo CD or Flux",
     "deep": "are long profiles or rare scenarios",
     "cluster": "need the test cluster or its programs",

@@ -8,6 +8,7 @@ from ci.cluster import lab, lifecycle, network, pods, record, settings
 from ci.cluster.capi import talos_lab
 from ci.cluster.kind import cluster as kind
 from ci.cluster.kind import talos
+from ci.cluster.nodes import lab as nodes
 from ci.cluster.processes import records, run
 from ci.cluster.settings import BIN, KIND, LEVELS, ClusterError, kubeconfig
 
@@ -32,6 +33,10 @@ def parser() -> argparse.ArgumentParser:
     new.add_argument("name")
     new.add_argument("-n", "--namespace", default="default")
     new.add_argument("--print", action="store_true", help="only print the manifest")
+    real = verbs.add_parser(
+        "nodes", help="create a kubeadm cluster of 3 + 3 real nodes in Docker, and kind to manage it"
+    )
+    real.add_argument("name", nargs="?", default="nodes", help="of the Cluster and its namespace; default: nodes")
     recording = verbs.add_parser("record", help="record objects in moments of a roll into tests/kube/recorded")
     recording.add_argument("kind", choices=lab.KINDS)
     gone = verbs.add_parser("delete-lab", help="delete a workload cluster and wait")
@@ -70,6 +75,8 @@ def run_verb(arguments: argparse.Namespace) -> int:
             print(lab.manifest(arguments.kind, arguments.name, arguments.namespace), end="")
         case "lab":
             lab.create(arguments.kind, arguments.name, arguments.namespace)
+        case "nodes":
+            nodes.up(arguments.name)
         case "delete-lab":
             lab.delete(arguments.name, arguments.namespace)
         case "env":

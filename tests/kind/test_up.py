@@ -116,7 +116,7 @@ def test_cluster_api_is_told_to_serve_cluster_classes(machine: Machine) -> None:
 def test_only_one_is_at_work(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     """While a node is made nobody else gets the lock."""
 
-    def locked(image: str) -> None:
+    def locked(image: str, config: object) -> None:
         with lifecycle.LOCK.open("w") as lock, pytest.raises(BlockingIOError):
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         made.append(image)

@@ -3,24 +3,27 @@
 import json
 import shutil
 from collections.abc import Iterable
+from pathlib import Path
 from time import monotonic
 
 from ci.cluster import argo, kube, render
 from ci.cluster.kind import docker, pulled, talos
 from ci.cluster.lifecycle import alone
 from ci.cluster.processes import pause, records, say
-from ci.cluster.settings import ARGO_NAMESPACE, KIND, ClusterError
+from ci.cluster.settings import ARGO_NAMESPACE, HERE, KIND, ClusterError
 from guards import __version__
 from workflows.site import Image
 
 PROGRAMS = {"api": (), "argo": (), "pods": (), "capi": ("clusterctl", "go")}
 """What each level wants besides docker, kind and kubectl; Go builds talos-lab. argo and pods are one thing here."""
+CONFIG = HERE / "kind/config.yaml"
+STEP_IMAGE = Image(tag=__version__).reference
 PATIENCE = 120
 """Seconds for a node that was started to be Ready."""
 
 
-def up(level: str, talos_lab_flags: tuple[str, ...]) -> None:
-    """Bring it to at least this level."""
+def up(level: str, talos_lab_flags: tuple[str, ...], config: Path = CONFIG) -> None:
+    """Bring it to at least this level. `config` is for `kind create cluster`."""
     if level not in PROGRAMS:
         raise ClusterError(f"level {level} is not made with kind; next: leave out --provider")
     docker.check("docker", "kind", "kubectl", *PROGRAMS[level])
@@ -28,7 +31,7 @@ def up(level: str, talos_lab_flags: tuple[str, ...]) -> None:
         if records():
             raise ClusterError("there is one cluster per machine, and it runs as processes; next: scripts/cluster down")
         KIND.mkdir(exist_ok=True)
-        whole_node()
+        whole_node(config)
         if level != "api":
             rights_of_tests()
             pulled.argo_workflows()
@@ -40,14 +43,14 @@ def up(level: str, talos_lab_flags: tuple[str, ...]) -> None:
     say(f'up on kind at level {level}; next: eval "$(scripts/cluster env)"')
 
 
-def whole_node() -> None:
+def whole_node(config: Path) -> None:
     """One that was left half-made is made anew, one that is stopped is started."""
     match docker.state():
         case "running":
             pass
         case "missing" | "half-made":
             docker.remove()
-            docker.create(pulled.node_image())
+            docker.create(pulled.node_image(), config)
         case _:
             docker.shows("docker", "start", docker.NODE)
             wait_ready()
@@ -84,9 +87,8 @@ def rights_of_tests() -> None:
 
 def step_image() -> str:
     """This tree's, under the name that the exported template asks for: it runs here unedited."""
-    reference = Image(tag=__version__).reference
-    pulled.step_image(reference)
-    return reference
+    pulled.step_image(STEP_IMAGE)
+    return STEP_IMAGE
 
 
 def down() -> None:
@@ -96,6 +98,7 @@ def down() -> None:
             raise ClusterError(
                 f"the node cannot be removed, no Docker daemon answers ({reason}); next: start Docker, or rm -r {KIND}"
             )
+        docker.remove_machines()
         docker.remove()
         shutil.rmtree(KIND)
     say("down")

@@ -6,11 +6,12 @@ import sys
 from pathlib import Path
 
 from ci.cluster.images import IMAGES, single_program
-from ci.cluster.settings import HERE, KIND, ClusterError, environment
+from ci.cluster.settings import KIND, ClusterError, environment
 
 NAME = "capi-rollout"
 NODE = f"{NAME}-control-plane"
 KUBECONFIG = KIND / "kubeconfig"
+CLUSTER_LABEL = "io.x-k8s.kind.cluster"
 
 
 def check(*programs: str) -> None:
@@ -37,9 +38,9 @@ def state() -> str:
     return found if KUBECONFIG.exists() else "half-made"
 
 
-def create(image: str) -> None:
+def create(image: str, config: Path) -> None:
     KUBECONFIG.unlink(missing_ok=True)
-    where = ("--name", NAME, "--kubeconfig", str(KUBECONFIG), "--config", str(HERE / "kind/config.yaml"))
+    where = ("--name", NAME, "--kubeconfig", str(KUBECONFIG), "--config", str(config))
     run("kind", "create", "cluster", *where, "--image", image, "--wait", "120s")
 
 
@@ -47,6 +48,13 @@ def remove() -> None:
     """The node with all that it holds, as `kind delete cluster` does it; nothing when there is none."""
     if state() != "missing":
         shows("docker", "rm", "--force", "--volumes", NODE)
+
+
+def remove_machines() -> None:
+    """Remove the containers of the labs that `scripts/cluster nodes` has created."""
+    for lab in KIND.glob("nodes/*"):
+        if found := shows("docker", "ps", "--all", "--quiet", "--filter", f"label={CLUSTER_LABEL}={lab.name}").split():
+            shows("docker", "rm", "--force", "--volumes", *found)
 
 
 def load_program(reference: str, program: Path) -> None:

@@ -1,17 +1,16 @@
 """The Docker of ci/cluster/kind/offline/engine.sh, with what registries and GitHub would serve."""
 
-import os
 from collections.abc import Iterator
 
 import pytest
 
-from ci.cluster.kind.offline import images, releases
+from ci.cluster.kind.offline import images, registry
 
 
 @pytest.fixture(scope="session")
 def engine() -> None:
     """Never somebody's own Docker: an image of ours would get the name of Python's, and a cluster be taken down."""
-    assert os.environ.get("KIND_OFFLINE"), "these tests need a Docker of their own; next: scripts/test --kind"
+    assert registry.is_offline(), "these tests need a Docker of their own; next: scripts/test --kind"
     images.python_base()
 
 
@@ -20,7 +19,6 @@ def served(engine: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[N
     """The three variables of the page are all that scripts/cluster learns of it."""
     folder = tmp_path_factory.mktemp("releases")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("KIND_NODE_IMAGE", images.node())
-        patch.setenv("ARGO_MANIFEST", str(releases.argo_manifest(folder)))
-        patch.setenv("CLUSTERCTL_CONFIG", str(releases.clusterctl_config(folder)))
+        for name, value in registry.provide(folder).items():
+            patch.setenv(name, value)
         yield

@@ -28,6 +28,7 @@ wheels() { # those that ci/image/Containerfile installs
 }
 
 once docker 1 unpacked docker.io tini
+once haproxy 1 unpacked haproxy liblua5.3-0 libopentracing-c-wrapper0 libopentracing1
 once wheels "$(sha256sum < "$lock")" wheels
-once python.tar 1 system python-is-python3,python3-pip,ca-certificates,iptables # iptables: kube-proxy stands on it too
+once python.tar 1 system python-is-python3,python3-pip,ca-certificates,iptables # iptables: for the image of kube-proxy
 once node.tar 1 system systemd-sysv,iptables,iproute2,kmod,jq,procps,containerd,runc,containernetworking-plugins

@@ -1,7 +1,8 @@
-"""Two images for Docker: the base of the step image, and a node that holds every image that its pods ask for."""
+"""Images for Docker: the base of the step image, a load balancer, and a node with every image that its pods need."""
 
 import re
 import shutil
+import tarfile
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,6 +18,13 @@ FETCHED = CACHE / "kind"
 NODE = "localhost/kind-node:offline"
 ARGO = {"workflow-controller": "workflow-controller", "argoexec": "argoexec", "argocli": "argo"}
 """Image -> program."""
+HAPROXY = "kindest/haproxy:v20230606-42a2262b"
+"""The default of Cluster API's Docker backend."""
+IPTABLES = re.compile(
+    r"\./(s?bin|lib|lib64|usr/lib64/.*|(usr/sbin|etc/alternatives)/(x|ip|ip6)tables.*"
+    r"|usr/lib/[^/]+/(xtables/.*|(ld-linux|lib(c|m|mnl|nftnl|xtables|ip[46]tc|nfnetlink|netfilter_conntrack)\.so).*))"
+)
+"""The files of Debian that iptables needs."""
 
 
 def python_base() -> None:
@@ -26,18 +34,25 @@ def python_base() -> None:
     commit(name, "python", {"wheels": FETCHED / "wheels"}, "cp -r /from/wheels /", settings)
 
 
-def node() -> str:
-    """Its name."""
+def load_balancer() -> None:
+    """Build Debian's HAProxy under the name that Cluster API's Docker backend uses."""
+    commit(
+        HAPROXY, "python", {"haproxy": FETCHED / "haproxy", "here": Path(__file__).parent}, "/from/here/haproxy.sh", []
+    )
+
+
+def node() -> None:
     files = Path(render.module_folder("sigs.k8s.io/kind", pins()["KIND_VERSION"]), "images/base/files")
     settings = ["ENV container=docker", 'ENTRYPOINT ["/usr/local/bin/entrypoint", "/sbin/init"]']
     images.IMAGES.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=FETCHED) as scratch:
+        linked = []
         for reference, program, path in programs():
             archive(Path(scratch), reference, program, path)
+            linked.append(program)
         shutil.copy(images.pause_archive(), scratch)
         folders = {"kind": files, "bin": BIN, "images": Path(scratch), "here": Path(__file__).parent}
-        commit(NODE, "node", folders, f"env PAUSE={images.PAUSE} /from/here/node.sh", settings)
-    return NODE
+        commit(NODE, "node", folders, f"env PAUSE={images.PAUSE} /from/here/node.sh {' '.join(linked)}", settings)
 
 
 def programs() -> Iterator[tuple[str, str, str]]:
@@ -52,11 +67,18 @@ def programs() -> Iterator[tuple[str, str, str]]:
 
 
 def archive(folder: Path, reference: str, program: str, path: str) -> None:
-    """An image of one static program; kube-proxy calls iptables, so it has a Debian below it."""
-    below = [oci.Layer.of(FETCHED / "python.tar")] if program == "kube-proxy" else []
-    layer = oci.layer_of_files({path: (BIN / program).read_bytes()}, folder / "layer", mode=0o755)
+    """Write an image whose program is a link into the node's /programs. kube-proxy also gets iptables."""
+    link = tarfile.TarInfo(path)
+    link.type, link.linkname = tarfile.SYMTYPE, f"/programs/{program}"
+    with tarfile.open(folder / "layer", "w") as layer:
+        if program == "kube-proxy":
+            with tarfile.open(FETCHED / "python.tar") as debian:
+                for each in (each for each in debian if IPTABLES.fullmatch(each.name)):
+                    layer.addfile(each, debian.extractfile(each) if each.isfile() else None)
+        layer.addfile(link)
     user = "0" if path.startswith("usr/") else "65532"  # Kubernetes' own run as root
-    oci.write(folder / f"{program}.tar", reference, [*below, layer], {"Entrypoint": [f"/{path}"], "User": user})
+    config = {"Entrypoint": [f"/{path}"], "User": user}
+    oci.write(folder / f"{program}.tar", reference, [oci.Layer.of(folder / "layer")], config)
 
 
 def commit(name: str, system: str, folders: dict[str, Path], command: str, settings: list[str]) -> None:

@@ -28,8 +28,13 @@ def image_of(provider: capi.Provider) -> str:
 
 
 def argo_manifest(folder: Path) -> Path:
-    """install.yaml as Argo's Makefile makes it."""
-    path = write(folder / "install.yaml", argo.manifests("cluster-install"))
+    """Write install.yaml as Argo's Makefile does, but with a controller that reacts after 2 s instead of 10 s."""
+    objects = argo.manifests("cluster-install")
+    controller = only("Deployment", (each for each in objects if each["metadata"]["name"] == "workflow-controller"))
+    controller["spec"]["template"]["spec"]["containers"][0]["env"].append(
+        {"name": "DEFAULT_REQUEUE_TIME", "value": "2s"}
+    )
+    path = write(folder / "install.yaml", objects)
     path.write_text(path.read_text().replace(":latest", f":{pins()['ARGO_WF_VERSION']}"))
     return path
 

@@ -1,0 +1,86 @@
+# A kubeadm cluster of 3 + 3 containers without a spare. `scripts/cluster nodes` fills in the variables.
+apiVersion: v1
+kind: Namespace
+metadata: {name: ${name}}
+---
+apiVersion: cluster.x-k8s.io/v1beta2
+kind: Cluster
+metadata: {name: ${name}, namespace: ${name}}
+spec:
+  clusterNetwork:
+    services: {cidrBlocks: [10.128.0.0/16]}
+    pods: {cidrBlocks: [10.200.0.0/16]}
+  infrastructureRef: {apiGroup: infrastructure.cluster.x-k8s.io, kind: DevCluster, name: ${name}}
+  controlPlaneRef: {apiGroup: controlplane.cluster.x-k8s.io, kind: KubeadmControlPlane, name: ${name}-cp}
+---
+apiVersion: infrastructure.cluster.x-k8s.io/v1beta2
+kind: DevCluster
+metadata: {name: ${name}, namespace: ${name}}
+spec: {backend: {docker: {}}}
+---
+apiVersion: infrastructure.cluster.x-k8s.io/v1beta2
+kind: DevMachineTemplate
+metadata: {name: ${name}, namespace: ${name}}
+spec:
+  template:
+    spec:
+      backend:
+        docker:
+          customImage: "${image}"
+          extraMounts: [{hostPath: /var/run/docker.sock, containerPath: /var/run/docker.sock}]  # to manage itself
+---
+apiVersion: controlplane.cluster.x-k8s.io/v1beta2
+kind: KubeadmControlPlane
+metadata:
+  name: ${name}-cp
+  namespace: ${name}
+  annotations: {controlplane.cluster.x-k8s.io/skip-coredns: ""}
+spec:
+  replicas: 3
+  version: ${version}
+  rollout: {strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0}}}
+  machineTemplate:
+    spec: {infrastructureRef: {apiGroup: infrastructure.cluster.x-k8s.io, kind: DevMachineTemplate, name: ${name}}}
+  kubeadmConfigSpec:
+    files: [{path: /etc/lab-network.sh, encoding: base64, content: ${network}}]
+    preKubeadmCommands: [sh /etc/lab-network.sh]
+    # All nodes share a few cores, so the timeouts of elections are twice their defaults or more.
+    clusterConfiguration:
+      etcd: {local: {extraArgs: [{name: heartbeat-interval, value: "200"}, {name: election-timeout, value: "2000"}]}}
+      controllerManager: &election
+        extraArgs:
+          - {name: leader-elect-lease-duration, value: 30s}
+          - {name: leader-elect-renew-deadline, value: 25s}
+          - {name: leader-elect-retry-period, value: 4s}
+      scheduler: *election
+    initConfiguration:
+      skipPhases: [addon/coredns]
+      nodeRegistration: &node
+        imagePullPolicy: Never  # a node image of kind has them all
+        kubeletExtraArgs: [{name: fail-cgroupv1, value: "false"}]
+    joinConfiguration: {nodeRegistration: *node}
+---
+apiVersion: bootstrap.cluster.x-k8s.io/v1beta2
+kind: KubeadmConfigTemplate
+metadata: {name: ${name}, namespace: ${name}}
+spec:
+  template:
+    spec:
+      files: [{path: /etc/lab-network.sh, encoding: base64, content: ${network}}]
+      preKubeadmCommands: [sh /etc/lab-network.sh]
+      joinConfiguration: {nodeRegistration: {kubeletExtraArgs: [{name: fail-cgroupv1, value: "false"}]}}
+---
+apiVersion: cluster.x-k8s.io/v1beta2
+kind: MachineDeployment
+metadata: {name: ${name}-workers, namespace: ${name}}
+spec:
+  clusterName: ${name}
+  replicas: 3
+  selector: {matchLabels: {}}
+  rollout: {strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}}
+  template:
+    spec:
+      clusterName: ${name}
+      version: ${version}
+      bootstrap: {configRef: {apiGroup: bootstrap.cluster.x-k8s.io, kind: KubeadmConfigTemplate, name: ${name}}}
+      infrastructureRef: {apiGroup: infrastructure.cluster.x-k8s.io, kind: DevMachineTemplate, name: ${name}}

@@ -1,0 +1,83 @@
+"""Create the lab of real nodes, the kind cluster that manages it, and its config file."""
+
+import base64
+import os
+import re
+import tempfile
+from pathlib import Path
+from string import Template
+
+import yaml
+
+from ci.cluster import kube
+from ci.cluster.kind import cluster as kind
+from ci.cluster.kind import docker, pulled
+from ci.cluster.kind.offline import registry
+from ci.cluster.processes import say
+from ci.cluster.settings import KIND, ClusterError
+from guards import __version__
+
+HERE = Path(__file__).parent
+SOCKET = "/var/run/docker.sock"
+SOCKET_MOUNT = {"hostPath": SOCKET, "containerPath": SOCKET}
+"""The Docker backend creates machines through the daemon's socket."""
+NAME = r"[a-z]([a-z0-9-]{0,18}[a-z0-9])?"
+"""Short, because it is part of each node's host name."""
+
+
+def up(name: str) -> None:
+    """Create whatever is missing, and wait until all machines are Ready."""
+    if not re.fullmatch(NAME, name):
+        raise ClusterError(f"{name!r} is not a DNS label of up to 20 characters; next: scripts/cluster nodes")
+    docker.check("docker")
+    management_cluster()
+    folder(name).mkdir(parents=True, exist_ok=True)
+    (folder(name) / "rollout.yaml").write_text(yaml.safe_dump(site(name), sort_keys=False))
+    if not kube.kubectl("-n", name, "get", "machinedeployments", "-o", "name"):
+        version = docker.shows("docker", "exec", docker.NODE, "cat", "/kind/version").strip()
+        kube.apply(manifest(name, pulled.node_image(), version))
+    say(f"waiting for the machines; watch them: kubectl -n {name} get machines -w")
+    pools = f"kubeadmcontrolplane/{name}-cp", f"machinedeployment/{name}-workers"
+    kube.kubectl("-n", name, "wait", *pools, "--for=jsonpath={.status.readyReplicas}=3", "--timeout=20m")
+    encoded = kube.kubectl("-n", name, "get", "secret", f"{name}-kubeconfig", "-o", "jsonpath={.data.value}")
+    (folder(name) / "kubeconfig").touch(mode=0o600)
+    (folder(name) / "kubeconfig").write_bytes(base64.b64decode(encoded))
+    say(f"{name} is up; its kubeconfig and rollout.yaml are in {folder(name)}")
+
+
+def folder(name: str) -> Path:
+    return KIND / "nodes" / name
+
+
+def management_cluster() -> None:
+    """Start kind with access to Docker. Under engine.sh, build the images first."""
+    if docker.state() not in ("missing", "half-made"):
+        mounts = docker.shows("docker", "inspect", "--format", "{{range .Mounts}}{{.Destination}} {{end}}", docker.NODE)
+        if SOCKET not in mounts.split():
+            raise ClusterError(f"{docker.NODE} has no access to Docker; next: scripts/cluster down, then this command")
+    with tempfile.TemporaryDirectory() as scratch:
+        if registry.is_offline():
+            os.environ.update(registry.provide(Path(scratch)))
+        config = Path(scratch, "kind.yaml")
+        nodes = [{"role": "control-plane", "extraMounts": [SOCKET_MOUNT]}]
+        config.write_text(yaml.safe_dump(yaml.safe_load(kind.CONFIG.read_text()) | {"nodes": nodes}))
+        kind.up("capi", (), config)
+
+
+def manifest(name: str, image: str, version: str) -> str:
+    network = base64.b64encode((HERE / "network.sh").read_bytes()).decode()
+    template = Template((HERE / "cluster.yaml").read_text())
+    return template.substitute(name=name, image=image, version=version, network=network)
+
+
+def site(name: str) -> dict[str, object]:
+    """Return the lab's rollout.yaml. Its runs use the lab's namespace."""
+    infrastructure = {"version": "v1beta2", "machines": "DevMachine", "templates": "DevMachineTemplate"}
+    return {
+        "image": {"tag": __version__},
+        "enforce": True,
+        "controlPlaneProvider": "kubeadm",
+        "argo": {"namespace": name},
+        "clusters": [{"name": name, "namespace": name, "infrastructure": infrastructure}],
+        "events": {"enabled": False},
+    }

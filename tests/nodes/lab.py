@@ -1,0 +1,234 @@
+"""Drive a lab of real nodes as an operator does: with kubectl, docker and the product's CLI."""
+
+import base64
+import json
+import re
+import shlex
+import ssl
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cached_property, lru_cache
+from pathlib import Path
+from typing import Any, TypeVar
+
+import yaml
+
+from ci.cluster.nodes import lab as nodes
+from ci.cluster.settings import KIND, ROOT, environment
+
+T = TypeVar("T")
+Object = dict[str, Any]
+NUDGE = re.compile(r"kubectl [^;\n]*capi-rollout/nudge=.*?--overwrite")
+
+
+def log(text: str) -> None:
+    print(time.strftime("%H:%M:%S"), text, flush=True)
+
+
+def execute(*command: str, stdin: str | None = None) -> str:
+    done = subprocess.run(command, input=stdin, env=environment(), capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise CommandFailed(f"{shlex.join(command)}: {done.stderr}")
+    return done.stdout
+
+
+class CommandFailed(Exception):
+    pass
+
+
+def wait_for(what: str, find: Callable[[], T | None], seconds: float = 600) -> T:
+    """Return the first true result. A failed command is tried again, because the API server may be replaced."""
+    deadline, last = time.monotonic() + seconds, ""
+    while time.monotonic() < deadline:
+        try:
+            if found := find():
+                log(f"reached: {what}")
+                return found
+        except CommandFailed as error:
+            last = str(error)
+        threading.Event().wait(3)
+    raise AssertionError(f"not after {seconds} s: {what}. {last}")
+
+
+@dataclass(frozen=True)
+class Kubectl:
+    kubeconfig: Path
+    namespace: str
+
+    def __call__(self, *arguments: str, stdin: str | None = None) -> str:
+        return execute("kubectl", f"--kubeconfig={self.kubeconfig}", "-n", self.namespace, *arguments, stdin=stdin)
+
+    def get(self, *arguments: str) -> Any:
+        found = json.loads(self("get", *arguments, "-o", "json"))
+        return found.get("items", found)
+
+    def apply(self, *objects: Object) -> None:
+        self("apply", "-f", "-", stdin=yaml.safe_dump_all(objects))
+
+    def patch(self, target: str, patch: Object) -> None:
+        self("patch", target, "--type=merge", "-p", json.dumps(patch))
+
+    def secret(self, name: str, files: dict[str, str]) -> None:
+        self.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": files})
+
+
+class Lab:
+    def __init__(self, name: str) -> None:
+        self.name, self.folder = name, nodes.folder(name)
+        self.workload = Kubectl(self.folder / "kubeconfig", "default")
+        self.management = Kubectl(KIND / "kubeconfig", name)
+        if self.is_self_managed():
+            self.management = Kubectl(self.workload.kubeconfig, name)
+        self.workers, self.control_plane = f"machinedeployment/{name}-workers", f"kubeadmcontrolplane/{name}-cp"
+
+    def is_self_managed(self) -> bool:
+        return bool(self.workload("get", "namespace", self.name, "--ignore-not-found"))
+
+    def install(self, **settings: Any) -> None:
+        """Export the lab's rollout.yaml with further keys for its cluster, and apply the result."""
+        site = nodes.site(self.name)
+        site["clusters"][0].update(settings)
+        (self.folder / "rollout.yaml").write_text(yaml.safe_dump(site))
+        assert self.shell("capi-rollout export").wait() == 0
+        overlay = self.folder / "overlay/management"
+        self.management("apply", "-f", str(overlay / "capi-rollout/gate-crd.yaml"))
+        self.management("wait", "--for=condition=Established", "crd/rolloutpermits.capi-rollout.github.io")
+        for each in ("argo-workflows", "capi-rollout"):
+            execute("kubectl", f"--kubeconfig={self.management.kubeconfig}", "apply", "-k", str(overlay / each))
+
+    def shell(self, command: str) -> "Command":
+        """Start a command as it is printed, beside rollout.yaml."""
+        return Command(command, self)
+
+    def change_workers(self, *commands: str) -> None:
+        """Give the workers a new bootstrap template, with further commands."""
+        template = self.management.get(f"kubeadmconfigtemplate/{self.name}")
+        template["metadata"] = {"name": f"{self.name}-{time.time_ns()}"}
+        template["spec"]["template"]["spec"]["preKubeadmCommands"] += [
+            f"echo {template['metadata']['name']}",
+            *commands,
+        ]
+        self.management.apply(template)
+        bootstrap = {"configRef": template["metadata"]}
+        self.management.patch(self.workers, {"spec": {"template": {"spec": {"bootstrap": bootstrap}}}})
+
+    def change_control_plane(self, *commands: str) -> None:
+        """Give the control plane a new bootstrap configuration, with further commands."""
+        network = self.management.get(self.control_plane)["spec"]["kubeadmConfigSpec"]["preKubeadmCommands"][0]
+        config = {"preKubeadmCommands": [network, f"echo {time.time_ns()}", *commands]}
+        self.management.patch(self.control_plane, {"spec": {"kubeadmConfigSpec": config}})
+
+    def machines(self, pool: str = "") -> dict[str, Object]:
+        """Return the Machines of `cp` or `workers`, or all, oldest first. A Node has its Machine's name."""
+        found = sorted(self.management.get("machines"), key=lambda each: each["metadata"]["creationTimestamp"])
+        return {name: each for each in found if (name := each["metadata"]["name"]).startswith(f"{self.name}-{pool}")}
+
+    def leaving(self) -> list[str]:
+        return [name for name, each in self.machines().items() if "deletionTimestamp" in each["metadata"]]
+
+    def wait_until_settled(self) -> None:
+        def settled() -> bool:
+            machines = self.machines().values()
+            return len(machines) == 6 and all(holds(each, "Available") and holds(each, "UpToDate") for each in machines)
+
+        wait_for("six machines are available and up to date", settled)
+
+    def addresses(self, pool: str) -> list[str]:
+        """Return the addresses of a pool's running containers, according to Docker at most 3 s ago."""
+        members = _containers(time.monotonic() // 3)
+        ours = (each for each in members if each["Name"].startswith(f"{self.name}-{pool}-"))
+        return sorted(each["IPv4Address"].partition("/")[0] for each in ours)
+
+    @cached_property
+    def _kubeconfig(self) -> Object:
+        return yaml.safe_load(self.workload.kubeconfig.read_text())
+
+    @property
+    def api_address(self) -> str:
+        """Return the address of the load balancer."""
+        return self._kubeconfig["clusters"][0]["cluster"]["server"].removeprefix("https://")
+
+    def api_tls(self) -> ssl.SSLContext:
+        cluster, user = self._kubeconfig["clusters"][0]["cluster"], self._kubeconfig["users"][0]["user"]
+        encoded = cluster["certificate-authority-data"], user["client-certificate-data"], user["client-key-data"]
+        return self._tls(*(base64.b64decode(each).decode() for each in encoded))
+
+    def etcd_tls(self) -> ssl.SSLContext:
+        node, files = next(iter(self.machines("cp"))), ("ca.crt", "healthcheck-client.crt", "healthcheck-client.key")
+        return self._tls(
+            *(execute("docker", "exec", node, "cat", f"/etc/kubernetes/pki/etcd/{each}") for each in files)
+        )
+
+    def _tls(self, authority: str, certificate: str, key: str) -> ssl.SSLContext:
+        context = ssl.create_default_context(cadata=authority)
+        (self.folder / "client.pem").write_text(certificate + key)
+        context.load_cert_chain(self.folder / "client.pem")
+        return context
+
+    def account(self, name: str, rules: Sequence[Object]) -> str:
+        """Create a ServiceAccount in the workload cluster, and return its kubeconfig as JSON."""
+        rbac = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": name}}
+        binding = {
+            "roleRef": {"kind": "ClusterRole", "name": name},
+            "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": "default"}],
+        }
+        self.workload.apply(
+            {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name}},
+            rbac | {"kind": "ClusterRole", "rules": list(rules)},
+            rbac | {"kind": "ClusterRoleBinding"} | binding,
+        )
+        user = {"token": self.workload("create", "token", name, "--duration=3h").strip()}
+        return json.dumps(self._kubeconfig | {"users": [self._kubeconfig["users"][0] | {"user": user}]})
+
+    def etcd_image(self) -> str:
+        """Return an image that every node has."""
+        return self.workload.get("-n", "kube-system", "pods", "-l", "component=etcd")[0]["spec"]["containers"][0][
+            "image"
+        ]
+
+
+@lru_cache(maxsize=1)
+def _containers(_period: float) -> list[Object]:
+    return [*json.loads(execute("docker", "network", "inspect", "--format={{json .Containers}}", "kind")).values()]
+
+
+def holds(item: Object, condition: str) -> bool:
+    return any(
+        each["type"] == condition and each["status"] == "True" for each in item.get("status", {}).get("conditions", ())
+    )
+
+
+class Command:
+    """A shell command with logged output. If it prints how to skip a controller's back-off, that is executed."""
+
+    def __init__(self, command: str, lab: Lab) -> None:
+        log(f"$ {command}")
+        self.output, self._lab = "", lab
+        variables = environment() | {"KUBECONFIG": str(lab.management.kubeconfig), "PYTHONPATH": str(ROOT)}
+        variables["PATH"] = f"{Path(sys.executable).parent}:{variables['PATH']}"
+        script = f'capi-rollout() {{ python -m workflows "$@"; }}\n{command}'
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+        self._process = subprocess.Popen(["bash", "-c", script], cwd=lab.folder, env=variables, **pipes)
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
+
+    def _read(self) -> None:
+        with self._process:
+            for line in self._process.stdout:
+                log(f"  {line.rstrip()}")
+                self.output += line
+                if nudge := NUDGE.search(line):
+                    self._lab.shell(nudge[0]).wait()
+
+    @property
+    def is_running(self) -> bool:
+        return self._reader.is_alive()
+
+    def wait(self) -> int:
+        """Return the exit code."""
+        self._reader.join()
+        return self._process.returncode
