@@ -212,7 +212,7 @@ PRECONDITIONS = {
     "missing-template": "an infrastructure or bootstrap template does not exist",
     "missing-secret": "a referenced Secret or its key does not exist",
     "host-match": "the freed host does not fit the new template, and no other host is free",
-    "host-power": "the freed host cannot be power-cycled, and no other host is free",
+    "host-power": "the freed host cannot be power-cycled; with Sidero, another free host suffices",
     "host-contention": "another machine is waiting for a host, and could take the freed one",
     "missing-image": "the installer or OS image does not exist",
     "disruption-budget": "a PodDisruptionBudget allows no eviction even when all its pods are healthy",

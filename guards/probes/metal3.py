@@ -125,7 +125,8 @@ def _power(item: Object) -> Problem | None:
 
 def _misfits(spec: Object, pool: str, candidates: Mapping[str, _Candidate]) -> dict[str, Problem]:
     """Return the hosts that a Metal3Machine with this spec would not take."""
-    terms = [(name, "=", (value,)) for name, value in strings(spec, "hostSelector", "matchLabels").items()]
+    labels = strings(spec, "hostSelector", "matchLabels")
+    terms: list[tuple[str, str, tuple[str, ...]]] = [(name, "=", (value,)) for name, value in labels.items()]
     terms += [
         (text(each, "key"), text(each, "operator").lower(), texts(each, "values"))
         for each in items(spec, "hostSelector", "matchExpressions")
