@@ -282,3 +282,12 @@ def test_watch_mode_runs_no_probe():
     lab = Probing(enforce=False)
     lab.misspell("w")
     assert (lab.run(enforce="false").exit, lab.reads) == (0, {})
+
+
+def test_watch_mode_follows_a_minor_upgrade_whose_workers_arrive_one_sync_wave_earlier():
+    lab = Probing("w", enforce=False)
+    lab.at(8, lambda: lab.change("w", version="v1.36.0"))
+    lab.at(14, lambda: lab.change("cp", version="v1.36.0"))
+    run = lab.run(enforce="false")
+    assert "following generation" in run.log
+    assert "[version-skew]" not in run.log

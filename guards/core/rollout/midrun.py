@@ -52,7 +52,8 @@ def _ends_a_run(refusal: Finding, look: Look) -> bool:
     """All but a person's brake, which is waited for: it may be a change of the spec itself, or come after one."""
     if look.parameters.enforce and refusal.rule == "hold":
         return False  # it ends the run only after the current machine
-    return refusal.rule != "paused"
+    # The workers of a commit can arrive one sync wave before its control plane.
+    return refusal.rule not in ("paused", "version-skew")
 
 
 def _of_pool(pool: Pool, pin: Pin) -> Iterator[Finding]:
