@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 from guards.core.look import Look
 from guards.core.model import Snapshot
 from guards.core.rollout import report
-from guards.core.rollout.agenda import with_rounds, without_rounds
+from guards.core.rollout.agenda import needs_current_preconditions, with_rounds, without_rounds
 from guards.core.rollout.changes import Observed, changes, observe
 from guards.core.rollout.decide import decide
 from guards.core.rollout.fold import advance
@@ -135,7 +135,13 @@ def supervise(
         look = advance(memory, snapshot, poller.observer.parameters)
         if look.memory.progress != memory.progress:
             poller.observer.pace.forgive()
-        look = with_waits(with_rounds(gatekeeper.with_workflow(look), scope) if gatekeeper else look, scope)
+        if gatekeeper is not None:
+            look = gatekeeper.with_workflow(look)
+            if poller.prober and needs_current_preconditions(look, scope):
+                memory, snapshot = look.memory, poller.look(whole=True)
+                continue
+            look = with_rounds(look, scope)
+        look = with_waits(look, scope)
         before, recorded = recorded, observe(look)
         poller.journal.record(changes(look.now, before, recorded), look.memory.replaced, look.memory.updated_machines)
         verdict = decide(look, scope)

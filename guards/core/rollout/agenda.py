@@ -9,6 +9,7 @@ from guards.core.gate.checks import checks_of
 from guards.core.gate.data_safety import with_data
 from guards.core.gate.hooks import calling_rounds, departure_of, is_due, lacking, round_of, successor_of
 from guards.core.gate.plan import plan
+from guards.core.gate.preconditions import are_current
 from guards.core.gate.records import awaits_control_plane, open_replacements, soak_of, soak_time
 from guards.core.gate.roster import key_of
 from guards.core.gate.tracking import tracked
@@ -43,6 +44,17 @@ def with_rounds(look: Look, step: Scope) -> Look:
             rounds.append(replace(each, number=number, stages=_stages(look, each), since=look.snapshot.server_time))
     current = [each for each in rounds if each.number >= display.shown or not each.finished]
     return look.remembering(rounds=tuple(current[-KEPT:]), rounds_ended=False)
+
+
+def needs_current_preconditions(look: Look, step: Scope) -> bool:
+    """Return whether hooks would start to prepare a machine on the results of an earlier poll."""
+    if are_current(look):
+        return False
+    before, after = (
+        {each.number for each in state.memory.rounds if each.stage is Stage.PREPARE}
+        for state in (look, with_rounds(look, step))
+    )
+    return bool(after - before)
 
 
 def without_rounds(look: Look, why: str) -> Look:
