@@ -53,8 +53,8 @@ def _of_control_plane(snapshot: Snapshot, pool: Pool) -> Iterator[tuple[RuleId, 
     if target is None:
         return
     step = unsupported_step(running, pool.version)
-    # The last old machine is gone and its successor has not joined: the workers show where the upgrade came from.
-    unfinished = len(running) < pool.replicas and any(minor(m.version) == target for m in workers)
+    # The last old machine is gone and its successor has not joined: any workers show where the upgrade came from.
+    unfinished = len(running) < pool.replicas and (not workers or any(minor(m.version) == target for m in workers))
     if step and not (unfinished and {minor(each) for each in running} == {target + 1}):
         yield step
     upgrades = any((minor(each) or target) < target for each in running)
