@@ -137,7 +137,7 @@ OBJECTIONS = {
         "delete only, enforce mode: another replacement is open, or a health check does not pass and may not be "
         "skipped for a repair"
     ),
-    "R-successor": "delete only, enforce mode: Cluster API would not create a successor now",
+    "R-successor": "delete only, enforce mode: Cluster API would not create a successor now, or it would not start",
     "R-withheld": (
         "the final check failed: the machine changed, the Lease was lost, the Workflow is not running, or a call failed"
     ),

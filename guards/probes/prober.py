@@ -10,7 +10,7 @@ from guards.core.gate.accounting import outstanding
 from guards.core.gate.preconditions import RULES_OF, pools_to_replace
 from guards.core.model import Pool, Snapshot
 from guards.core.outcomes import Outcome, Probed, Status
-from guards.kube.errors import Conflict, Forbidden, KubeError, Malformed, NotFound, NotServed, Unauthenticated
+from guards.kube.errors import Forbidden, KubeError, Malformed, Unauthenticated, Unreachable, WentBack
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters
 from guards.preconditions import Probe, is_waived
@@ -31,7 +31,7 @@ _MODULES = {
 
 @dataclass
 class Prober:
-    """Raises Unreachable and Unauthenticated, as a poll does. Not thread-safe."""
+    """Raises Unauthenticated and WentBack, as a poll does. Not thread-safe."""
 
     cluster: ManagementCluster
     parameters: Parameters
@@ -67,14 +67,24 @@ class Prober:
 
 def _evaluate(probe: Probe, context: Context, pools: list[Pool]) -> Iterator[Outcome]:
     evaluate: Evaluate = getattr(import_module(f"guards.probes.{_MODULES[probe]}"), _MODULES[probe])
-    for pool in pools:
+    for index, pool in enumerate(pools):
         try:
             yield from evaluate(context, pool)
-        except Unauthenticated:
+        except (Unauthenticated, WentBack):
             raise
-        except (Conflict, Forbidden, Malformed, NotFound, NotServed) as error:
-            text = f"preconditions.{probe}: {_cause(error)}"
-            yield Outcome(RULES_OF[probe][0], Status.UNKNOWN, str(pool), pool.name, text)
+        except Unreachable as error:
+            # One provider's conversion webhook can cause it. Failing the poll would leave a permit unsupervised.
+            yield from (_unknown(probe, context, each, error) for each in pools[index:])
+            return
+        except KubeError as error:
+            yield _unknown(probe, context, pool, error)
+
+
+def _unknown(probe: Probe, context: Context, pool: Pool, error: KubeError) -> Outcome:
+    """None of the probe's rules has been evaluated, so a waiver for one of them must not cover the others."""
+    rules, waivers = RULES_OF[probe], context.parameters.waive
+    rule = next((each for each in rules if not is_waived(waivers, each, pool.name)), rules[0])
+    return Outcome(rule, Status.UNKNOWN, str(pool), pool.name, f"preconditions.{probe}: {_cause(error)}")
 
 
 def _cause(error: KubeError) -> str:

@@ -85,17 +85,23 @@ def _metal3_references(named: Reference, spec: Object) -> list[tuple[str, str, s
     return [(key, name, text(spec, key, "namespace")) for key in keys if (name := text(spec, key, "name"))]
 
 
-def _secret(context: Context, pool: Pool, name: str, key: str) -> Iterator[Outcome]:
-    """The exported Role grants no Secret. Asking first keeps denied requests out of the audit log."""
-    where = f"Secret {context.namespace}/{printable(name, 253)}"
+def _keys_of(context: Context, name: str) -> frozenset[str] | None:
+    """Return None if the Secret may not be read. Asking first keeps denied requests out of the audit log."""
     if not context.cluster.allowed("get", SECRET.group, SECRET.plural, context.namespace, name):
-        yield Outcome("missing-secret", Status.SKIPPED, str(pool), name, f"{where} may not be read")
-        return
+        return None
+    return frozenset(mapping(context.cluster.get(SECRET, context.namespace, name), "data"))
+
+
+def _secret(context: Context, pool: Pool, name: str, key: str) -> Iterator[Outcome]:
+    where = f"Secret {context.namespace}/{printable(name, 253)}"
     try:
-        keys = mapping(context.cluster.get(SECRET, context.namespace, name), "data").keys()
+        keys = context.shared((SECRET, name), lambda: _keys_of(context, name))
     except NotFound:
         problem = "does not exist"
     else:
+        if keys is None:
+            yield Outcome("missing-secret", Status.SKIPPED, str(pool), name, f"{where} may not be read")
+            return
         problem = f"has no key {printable(key, 253)}" if key and key not in keys else ""
     if problem:
         message = f"{where} {problem}, so a replacement cannot start; create it, or correct the reference in git"

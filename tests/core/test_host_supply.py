@@ -30,6 +30,7 @@ def evaluate(
     waiting: tuple[Claim, ...] = (),
     waivers: tuple[str, ...] = (),
     cp: tuple[Machine, ...] = OLD_CP,
+    unknown: str = "",
 ) -> list[Outcome]:
     """Evaluate the workers. Each machine with a host runs on one of its own name."""
     hosts = [Host("Server", m.name, HostState.TAKEN, m.name) for m in (*cp, *machines) if m.has_host]
@@ -37,7 +38,7 @@ def evaluate(
     hosts += [Host("Server", name, HostState.RELEASING) for name in releasing.split()]
     hosts = [replace(host, power=problem) if host.name in dead.split() else host for host in hosts]
     misfits = {str(workers): misfit, str(CP): cp_misfit}
-    templates = {name: Template(dict.fromkeys(each.split(), BROKEN)) for name, each in misfits.items()}
+    templates = {name: Template(dict.fromkeys(each.split(), BROKEN), unknown) for name, each in misfits.items()}
     seen = snapshot(*cp, *machines, pools=(CP, workers))
     return list(host_outcomes(seen, workers, Inventory(tuple(hosts), waiting, templates), waivers))
 
@@ -157,3 +158,9 @@ def test_an_update_in_place_frees_no_host() -> None:
 
 def test_an_unidentified_host_is_unknown_despite_a_spare() -> None:
     assert unmet(machines=(old("w-1", has_host=False), *OLD[1:]), free="a") == ["unknown host-match/w-1"]
+
+
+def test_a_waiver_for_an_unknown_match_leaves_the_power_rule() -> None:
+    world = {"unknown": "the class has no status", "dead": "w-1", "free": "a"}
+    assert unmet(**world) == [f"unknown host-match/{WORKERS.name}"]
+    assert "failed host-power/w-1" in unmet(**world | {"free": ""}, waivers=("host-match",))

@@ -39,8 +39,8 @@ class Metal3(ServesReferences, Kubeadm):
     def spec(self, kind: str, name: str) -> dict:
         return self.templates[kind, name]["template"]["spec"]
 
-    def probed(self) -> Look:
-        look = self.look(preconditions="references")
+    def probed(self, **parameters: str) -> Look:
+        look = self.look(preconditions="references", **parameters)
         prober = Prober(self.port, look.parameters, {Probe.REFERENCES: ""}, Tools())
         return replace(look, snapshot=prober.with_results(look.snapshot, fresh=True))
 
@@ -113,11 +113,7 @@ def test_unreachable_api_is_no_pass(lab, monkeypatch):
         raise Unreachable("connection refused")
 
     monkeypatch.setattr(lab, "_count", refuse)
-    try:
-        statuses = {each.status for each in lab.outcomes()}
-    except Unreachable:  # the poller repeats the poll
-        statuses = {Status.UNKNOWN}
-    assert statuses == {Status.UNKNOWN}
+    assert [(each.status, each.pool) for each in lab.outcomes()] == [(Status.UNKNOWN, CP), (Status.UNKNOWN, WORKERS)]
 
 
 def from_secret(key: str = "value") -> dict:
@@ -215,3 +211,18 @@ def test_malformed_template_is_no_pass_and_its_content_is_not_reported(lab, fiel
     lab.spec(BOOTSTRAP, "workers-2").update(fields)
     (only,) = lab.outcomes()
     assert (only.status, "hunter2" in only.text) == (Status.UNKNOWN, False), only.text
+
+
+@pytest.mark.parametrize(
+    ("waive", "expected"), [("missing-template", []), ("missing-template,missing-secret", ["cp-1"])]
+)
+def test_failed_probe_holds_the_run_until_each_of_its_rules_is_waived(lab, waive, expected):
+    lab.spec(BOOTSTRAP, "workers-2").update(MALFORMED["files"])
+    assert permitted(lab.probed(waive=waive)) == expected
+
+
+def test_secret_of_several_pools_and_keys_is_read_once(lab):
+    lab.kcp["spec"]["kubeadmConfigSpec"].update(FILE)
+    lab.spec(BOOTSTRAP, "workers-2").update(files(*({"contentFrom": from_secret(key)} for key in DATA_KEYS)))
+    lab.secrets[lab.home, "vault"] = DATA_KEYS
+    assert (lab.results(), lab.reads["review vault"], lab.reads["get vault"]) == ([], 1, 1)

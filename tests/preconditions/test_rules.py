@@ -11,13 +11,14 @@ import pytest
 
 from guards.core.gate.plan import dead_end, plan, wanted
 from guards.core.gate.preconditions import are_current, disabled_probes, not_checked, reasons_not_to_start
-from guards.core.ledger import Ledger
+from guards.core.ledger import Action, Ledger
 from guards.core.look import Look
 from guards.core.outcomes import Outcome, Probed, Status
 from guards.core.rollout.preflight import preflight
 from guards.parameters import Scope
 from guards.preconditions import Probe
 from tests.permits.polls import NEW, OLD, cases, machine_set, poll, record
+from tests.records.test_remediation import against
 
 POOLS = {"cp": "TalosControlPlane cp", "w": "MachineDeployment w", "x": "MachineDeployment x"}
 WAITING = ["missing-template", "missing-secret", "host-match", "host-power", "host-contention"]
@@ -136,6 +137,15 @@ UNDO = {
 def test_upgrade_can_be_undone_until_the_last_replacement_has_joined(states, expected):
     look = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", was_ready=False)])
     assert reasons(look) == expected
+
+
+@pytest.mark.parametrize(("joined", "expected"), [(False, []), (True, ["downgrade"])])
+def test_upgrade_of_a_cluster_without_workers_can_be_undone_until_the_last_replacement_has_joined(joined, expected):
+    look = versioned("36 36 36 > 35")
+    *others, last = look.snapshot.machines_of(Scope.CONTROL_PLANE)
+    machines = (*others, last if joined else replace(last, node=""))
+    snapshot = replace(look.snapshot, machines=machines, pools=look.snapshot.pools_of(Scope.CONTROL_PLANE))
+    assert reasons(replace(look, snapshot=snapshot)) == expected
 
 
 def test_machine_that_has_not_joined_does_not_allow_a_downgrade_by_two_minor_versions():
@@ -426,3 +436,18 @@ def test_disabled_probes_are_reported_as_not_checked():
     look = probed(w=OLD)
     assert set(disabled_probes(look)) == set(Probe) - {Probe.REFERENCES}
     assert "not checked: talosctl" in preflight(look, Ledger(), None, None).text
+
+
+# Remediation
+
+
+@pytest.mark.parametrize("status", [Status.FAILED, Status.UNKNOWN])
+@pytest.mark.parametrize(
+    ("pool", "machine", "held"), [("w", "", True), ("w", "w-1", True), ("w", "w-2", False), ("cp", "", False)]
+)
+def test_remediation_deletes_no_machine_whose_successor_cannot_start(pool, machine, held, status):
+    look = probed(failed(pool, machine=machine, status=status), cp="old old old", w="new old old")
+    stuck = next(each for each in look.snapshot.machines if each.name == "w-1")
+    found = against(stuck, look, rules=("R-successor",))
+    assert ["the cause of thing" in each for each in found] == [True] * held
+    assert against(stuck, look, Action.REBOOT) == []

@@ -2,6 +2,7 @@
 
 import pytest
 
+from guards.kube.errors import Unreachable
 from guards.simulator import faults
 from tests.gate.harness import CP, LEASE, W
 from tests.hooks.argo import BEFORE, START
@@ -156,6 +157,19 @@ def test_deleted_template_revokes_an_unused_permit(pool):
     assert (only.ended - only.at <= RECHECK, lab.removed, lab.unrevoked, run.exit) == (True, [], [], None)
 
 
+def test_server_error_for_a_template_revokes_an_unused_permit_and_the_run_waits(monkeypatch):
+    def fail(_request):
+        raise Unreachable("HTTP 500: conversion webhook failed")
+
+    lab = Probing("w")
+    lab.stall("w")
+    lab.on_grant(lambda: monkeypatch.setattr(lab, "_count", fail), delay=1)
+    run = lab.run(1200)
+    (only,) = lab.grants
+    assert (run.exit, only.ended - only.at <= RECHECK) == (None, True)
+    assert "not checked" in run.logged("missing-template")
+
+
 def test_broken_worker_is_repaired_while_another_pool_lacks_its_template():
     lab = misspelt("x", workers={"w": 3, "x": 1})
     lab.commit("w")
@@ -188,6 +202,14 @@ def test_before_hooks_wait_for_the_template():
     lab.at(600, lambda: lab.create_template("typo"))
     lab.run().succeeded()
     assert (lab.order[:2], lab.calls[0].started >= 600) == ([(START, ""), (BEFORE, "w-1")], True)
+
+
+def test_before_hook_waits_for_a_template_that_was_deleted_during_a_soak():
+    lab = ProbingWithHooks("w", workers={"w": 2})
+    lab.on_ready("w-3", lab.delete_template, "metal-1", delay=SOAK / 2)
+    lab.at(1500, lambda: lab.create_template("metal-1"))
+    lab.run(**SOAKING).succeeded()
+    assert [each.started >= 1500 for each in lab.called(BEFORE)] == [False, True]
 
 
 def test_no_hook_runs_for_a_version_jump():

@@ -53,7 +53,8 @@ def host_outcomes(
     """Yield `host-match`, `host-power` and `host-contention` for a pool that has a template in the inventory."""
     if unknown := inventory.templates[str(pool)].unknown:
         yield Outcome("host-match", Status.UNKNOWN, str(pool), pool.name, unknown)
-        return
+        if not is_waived(waivers, "host-match", pool.name):
+            return
     demands = [
         _demand(snapshot, each, inventory, waivers) for each in snapshot.pools if str(each) in inventory.templates
     ]

@@ -1,6 +1,6 @@
 """The reasons not to replace a machine that can be known in advance. `plan` and the run share this list."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from guards.core.gate.order import living
@@ -102,9 +102,17 @@ def _holding(look: Look, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome
     going = {machine.name for machine in removal.machines} if removal.loss is not Loss.NOTHING else set()
     for each in unmet(look):
         own = each.pool == str(pool)
-        concerned = own and removal.machines and (not each.machine or each.machine in going)
-        if removal.loss > Loss.BROKEN or concerned:
+        if removal.loss > Loss.BROKEN or (removal.machines and _concerns(each, pool, going)):
             yield each, finding(each).text if own else f"{each.pool}: {finding(each).text}"
+
+
+def _concerns(outcome: Outcome, pool: Pool, machines: Collection[str]) -> bool:
+    return outcome.pool == str(pool) and (not outcome.machine or outcome.machine in machines)
+
+
+def against_a_successor(look: Look, pool: Pool, machine: str) -> list[Finding]:
+    """Return the unmet preconditions that may keep the successor of this machine from starting."""
+    return [finding(each) for each in unmet(look) if _concerns(each, pool, [machine])]
 
 
 def precondition_holds(look: Look, pool: Pool, removal: Removal) -> Iterator[Finding]:

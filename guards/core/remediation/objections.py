@@ -10,6 +10,7 @@ from functools import cached_property
 
 from guards.core.evidence import Answer, Round, Unanswered, same_host
 from guards.core.gate.data_safety import check_waits
+from guards.core.gate.preconditions import against_a_successor
 from guards.core.gate.records import other_replacements
 from guards.core.gate.removals import Loss, loss_of
 from guards.core.gate.successors import not_created
@@ -252,8 +253,8 @@ def _data(case: Case) -> Iterator[Finding]:
     pool = next((each for each in look.snapshot.pools_of(machine.scope) if each.name == machine.pool), None)
     if case.rung.action is not Action.DELETE or not look.parameters.enforce or pool is None:
         return
-    if pool.scope is Scope.WORKERS:
-        yield from (Finding("R-successor", each.text) for each in not_created(look, pool))
+    vacant = list(not_created(look, pool)) if pool.scope is Scope.WORKERS else []
+    yield from (Finding("R-successor", each.text) for each in vacant or against_a_successor(look, pool, machine.name))
     if (loss := loss_of(look, machine)) is Loss.NOTHING:
         return
     broken = loss is Loss.BROKEN
