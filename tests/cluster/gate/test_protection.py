@@ -103,7 +103,7 @@ def test_a_pool_shrinks_only_as_fast_as_its_machines_go(new_lab: NewLab, setting
 
 @pytest.mark.deep
 def test_a_topology_keeps_its_machines(new_lab: NewLab, settings: Object) -> None:
-    lab = new_lab({CP: 1, WEB: 2, DB: 1}, layout=Layout("kubeadm", cluster_class=True), settings=settings)
+    lab = new_lab({CP: 3, WEB: 2, DB: 1}, layout=Layout("kubeadm", cluster_class=True), settings=settings)
     entry = "/spec/topology/workers/machineDeployments/0"
 
     def patch(**operation: object) -> tuple[str, ...]:
@@ -122,6 +122,6 @@ def test_a_topology_keeps_its_machines(new_lab: NewLab, settings: Object) -> Non
 
     run_its_command(lab, message)
     accept(lab, *patch(op="remove", path=entry))
-    wait_for("the machines of the entry to go", lambda: len(lab.seen.machines) == 2, 90, 1)
+    wait_for("the machines of the entry to go", lambda: len(lab.seen.machines) == 4, 90, 1)
     lab.cli("gate", "close")
     delete_cluster(lab)
