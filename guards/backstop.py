@@ -58,7 +58,7 @@ def _namespace(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, namespace: str, kind: str
 ) -> Iterator[Report]:
     if not (adapters := registry.of_kind(kind)):
-        yield Report(f"{registry.unsupported(kind)}; next: python -m workflows export, and sync", Exit.CONTRACT)
+        yield Report(f"{registry.unsupported(kind)}; next: capi-rollout export, and sync", Exit.CONTRACT)
         return
     try:
         found = first_served(adapters, lambda each: cluster.list(each.kind, namespace, "", read_generation))
@@ -95,7 +95,7 @@ def _follow(
     seen = f"{generation} {decision.why}"
     if decision.need is Need.UNKNOWN:
         where = f"--cluster {generation.cluster} --cluster-namespace {generation.namespace}"
-        return Report(f"{seen}; next: python -m workflows submit {where}", Exit.REFUSED)
+        return Report(f"{seen}; next: capi-rollout submit {where}", Exit.REFUSED)
     if decision.need is Need.NOTHING:
         return Report(seen)
     values = {

@@ -174,14 +174,14 @@ def _read(texts: Mapping[str, str], model: type[Model], knobs: tuple[Knob, ...])
     if contract != CONTRACT:
         raise BadInput(
             f"the WorkflowTemplate uses contract {contract!r}, this image {CONTRACT!r}: "
-            "bring both to the same release (python -m workflows export, then sync)",
+            "bring both to the same release (capi-rollout export, then sync)",
             Exit.CONTRACT,
         )
     unknown = sorted(set(texts) - {knob.name for knob in knobs})
     if unknown:
         raise BadInput(
             f"the WorkflowTemplate sends {', '.join(unknown)}, which this image does not know: "
-            "bring both to the same release (python -m workflows export, then sync)",
+            "bring both to the same release (capi-rollout export, then sync)",
             Exit.CONTRACT,
         )
     try:

@@ -1,6 +1,6 @@
 """The parameters of a run: workflow name, flag, environment variable, default and help.
 
-The WorkflowTemplate's arguments, the flags of `python -m guards` and `python -m workflows submit`, the environment
+The WorkflowTemplate's arguments, the flags of `python -m guards` and `capi-rollout submit`, the environment
 names and the table in docs/parameters.md are all read from `KNOBS`.
 """
 
@@ -24,6 +24,8 @@ from guards.windows import parse_windows
 CONTRACT = "1"
 """Version of the contract between WorkflowTemplate and image: parameter names, verbs, output files."""
 
+DEFAULT_REMEDIATIONS = "2"
+"""The default of `maxRemediations` where remediation is enabled."""
 ENV_PREFIX = "CAPI_ROLLOUT_"
 
 _DNS_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")

@@ -85,7 +85,7 @@ GATE_TRIES = 8
 """Probes, 5 s apart: admission discovers a new parameter kind within 30 s."""
 UNLISTED = (
     "Cluster {} is not in the exported rollout.yaml, so it has no Lease: watch mode, no remediation, and no state "
-    "is kept between pods or runs; next: add it to clusters in rollout.yaml, python -m workflows export, and sync"
+    "is kept between pods or runs; next: add it to clusters in rollout.yaml, capi-rollout export, and sync"
 )
 
 

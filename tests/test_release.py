@@ -1,10 +1,13 @@
 """What a release is made by: actions that cannot change under us, and notes that belong to the version."""
 
 import re
+import runpy
 import shutil
 import subprocess
+import sys
 import tomllib
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -13,6 +16,8 @@ from packaging.requirements import Requirement
 from guards import __version__
 
 ROOT = Path(__file__).parents[1]
+HOOK = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"]
+DEPENDENCIES = HOOK["dependencies"]
 WORKFLOWS = [ROOT / "action.yml", *sorted(ROOT.glob(".github/workflows/*.yml"))]
 
 
@@ -31,7 +36,7 @@ def test_the_signer_is_installed_and_logged_in_before_the_image_is_pushed() -> N
 
 def test_a_plain_install_can_load_a_kubeconfig_and_the_released_extras_exist() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    assert "kubernetes" in {each.partition(">")[0] for each in project["dependencies"]}
+    assert "kubernetes" in {each.partition(">")[0] for each in DEPENDENCIES}
     assert {"kubeconfig", "workflows"} <= project["optional-dependencies"].keys()
 
 
@@ -73,9 +78,32 @@ def test_the_lock_names_only_pypi_and_matches_the_project_and_the_image() -> Non
     assert set(re.findall(r"://([^/]+)", text)) == {"pypi.org", "files.pythonhosted.org"}
     locked = {each["name"]: each for each in tomllib.loads(text)["package"]}
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    for line in (*project["dependencies"], *project["optional-dependencies"]["dev"]):
+    for line in (*DEPENDENCIES, *project["optional-dependencies"]["dev"]):
         wanted = Requirement(line)
         assert locked[wanted.name.lower()]["version"] in wanted.specifier, "run uv lock"
     image = re.findall(r"^([\w.-]+)==(\S+)", (ROOT / "ci/image/requirements.lock").read_text(), re.MULTILINE)
     assert image
     assert image == [(name, locked[name]["version"]) for name, _ in image]
+
+
+@pytest.mark.parametrize(
+    ("platform", "tag", "has_cel"),
+    [
+        ("linux", "manylinux_2_28_x86_64", True),
+        ("linux", "manylinux_2_17_x86_64", False),
+        ("linux", "musllinux_1_2_x86_64", False),
+        ("darwin", "macosx_14_0_arm64", True),
+    ],
+)
+def test_a_build_requires_cel_only_where_it_has_a_wheel(
+    platform: str, tag: str, has_cel: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    interface = SimpleNamespace(MetadataHookInterface=object)  # hatchling exists only in a build environment
+    monkeypatch.setitem(sys.modules, "hatchling.metadata.plugin.interface", interface)
+    monkeypatch.setattr("packaging.tags.platform_tags", lambda: iter([tag]))
+    monkeypatch.setattr(sys, "platform", platform)
+    hook, metadata = runpy.run_path(str(ROOT / "hatch_build.py"))["Dependencies"](), {}
+    hook.config = HOOK
+    hook.update(metadata)
+    left_out = {Requirement(each).name for each in DEPENDENCIES if each not in metadata["dependencies"]}
+    assert left_out == (set() if has_cel else {"cel-expr-python"})

@@ -25,6 +25,7 @@ def _command() -> None:
     # Not above: until `main` runs, Ctrl-C is a traceback.
     import typer
 
+    from guards.cli_hints import PROGRAM
     from workflows.cli import app
     from workflows.terminal import program
 
@@ -32,7 +33,7 @@ def _command() -> None:
     for each in (command, *command.commands.values()):  # type: ignore[attr-defined]
         each.epilog = program.as_typed(each.epilog or "")
     completion = any(word.startswith(("--show-completion", "--install-completion")) for word in sys.argv[1:])
-    command(prog_name=program.INSTALLED if completion else program.name())
+    command(prog_name=PROGRAM if completion else program.name())
 
 
 if __name__ == "__main__":

@@ -55,13 +55,13 @@ def _version(asked: bool) -> None:
 @app.callback(
     epilog=f"""\b
 examples:
-  python -m workflows rehearse healthy   simulate a rollout; needs no cluster
-  python -m workflows init               create rollout.yaml
-  python -m workflows export             generate overlay/ from rollout.yaml
-  python -m workflows verify .           validate your manifests offline
-  python -m workflows doctor             check the installation
-  python -m workflows plan               preview the next rollout
-  python -m workflows submit --watch     start a run and follow it
+  capi-rollout rehearse healthy   simulate a rollout; needs no cluster
+  capi-rollout init               create rollout.yaml
+  capi-rollout export             generate overlay/ from rollout.yaml
+  capi-rollout verify .           validate your manifests offline
+  capi-rollout doctor             check the installation
+  capi-rollout plan               preview the next rollout
+  capi-rollout submit --watch     start a run and follow it
 
 {CODES}"""
 )
@@ -89,8 +89,8 @@ class Schema(StrEnum):
     short_help="Print a JSON schema.",
     epilog=f"""\b
 examples:
-  python -m workflows schema > rollout.schema.json    for completion in editors
-  python -m workflows schema status                   the format of `status -o json`
+  capi-rollout schema > rollout.schema.json    for completion in editors
+  capi-rollout schema status                   the format of `status -o json`
 
 {CODES}""",
 )

@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 from guards.check_specs import Check, ObjectCheck, PrometheusCheck
 from guards.checks import objects, prometheus
 from guards.checks.credentials import Secrets
-from guards.checks.expression import Expression
+from guards.checks.expression import CelMissing, Expression
 from guards.checks.outcome import SEEN_LIMIT, TIMEOUT, Outcome, State, Unusable
 from guards.checks.session import WorkloadCluster, session
 from guards.kube.api.endpoint import Connection
@@ -41,7 +41,7 @@ class Evaluator:
                 outcome = self._objects(source)
         except (Unusable, ValueError) as error:
             outcome = Outcome(State.FAILING, str(error))
-        except (KubeError, OSError) as error:
+        except (CelMissing, KubeError, OSError) as error:
             outcome = Outcome(State.UNKNOWN, str(error))
         return replace(outcome, seen=printable(outcome.seen, SEEN_LIMIT))
 

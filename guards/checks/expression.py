@@ -11,6 +11,17 @@ from guards.text import printable
 
 _FIELD = re.compile(r"(?<![\w.])object((?:\.[A-Za-z_]\w*\b(?!\())+)")
 _STATUS_CODE = re.compile(r"^[A-Z_]+: (ERROR: )?(<input>:)?")
+_BARE_FIELD = re.compile(r"undeclared reference to '((?:status|spec|metadata)\b[\w.]*)'")
+
+
+class CelMissing(Exception):
+    """The CEL library is not installed, so no expression can be compiled or evaluated."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "cel-expr-python is not installed. Next: install the CLI with Python 3.11 to 3.14 on glibc Linux, macOS "
+            "or Windows"
+        )
 
 
 class Expression:
@@ -20,13 +31,15 @@ class Expression:
         try:
             from cel_expr_python import cel
         except ImportError as error:
-            raise ValueError(f"CEL needs Python 3.11 to 3.14 and the package cel-expr-python ({error})") from error
+            raise CelMissing from error
         variables = {"object": cel.Type.Map(cel.Type.STRING, cel.Type.DYN), "now": cel.Type.TIMESTAMP}
         self._environment = cel.NewEnv(variables=variables)
         try:
             self._program = self._environment.compile(text)
         except RuntimeError as error:
-            raise ValueError(f"not valid CEL: {_message(error)}") from error
+            bare = _BARE_FIELD.search(str(error))
+            hint = f"; fields start at `object`: write object.{bare[1]}" if bare else ""
+            raise ValueError(f"not valid CEL: {_message(error)}{hint}") from error
         if (result := self._program.return_type()) not in (cel.Type.BOOL, cel.Type.DYN):
             raise ValueError(f"the expression returns {result.name().lower()}, expected a boolean")
         self._boolean, self._error = cel.Type.BOOL, cel.Type.ERROR

@@ -1,6 +1,7 @@
 """`doctor` and `plan` evaluate checks from the operator's machine; `rehearse` says that it does not."""
 
 import json
+import sys
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -104,3 +105,11 @@ def test_rehearse_names_the_windows_that_it_ignores(tmp_path: Path, monkeypatch:
     site = yaml.safe_load((ROOT / "rollout.yaml").read_text())
     Path("rollout.yaml").write_text(yaml.safe_dump(site | {"enforce": True, "windows": ["sat 22:00 1m"]}))
     assert "sat 22:00 1m" in json.loads(cli("rehearse", "--only", "homelab-workers", "-o", "json").stdout)["summary"]
+
+
+def test_without_cel_a_check_is_not_evaluated(cluster: Installation, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "cel_expr_python", None)
+    (found,) = planned()
+    assert found["level"] == "warning"
+    assert "could not be evaluated from this machine, which is not a pass" in found["what"]
+    assert "cel-expr-python is not installed. Next: install" in found["what"]

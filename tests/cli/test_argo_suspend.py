@@ -13,7 +13,7 @@ from workflows.status.outcome import Follower
 
 pytestmark = pytest.mark.thorough
 
-STOP = "python -m workflows stop --cluster homelab"
+STOP = "capi-rollout stop --cluster homelab"
 
 
 def suspend(lab: Enforced, **spec: str) -> None:

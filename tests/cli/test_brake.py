@@ -43,7 +43,7 @@ def test_it_asks_first_and_says_how_to_go_on(on: Run, cluster: Cluster) -> None:
     pulled = on("brake", "--yes").stdout.splitlines()
     assert pulled[0].startswith("pause TalosControlPlane "), "what it does is said without a question too"
     assert "TalosControlPlane homelab-cp paused" in pulled
-    assert pulled[-1] == "  python -m workflows release --cluster homelab"
+    assert pulled[-1] == "  capi-rollout release --cluster homelab"
     assert on("brake", "--yes").stdout.startswith("homelab: nothing to pause")
 
     asked = on("release")

@@ -20,7 +20,7 @@ COMMANDS = ("init", "export", "submit", "plan", "rehearse", "verify", "doctor", 
 def test_help_has_examples_that_exist(run: Run, command: tuple[str, ...]) -> None:
     result = run(*command, "--help")
     assert result.exit_code == 0
-    examples = [line.split("python -m workflows ")[1] for line in result.stdout.splitlines() if "  python -m w" in line]
+    examples = [line.split("capi-rollout ")[1] for line in result.stdout.splitlines() if "  capi-rollout " in line]
     assert examples
     assert all(example.split()[0] in COMMANDS for example in examples)
     assert "exit codes:" in result.stdout
@@ -67,7 +67,7 @@ def test_export_writes_and_then_agrees(run: Run, folder: Path) -> None:
     assert result.exit_code == 3
     assert result.stdout == f"update {template.relative_to(folder)}\n"
     assert "1 of " in result.stderr
-    assert "Next: python -m workflows export" in result.stderr
+    assert "Next: capi-rollout export" in result.stderr
     result = run("export", "--diff")
     assert result.exit_code == 3
     assert "-# edited" in result.stdout

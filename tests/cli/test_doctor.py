@@ -186,7 +186,7 @@ BAD: dict[str, tuple[str, Change, str, str]] = {
         "WorkflowTemplate argo/capi-rollout-orchestrator",
         "kubectl apply -k overlay/management/argo-workflows",
     ),
-    "another release": ("template", another_release, "another release", "python -m workflows export"),
+    "another release": ("template", another_release, "another release", "capi-rollout export"),
     "no such image": ("image", no_such_image, "ImagePullBackOff: Back-off pulling image", "describe pod capi-homelab"),
     "no sensor": (
         "trigger",
@@ -199,9 +199,9 @@ BAD: dict[str, tuple[str, Change, str, str]] = {
         "last-event",
         unheard("2026-01-04T00:00:00Z"),
         "lost",
-        "python -m workflows submit --cluster homelab --cluster-namespace default",
+        "capi-rollout submit --cluster homelab --cluster-namespace default",
     ),
-    "workers only": ("last-event", submitted("workers"), "lost", "python -m workflows submit"),
+    "workers only": ("last-event", submitted("workers"), "lost", "capi-rollout submit"),
     "dead holder": ("runs", dead_holder, "elsewhere/capi-x holds Lease default/capi-rollout-homelab", "kubectl get"),
 }
 UNKNOWN: dict[str, tuple[str, Change, str, str]] = {

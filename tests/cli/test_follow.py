@@ -118,7 +118,7 @@ def test_no_report_no_outcome(on: Run, api: FakeApi, case: str) -> None:
     result = on("submit", "--wait")
     assert result.exit_code == 1
     assert "outcome not established: " in result.stderr
-    assert "Next: python -m workflows plan" in result.stderr
+    assert "Next: capi-rollout plan" in result.stderr
 
 
 def test_a_stopped_run_ends_with_its_reports_code(on: Run, api: FakeApi) -> None:
@@ -206,5 +206,5 @@ def test_ctrl_c_leaves_the_run_alone(api: FakeApi, folder: Path) -> None:
         said = process.stderr.read()
         assert process.wait(10) == 130
     assert "\ninterrupted; " in said
-    assert said.endswith("python -m workflows watch\n")
+    assert said.endswith("capi-rollout watch\n")
     assert len(api.posts()) == 1

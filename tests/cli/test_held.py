@@ -14,7 +14,7 @@ from tests.cli.simulated import TEMPLATE
 from tests.status.test_screens import SCHEMA
 from tests.status.world import RUN, supervised
 
-SUBMIT = "python -m workflows submit --cluster homelab"
+SUBMIT = "capi-rollout submit --cluster homelab"
 VERBS = ("status", "explain", "plan")
 
 
@@ -106,7 +106,7 @@ def test_back_off_is_no_stall(lab: Enforced) -> None:
         command == f"  kubectl -n default annotate machinedeployment {FIRST} capi-rollout/nudge=$(date +%s) --overwrite"
     )
     lab.person.drop_workflow(RUN)
-    assert insights(lab)["permit"]["commands"] == ["python -m workflows gate close --cluster homelab"]
+    assert insights(lab)["permit"]["commands"] == ["capi-rollout gate close --cluster homelab"]
 
 
 @pytest.mark.thorough

@@ -1,12 +1,20 @@
 """The command says how it is typed, which one it is, and completes itself and nothing else."""
 
+import re
 import sys
+from pathlib import Path
 
 import pytest
+import typer
 
 from guards import __version__
+from guards.cli_hints import cli_hint
+from guards.core.verdict import Finding
+from guards.naming import GATE_LIVE
 from tests.cli.conftest import Run
 from workflows.__main__ import main
+from workflows.cli import app
+from workflows.status.gate_insights import split_commands
 from workflows.terminal import program
 
 
@@ -27,7 +35,36 @@ def test_what_it_tells_to_type_works_where_it_was_started(
 ) -> None:
     monkeypatch.setattr(sys, "orig_argv", typed)
     monkeypatch.setattr(sys, "argv", argv)
+    assert program.as_typed("Next: capi-rollout export") == f"Next: {name} export"
     assert program.as_typed("Next: python -m workflows export") == f"Next: {name} export"
+
+
+def test_every_command_is_renamed_but_no_object(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "orig_argv", [".venv/bin/python", "-m", "workflows"])
+    monkeypatch.setattr(sys, "argv", ["workflows/__main__.py"])
+    for verb in {*typer.main.get_command(app).commands, "gate open", "gate close"} - {"gate"}:
+        assert program.as_typed(program.as_typed(f"capi-rollout {verb}")) == f".venv/bin/python -m workflows {verb}"
+    for text in ("kubectl get sensor capi-rollout -o yaml", "Sensor argo/capi-rollout runs", GATE_LIVE):
+        assert program.as_typed(text) == text
+
+
+@pytest.mark.parametrize("name", ["capi-rollout", "python -m workflows"])
+def test_a_command_is_found_in_current_and_stored_findings(name: str) -> None:
+    finding = Finding("approval", f"Role capi-rollout waits; to continue: {name} approve --cluster lab")
+    assert split_commands(finding)[1] == (f"{name} approve --cluster lab",)
+
+
+def test_a_hint_leaves_out_empty_parts() -> None:
+    assert cli_hint("stop", "lab") == "capi-rollout stop --cluster lab"
+    assert cli_hint("submit", "a", "b", "", "-w") == "capi-rollout submit --cluster a --cluster-namespace b -w"
+
+
+def test_no_source_or_export_suggests_the_command_of_a_clone() -> None:
+    root = Path(__file__).parents[2]
+    files = (*root.glob("guards/**/*.py"), *root.glob("workflows/**/*.py"), *root.glob("overlay/**/*.yaml"))
+    lines = (line for file in files for line in file.read_text(encoding="utf-8").splitlines())
+    found = [line for line in lines if re.search(r"python -m workflows [a-z]", line)]
+    assert [line.partition(" ")[0] for line in found] == ["EARLIER_HEADER"]
 
 
 def test_completions_are_never_of_python(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:

@@ -69,7 +69,7 @@ def test_plan_says_how_long_it_takes_where_an_earlier_roll_tells(on: Type, clust
 def test_explain_ends_with_what_to_type(on: Type) -> None:
     lines = on("explain").stdout.splitlines()
     assert lines[0].startswith("control-plane: waiting for TalosControlPlane homelab-cp")
-    assert lines[1:] == ["  python -m workflows submit --cluster homelab --watch"]
+    assert lines[1:] == ["  capi-rollout submit --cluster homelab --watch"]
 
 
 @pytest.mark.thorough

@@ -134,7 +134,7 @@ def test_which_cluster(on: Run, folder: Path) -> None:
     (folder / "rollout.yaml").unlink()
     result = on("submit")
     assert result.exit_code == 2
-    assert "no rollout.yaml found. Next: add --cluster NAME" in result.stderr
+    assert "no rollout.yaml found. Next: capi-rollout init, or add --cluster NAME" in result.stderr
     assert on("submit", "--cluster", "lab").exit_code == 0, "a site file is a convenience, not a condition"
 
 

@@ -1,6 +1,7 @@
 """The exported CRD, policy, bindings and RBAC on a real API server."""
 
 import json
+import re
 import shlex
 from collections.abc import Iterator
 from contextlib import closing
@@ -253,7 +254,7 @@ def test_a_worker_permit_is_not_valid_again_after_a_revert(gate: Gate) -> None:
     ("target", "change", "scope"), [("machines/b", LEAVE, "all"), ("machinesets/b", scale(2), "workers")]
 )
 def test_the_message_ends_with_a_valid_command(gate: Gate, target: str, change: Object, scope: str) -> None:
-    verb, *words = shlex.split(gate.attempt(target, change).message.partition("python -m workflows ")[2])
+    verb, *words = shlex.split(re.split(r"capi-rollout (?=submit )", gate.attempt(target, change).message)[1])
     given = typer.main.get_command(app).commands[verb].make_context(verb, words).params
     wanted = {"scope": scope, "cluster_name": "b", "cluster_namespace": gate.namespace, "namespace": gate.namespace}
     assert (verb, {name: given[name] for name in wanted}) == ("submit", wanted)

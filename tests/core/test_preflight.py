@@ -197,7 +197,7 @@ def test_refusals(case: str) -> None:
     ending = ask(seen, **changes)
     assert (ending.decision, ending.exit) == (Decision.REFUSED, Exit.REFUSED)
     assert f"[{rule}]" in ending.sentence
-    assert "python -m workflows submit --cluster homelab" in ending.sentence
+    assert "capi-rollout submit --cluster homelab" in ending.sentence
 
 
 ACCEPTED: dict[str, tuple[Snapshot, dict[str, object]]] = {

@@ -25,8 +25,47 @@ def test_how_one_is_written(text: str, expected: Window) -> None:
     "text", ["22:00", "sat 24:00 1h", "sat 22:00 6", "sa 22:00 6h", "22:00 0s", "22:00 169h", "22:00 1h ../x"]
 )
 def test_how_one_is_not_written(text: str) -> None:
-    with pytest.raises(ValueError, match=r"sat,sun 22:00 6h Europe/Berlin|expected more than 0s|not a duration"):
+    with pytest.raises(ValueError, match="is not a maintenance window"):
         parse_window(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "same"),
+    [
+        ("Sat , SUN  2:00 6H utc", "sat,sun 02:00 6h"),
+        ("Saturday sunday 02:00 6h", "sat,sun 02:00 6h"),
+        ("mon-fri 02:00 3h", "mon,tue,wed,thu,fri 02:00 3h"),
+        ("wed, fri - mon 02:00 3h Etc/GMT-1", "wed,fri,sat,sun,mon 02:00 3h Etc/GMT-1"),
+        ("sat 22:00 - 4:00 Europe/Berlin", "sat 22:00 6h Europe/Berlin"),
+        ("0:00-24:00", "00:00 24h"),
+    ],
+)
+def test_other_spellings_give_the_same_openings(text: str, same: str) -> None:
+    assert openings([parse_window(text)], at(5, 12)) == openings([parse_window(same)], at(5, 12)) != []
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        ("mon-fry 22:00 6h", "'fry' is not a day"),
+        ("1-5 22:00 6h", "'1' is not a day"),
+        ("sat 25:00 6h", "'25:00' is not a time"),
+        ("sat 22:00-4", "'4' is not a time"),
+        ("sat 22:00 6x", "'6x' is not a duration"),
+        ("sat 22:00", "no duration or end"),
+        ("sat 6h", "no start time"),
+        ("22:00-22:00", "write 22:00 24h"),
+        ("22:00-04:00 6h", "'6h' is not a time zone"),
+    ],
+)
+def test_an_error_names_the_wrong_part(text: str, cause: str) -> None:
+    with pytest.raises(ValueError, match=cause):
+        parse_window(text)
+
+
+def test_an_end_time_holds_when_the_clocks_change() -> None:
+    _, end = openings(parse_windows("sat 22:00-04:00 Europe/Berlin"), datetime(2026, 3, 28, tzinfo=UTC))[0]
+    assert end.astimezone(UTC) == datetime(2026, 3, 29, 2, tzinfo=UTC)
 
 
 def at(day: int, hour: int, minute: int = 0) -> datetime:

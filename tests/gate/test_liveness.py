@@ -154,7 +154,7 @@ def test_a_violation_behind_a_live_gate_names_the_next_command():
     cluster.on_removal("cp-1", faults.not_ready, cluster, "cp-3")
     run = cluster.run()
     run.refused("G2")
-    assert ("Brake:" in run.sentence, "workflows explain --cluster homelab" in run.sentence) == (False, True)
+    assert ("Brake:" in run.sentence, "capi-rollout explain --cluster homelab" in run.sentence) == (False, True)
 
 
 def test_a_policy_for_another_provider_is_not_live():

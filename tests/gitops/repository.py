@@ -43,7 +43,7 @@ class Repository:
 
     def export(self) -> None:
         (self.path / "rollout.yaml").write_text(json.dumps(self.config, indent=2))
-        self.shell("python -m workflows export")
+        self.shell("capi-rollout export")
 
     def commit(self) -> str:
         """Commit all changes and return the revision."""

@@ -34,7 +34,7 @@ def test_one_commit_triggers_an_enforced_rollout(site: Installation) -> None:
 def test_a_workers_only_commit_is_held_until_it_is_submitted(site: Installation) -> None:
     lab, before = site.lab, site.runs()
     site.hold_workers()
-    hint = re.compile(r"held .*(python -m workflows submit --scope workers.*)")
+    hint = re.compile(r"held .*(capi-rollout submit --scope workers.*)")
     command = wait_for("the health message", lambda: hint.search(site.argocd.message("MachineDeployment")), 150)[1]
     assert (site.runs(), lab.seen.departures) == (before, [])
 

@@ -101,10 +101,11 @@ def test_both_recipes_agree() -> None:
 def test_what_a_step_needs_is_locked_with_hashes_and_nothing_of_a_laptop() -> None:
     recipe = tomllib.loads((ROOT / "pyproject.toml").read_text())
     step, project = recipe["dependency-groups"]["step"], recipe["project"]
-    unmarked = [each.partition(";")[0] for each in project["dependencies"]]  # the image has its own Python
+    dependencies = recipe["tool"]["hatch"]["metadata"]["hooks"]["custom"]["dependencies"]
+    unmarked = [each.partition(";")[0] for each in dependencies]  # the image has its own Python
     assert step == unmarked[: len(step)], "said twice, for pip cannot take one from the other"
     extras = chain.from_iterable(project["optional-dependencies"].values())
-    base, laptop = _names(step), _names([*project["dependencies"][len(step) :], *extras])
+    base, laptop = _names(step), _names([*dependencies[len(step) :], *extras])
     lock = build.LOCK.read_text()
     named = set(re.findall(r"^([a-z0-9.-]+)==", lock, re.MULTILINE))
     assert base <= named

@@ -36,7 +36,7 @@ SAMPLE = 50
 CODE = ("guards", "workflows")
 COPIED = (
     *(*CODE, "ci", "docs", "overlay", "scripts", "tests"),
-    *("README.md", "action.yml", "pyproject.toml", "rollout.yaml", ".pre-commit-hooks.yaml"),
+    *("README.md", "action.yml", "hatch_build.py", "pyproject.toml", "rollout.yaml", ".pre-commit-hooks.yaml"),
     *("rollout.schema.json", "status.schema.json"),
 )
 SETTINGS = f"""[mutmut]

@@ -135,7 +135,7 @@ def test_a_grant_follows_a_revocation_only_after_new_lists():
 
 
 OBSTACLES = {
-    "no-policy": (lambda s: setattr(s, "policy", None), "=disabled; next: python -m workflows doctor"),
+    "no-policy": (lambda s: setattr(s, "policy", None), "=disabled; next: capi-rollout doctor"),
     "no-permit-object": (lambda s: s.objects.pop(("RolloutPermit", NAME)), "does not exist"),
     "workflow-stopped": (lambda s: s.put("Workflow", "run", spec={"shutdown": "Stop"}), "is Stop"),
     "lease-written": (lambda s: s.put("Lease", NAME), "another process of this run"),
@@ -200,7 +200,7 @@ def test_without_the_lease_a_step_waits_and_after_losing_it_the_run_ends():
     verdict = step.after_poll()
     assert (verdict.exit, step.requests) == (Exit.REFUSED, [])
     assert verdict.sentence.startswith("the Lease was deleted, so this run can grant no permit")
-    assert verdict.sentence.endswith("workflows submit --cluster homelab --cluster-namespace default [fence]")
+    assert verdict.sentence.endswith("capi-rollout submit --cluster homelab --cluster-namespace default [fence]")
 
 
 def test_a_poll_that_ends_the_step_grants_nothing():

@@ -10,8 +10,8 @@ from guards.core.model import Ready
 from tests.core.builders import WORKERS
 from tests.permits.polls import OLD, SOAK, cases, machine_set, override, permit, poll, pool_of, record, sets
 
-SUBMIT = "python -m workflows submit --cluster homelab --cluster-namespace default"
-OPEN = "python -m workflows gate open --cluster homelab --cluster-namespace default --machine"
+SUBMIT = "capi-rollout submit --cluster homelab --cluster-namespace default"
+OPEN = "capi-rollout gate open --cluster homelab --cluster-namespace default --machine"
 SHARED, TWO = {"budgetScope": "cluster"}, {"maxConcurrentUnavailable": 2}
 BROKEN, DEGRADED, HOSTLESS = "old+broken old old", "old+degraded old old", "old+hostless old old"
 SURPLUS = "old new new new"
@@ -36,7 +36,7 @@ def check(name, state, expected):
 
 ALWAYS = {
     "nothing": ({}, None),
-    "no-permit-object": ({"missing": "it is gone"}, ("gate", "it is gone; next: python -m workflows doctor")),
+    "no-permit-object": ({"missing": "it is gone"}, ("gate", "it is gone; next: capi-rollout doctor")),
     "ungated": ({"w_pool": {"ungated": "no label"}}, ("gate", "no label")),
     "open": ({"overrides": [override("MachineDeployment", "w")]}, ("override", "is open and")),
     "exempt": ({"w_pool": {"exempt": True}}, ("override", "is exempt and")),

@@ -132,7 +132,7 @@ def test_a_run_ends_when_waiting_cannot_help(state, step, expected):
 
 
 def test_a_stuck_successor_names_the_run_that_can_replace_it():
-    submit = "python -m workflows submit --cluster homelab --cluster-namespace default --scope all"
+    submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
     assert dead_end(poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced again; next: {submit}"
 
 

@@ -52,7 +52,7 @@ from tests.records.builders import (
     vacant,
 )
 
-OVERRIDE = "python -m workflows gate open --cluster homelab --cluster-namespace default --machine {} --reason REASON"
+OVERRIDE = "capi-rollout gate open --cluster homelab --cluster-namespace default --machine {} --reason REASON"
 SKIPPABLE = {"checks": {check(skip_for_repair=True): FAILING}, "memory": {"passed": {"ceph": (ago(2000), ago(900))}}}
 OUTDATED = ("version",)
 

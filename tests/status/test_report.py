@@ -122,10 +122,10 @@ def test_what_may_not_be_read_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_run_that_goes_on_or_has_gone_has_no_report() -> None:
     simulation = world("converged")
-    with pytest.raises(NothingLeft, match=r"homelab.* Next: python -m"):
+    with pytest.raises(NothingLeft, match=r"homelab.* Next: capi-rollout"):
         report(simulation)
     put(simulation, run("Running", node("workers", "Running")))
-    with pytest.raises(NothingLeft, match=rf"run {RUN} .* Next: python -m workflows watch"):
+    with pytest.raises(NothingLeft, match=rf"run {RUN} .* Next: capi-rollout watch"):
         report(simulation, RUN)
 
 

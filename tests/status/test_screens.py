@@ -174,4 +174,4 @@ def test_versions_are_told_in_their_order() -> None:
 def test_a_command_names_the_namespace_where_it_has_to() -> None:
     seen = reader(world("converged")).look().look.snapshot
     elsewhere = replace(seen, cluster=replace(seen.cluster, namespace="fleet"))
-    assert ours("release", elsewhere) == "python -m workflows release --cluster homelab --cluster-namespace fleet"
+    assert ours("release", elsewhere) == "capi-rollout release --cluster homelab --cluster-namespace fleet"

@@ -188,7 +188,7 @@ def test_an_unknown_age_is_left_to_a_person(managers: list[Any], api: FakeApi, l
     ending = look()
 
     assert (ending.exit, api.posts()) == (Exit.REFUSED, [])
-    assert ending.sentence.endswith("next: python -m workflows submit --cluster homelab --cluster-namespace default")
+    assert ending.sentence.endswith("next: capi-rollout submit --cluster homelab --cluster-namespace default")
 
 
 def test_an_empty_namespace_is_said(api: FakeApi, look: Look) -> None:

@@ -154,7 +154,7 @@ def test_without_helm_a_chart_is_said_with_the_command_that_verifies_it(
     release: Release | None, rendered: str, place: Place
 ) -> None:
     found = Charts(["chart/Chart.yaml"], None, ".").build("chart", release)
-    verified = f'built=$(mktemp -d) && {rendered} > "$built/all.yaml" && python -m workflows verify "$built"'
+    verified = f'built=$(mktemp -d) && {rendered} > "$built/all.yaml" && capi-rollout verify "$built"'
     assert [told(each) for each in found.problems] == [("unread", "warning", place, verified)]
     assert [each.object for each in found.problems] == [place.path]
     assert found.files == {"chart/Chart.yaml"}
@@ -167,7 +167,7 @@ def test_many_charts_that_nobody_applies_are_said_once(tmp_path: Path) -> None:
     (several,) = known.alone(["a", "b"])
     (said,) = several.problems
     assert (several.folder, said.object) == ("a", "a/Chart.yaml")
-    assert told(said) == ("unread", "warning", Place("a/Chart.yaml", 1), "python -m workflows verify . --helm")
+    assert told(said) == ("unread", "warning", Place("a/Chart.yaml", 1), "capi-rollout verify . --helm")
     assert "2 charts are not rendered (a, b)" in said.text
     with_a_program = Charts([], "/nowhere/true", str(tmp_path)).alone
     assert with_a_program([]) == []

@@ -1,4 +1,4 @@
-"""`python -m workflows verify` as a person, a pipe and a CI see it."""
+"""`capi-rollout verify` as a person, a pipe and a CI see it."""
 
 import json
 from pathlib import Path

@@ -56,13 +56,13 @@ NEXT = {
     "health-override": "kubectl -n argocd patch configmap argocd-cm --patch-file ",
     **dict.fromkeys(("health-override.checks", "health-override.wait"), EDIT),
     **dict.fromkeys(("immutable", "parallel-deployments"), "git diff HEAD -- "),
-    **dict.fromkeys(("lock", "md-upsert"), "python -m workflows export"),
+    **dict.fromkeys(("lock", "md-upsert"), "capi-rollout export"),
     **dict.fromkeys(
         ("secret-build.options", "secret-build.unseen"), "kustomize build --enable-alpha-plugins --enable-exec "
     ),
     "plaintext-secret": (EDIT, "sops --encrypt --encrypted-regex "),
     "unread": VERIFY,
-    "unread.class": "python -m workflows plan --cluster ",
+    "unread.class": "capi-rollout plan --cluster ",
 }
 """Rule, or twin -> how the command begins that is given with it; where there is none, the file is opened."""
 WARNINGS = {

@@ -28,7 +28,7 @@ RUN = "'{{ workflow.parameters.clusterNamespace }}/{{ workflow.parameters.cluste
 )
 def test_the_lock_is_one_for_each_cluster(mutexes: str, expected: list[tuple[str, str]], tmp_path: Path) -> None:
     assert told(written(tmp_path, {"argo.yaml": OURS.replace(MUTEX, mutexes)}), "lock") == expected
-    assert {each.next for each in report(tmp_path).findings if each.rule == "lock"} <= {"python -m workflows export"}
+    assert {each.next for each in report(tmp_path).findings if each.rule == "lock"} <= {"capi-rollout export"}
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_a_lock_that_is_none_is_told_at_its_field(old: str, new: str, line: str,
     (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, lock)
     assert found.object == "WorkflowTemplate argo/capi-rollout-orchestrator"
     assert (line_of(found)[: len(line)], found.text[: len(text)]) == (line, text)
-    assert found.next == "python -m workflows export"
+    assert found.next == "capi-rollout export"
 
 
 def test_other_workflow_templates_need_no_lock(tmp_path: Path) -> None:
@@ -95,5 +95,5 @@ def test_the_event_source_of_another_cluster_is_not_meant(tmp_path: Path) -> Non
 )  # fmt: skip
 def test_the_event_of_older_exports_is_told_where_it_is(old: str, new: str, kind: str, tmp_path: Path) -> None:
     (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, md_upsert)
-    assert (found.object, found.next) == (f"{kind} argo/capi-rollout", "python -m workflows export")
+    assert (found.object, found.next) == (f"{kind} argo/capi-rollout", "capi-rollout export")
     assert "md-upsert" in line_of(found)

@@ -142,7 +142,9 @@ def test_no_program_of_the_tree_is_run(tmp_path: Path) -> None:
 
 def test_the_hook_brings_what_the_command_line_needs() -> None:
     """pre-commit installs the project without its extras."""
-    needed = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+    needed = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"][
+        "dependencies"
+    ]
     assert {"typer", "rich", "PyYAML"} <= {each.partition(">")[0] for each in needed}
     assert "additional_dependencies" not in HOOK
 

@@ -107,7 +107,7 @@ def test_everything_left_out_is_nothing_verified(tmp_path: Path, monkeypatch: py
     written(tmp_path, KUSTOMIZED)
     asked = run(tmp_path, monkeypatch, ".", "--exclude", "*")
     assert (asked.exit_code, "all 3 YAML files are excluded" in asked.stderr) == (2, True)
-    assert asked.stderr.endswith("Next: python -m workflows verify .\n")
+    assert asked.stderr.endswith("Next: capi-rollout verify .\n")
     written(tmp_path, {FILE: "exclude: ['*']\n"})
     assert run(tmp_path, monkeypatch, ".").stderr.endswith(f"Next: cat ./{FILE}\n")
 

@@ -146,7 +146,7 @@ MATCHES = "definitions: [{{selector: {{matchResources: {{{0}}}}}}}]"
 def test_what_stays_out_of_sight_is_said_with_its_reason(change: dict[str, str], why: str, tmp_path: Path) -> None:
     found = ruled(tmp_path, TREE | change, unread)
     assert [(str(each.level), each.object, each.next) for each in found] == [
-        ("warning", "Cluster default/lab", "python -m workflows plan --cluster lab")
+        ("warning", "Cluster default/lab", "capi-rollout plan --cluster lab")
     ] * bool(why)
     assert all(why in each.text and "made from a ClusterClass, and " in each.text for each in found)
 

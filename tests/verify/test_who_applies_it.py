@@ -51,8 +51,8 @@ def test_a_machine_that_no_kustomization_lists(
 @pytest.mark.parametrize(
     ("files", "command"),
     [
-        ({"c.yaml": CLASSY}, "python -m workflows plan --cluster classy"),
-        ({"c.yaml": CLASSY.replace("classy", "--all")}, "python -m workflows plan --cluster CLUSTER"),
+        ({"c.yaml": CLASSY}, "capi-rollout plan --cluster classy"),
+        ({"c.yaml": CLASSY.replace("classy", "--all")}, "capi-rollout plan --cluster CLUSTER"),
         ({"by.yaml": application(source="chart: x")}, "argocd app manifests lab"),
         ({"by.yaml": flux("x", "./lab", source="kind: OCIRepository, name: x") + flux("y", "./gone")}, "flux "),
     ],

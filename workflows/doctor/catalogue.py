@@ -188,7 +188,7 @@ CHECKS = (
     Check(
         "health-checks",
         "each of the `checks` passes now (docs/checks.md)",
-        "python -m workflows plan",
+        "capi-rollout plan",
         health.checks,
     ),
     Check("notify", "with notify: each notification Secret has a URL", "kubectl get secrets -A", around.receivers),

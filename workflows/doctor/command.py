@@ -1,4 +1,4 @@
-"""`python -m workflows doctor`: flags in, text and exit code out."""
+"""`capi-rollout doctor`: flags in, text and exit code out."""
 
 import shutil
 from typing import Annotated
@@ -11,9 +11,9 @@ from workflows.terminal.options import SITE, Context, Kubeconfig, SiteFile, load
 
 EXAMPLES = """\b
 examples:
-  python -m workflows doctor
-  python -m workflows doctor --context mgmt --site ~/gitops/rollout.yaml
-  python -m workflows doctor -o json | jq '.checks[] | select(.result != "good")'
+  capi-rollout doctor
+  capi-rollout doctor --context mgmt --site ~/gitops/rollout.yaml
+  capi-rollout doctor -o json | jq '.checks[] | select(.result != "good")'
 
 Exits with code 3 if a check fails (✖). A warning (⚠) is not a pass, but does not change the exit code. Stores nothing:
 the gate is probed with a dry run. Reads the Secrets of remediation, notifications and checks, to validate them."""

@@ -11,12 +11,12 @@ from workflows.terminal.options import SITE, load_site
 
 EXAMPLES = """\b
 examples:
-  python -m workflows export           write the files that changed
-  python -m workflows export --check   exit with code 3 if a file is out of date
-  python -m workflows export --diff    the same, and print a diff
-  python -m workflows export --image   after changing image.tag
-  python -m workflows export --only homelab-workers
-  python -m workflows export --site ~/gitops/rollout.yaml"""
+  capi-rollout export           write the files that changed
+  capi-rollout export --check   exit with code 3 if a file is out of date
+  capi-rollout export --diff    the same, and print a diff
+  capi-rollout export --image   after changing image.tag
+  capi-rollout export --only homelab-workers
+  capi-rollout export --site ~/gitops/rollout.yaml"""
 
 
 @reported
@@ -54,6 +54,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
         output,
         table="".join(each.diff() for each in found.changes) if diff else "\n".join(changed),
         name="\n".join(row["path"] for row in rows),
+        verbatim=True,  # a diff must apply
     )
     notes = (*found.notes, found.validation, found.placeholder)
     for text in filter(None, (*(todo.text().rstrip() for todo in found.todos), *notes)):
@@ -64,6 +65,6 @@ def export(  # noqa: PLR0913 - a parameter is a flag
 
 
 def _differs(changed: int, files: int, todos: int) -> str:
-    parts = [f"{changed} of {files} files differ. Next: python -m workflows export"] if changed else []
+    parts = [f"{changed} of {files} files differ. Next: capi-rollout export"] if changed else []
     parts += [f"{todos} of your kustomizations need changes. Next: make the edits listed above"] if todos else []
     return ". ".join(parts)

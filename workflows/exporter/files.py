@@ -20,6 +20,7 @@ from workflows.exporter.gate_notes import notes as gate_notes
 from workflows.exporter.overlay import (
     BUNDLE,
     CLUSTER_FILES,
+    EARLIER_HEADER,
     HEADER,
     KUSTOMIZATION,
     ROOT,
@@ -36,6 +37,7 @@ from workflows.manifests import kustomize
 from workflows.manifests.hooks import images_in
 from workflows.manifests.metadata import Manifest
 from workflows.site import Cluster, Image, Pool, Site, SiteError
+from workflows.site.checks import uncompiled_warning
 from workflows.site.model import as_site
 from workflows.yamls import plain as yamls
 
@@ -76,7 +78,7 @@ class OtherImage(Exception):
     def __init__(self, path: PurePosixPath, seen: str, image: Image) -> None:
         super().__init__(
             f"{path} pins {image.name} at {seen}, the config file at {image.pin}. Nothing was written. "
-            f"Next: python -m workflows export --image, which writes {image.pin} there; or, to keep {seen}, "
+            f"Next: capi-rollout export --image, which writes {image.pin} there; or, to keep {seen}, "
             "set it as image.tag in the config file"
         )
 
@@ -155,6 +157,7 @@ def export(
         _write(root, saved)
     todos = tuple(_todos(site, hand_written, files - gone))
     notes = (*patch_notes, *_notes(site, hand_written), *_abandoned(site, root), *gate_notes(site, root, changes))
+    notes += tuple(filter(None, [uncompiled_warning(site)]))
     placeholders = (_placeholder(site, hand_written), *_hook_placeholders(site, texts, hand_written))
     return Exported(tuple(texts), saved, todos, notes, validation, "\n".join(filter(None, placeholders)))
 
@@ -294,8 +297,11 @@ def _files(root: Path, folder: PurePosixPath) -> list[PurePosixPath]:
 
 
 def _read(path: Path) -> str | None:
-    text = _read_saved(path)
-    return None if text is None else normalized(text)
+    """Return the normalized text. An earlier release's header reads as the current one, so it alone is no change."""
+    if (saved := _read_saved(path)) is None:
+        return None
+    text = normalized(saved)
+    return HEADER + text.removeprefix(EARLIER_HEADER) if text.startswith(EARLIER_HEADER) else text
 
 
 def _read_saved(path: Path) -> str | None:

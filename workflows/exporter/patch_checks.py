@@ -31,7 +31,7 @@ class BadPatches(SiteError):
 
     def __init__(self, problems: Sequence[str]) -> None:
         first = f"Talos patches: {len(problems)} {'error' if len(problems) == 1 else 'errors'}. Nothing was written."
-        super().__init__("\n  ".join([first, *problems]) + "\nNext: edit them, then python -m workflows export --diff")
+        super().__init__("\n  ".join([first, *problems]) + "\nNext: edit them, then capi-rollout export --diff")
 
 
 @dataclass(slots=True)

@@ -19,17 +19,17 @@ if TYPE_CHECKING:
 
 OPEN_EXAMPLES = """\b
 examples:
-  python -m workflows gate open --machine homelab-cp-x7k2p --reason "Argo is down"
-  python -m workflows gate open --pool homelab-workers --reason "security fix" --dry-run
+  capi-rollout gate open --machine homelab-cp-x7k2p --reason "Argo is down"
+  capi-rollout gate open --pool homelab-workers --reason "security fix" --dry-run
 """
 CLOSE_EXAMPLES = """\b
 examples:
-  python -m workflows gate close
+  capi-rollout gate close
 """
 APPROVE_EXAMPLES = """\b
 examples:
-  python -m workflows approve
-  python -m workflows approve --cluster lab --spec 3f9c2a71b0de   only if the run still asks for this spec
+  capi-rollout approve
+  capi-rollout approve --cluster lab --spec 3f9c2a71b0de   only if the run still asks for this spec
 """
 LONGEST_REASON = 500
 Reason = Annotated[str, typer.Option(metavar="TEXT", help="Recorded in the RolloutPermit with your user name.")]

@@ -43,7 +43,7 @@ def _unsupported(cluster: Object) -> str:
 def workers_only(cluster: Object, *, enforce: bool) -> str:
     """Return the note for a Cluster whose control plane has no adapter."""
     where = f"{text(cluster, 'metadata', 'namespace')}/{text(cluster, 'metadata', 'name')}"
-    submit = f"python -m workflows submit --cluster {where} --scope workers"
+    submit = f"capi-rollout submit --cluster {where} --scope workers"
     mode = "enforce" if enforce else "watch"
     return f"workers only, in {mode} mode: {_unsupported(cluster)}. Start runs with: {submit}"
 

@@ -4,6 +4,7 @@ import re
 import shlex
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -30,9 +31,9 @@ if TYPE_CHECKING:
 EXAMPLE_IMAGE = f"registry.example.org/capi-rollout/guards:{__version__}"
 EXAMPLES = f"""\b
 examples:
-  python -m workflows init --image {EXAMPLE_IMAGE} --install-crd
-  python -m workflows init --context mgmt --site ~/gitops/rollout.yaml
-  python -m workflows init --cluster homelab --machines v1alpha3/MetalMachine      offline"""
+  capi-rollout init --image {EXAMPLE_IMAGE} --install-crd
+  capi-rollout init --context mgmt --site ~/gitops/rollout.yaml
+  capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine      offline"""
 
 
 @reported
@@ -92,7 +93,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         say(note)
     apply = f" && kubectl apply -k {shlex.quote(str(site.parent / 'overlay/install'))}" if bundle else ""
     names = ", ".join(each.name for each in chosen)
-    say(f"{site}: {names}. Next: python -m workflows export --site {shlex.quote(str(site))}{apply}")
+    say(f"{site}: {names}. Next: capi-rollout export --site {shlex.quote(str(site))}{apply}")
 
 
 def _image(given: str | None) -> "Image":
@@ -149,6 +150,16 @@ def _write(site: Path, text: str, then: Callable[[], None] | None = None) -> Non
         load_site(site)
         if then:
             then()
+        _write_schema(site.parent)
     except BaseException:
         site.unlink()
         raise
+
+
+def _write_schema(folder: Path) -> None:
+    """Write the schema that the config file's first line names, unless that file exists."""
+    from workflows.init.text import SCHEMA_FILE
+    from workflows.site import schema
+
+    with suppress(FileExistsError), (folder / SCHEMA_FILE).open("x", encoding="utf-8") as file:
+        file.write(schema())

@@ -125,7 +125,7 @@ def runs(client: Client, controllers: list[Object], namespace: str | None) -> Ru
         notes.append(f"Namespace {namespace} does not exist. Next: kubectl create namespace {namespace}")
     bus, missing = _event_bus(client, namespace)
     if bus is None:
-        notes.append(f"{missing}, so commits start no runs. Start them with: python -m workflows submit")
+        notes.append(f"{missing}, so commits start no runs. Start them with: capi-rollout submit")
     return Runs(namespace, instance_id or None, bus, tuple(notes))
 
 

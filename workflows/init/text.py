@@ -11,8 +11,10 @@ from workflows.init import talosctl
 from workflows.init.found import Cluster, Runs
 from workflows.site import Image
 
+SCHEMA_FILE = "rollout.schema.json"
 FILE = """\
-# Written by `python -m workflows init`. `python -m workflows export` generates overlay/ from it.
+# yaml-language-server: $schema={schema}
+# Written by `capi-rollout init`. `capi-rollout export` generates overlay/ from it.
 # Optional keys: docs/configuration.md
 
 argo:
@@ -53,6 +55,7 @@ def site(
     """Return the file. Names are quoted, because YAML would read `no` or `2024` as another type."""
     bare_metal = any((kind.group, f"{kind.name}Template") in READERS for each in clusters for kind in each.machines)
     return FILE.format(
+        schema=SCHEMA_FILE,
         hosts=HOSTS if bare_metal else "",
         namespace=json.dumps(runs.namespace),
         instance=f"instanceID: {json.dumps(runs.instance_id)}" if runs.instance_id else "# instanceID: NAME",

@@ -111,7 +111,9 @@ def sync_windows(windows: Iterable[str]) -> Manifest:
 
 
 def _sync_window(window: Window) -> Manifest:
-    days = "*" if len(window.days) == len(DAYS) else ",".join(str((day + 1) % 7) for day in window.days)  # 0 = Sunday
+    days = (
+        "*" if len(set(window.days)) == len(DAYS) else ",".join(str((day + 1) % 7) for day in window.days)
+    )  # 0 = Sunday
     return {
         "kind": "allow",
         "schedule": f"{window.start.minute} {window.start.hour} * * {days}",

@@ -55,21 +55,21 @@ def _alerts() -> Iterator[Manifest]:
         f"count by (namespace, cluster_name) ({ON_THE_WAY})\nunless on (namespace, cluster_name)\n{watched}",
         "10m",
         "Machines of {{ $labels.namespace }}/{{ $labels.cluster_name }} are being replaced and nobody watches",
-        "python -m workflows submit --cluster {{ $labels.cluster_name }} --watch",
+        "capi-rollout submit --cluster {{ $labels.cluster_name }} --watch",
     )
     yield _alert(
         "CapiMachineStuck",
         ON_THE_WAY,
         "1h",
         "Machine {{ $labels.namespace }}/{{ $labels.name }} has been {{ $labels.phase }} for an hour",
-        "python -m workflows explain --cluster {{ $labels.cluster_name }}",
+        "capi-rollout explain --cluster {{ $labels.cluster_name }}",
     )
     yield _alert(
         "CapiRolloutFailed",
         _failed_within_the_hour(),
         "0m",
         "A run of {{ $labels.cluster_namespace }}/{{ $labels.cluster }} ended with exit code {{ $labels.exit_code }}",
-        "python -m workflows runs --cluster {{ $labels.cluster }}",
+        "capi-rollout runs --cluster {{ $labels.cluster }}",
     )
     yield _alert(
         "CapiRolloutMetricsMissing",
@@ -101,7 +101,7 @@ def _needs_attention() -> Manifest:
         f'label_replace({waited}, "cluster_name", "$1", "lease", "{attention_lease_name("(.+)")}")',
         "0m",
         "A run of {{ $labels.namespace }}/{{ $labels.cluster_name }} waits for a failing check or for a person",
-        "python -m workflows explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}",
+        "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}",
     )
 
 

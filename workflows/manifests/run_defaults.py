@@ -1,13 +1,13 @@
 """What a parameter of a run is where nobody has said it: the cluster's of the site file, the site's, or the usual."""
 
-from guards.parameters import ASKED, Knob
+from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, Knob
 from workflows.manifests.settings_text import as_yaml
 from workflows.site import Notification, Site
 
 
 def default_of(site: Site, knob: Knob) -> str | None:
     """For every cluster that has no value of its own; None = the run has to say it."""
-    value = "2" if knob.name == "maxRemediations" and site.remediation.enabled else knob.default
+    value = DEFAULT_REMEDIATIONS if knob.name == "maxRemediations" and site.remediation.enabled else knob.default
     return site.parameters.get(knob.name, value)
 
 

@@ -31,5 +31,5 @@ def check_insights(client: Client, now: Situation, configured: Parameters) -> It
                 rule="check",
                 what=f"check {check} was not evaluated, which is not a pass",
                 impact="The applied WorkflowTemplate lacks it, has another version of it, or cannot be read.",
-                commands=("python -m workflows doctor",),
+                commands=("capi-rollout doctor",),
             )

@@ -1,4 +1,4 @@
-"""`python -m workflows plan`: flags in, text and exit code out."""
+"""`capi-rollout plan`: flags in, text and exit code out."""
 
 from dataclasses import replace
 from enum import StrEnum
@@ -25,12 +25,12 @@ if TYPE_CHECKING:
 
 EXAMPLES = """\b
 examples:
-  python -m workflows plan
-  python -m workflows plan --scope workers --context mgmt
-  python -m workflows plan -o json | jq -r .decision
-  python -m workflows plan --git origin/main..               preview a branch, offline
-  python -m workflows plan --git origin/main.. -o markdown   as a pull request comment
-  python -m workflows plan --git HEAD --context mgmt         uncommitted changes, per machine
+  capi-rollout plan
+  capi-rollout plan --scope workers --context mgmt
+  capi-rollout plan -o json | jq -r .decision
+  capi-rollout plan --git origin/main..               preview a branch, offline
+  capi-rollout plan --git origin/main.. -o markdown   as a pull request comment
+  capi-rollout plan --git HEAD --context mgmt         uncommitted changes, per machine
 """
 
 
@@ -62,7 +62,7 @@ def plan(
     from workflows.plan.document import of_cluster, of_files
 
     if helm and not git:
-        raise Problem(Exit.USAGE, "--helm needs --git. Next: python -m workflows plan --git HEAD --helm")
+        raise Problem(Exit.USAGE, "--helm needs --git. Next: capi-rollout plan --git HEAD --helm")
     files = _read(git, with_helm(helm)) if git else None
     if files and not (which.kubeconfig or which.context):
         found: Plan | Commits = of_files(files)
@@ -84,14 +84,14 @@ def _read(commits: str, helm: str | None) -> "Files":
         with at_most(SECONDS):
             return read(".", commits, helm)
     except TooMany as error:
-        text = f"--git {commits}: more than {error}, nothing was compared. Next: python -m workflows verify ."
+        text = f"--git {commits}: more than {error}, nothing was compared. Next: capi-rollout verify ."
         raise Problem(Exit.USAGE, text) from error
     except NoCommit as error:
         raise Problem(Exit.USAGE, f"--git {commits}: {error}. Next: {error.fetch or 'git log --oneline'}") from error
     except NoPools as error:
         raise Problem(Exit.USAGE, f"{error}. Next: cd to the root of your GitOps repository") from error
     except (BadSettings, Malformed) as error:
-        raise Problem(Exit.REFUSED, f"{error}. Next: python -m workflows verify .") from error
+        raise Problem(Exit.REFUSED, f"{error}. Next: capi-rollout verify .") from error
 
 
 def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insight, ...]]":

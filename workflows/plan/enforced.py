@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable, Mapping
 
+from guards.cli_hints import cli_hint
 from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
 from guards.parameters import Scope
 from workflows.plan.changes import Place, place_of
 from workflows.status.insight import Insight, Level
-from workflows.terminal.program import MODULE
 from workflows.verify.rules.exempt import run_values
 from workflows.verify.rules.parallel import gated
 from workflows.verify.tree import Tree
@@ -40,7 +40,7 @@ def names_in(tree: Tree, place: Place, parameter: str) -> tuple[str, ...]:
 
 def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope]) -> Insight:
     """`scopes`: of the pools that the commit changes."""
-    submit = f"{MODULE} submit --cluster {cluster}" + (f" --cluster-namespace {namespace}" if namespace else "")
+    submit = cli_hint("submit", cluster, namespace or "")
     impact = "The control plane goes first. Its change triggers a run; if events are disabled, submit one."
     held = "machine"
     if Scope.CONTROL_PLANE not in scopes:

@@ -15,7 +15,7 @@ from guards.canary import pool_key
 from guards.check_specs import decode
 from guards.core.rollout.strategy import resolve
 from guards.durations import format_duration, parse_duration
-from guards.parameters import CanaryText, Scope
+from guards.parameters import DEFAULT_REMEDIATIONS, CanaryText, Scope
 from guards.simulator.founding import INITIAL
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
@@ -31,7 +31,7 @@ EXAMPLE_SIZE = 3
 """Machines of a pool that nothing tells of."""
 MARK = "# A cluster for rehearsals"
 HEAD = f"""\
-{MARK}: python -m workflows rehearse --snapshot {{path}}
+{MARK}: capi-rollout rehearse --snapshot {{path}}
 # Pools, machine start and deletion times, and run parameters. Contains no secrets.
 """
 
@@ -184,7 +184,7 @@ def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
 
 def defaults_of(site: Site, namespace: str, cluster: str) -> dict[str, str]:
     """What a run of this cluster is told where nobody says otherwise."""
-    acting = {"maxRemediations": "2"} if site.remediation.enabled else {}
+    acting = {"maxRemediations": DEFAULT_REMEDIATIONS} if site.remediation.enabled else {}
     return acting | site.parameters_of(namespace, cluster)
 
 

@@ -1,4 +1,4 @@
-"""`python -m workflows rehearse`: flags in, text and exit code out."""
+"""`capi-rollout rehearse`: flags in, text and exit code out."""
 
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -17,20 +17,20 @@ if TYPE_CHECKING:
 
 EXAMPLES = """\b
 examples:
-  python -m workflows rehearse                    list the scenarios
-  python -m workflows rehearse healthy            a timeline of each machine
-  python -m workflows rehearse healthy --log      the log of the run
-  python -m workflows rehearse healthy --enforce  the same in enforce mode
-  python -m workflows rehearse healthy --compare  both modes side by side
-  python -m workflows rehearse R-own-node         see a rule in action
-  python -m workflows rehearse late-nodes --handover-grace 0s
+  capi-rollout rehearse                    list the scenarios
+  capi-rollout rehearse healthy            a timeline of each machine
+  capi-rollout rehearse healthy --log      the log of the run
+  capi-rollout rehearse healthy --enforce  the same in enforce mode
+  capi-rollout rehearse healthy --compare  both modes side by side
+  capi-rollout rehearse R-own-node         see a rule in action
+  capi-rollout rehearse late-nodes --handover-grace 0s
 
 \b
 your own cluster:
-  python -m workflows rehearse --site rollout.yaml --cluster homelab
-  python -m workflows rehearse --from-cluster --save homelab.yaml
-  python -m workflows rehearse --snapshot homelab.yaml --fault second-failure@workers
-  python -m workflows rehearse --snapshot homelab.yaml --only gpu --workers-timeout 2h"""
+  capi-rollout rehearse --site rollout.yaml --cluster homelab
+  capi-rollout rehearse --from-cluster --save homelab.yaml
+  capi-rollout rehearse --snapshot homelab.yaml --fault second-failure@workers
+  capi-rollout rehearse --snapshot homelab.yaml --only gpu --workers-timeout 2h"""
 
 
 STUCK = "remediation faults (a machine is stuck; the run may reboot it, then delete it)"
@@ -136,7 +136,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
             raise typer.Exit(_compare(*plays))
         rehearsal = perform(plays[0])
     except ValueError as error:
-        raise Problem(Exit.USAGE, f"{str(error).rstrip('?')}. Next: python -m workflows rehearse") from error
+        raise Problem(Exit.USAGE, f"{str(error).rstrip('?')}. Next: capi-rollout rehearse") from error
     show(rehearsal, output.value, log=log)
     raise typer.Exit(rehearsal.exit)
 
@@ -160,7 +160,7 @@ def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
         raise Problem(
             Exit.REFUSED,
             f"{cluster.cluster} has controlPlaneProvider {provider}; only {SIDEROLABS} and {COMMUNITY} can be "
-            f"simulated. Next: python -m workflows plan --cluster {cluster.namespace}/{cluster.cluster}",
+            f"simulated. Next: capi-rollout plan --cluster {cluster.namespace}/{cluster.cluster}",
         )
     if save is not None:
         try:
@@ -169,7 +169,7 @@ def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
             raise Problem(Exit.REFUSED, f"{error}. Next: pass another file to --save") from error
         except OSError as error:
             raise Problem(Exit.REFUSED, f"{save}: cannot be written ({error.strerror})") from error
-        say(f"saved {cluster.cluster} to {save}, without secrets. Next: python -m workflows rehearse --snapshot {save}")
+        say(f"saved {cluster.cluster} to {save}, without secrets. Next: capi-rollout rehearse --snapshot {save}")
     return cluster
 
 

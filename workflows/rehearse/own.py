@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from guards.parameters import Parameters, Scope
+from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
 from guards.simulator.catalogue import FAULTS
 from guards.simulator.fault import Fault, Stage, newcomer
 from guards.simulator.scenarios import SCENARIOS
@@ -155,7 +155,7 @@ def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[s
     found.pop("requiredConditions", None)  # whoever sets them is not simulated
     for fault, pool in ((each.fault, each.pool) for each in struck):
         if fault.remediates and found.get("maxRemediations", "0") == "0":
-            found["maxRemediations"] = "2"
+            found["maxRemediations"] = DEFAULT_REMEDIATIONS
         found |= {
             key: value.format(newcomer=newcomer(pool.name, pool.replicas)) for key, value in fault.parameters.items()
         }

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 from guards.core.history import Ended
 from workflows.rehearse import brief
 from workflows.rehearse.rehearsal import Line, Rehearsal
+from workflows.terminal import program
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -47,7 +48,7 @@ def _summary(rehearsal: Rehearsal) -> str:
     )
     return (
         f"exit {rehearsal.exit} after {rehearsal.simulated_seconds // 60} simulated minutes; at most: {worst}\n"
-        f"again: python -m workflows rehearse {rehearsal.typed} --seed {rehearsal.seed}\n"
+        f"again: {program.name()} rehearse {rehearsal.typed} --seed {rehearsal.seed}\n"
     )
 
 

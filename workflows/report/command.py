@@ -13,12 +13,13 @@ from workflows.terminal.options import (
     Which,
     parameter_flags,
 )
+from workflows.terminal.program import as_typed
 
 EXAMPLES = """\b
 examples:
-  python -m workflows report                          the latest finished run
-  python -m workflows report -o html > report.html    a standalone page with a timeline
-  python -m workflows report capi-lab-x7k2p -o markdown
+  capi-rollout report                          the latest finished run
+  capi-rollout report -o html > report.html    a standalone page with a timeline
+  capi-rollout report capi-lab-x7k2p -o markdown
 """
 
 
@@ -56,4 +57,4 @@ def report(
         return typer.echo(page(found), nl=False)
     if output is Form.MARKDOWN:
         return typer.echo("\n".join(markdown(found)))
-    return typer.echo("\n".join(lines(found, columns())))
+    return typer.echo(as_typed("\n".join(lines(found, columns()))))

@@ -45,9 +45,9 @@ def remains(reader: Reader, name: str = "") -> Remains:
     if run is None:
         what = f"no run {name} found" if name else "no finished run found"
         whose = f"for {reader.parameters.cluster_name}; Argo deletes runs after a week"
-        raise NothingLeft(f"{what} {whose}. {remembered(now.ledger, name)}Next: python -m workflows runs")
+        raise NothingLeft(f"{what} {whose}. {remembered(now.ledger, name)}Next: capi-rollout runs")
     if run.live:
-        raise NothingLeft(f"run {run.name} has not finished. Next: python -m workflows watch")
+        raise NothingLeft(f"run {run.name} has not finished. Next: capi-rollout watch")
     events, unread = _events(reader)
     return Remains(reader.cluster.get(WORKFLOW, reader.namespace, run.name), now, events, (*now.unread, *unread))
 

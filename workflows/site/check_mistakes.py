@@ -6,9 +6,10 @@ A run waits for a failing check without a timeout. Nothing is reported on suspic
 import operator
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 
 from guards.check_specs import ObjectCheck
-from guards.checks.expression import Expression
+from guards.checks.expression import CelMissing, Expression
 
 _NAMESPACED = {
     "": "configmaps endpoints events limitranges persistentvolumeclaims pods podtemplates replicationcontrollers "
@@ -84,7 +85,10 @@ def passable_query(text: str) -> str:
 
 def object_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str]]:
     """Yield the config key and the description of each mistake."""
-    for key, cause, fix in (*_request_mistakes(check), *_expression_mistakes(check)):
+    mistakes = list(_request_mistakes(check))
+    with suppress(CelMissing):  # export warns
+        mistakes += _expression_mistakes(check)
+    for key, cause, fix in mistakes:
         yield key, f"{cause}, so the check can never pass; {fix}"
 
 

@@ -1,6 +1,7 @@
 """The `checks` of the config file. Attribute docstrings become the schema and the reference page."""
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from datetime import timedelta
 from typing import Annotated, Any
 from urllib.parse import urlsplit
@@ -10,7 +11,7 @@ from pydantic_core import InitErrorDetails
 
 from guards.canary import pool_key
 from guards.check_specs import TENANT, Check, ObjectCheck, PrometheusCheck, admin_secret
-from guards.checks.expression import why_invalid
+from guards.checks.expression import CelMissing, why_invalid
 from guards.durations import parse_duration
 from guards.kube.access import pluralized
 from guards.parameters import Scope
@@ -37,8 +38,9 @@ def _short(text: str) -> str:
 
 
 def _cel(text: str) -> str:
-    if why := why_invalid(text):
-        raise ValueError(why)
+    with suppress(CelMissing):  # export warns, and the pods compile it
+        if why := why_invalid(text):
+            raise ValueError(why)
     return text
 
 
@@ -179,6 +181,17 @@ def _levels(cluster: Any) -> Iterator[tuple[_Location, str, Checks]]:
         yield ("controlPlane",), str(Scope.CONTROL_PLANE), cluster.control_plane.checks
     for number, pool in enumerate(cluster.workers):
         yield ("workers", number), pool_key(Scope.WORKERS, pool.name), pool.checks
+
+
+def uncompiled_warning(site: Any) -> str:
+    """Return a warning if the site has expressions and this installation cannot compile them."""
+    try:
+        for check in (check for cluster in site.clusters for check in checks_of(site, cluster)):
+            if isinstance(check.source, ObjectCheck):
+                why_invalid(check.source.expression)
+    except CelMissing as error:
+        return f"the expressions of `checks` were not evaluated or type-checked: {error}"
+    return ""
 
 
 def checks_of(site: Any, cluster: Any) -> tuple[Check, ...]:

@@ -1,8 +1,9 @@
 """The entries of `clusters` in the config file: a Cluster, its pools and its infrastructure."""
 
 from collections.abc import Iterator
+from functools import cache
 from typing import Annotated, Any
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 from pydantic import (
     AfterValidator,
@@ -165,12 +166,19 @@ OptionalNotification = Annotated[
 
 
 def _known_window(text: str) -> str:
-    zone = parse_window(text).zone
+    written = parse_window(text).zone
+    zone = _zones().get(written.lower(), written)  # the pods' file system is case-sensitive
     try:
         ZoneInfo(zone)
     except ZoneInfoNotFoundError as error:
         raise ValueError(f"{text!r}: unknown time zone {zone}, expected one like Europe/Berlin") from error
-    return text
+    text = " ".join(text.split())
+    return text if zone == written else f"{text.rpartition(' ')[0]} {zone}"
+
+
+@cache
+def _zones() -> dict[str, str]:
+    return {name.lower(): name for name in available_timezones()}
 
 
 WindowText = Annotated[str, AfterValidator(_known_window)]

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from guards.parameters import ASKED
+from guards.parameters import ASKED, DEFAULT_REMEDIATIONS
 from workflows.site.model import schema
 from workflows.site.run_values import OF_THE_SITE
 
@@ -20,10 +20,10 @@ Every key of `rollout.yaml`. Unknown keys are errors, except those that start wi
 `version`, `talosVersion` and `machineTemplate` either from its own entry or from [`defaults`](#defaults).
 For examples, see [Configuration](configuration.md).
 """
-PARAMETERS = """\
+PARAMETERS = f"""\
 ## parameters
 
-Durations look like `90s` or `1h30m`. With `remediation.enabled`, `maxRemediations` defaults to 2.
+Durations look like `90s` or `1h30m`. With `remediation.enabled`, `maxRemediations` defaults to {DEFAULT_REMEDIATIONS}.
 """
 HEADER = "| Key | Type | Default | Description |\n|---|---|---|---|"
 

@@ -20,13 +20,13 @@ if TYPE_CHECKING:
 
 BRAKE_EXAMPLES = """\b
 examples:
-  python -m workflows brake
-  python -m workflows brake --cluster lab --yes
+  capi-rollout brake
+  capi-rollout brake --cluster lab --yes
 """
 RELEASE_EXAMPLES = """\b
 examples:
-  python -m workflows release --cluster lab
-  python -m workflows release --cluster lab --pool lab-storage
+  capi-rollout release --cluster lab
+  capi-rollout release --cluster lab --pool lab-storage
 """
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Skip the confirmation prompt.")]
 Pools = Annotated[

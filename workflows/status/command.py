@@ -31,34 +31,34 @@ if TYPE_CHECKING:
 OF_A_RUN = tuple(knob.name for knob in ASKED if knob.name not in ("clusterName", "clusterNamespace"))
 """All parameters of a run but those that say which Cluster."""
 
-NO_ACTIVE_RUN = "no run is active; waiting for the next one. For the last one: python -m workflows report"
+NO_ACTIVE_RUN = "no run is active; waiting for the next one. For the last one: capi-rollout report"
 
 STATUS_EXAMPLES = """\b
 examples:
-  python -m workflows status
-  python -m workflows status --cluster lab --context mgmt
-  python -m workflows status --all              every cluster, one row each
-  python -m workflows status -o wide            every machine, with version and pool
-  python -m workflows status -o json | jq .insights
+  capi-rollout status
+  capi-rollout status --cluster lab --context mgmt
+  capi-rollout status --all              every cluster, one row each
+  capi-rollout status -o wide            every machine, with version and pool
+  capi-rollout status -o json | jq .insights
 """
 WATCH_EXAMPLES = """\b
 examples:
-  python -m workflows watch                     the active run, or the next one
-  python -m workflows watch | tee rollout.log   one line per change
-  python -m workflows watch --arm-brake         pause on a budget violation
+  capi-rollout watch                     the active run, or the next one
+  capi-rollout watch | tee rollout.log   one line per change
+  capi-rollout watch --arm-brake         pause on a budget violation
 """
 RUNS_EXAMPLES = """\b
 examples:
-  python -m workflows runs
-  python -m workflows runs -o json | jq '.[0].exit'
+  capi-rollout runs
+  capi-rollout runs -o json | jq '.[0].exit'
 """
 STOP_EXAMPLES = """\b
 examples:
-  python -m workflows stop --cluster lab
+  capi-rollout stop --cluster lab
 """
 EXPLAIN_EXAMPLES = """\b
 examples:
-  python -m workflows explain
+  capi-rollout explain
 """
 
 
@@ -108,7 +108,7 @@ def _status_of_all(which: Which, output: Output) -> None:
     found = {"clusters": [row.model_dump(mode="json", by_alias=True) for row in rows]}
     emit(found, output, table="\n".join(lines(rows, columns())), name=names)
     if failed := [row for row in rows if row.exit]:
-        first = f"python -m workflows status --cluster {failed[0].namespace}/{failed[0].cluster}"
+        first = f"capi-rollout status --cluster {failed[0].namespace}/{failed[0].cluster}"
         raise Problem(Exit(failed[0].exit), f"{len(failed)} of {len(rows)} clusters are unreadable. Next: {first}")
 
 
@@ -182,7 +182,7 @@ def stop(which: Which) -> None:
     with which.connected() as client:
         now = reader(client, where).look()
         if now.live is None:
-            nothing = f"{where.parameters.cluster_name} has no active run. Next: python -m workflows runs"
+            nothing = f"{where.parameters.cluster_name} has no active run. Next: capi-rollout runs"
             raise Problem(Exit.REFUSED, nothing)
         typer.echo(f"{now.live.name} {stop(client, where.namespace, now.live)}")
     for line in after_stop(now):
@@ -246,5 +246,5 @@ def left_alone() -> Iterator[None]:
     try:
         yield
     except KeyboardInterrupt:
-        say("interrupted; the run continues. Next: python -m workflows watch")
+        say("interrupted; the run continues. Next: capi-rollout watch")
         raise typer.Exit(Exit.CTRL_C) from None

@@ -22,10 +22,11 @@ from workflows.status.replacements import left_open
 from workflows.status.situation import Situation
 from workflows.status.suspended import behind_a_suspension, without_its_slot
 from workflows.status.waits import check_insight
+from workflows.terminal.program import OWN_COMMAND
 
 NEEDS_OPERATOR = FINAL | {"scope", "delete-machine", "manual-delete", "override", "unused-permit"}
 _SHOWN_ELSEWHERE = ("override", "replacement", "suspended")
-_COMMAND = re.compile(r"(?:kubectl|talosctl|python -m workflows) [^;'\"]+?(?=(?:(?:;|, or )[^'\"]*)?$)")
+_COMMAND = re.compile(rf"(?:(?:kubectl|talosctl) |{OWN_COMMAND})[^;'\"]+?(?=(?:(?:;|, or )[^'\"]*)?$)")
 """A command in a finding. None is followed by a quote, so text quoted from an annotation never matches."""
 
 

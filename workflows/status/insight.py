@@ -6,6 +6,7 @@ from enum import StrEnum
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from guards.cli_hints import cli_hint
 from guards.core.model import Snapshot
 from guards.core.verdict import Finding
 
@@ -42,11 +43,10 @@ def worst_first(found: Iterable[Insight]) -> tuple[Insight, ...]:
     return tuple(sorted(found, key=lambda insight: list(Level).index(insight.level)))
 
 
-def ours(verb: str, snapshot: Snapshot) -> str:
+def ours(verb: str, snapshot: Snapshot, *flags: str) -> str:
     """A command of ours that finds this Cluster also where there is no site file."""
     cluster = snapshot.cluster
-    elsewhere = "" if cluster.namespace == "default" else f" --cluster-namespace {cluster.namespace}"
-    return f"python -m workflows {verb} --cluster {cluster.name}{elsewhere}"
+    return cli_hint(verb, cluster.name, "" if cluster.namespace == "default" else cluster.namespace, *flags)
 
 
 def whole(finding: Finding) -> str:

@@ -214,7 +214,7 @@ def in_the_queue(now: Situation) -> Iterator[Insight]:
             what=f"Run {now.live.name} {Queued(now.live.in_queue, None)}",
             since=now.live.in_queue,
             impact="No timeout runs, and the gate holds the rollout.",
-            commands=("python -m workflows status --all",),
+            commands=("capi-rollout status --all",),
         )
     if now.live and now.live.phase == "Pending" and now.live.waits:
         yield Insight(

@@ -11,11 +11,10 @@ from workflows.terminal.options import ARGO_NAMESPACE
 
 
 def submit_command(now: Situation, scope: Scope = Scope.ALL) -> str:
-    words = [ours("submit", now.look.snapshot)]
-    words += [f"-n {now.namespace}"] if now.namespace != ARGO_NAMESPACE else []
+    words = [f"-n {now.namespace}"] if now.namespace != ARGO_NAMESPACE else []
     words += [f"--scope {scope}"] if scope is not Scope.ALL else []
     words += ["--acknowledge"] if unacknowledged(now) else []
-    return " ".join([*words, "--watch"])
+    return ours("submit", now.look.snapshot, *words, "--watch")
 
 
 def unacknowledged(now: Situation) -> list[Finding]:

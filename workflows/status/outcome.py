@@ -87,7 +87,7 @@ class Follower:
             self.tell(f"{self.name} is suspended: {printable(suspension.reason, 2_000)}")
         was_suspended, self._suspended = self._suspended, is_suspended(workflow)
         if self.tell and self._suspended and not was_suspended:
-            self.tell(f"{self.name} is suspended in Argo. Next: python -m workflows explain")
+            self.tell(f"{self.name} is suspended in Argo. Next: capi-rollout explain")
         if self.tell and (since := waiting_since(workflow)) and since != self._queued:
             self._queued = since
             self.tell(f"{self.name} {Queued(since, None)}")
@@ -126,7 +126,7 @@ def result_of(workflow: Object) -> Result | None:
 
 def unknown(why: str) -> Result:
     """Return the result of a run whose outcome cannot be determined."""
-    return Result(Exit.BUG, f"outcome not established: {why}. Next: python -m workflows plan")
+    return Result(Exit.BUG, f"outcome not established: {why}. Next: capi-rollout plan")
 
 
 def _summary(workflow: Object) -> str:

@@ -77,4 +77,4 @@ def _text(of_width: "Callable[[int], Iterable[Styled]]", console: "Console") -> 
     from rich.text import Text
 
     width = console.width if _is_redrawn(console) else PIPE
-    return Text("\n", overflow="fold").join(Text(line, style) for line, style in of_width(width))
+    return Text("\n", overflow="fold").join(Text(as_typed(line), style) for line, style in of_width(width))

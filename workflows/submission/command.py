@@ -23,11 +23,11 @@ if TYPE_CHECKING:
 
 EXAMPLES = """\b
 examples:
-  python -m workflows submit --watch
-  python -m workflows submit --scope workers --wait --timeout 3h
-  python -m workflows submit --cluster lab --workers-timeout 90m -o name
-  python -m workflows submit --all --scope workers -o json
-  python -m workflows submit --dry-run client -o yaml | kubectl create -f -"""
+  capi-rollout submit --watch
+  capi-rollout submit --scope workers --wait --timeout 3h
+  capi-rollout submit --cluster lab --workers-timeout 90m -o name
+  capi-rollout submit --all --scope workers -o json
+  capi-rollout submit --dry-run client -o yaml | kubectl create -f -"""
 
 
 class DryRun(StrEnum):

@@ -89,7 +89,7 @@ def blocked_by(client: Backend, target: Target) -> str:
         return ""
     name = next((run.name for run in runs if run.suspension and run.suspension.needs_approval), None)
     where = f"--cluster {target.parameters.cluster_name} --cluster-namespace {target.parameters.cluster_namespace}"
-    notice = f"the run is queued until {name} is approved or stopped. Next: python -m workflows explain {where}"
+    notice = f"the run is queued until {name} is approved or stopped. Next: capi-rollout explain {where}"
     return notice if name else ""
 
 
@@ -111,7 +111,7 @@ def _instance_id(template: Object, target: Target) -> str | None:
         raise Problem(
             Exit.CONTRACT,
             f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} belongs to controller instance {applied}, "
-            f"but argo.instanceID is {target.instance_id}. Next: python -m workflows export && {APPLY}",
+            f"but argo.instanceID is {target.instance_id}. Next: capi-rollout export && {APPLY}",
         )
     return applied or target.instance_id
 
@@ -142,7 +142,7 @@ def check_template(template: Object, target: Target) -> None:
         raise Problem(
             Exit.CONTRACT,
             f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} has no parameter {', '.join(unknown)}: "
-            f"it was exported by a different release. Next: python -m workflows export && {APPLY}",
+            f"it was exported by a different release. Next: capi-rollout export && {APPLY}",
         )
 
 

@@ -47,7 +47,7 @@ def say(text: str, *, bold: bool = False) -> None:
     _tell(text, bold=bold)
 
 
-def emit(document: Any, output: Output, *, table: str, name: str) -> None:
+def emit(document: Any, output: Output, *, table: str, name: str, verbatim: bool = False) -> None:
     """A result on stdout, in the form that was asked for. `table` and `name` are its two texts for people."""
     if output is Output.JSON:
         text = json.dumps(document, indent=2, ensure_ascii=False)
@@ -56,7 +56,7 @@ def emit(document: Any, output: Output, *, table: str, name: str) -> None:
 
         text = yamls.dump(document).rstrip("\n")
     else:
-        text = name if output is Output.NAME else table
+        text = name if output is Output.NAME else table if verbatim else as_typed(table)
     if text:
         typer.echo(text, color=_colour())
 

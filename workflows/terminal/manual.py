@@ -9,8 +9,8 @@ from typing import Any
 import typer
 from typer.core import TyperCommand
 
+from guards.cli_hints import MODULE, PROGRAM
 from guards.parameters import ASKED
-from workflows.terminal.program import INSTALLED, MODULE
 
 Row = tuple[str, str, str]
 """An option or argument: usage, default and description."""
@@ -32,7 +32,7 @@ def cli_reference(root: Any) -> str:
     parts = [
         "# CLI reference",
         f"<!-- Generated from the help texts by `{MODULE}.reference`. Do not edit. -->",
-        f"{root.help} In a clone, `{MODULE}` is the same as `{INSTALLED}`.",
+        f"{root.help} In a clone, `{MODULE}` is the same as `{PROGRAM}`.",
         _table(("Command", "Description"), index),
         "## Global options",
         "These go before the command. Every command also accepts `-h` and `--help`.",
@@ -66,7 +66,7 @@ def _section(name: str, command: Any, groups: dict[str, list[Row]]) -> Iterator[
 
 def _paragraph(text: str) -> str:
     """Turn a titled list of example commands into a shell block. Other paragraphs stay as they are."""
-    title, _, body = text.replace(MODULE, INSTALLED).partition("\n")
+    title, _, body = text.partition("\n")
     if not body.startswith("  "):
         return text
     lines = (re.sub(r"(?<=\S)( {2,})", r"\1# ", line.strip(), count=1) for line in body.splitlines())

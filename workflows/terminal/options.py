@@ -1,6 +1,7 @@
 """What the commands are given: the run's parameters as flags, the site file, and which management cluster."""
 
 import inspect
+import shlex
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
@@ -11,7 +12,7 @@ import typer
 
 from guards.exits import Exit
 from guards.kube.errors import NotConfigured, Unauthenticated, Unreachable
-from guards.parameters import ASKED, Knob
+from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, Knob
 from workflows.terminal.console import Problem, say
 from workflows.terminal.target import ARGO_NAMESPACE as ARGO_NAMESPACE
 from workflows.terminal.target import Target as Target
@@ -43,7 +44,7 @@ _ALIASES = {"clusterName": ("--cluster", "--cluster-name")}
 _OWN_DEFAULT = {
     "clusterName": "the only cluster in the config file",
     "clusterNamespace": "from the config file, else default",
-    "maxRemediations": "2 if remediation is enabled, else 0",
+    "maxRemediations": f"{DEFAULT_REMEDIATIONS} if remediation is enabled, else 0",
 }
 
 
@@ -129,7 +130,10 @@ def target(site_file: Path | None, namespace: str | None, given: dict[str, str])
     """Load the config file and resolve the flags against it. Raises Problem."""
     site = _site(site_file)
     if site is None and not given.get("clusterName"):
-        raise Problem(Exit.USAGE, f"no cluster given and no {SITE} found. Next: add --cluster NAME or --site FILE")
+        raise Problem(
+            Exit.USAGE,
+            f"no cluster given and no {SITE} found. Next: capi-rollout init, or add --cluster NAME or --site FILE",
+        )
     return resolve(site, namespace, given)
 
 
@@ -139,6 +143,9 @@ def load_site(path: Path, *, for_export: bool = False) -> "Site":
     try:
         return load(path, for_export=for_export)
     except SiteError as error:
+        if isinstance(error.__cause__, FileNotFoundError):
+            init = "capi-rollout init" + ("" if path == SITE else f" --site {shlex.quote(str(path))}")
+            raise Problem(Exit.USAGE, f"{error}. Next: {init}, or pass another file with --site FILE") from error
         unread = isinstance(error.__cause__, OSError | UnicodeDecodeError)
         raise Problem(
             Exit.USAGE, f"{error}. Next: pass another file with --site FILE" if unread else str(error)

@@ -1,20 +1,27 @@
 """What a person types for this program: the command that is installed, or the module in a clone."""
 
+import re
+import shlex
 import sys
 from pathlib import Path
 
-INSTALLED = "capi-rollout"
-MODULE = "python -m workflows"
+from guards.cli_hints import MODULE, PROGRAM
+
+_VERBS = (
+    "approve|brake|doctor|explain|export|gate open|gate close|init|plan|rehearse|release|report|runs|schema|status|"
+    "stop|submit|verify|watch"
+)
+OWN_COMMAND = rf"(?<![\w/=.-])(?:{PROGRAM}|{MODULE}) (?=(?:{_VERBS})(?![\w-]))"
+"""The start of one of our commands. Objects and folders are also named `capi-rollout`, so a verb must follow."""
 
 
 def name() -> str:
     """As this process was started: also `.venv/bin/python -m workflows`, where no environment is active."""
-    if Path(sys.argv[0]).stem == INSTALLED:
-        return INSTALLED
-    module = sys.orig_argv[1:3] == ["-m", "workflows"]
-    return f"{sys.orig_argv[0]} -m workflows" if module else MODULE
+    if Path(sys.argv[0]).parts[-2:] != ("workflows", "__main__.py"):
+        return PROGRAM
+    return f"{shlex.quote(sys.orig_argv[0])} -m workflows"
 
 
 def as_typed(text: str) -> str:
-    """Our own texts say `python -m workflows`; where that would not work, they get the name that does."""
-    return text.replace(MODULE, name())
+    """Return the text with each of our commands under the name that this process was started by."""
+    return re.sub(OWN_COMMAND, lambda _: f"{name()} ", text)

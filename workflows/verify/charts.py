@@ -97,7 +97,7 @@ class Charts:
             return [self.build(each, None) for each in folders]
         place = Place(os.path.normpath(f"{folders[0]}/Chart.yaml"), 1)
         text = f"{len(folders)} charts are not rendered ({few(folders)}), their {NOT_VERIFIED}"
-        command = "python -m workflows verify . --helm"
+        command = "capi-rollout verify . --helm"
         unread = warning("unread", place.path, place, text, next=command)
         return [Build(folders[0], problems=[unread])]
 

@@ -1,4 +1,4 @@
-"""`python -m workflows verify DIR`: flags in, text and exit code out."""
+"""`capi-rollout verify DIR`: flags in, text and exit code out."""
 
 import os
 from pathlib import Path
@@ -9,6 +9,7 @@ import typer
 from guards.exits import Exit
 from workflows.terminal.console import Problem, reported, say
 from workflows.terminal.helm import Helm, with_helm
+from workflows.terminal.program import as_typed
 from workflows.verify import shell
 from workflows.verify.form import Form
 
@@ -17,12 +18,12 @@ if TYPE_CHECKING:
 
 EXAMPLES = """\b
 examples:
-  python -m workflows verify overlay/                 a folder of manifests
-  python -m workflows verify . --since origin/main    a branch, as one change
-  python -m workflows verify . --exclude samples      skip a folder
-  python -m workflows verify a.yaml b.yaml            report only on these files
-  python -m workflows verify . -o github              pull request annotations
-  python -m workflows verify . -o sarif > verify.sarif
+  capi-rollout verify overlay/                 a folder of manifests
+  capi-rollout verify . --since origin/main    a branch, as one change
+  capi-rollout verify . --exclude samples      skip a folder
+  capi-rollout verify a.yaml b.yaml            report only on these files
+  capi-rollout verify . -o github              pull request annotations
+  capi-rollout verify . -o sarif > verify.sarif
 """
 COMMIT = "HEAD"
 """For one tree. A large one takes a minute; one that was made to keep a CI busy takes for ever."""
@@ -73,10 +74,10 @@ def _asked_for(paths: list[Path]) -> tuple[str, frozenset[str]]:
     """(folder, files of it whose findings are told; none for all). Raises Problem."""
     for path in paths:
         if not path.exists():
-            raise _usage(f"{path}: no such file or folder. Next: python -m workflows verify .")
+            raise _usage(f"{path}: no such file or folder. Next: capi-rollout verify .")
     if any(path.is_dir() for path in paths):
         if len(paths) > 1:
-            raise _usage("expected either one folder or a list of files. Next: python -m workflows verify .")
+            raise _usage("expected either one folder or a list of files. Next: capi-rollout verify .")
         return os.path.relpath(paths[0]), frozenset()
     files = frozenset(os.path.relpath(path) for path in paths)
     for file in sorted(files):
@@ -96,7 +97,7 @@ def _tell(report: "Report", output: Form, folder: str, options: "Options", *, as
     where = shell.path(folder)
     if not report.files and report.left_out:
         text = f"{where}: all {report.left_out} YAML files are excluded (--exclude, {NAME}), nothing was verified"
-        without = f"python -m workflows verify {where}" if options.exclude else f"cat {where}/{NAME}"
+        without = f"capi-rollout verify {where}" if options.exclude else f"cat {where}/{NAME}"
         raise _usage(f"{text}. Next: {without}")
     if not report.files:
         hidden = f"find {where} -name '*.y*ml' -not -path '*/.*'"
@@ -104,11 +105,11 @@ def _tell(report: "Report", output: Form, folder: str, options: "Options", *, as
     if report.missed:
         message = f"{few(list(map(shell.printable, report.missed)))}: not a YAML file that this tree uses"
         if len(report.missed) == len(options.only):
-            raise _usage(f"{message}, nothing was verified. Next: python -m workflows verify .")
+            raise _usage(f"{message}, nothing was verified. Next: capi-rollout verify .")
         say(message)
     missing = report.unseen if asked else ""
     if text := rendered(report, output, missing):
-        typer.echo(text)
+        typer.echo(as_typed(text) if output is Form.TABLE else text)
     if report.unseen:
         say(shell.printable(f"changes since {options.since} were not verified ({report.unseen})"))
     if report.same:

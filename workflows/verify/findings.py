@@ -46,7 +46,7 @@ def verify_what(prints: str) -> str:
 
     In a folder of their own outside of the tree: there may be Secrets among them.
     """
-    return f'built=$(mktemp -d) && {prints} > "$built/all.yaml" && python -m workflows verify "$built"'
+    return f'built=$(mktemp -d) && {prints} > "$built/all.yaml" && capi-rollout verify "$built"'
 
 
 RULES = {

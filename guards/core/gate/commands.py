@@ -3,11 +3,12 @@
 import json
 import shlex
 
+from guards.cli_hints import cli_hint
 from guards.core.look import Look
 from guards.core.model import Machine, Pool
 from guards.naming import DELETE_MACHINE, NUDGE_ANNOTATION, permit_name
 
-DOCTOR = "python -m workflows doctor"
+DOCTOR = "capi-rollout doctor"
 _CONTROLLERS = {
     "MachineDeployment": ("capi-system", "capi-controller-manager"),
     "KubeadmControlPlane": ("capi-kubeadm-control-plane-system", "capi-kubeadm-control-plane-controller-manager"),
@@ -19,9 +20,8 @@ _CONTROLLERS = {
 def cli(look: Look, verb: str, flags: str = "") -> str:
     """Return a command of our CLI for this Cluster."""
     cluster, runs = look.snapshot.cluster, look.parameters.workflow_namespace
-    target = f"--cluster {cluster.name} --cluster-namespace {cluster.namespace}"
     elsewhere = f"-n {runs}" if verb in ("submit", "approve") and runs not in ("", "argo") else ""
-    return " ".join(filter(None, ["python -m workflows", verb, target, flags, elsewhere]))
+    return cli_hint(verb, cluster.name, cluster.namespace, flags, elsewhere)
 
 
 def kubectl(look: Look, arguments: str) -> str:

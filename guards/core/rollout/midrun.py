@@ -74,7 +74,7 @@ def refusal(findings: list[Finding], snapshot: Snapshot) -> Verdict:
         return Verdict(
             Exit.REFUSED,
             f"{why}; the budget is not exceeded, and Cluster API continues to scale and roll out. Next: when kubectl "
-            f"-n {cluster.namespace} get machines shows the desired count, python -m workflows submit --cluster "
+            f"-n {cluster.namespace} get machines shows the desired count, capi-rollout submit --cluster "
             f"{cluster.name}",
         )
     return Verdict(Exit.REFUSED, f"{why}.", commands=pause_commands(snapshot))

@@ -6,6 +6,7 @@ from datetime import timedelta
 
 from guards.canary import pool_key
 from guards.check_specs import decode
+from guards.cli_hints import cli_hint
 from guards.core.gate import commands
 from guards.core.gate.accounting import counted, is_open
 from guards.core.gate.findings import summary, ways_out
@@ -292,7 +293,7 @@ def without_gate(look: Look, why: str) -> Result:
 
 
 def _refuse(look: Look, findings: list[Finding]) -> Result:
-    again = f"then: python -m workflows submit --cluster {look.snapshot.cluster.name}"
+    again = f"then: {cli_hint('submit', look.snapshot.cluster.name)}"
     sentence = "; ".join(str(finding) for finding in findings)
     ending = "." if findings == _dead_ends(look) else f"; {again}."  # a dead end names its own next command
     return replace(_end(Decision.REFUSED, sentence + ending, Exit.REFUSED), commands=pause_commands(look.snapshot))

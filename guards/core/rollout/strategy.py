@@ -1,6 +1,6 @@
 """What a pool must look like to roll without a spare machine: judged where it is seen, and where it is written.
 
-Preflight asks of the live objects, `python -m workflows verify` of the files in git.
+Preflight asks of the live objects, `capi-rollout verify` of the files in git.
 """
 
 import re

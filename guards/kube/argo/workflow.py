@@ -141,7 +141,7 @@ def without_slot(workflow: Object) -> Result | None:
         stopped = "the run was stopped in the queue, so the rollout stays held"
         return Result(Exit.INTERRUPTED, f"{stopped}; next: submit another run")
     why = text(node, "message")
-    return Result(Exit.CONTRACT, f"Argo gave the run no slot: {why}; next: python -m workflows doctor")
+    return Result(Exit.CONTRACT, f"Argo gave the run no slot: {why}; next: capi-rollout doctor")
 
 
 def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
@@ -174,7 +174,7 @@ def _of_finished(steps: list[Step]) -> Result | None:
 def _stopped_while_waiting(parameters: Parameters) -> Result:
     stopped = "the run was stopped while it was suspended, so the rollout stays held"
     again = f"--cluster {parameters.cluster_name} --cluster-namespace {parameters.cluster_namespace}"
-    return Result(Exit.INTERRUPTED, f"{stopped}; next: python -m workflows submit {again}")
+    return Result(Exit.INTERRUPTED, f"{stopped}; next: capi-rollout submit {again}")
 
 
 def read_steps(workflow: Object) -> list[Step]:

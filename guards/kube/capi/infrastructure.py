@@ -109,4 +109,4 @@ def _not_granted(kind: Kind, why: str) -> str:
 def _line(kind: Kind) -> str:
     """What to write into the site file."""
     entry = f"{{group: {kind.group}, version: {kind.versions[0]}, machines: {kind}, templates: {kind}Template}}"
-    return f"add to clusters[].infrastructure of rollout.yaml: - {entry}, then python -m workflows export, and sync"
+    return f"add to clusters[].infrastructure of rollout.yaml: - {entry}, then capi-rollout export, and sync"

@@ -28,7 +28,7 @@ def with_provider(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
         wrong = (
             f"controlPlaneProvider is {parameters.control_plane_provider}, so RBAC, trigger and gate do not cover "
             f"{named}; in rollout.yaml set controlPlaneProvider: {' or '.join(dict.fromkeys(live))} for this cluster, "
-            "then python -m workflows export, and sync"
+            "then capi-rollout export, and sync"
         )
     remediable = any(each.remediable for each in adapters)
     return replace(

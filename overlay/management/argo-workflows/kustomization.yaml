@@ -1,4 +1,4 @@
-# Yours: `python -m workflows export` wrote it once, and from now on only says what it lacks.
+# Yours: `capi-rollout export` wrote it once, and from now on only says what it lacks.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# Written by hand. `python -m workflows export` writes three of these files and only says when this list lacks one.
+# Written by hand. `capi-rollout export` writes three of these files and only says when this list lacks one.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

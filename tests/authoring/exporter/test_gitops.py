@@ -199,7 +199,7 @@ def test_another_image_than_the_sites_is_an_error_until_one_of_them_is_changed(s
     mine.write_text(PINNED)
     before = sorted(gitops.rglob("*"))
 
-    with pytest.raises(OtherImage, match=r"at 9\.9\.0, the config file at 0\.2\.0.*workflows export --image"):
+    with pytest.raises(OtherImage, match=r"at 9\.9\.0, the config file at 0\.2\.0.*capi-rollout export --image"):
         export(site, gitops)
     assert sorted(gitops.rglob("*")) == before
 

@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 
 from workflows import Site, export
 from workflows.cli import app
-from workflows.exporter.overlay import CLUSTER_FILES
+from workflows.exporter.overlay import CLUSTER_FILES, EARLIER_HEADER, HEADER
 from workflows.exporter.patch_checks import BadPatches
 
 EARLIER = json.loads((Path(__file__).parents[1] / "recorded/earlier-exports.json").read_text())
@@ -28,7 +28,11 @@ def restored(folder: Path, case: str) -> dict[str, bytes]:
 
 
 def objects(folder: Path) -> dict[str, bytes]:
-    return {name: (folder / LAB / name).read_bytes() for name in CLUSTER_FILES}
+    return {name: with_current_header((folder / LAB / name).read_bytes()) for name in CLUSTER_FILES}
+
+
+def with_current_header(data: bytes) -> bytes:
+    return data.replace(EARLIER_HEADER.strip().encode(), HEADER.strip().encode())
 
 
 def everything(folder: Path) -> dict[Path, bytes]:
@@ -160,5 +164,5 @@ def test_a_windows_checkout_is_up_to_date_and_keeps_its_line_endings(mark: bytes
 
     deployment = tmp_path / LAB / "machine-deployment.yaml"
     kustomization = tmp_path / "overlay/management/argo-workflows/kustomization.yaml"
-    assert deployment.read_bytes() == before[deployment].replace(b"replicas: 2", b"replicas: 5")
+    assert deployment.read_bytes() == with_current_header(before[deployment]).replace(b"replicas: 2", b"replicas: 5")
     assert kustomization.read_bytes() == before[kustomization].replace(b'newTag: "1"', b'newTag: "2"')

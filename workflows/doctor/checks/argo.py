@@ -17,7 +17,7 @@ from workflows.doctor.rows import Mark, Row, bad, good, unknown
 from workflows.manifests.metadata import BACKSTOP
 from workflows.submission.workflow import APPLY
 
-EXPORT = "python -m workflows export"
+EXPORT = "capi-rollout export"
 
 
 def controller(facts: Facts) -> Iterator[Row]:

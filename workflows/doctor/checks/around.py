@@ -129,10 +129,8 @@ def _suspended(run: Object) -> Row:
     cluster = f"--cluster {label(run, 'capi-rollout/namespace')}/{label(run, 'capi-rollout/cluster')}"
     if text(run, "spec", "shutdown"):
         seen = f"{describe(run)} was stopped, but cannot end while it is suspended in Argo"
-        return bad(seen, f"python -m workflows stop {cluster}")
-    return unknown(
-        f"{describe(run)} is suspended in Argo, so newer runs wait", f"python -m workflows explain {cluster}"
-    )
+        return bad(seen, f"capi-rollout stop {cluster}")
+    return unknown(f"{describe(run)} is suspended in Argo, so newer runs wait", f"capi-rollout explain {cluster}")
 
 
 def _never_begun(facts: Facts, run: Object) -> bool:

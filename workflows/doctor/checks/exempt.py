@@ -41,4 +41,4 @@ def policy_matches(facts: Facts, cluster: Cluster) -> Iterator[Row]:
         for key in sorted(applied.symmetric_difference(cluster.exempt.keys)):
             seen = "exempts {}, but the config file does not" if key in applied else "holds the exempt pool {}"
             what = seen.format(f"{key} of {cluster.namespace}/{cluster.name}")
-            yield bad(f"the applied policy {what}", f"python -m workflows export && {GRANT}")
+            yield bad(f"the applied policy {what}", f"capi-rollout export && {GRANT}")

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 
+from guards.cli_hints import cli_hint
 from guards.core.permits import Override
 from guards.flags import BadInput
 from guards.kube.access import (
@@ -76,7 +77,7 @@ def namespace_label(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 
 def runs_grant(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     template = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE)
-    export = f"python -m workflows export && {APPLY}"
+    export = f"capi-rollout export && {APPLY}"
     try:
         values = template and applied_values(template, cluster.namespace, cluster.name, facts.config_maps.get)
         if template and values and values.get("enforce") != "true":
@@ -94,7 +95,7 @@ def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
         yield unknown(f"{_name(cluster)} could not be probed: {proof.reason}", check)
     elif CRD_FILE in proof.reason:  # the CRD or the policy is from an earlier release
         apply = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE} && {GRANT}"
-        yield bad(f"{_name(cluster)} is not live: {proof.reason}", f"python -m workflows export && {apply}")
+        yield bad(f"{_name(cluster)} is not live: {proof.reason}", f"capi-rollout export && {apply}")
     else:
         yield bad(f"{_name(cluster)} is not live: {proof.reason}", _install_permit(facts, cluster))
 
@@ -127,7 +128,7 @@ def leftovers(facts: Facts) -> Iterator[Row]:
 
 def overrides(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     active = [each for each in parse_gate(_permit(facts, cluster) or {}).overrides if _admits(facts, cluster, each)]
-    close = f"python -m workflows gate close --cluster {cluster.name} --cluster-namespace {cluster.namespace}"
+    close = cli_hint("gate close", cluster.name, cluster.namespace)
     rows = [bad(f"{each.kind} {each.name} was opened by {each.by}: {each.reason}", close) for each in active]
     yield from rows or [good(f"{_name(cluster)}: none is open")]
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
+from guards.cli_hints import cli_hint
 from guards.core.wording import few
 from guards.hooks import PREFIX
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
@@ -50,14 +51,12 @@ def template(facts: Facts, exported: Object) -> Iterator[Row]:
     if _parameters(found) != _parameters(exported):
         yield bad(
             f"{describe(found)} has different parameters: it is from another release",
-            f"python -m workflows export && {APPLY}",
+            f"capi-rollout export && {APPLY}",
         )
         return
     odd = list(_differences(_without_images(found["spec"]), _without_images(exported["spec"]), "spec"))
     if odd:
-        yield unknown(
-            f"{describe(found)} differs from what export writes: {few(odd)}", "python -m workflows export --diff"
-        )
+        yield unknown(f"{describe(found)} differs from what export writes: {few(odd)}", "capi-rollout export --diff")
     else:
         yield good(f"{namespace}/{WORKFLOW_TEMPLATE} matches the export")
 
@@ -72,7 +71,7 @@ def config_maps(facts: Facts, exported: list[Object]) -> Iterator[Row]:
             stale.append(wanted["metadata"]["name"])
     if stale:
         seen = f"ConfigMap {few(stale)} in {facts.site.argo.namespace}: missing, or different from the export"
-        yield bad(seen, f"python -m workflows export && {GRANT}")
+        yield bad(seen, f"capi-rollout export && {GRANT}")
 
 
 def _parameters(template: Object) -> list[tuple[str, list[str]]]:
@@ -117,10 +116,10 @@ def image(facts: Facts) -> Iterator[Row]:
     elif pods:
         yield bad(*_why_not(*pods[-1]))
     elif placeholders := sorted(filter(is_placeholder, wanted)):
-        fix = "set image in rollout.yaml, then python -m workflows export"
+        fix = "set image in rollout.yaml, then capi-rollout export"
         yield unknown(f"{placeholders[0]} is a placeholder: no image is published, so build and push your own", fix)
     else:
-        submit = f"python -m workflows submit --cluster {site.clusters[0].name} --watch"
+        submit = cli_hint("submit", site.clusters[0].name, "", "--watch")
         yield unknown(f"no pod has run {' '.join(sorted(wanted)) or 'the image'} yet", submit)
 
 

@@ -18,7 +18,7 @@ from workflows.manifests.admission.protection import BUDGET_LABEL, CORE_ACCOUNT,
 from workflows.site import Cluster
 from workflows.status.mode import Liveness
 
-APPLY = f"python -m workflows export && {GRANT}"
+APPLY = f"capi-rollout export && {GRANT}"
 
 
 def pools(facts: Facts) -> Iterator[Row]:

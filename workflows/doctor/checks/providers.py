@@ -21,7 +21,7 @@ from workflows.doctor.kinds import DEPLOYMENT, EVERYWHERE, POLICY, SERVICE_ACCOU
 from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.site import Cluster
 
-EXPORT = "in rollout.yaml, then python -m workflows export"
+EXPORT = "in rollout.yaml, then capi-rollout export"
 
 
 def clusters(facts: Facts) -> Iterator[Row]:
@@ -48,7 +48,7 @@ def _control_plane(facts: Facts, cluster: Cluster, found: Object) -> Row:
         fix = f"set controlPlaneProvider: {live} {EXPORT}"
         return bad(f"Cluster {where}: {seen}, but controlPlaneProvider is {configured}", fix)
     if adapter is None:
-        submit = f"python -m workflows submit --cluster {where} --scope workers"
+        submit = f"capi-rollout submit --cluster {where} --scope workers"
         return unknown(f"{where}: {seen}; only its workers are rolled out", submit)
     named = [each for each in facts.all(adapter.kind, cluster.namespace) if text(each, "metadata", "name") == name]
     if not named:
@@ -153,7 +153,7 @@ def _account(facts: Facts, cluster: Cluster, account: str, found: list[Object]) 
     policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))
     users = re.findall(r"system:serviceaccount:([\w-]+):([\w.-]+)", json.dumps((policy or {}).get("spec")))
     if policy and (namespace, name) not in users:
-        fix = f"python -m workflows export && {GRANT}"
+        fix = f"capi-rollout export && {GRANT}"
         yield bad(f"the applied policy does not hold ServiceAccount {account}", fix)
     if not found and facts.get(SERVICE_ACCOUNT, namespace, name) is None:
         fix = f"set controlPlaneServiceAccount {EXPORT}"

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from guards.backstop import read_generation
+from guards.cli_hints import cli_hint
 from guards.core.rollout.unattended import ControlPlaneGeneration, Need, judge
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import Malformed
@@ -82,7 +83,7 @@ def _heard(facts: Facts, generation: ControlPlaneGeneration, run: Object | None)
     decision = judge(generation, run is not None, facts.now)
     if run is not None:
         return good(f"{generation} started {generation.run}, {text(run, 'metadata', 'creationTimestamp')}")
-    submit = f"python -m workflows submit --cluster {generation.cluster} --cluster-namespace {generation.namespace}"
+    submit = cli_hint("submit", generation.cluster, generation.namespace)
     seen = f"{generation} {decision.why}"
     if decision.need is not Need.START:
         return unknown(seen, submit)

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from guards.cli_hints import cli_hint
 from guards.kube.access import CAPI, MACHINE, MACHINE_SET, ROLLOUT_PERMIT
 from guards.naming import (
     CLUSTER_LABEL,
@@ -19,7 +20,6 @@ from guards.naming import (
 )
 from guards.parameters import Scope
 from workflows.manifests.metadata import Manifest
-from workflows.terminal.program import MODULE
 
 PERMIT_API = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
@@ -159,8 +159,7 @@ def _or_exempt(pools: Sequence[str]) -> str:
 
 def submit_command(run_namespace: str, namespace: str, cluster: str, scope: Scope) -> str:
     """Return the command that starts a run for a held rollout."""
-    target = f"--cluster {cluster} --cluster-namespace {namespace} --namespace {run_namespace}"
-    return f"{MODULE} submit --scope {scope} {target}"
+    return cli_hint(f"submit --scope {scope}", cluster, namespace, f"--namespace {run_namespace}")
 
 
 def _starts_update(control_planes: Mapping[str, str], clusters: Sequence[str]) -> str:

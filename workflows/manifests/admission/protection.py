@@ -7,6 +7,7 @@ of the first one narrow. Both read the budget and the exempt pools from the meta
 import json
 from collections.abc import Iterable
 
+from guards.cli_hints import cli_hint
 from guards.kube.access import CAPI, CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.registry import KINDS, POOL_KINDS
 from guards.naming import CLUSTER_LABEL, MARK, permit_name
@@ -110,7 +111,7 @@ def scale_name(namespace: str) -> str:
 
 def open_command(namespace: str, cluster: str, pool: str) -> str:
     """Return the command that lifts the protection of a pool."""
-    return f"capi-rollout gate open --pool {pool} --cluster {cluster} --cluster-namespace {namespace} --reason intended"
+    return cli_hint(f"gate open --pool {pool}", cluster, namespace, "--reason intended")
 
 
 def generated_name(namespace: str, cluster: str, entry: str) -> str:

@@ -183,7 +183,7 @@ def _release(item: Object, namespace: str, chart: Node, around: list[Object], co
 def _looked_at(item: Object, kind: str, url: str) -> str:
     """A repository can be verified by itself; of another source, what is in the cluster can be listed."""
     if kind == "GitRepository" and url:
-        return f'built=$(mktemp -d) && git clone -- {shell.word(url)} "$built" && python -m workflows verify "$built"'
+        return f'built=$(mktemp -d) && git clone -- {shell.word(url)} "$built" && capi-rollout verify "$built"'
     namespace = shell.name(item.namespace or "flux-system", "NAMESPACE")
     return f"flux --namespace {namespace} tree kustomization {shell.name(item.name, 'KUSTOMIZATION')}"
 

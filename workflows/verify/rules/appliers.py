@@ -6,6 +6,7 @@
 import os
 from collections.abc import Iterator
 
+from guards.cli_hints import cli_hint
 from guards.core.wording import few
 from guards.kube.access import CLUSTER
 from workflows.verify import shell
@@ -48,7 +49,7 @@ def unread(tree: Tree) -> Iterator[Finding]:
         if item.is_a(CLUSTER) and (node := item.root.at("spec", "topology")):
             for why in topology.unseen(tree, applier, item):
                 text = f"its control plane and MachineDeployments are made from a ClusterClass, and {why}"
-                look = f"python -m workflows plan --cluster {shell.name(item.name, 'CLUSTER')}"
+                look = cli_hint("plan", shell.name(item.name, "CLUSTER"))
                 yield warning("unread", item, node.place, text, next=look)
 
 

@@ -11,7 +11,7 @@ from workflows.verify.objects import EVENT_SOURCE, SENSOR, Object
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
-EXPORT = "python -m workflows export"
+EXPORT = "capi-rollout export"
 LOCK = ("spec", "synchronization", "mutexes")
 OLD_LOCK = ("spec", "synchronization", "mutex")
 OLD_EVENT = "md-upsert"

@@ -46,7 +46,7 @@ def pools(tree: Tree) -> Iterator[Finding]:
             yield from _judged(tree, applier, item, item)
         elif item.group == CONTROL_PLANE and not item.judged and re.search("ControlPlane(Template)?$", item.kind):
             text = f"{registry.unsupported(item.kind.removesuffix('Template'))}; only the workers are verified"
-            yield warning("unread", item, item.place("kind"), text, next="python -m workflows submit --scope workers")
+            yield warning("unread", item, item.place("kind"), text, next="capi-rollout submit --scope workers")
         elif item.is_machine_kind:
             text = "belongs to no MachineDeployment or control plane, so no run gates or verifies its replacement"
             yield warning("unread", item, item.place("kind"), text)

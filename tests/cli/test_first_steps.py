@@ -1,0 +1,88 @@
+"""The first commands in an empty repository, and the config files that newcomers write."""
+
+import json
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import jsonschema
+import pytest
+import yaml
+from typer.testing import CliRunner, Result
+
+from guards.checks.expression import why_invalid
+from workflows.cli import app
+from workflows.exporter.overlay import EARLIER_HEADER, HEADER
+from workflows.site import load
+
+SITE = Path("rollout.yaml")
+INIT = "init --cluster lab --machines v1alpha3/MetalMachine --image registry.test/guards:1"
+
+
+@pytest.fixture(autouse=True)
+def _empty_repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    monkeypatch.chdir(tmp_path)
+    why_invalid.cache_clear()
+    yield
+    why_invalid.cache_clear()
+
+
+def cli(command: str) -> Result:
+    return CliRunner().invoke(app, command.split())
+
+
+def configure(**keys: object) -> None:
+    assert cli(INIT).exit_code == 0
+    SITE.write_text(SITE.read_text(encoding="utf-8") + yaml.safe_dump(keys), encoding="utf-8")
+
+
+def check(expression: str) -> dict[str, object]:
+    return {"name": "nodes", "objects": {"apiVersion": "v1", "kind": "Node", "expression": expression}}
+
+
+@pytest.mark.parametrize("command", ["export", "doctor", "plan", "status", "submit"])
+def test_a_command_without_a_config_file_suggests_init(command: str) -> None:
+    result = cli(command)
+    assert (result.exit_code, "Next: capi-rollout init" in result.stderr) == (2, True)
+
+
+def test_init_writes_the_schema_that_the_first_line_names() -> None:
+    Path("site").mkdir()
+    assert cli(f"{INIT} --site site/lab.yaml").exit_code == 0
+    text = Path("site/lab.yaml").read_text(encoding="utf-8")
+    named = Path("site", text.splitlines()[0].removeprefix("# yaml-language-server: $schema="))
+    assert named.read_text(encoding="utf-8") == cli("schema").stdout
+    jsonschema.validate(yaml.safe_load(text), json.loads(named.read_text(encoding="utf-8")))
+
+
+def test_a_time_zone_gets_its_official_case() -> None:
+    configure(windows=["Mon-Fri  2:00-4:00 europe/berlin", "sat,sun 22:00 90m UTC"])
+    assert load(SITE).windows == ("Mon-Fri 2:00-4:00 Europe/Berlin", "sat,sun 22:00 90m UTC")
+
+
+@pytest.mark.parametrize("field", ["status.phase", "spec.unschedulable", "metadata.name"])
+def test_an_expression_without_object_gets_a_hint(field: str) -> None:
+    configure(checks=[check(f"{field} == 'x'")])
+    result = cli("export")
+    assert (result.exit_code, f"write object.{field}" in result.stderr) == (2, True)
+
+
+def test_export_without_cel_warns_and_writes_the_same_files(monkeypatch: pytest.MonkeyPatch) -> None:
+    configure(checks=[check("object.status.phase == 'Running'")])
+    with monkeypatch.context() as patched:
+        patched.setitem(sys.modules, "cel_expr_python", None)
+        result = cli("export")
+    assert (result.exit_code, "not evaluated" in result.stderr) == (0, True)
+    result = cli("export --check")
+    assert (result.exit_code, "not evaluated" in result.stderr) == (0, False)
+
+
+def test_a_file_with_the_earlier_header_is_still_generated() -> None:
+    configure(windows=["sat 22:00 6h"])
+    cli("export")
+    (file,) = Path("overlay").rglob("rbac.yaml")
+    current = file.read_text(encoding="utf-8")
+    file.write_text(current.replace(HEADER, EARLIER_HEADER), encoding="utf-8")
+    assert cli("export --check").exit_code == 0
+    file.write_text(EARLIER_HEADER + "stale: true\n", encoding="utf-8")
+    assert (cli("export").exit_code, file.read_text(encoding="utf-8")) == (0, current)
