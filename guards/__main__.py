@@ -1,11 +1,11 @@
-"""`python -m guards VERB [PARAMETERS.json] [--flag …]`: one verb, one exit code.
+"""Entry point of a step's pod: `python -m guards VERB [PARAMETERS.json] [--flag …]`.
 
-The step works in a thread of its own while the main thread waits for it, or for a signal. So a signal ends the process
-wherever the step is: in a request that hangs, in the look-up of a name that nothing can interrupt, between two lines
-that hold a lock. It is never raised inside the step, and no `except` or `finally` of the step runs after it.
+The step runs in its own thread while the main thread waits for it or for a signal. A signal therefore ends the process
+even during a hanging request, an uninterruptible DNS lookup or while a lock is held. No exception is raised inside the
+step, and none of its `except` or `finally` blocks run afterwards.
 """
 
-# Nothing that takes its time is imported here: until `main` runs, a signal kills the process without a word.
+# Avoid slow imports here: until `main` installs its handlers, a signal kills the process without a status message.
 import gc
 import os
 import signal
@@ -21,15 +21,15 @@ if TYPE_CHECKING:
 NODE_NAME = "CAPI_ROLLOUT_NODE_NAME"
 ENDED_BY = (signal.SIGTERM, signal.SIGINT)
 LONGEST_GOODBYE = 3.0
-"""Seconds for the last word after a signal: standard output may be a pipe that nobody reads any more."""
+"""Timeout in seconds for printing the status message after a signal: stdout may be a pipe without a reader."""
 
 
 class Interrupted(BaseException):
-    """SIGTERM (the pod is evicted, its node drained, the Workflow stopped) or SIGINT; its number is the argument."""
+    """Raised on SIGTERM (eviction, node drain, Workflow stop) or SIGINT. The argument is the signal number."""
 
 
 def main(argv: list[str] | None = None) -> int:
-    """The exit code. What was said is on stdout; a bug leaves its traceback on stderr."""
+    """Run the step and return its exit code. The log goes to stdout, and a bug's traceback to stderr."""
     stop = threading.Event()
     ended: SimpleQueue[int | BaseException] = SimpleQueue()
     journal = None
@@ -53,12 +53,12 @@ def _work(
 ) -> None:
     try:
         ended.put(_run(argv, journal, stop))
-    except BaseException as error:  # the main thread raises it: a bug, or the SystemExit of --help
+    except BaseException as error:  # re-raised in the main thread: a bug, or the SystemExit of --help
         ended.put(error)
 
 
 def _run(argv: list[str], journal: "Journal", stop: threading.Event) -> int:
-    gc.disable()  # modules are never garbage: searching them for some, again and again, slows the start
+    gc.disable()  # imports create no garbage, and repeated collections slow the start
     from guards.start import start
 
     gc.freeze()
@@ -67,7 +67,7 @@ def _run(argv: list[str], journal: "Journal", stop: threading.Event) -> int:
 
 
 def _goodbye(journal: "Journal", number: int) -> int:
-    """Say that it was interrupted, unless the step has just said its own last word; in bounded time."""
+    """Report the interruption within a time limit, unless the step has already printed its status message."""
     from guards.core.verdict import Result
     from guards.exits import Exit
     from guards.kube.api.clock import ServerClock
@@ -83,7 +83,7 @@ def _goodbye(journal: "Journal", number: int) -> int:
 def _journal() -> "Journal":
     from guards.journal import Journal
 
-    # Only the WorkflowTemplate sets the node's name, whatever else the input is.
+    # Only the WorkflowTemplate sets this variable, so it identifies a workflow pod.
     return Journal.of_pod(os.environ) if NODE_NAME in os.environ else Journal()
 
 
@@ -93,7 +93,7 @@ def _on_signal(handler: "signal._HANDLER") -> None:
 
 
 def _interrupt(number: int, _frame: FrameType | None) -> NoReturn:
-    _on_signal(_too_late)  # one is enough: a second one must not break off the last word
+    _on_signal(_too_late)  # a second signal must not interrupt the final status message
     raise Interrupted(number)
 
 
@@ -104,5 +104,5 @@ def _too_late(_number: int, _frame: FrameType | None) -> None:
 if __name__ == "__main__":
     ended_with = main()
     sys.stdout.flush()
-    # Not sys.exit: the interpreter's end waits for locks, and a step that was interrupted may hold one for ever.
+    # Not sys.exit: interpreter shutdown waits for locks, and an interrupted step may hold one forever.
     os._exit(ended_with)

@@ -1,6 +1,6 @@
-"""The verb `backstop`: start the runs whose event got lost. One look at each namespace, then it ends.
+"""The `backstop` step: check each namespace once and start the runs whose trigger event was lost.
 
-What cannot be read or created is told and makes it fail, but keeps nobody else's run from being started.
+A failed read or create is logged and fails the step, but does not prevent other runs from being started.
 """
 
 from collections.abc import Iterator
@@ -29,7 +29,7 @@ _NEXT = {
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What became of one control plane or one namespace."""
+    """The resync result for one control plane or one namespace."""
 
     text: str
     exit: Exit = Exit.DONE
@@ -37,7 +37,7 @@ class Report:
 
 
 def run_backstop(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: BackstopParameters) -> Result:
-    """Look at every namespace once. The exit code is that of the first thing that went wrong."""
+    """Check every namespace once and start missing runs. The exit code is that of the first failure."""
     reports = []
     for entry in parameters.control_planes or [f"{each}/{TALOS_CONTROL_PLANE}" for each in parameters.namespaces]:
         namespace, _, kind = entry.partition("/")
@@ -124,7 +124,7 @@ def _failed(what: str, error: KubeError) -> Report:
 
 
 def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
-    """One control plane; the error where it has no such shape, so that the others are still looked at."""
+    """Parse a control plane's generation. Return a parse error instead of raising it, so others are still checked."""
     try:
         kind = required(item, "kind")
         labelled = all(each.labelled for each in registry.of_kind(kind))
@@ -152,9 +152,10 @@ def _owning_cluster(item: Object) -> str:
 
 
 def _changed_at(item: Object) -> datetime | None:
-    """The newest time of a manager that owns a part of the spec: the spec has not been changed since.
+    """Return the latest managedFields time of any manager of the spec: the spec has not changed since then.
 
-    It may be later than the change: the same manager may have changed a label. status has entries of its own.
+    The time may be later than the spec change, because the same manager may have changed a label. Status updates have
+    separate entries.
     """
     managers = items(item, "metadata", "managedFields")
     times = (instant(manager, "time") for manager in managers if _owns_spec(manager))

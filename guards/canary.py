@@ -11,7 +11,7 @@ from guards.durations import parse_duration
 
 
 class Canary(BaseModel):
-    """The settings of one pool, or the defaults of a Cluster."""
+    """The soak time and approval stops of one pool, or the defaults of a Cluster."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", alias_generator=to_camel, defer_build=True)
 
@@ -21,17 +21,20 @@ class Canary(BaseModel):
 
 
 def pool_key(scope: str, name: str) -> str:
-    """A Cluster has one control plane, whatever its name. The empty key holds the defaults."""
+    """Return a pool's key in the settings: `workers/NAME`, or just the scope for the single control plane.
+
+    The empty key holds the defaults.
+    """
     return f"{scope}/{name}" if scope == "workers" else scope
 
 
 @cache
 def parse_canary(text: str) -> dict[str, Canary]:
-    """Raises ValueError."""
+    """Parse the `canary` parameter into settings by pool key. Raise ValueError if it is invalid."""
     return TypeAdapter(dict[str, Canary]).validate_json(text) if text else {}
 
 
 def of_pool(text: str, scope: str = "", name: str = "") -> Canary:
-    """Return the settings of a pool; without one, the defaults."""
+    """Return a pool's canary settings, or the defaults if it has none or no pool is given."""
     known = parse_canary(text)
     return known.get(pool_key(scope, name)) or known.get("") or Canary.model_construct()

@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import Any, get_type_hints
 
 SECRETS_FOLDER = "/var/run/capi-rollout/checks"
-"""Where the steps find the Secrets of checks: a folder for each, with its keys as files."""
+"""The folder in which the Secrets of health checks are mounted: one subfolder per Secret, one file per key."""
 _TENANT_ID = r"[A-Za-z0-9!_.*'()-]{1,150}"
 TENANT = rf"^{_TENANT_ID}(\|{_TENANT_ID})*$"
 """Mimir's tenant IDs, joined with `|` for a federated query. The value is sent as a header."""
@@ -23,11 +23,14 @@ class ObjectCheck:
     resource: str
     expression: str
     namespace: str = ""
-    """Empty: all namespaces of a workload cluster, or the Cluster's namespace in the management cluster."""
+    """The objects' namespace.
+
+    If empty: all namespaces of a workload cluster, or the Cluster's namespace in the management cluster.
+    """
     name: str = ""
     selector: str = ""
     secret: str = ""
-    """The Secret with the workload cluster's kubeconfig. Empty: the objects are in the management cluster."""
+    """The name of the Secret with the workload cluster's kubeconfig. Empty to read the management cluster."""
     allow_empty: bool = False
     """Whether an empty list passes. A missing named object, namespace or kind never does."""
 
@@ -38,12 +41,12 @@ class ObjectCheck:
 
 @dataclass(frozen=True, slots=True)
 class PrometheusCheck:
-    """An instant query whose samples must all be 1."""
+    """A Prometheus instant query whose samples must all be 1."""
 
     url: str
     query: str
     secret: str = ""
-    """The Secret with `token`, or `username` and `password`, and with `ca.crt`; all optional. Empty: none is used."""
+    """The name of the Secret with `token`, or `username` and `password`, and `ca.crt`, all optional. Empty for none."""
     tenant: str = ""
     """The value of the header X-Scope-OrgID. Empty: it is not sent."""
 
@@ -58,7 +61,7 @@ class Check:
     stable_seconds: int
     source: ObjectCheck | PrometheusCheck
     pool: str = ""
-    """The `guards.canary.pool_key` of the pool that it guards. Empty: all pools."""
+    """The `guards.canary.pool_key` of the pool that the check guards. Empty for all pools."""
     skip_for_repair: bool = False
     """Whether a broken machine may be replaced although this check fails."""
 
@@ -86,7 +89,7 @@ def _without_defaults(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 @lru_cache(maxsize=16)
 def decode(text: str) -> tuple[Check, ...]:
-    """Reverse `encode`. Raises ValueError."""
+    """Parse the JSON that `encode` produces. Raise ValueError if it is invalid."""
     try:
         return tuple(_check(**row) for row in json.loads(text or "[]"))
     except (TypeError, ValueError) as error:

@@ -1,4 +1,4 @@
-"""Durations as people write them in Go and Kubernetes: `90s`, `5m`, `1h30m`, `1.5h`."""
+"""Parse and format durations in Go and Kubernetes syntax: `90s`, `5m`, `1h30m`, `1.5h`."""
 
 import re
 from datetime import timedelta
@@ -10,7 +10,10 @@ _PARAMETER = re.compile(rf"({_NUMBER}h)?({_NUMBER}m)?({_NUMBER}s)?")
 
 
 def parse_duration(text: str) -> timedelta:
-    """A parameter: `1h30m`, `1.5h`, `0s`, a unit is required. Raises ValueError that says how to write it."""
+    """Parse a duration parameter such as `1h30m`, `1.5h` or `0s`. The unit is required.
+
+    Raise ValueError with the correct syntax if it is invalid.
+    """
     if text.replace(".", "", 1).isdecimal():
         raise ValueError(f"{text!r} is not a duration with a unit: write {text}s or {text}m")
     if not text or not _PARAMETER.fullmatch(text):
@@ -23,7 +26,7 @@ def parse_duration(text: str) -> timedelta:
 
 
 def go_seconds(text: str) -> float:
-    """Seconds of what Go prints: `10m0s`, `1.5h`, `20ms`, `0`. Raises ValueError."""
+    """Return the seconds in a Go duration such as `10m0s`, `1.5h`, `20ms` or `0`. Raise ValueError if it is invalid."""
     parts = _PART.findall(text)
     if text != "0" and (not parts or "".join(number + unit for number, unit in parts) != text):
         raise ValueError(f"{text[:40]!r} is not a duration like 10m0s")
@@ -31,7 +34,7 @@ def go_seconds(text: str) -> float:
 
 
 def format_duration(value: timedelta) -> str:
-    """The shortest form in whole seconds: `1h30m`, `45m`, `12s`, `0s`."""
+    """Format a duration in its shortest form, in whole seconds: `1h30m`, `45m`, `12s`, `0s`."""
     seconds = max(0, int(value.total_seconds()))
     parts = []
     for unit, size in _UNITS.items():

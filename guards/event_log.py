@@ -20,20 +20,23 @@ from guards.timeline import Excerpt
 
 OUTPUT = "events"
 FINAL, RETRIED = 72 * 1024, 12 * 1024
-"""Bytes, without the `end` event. A step has one final attempt, but Argo keeps up to 50 retried ones too."""
+"""The size limits in bytes for a final and a retried attempt, excluding the `end` event.
+
+A step has one final attempt, but Argo also keeps up to 50 retried ones.
+"""
 
 SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 2}
-"""Parts of the limit. A flood of one type cannot displace the others."""
+"""Each event type's share of the size limit, so that a flood of one type cannot displace the others."""
 TEXT_LIMITS = {Waiting.type: 200, Reported.type: 800, Ended.type: 8_192}
 COMMANDS_LIMIT = 32 * 1024
 _RESERVED = 512
-"""Bytes for the brackets, `start` and the `dropped` events."""
+"""The bytes reserved for the JSON brackets and the `start` and `dropped` events."""
 
 _Entry = tuple[int, Event]
 
 
 class EventLog:
-    """Keeps the first and the last events of each type."""
+    """A size-limited event log that keeps the first and the last events of each type."""
 
     def __init__(self, limit: int = FINAL) -> None:
         half_a_share = (limit - _RESERVED) // (2 * sum(SHARES.values()))
@@ -59,7 +62,7 @@ class EventLog:
 
 
 def encode(event: Event) -> str:
-    """Return one JSON object, without the fields that have their default."""
+    """Return the event as one JSON object, omitting the fields that have their default value."""
     if isinstance(event, Ended):
         event = replace(event, commands=all_or_none(event.commands, COMMANDS_LIMIT))
     values = {each.name: value for each in fields(event) if (value := getattr(event, each.name)) != each.default}

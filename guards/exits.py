@@ -31,4 +31,4 @@ class Exit(IntEnum):
 
 
 RETRIED = (-1, Exit.UNREACHABLE, Exit.INTERRUPTED, 137, 143)
-"""Codes after which Argo starts the step again: -1 = pod deleted, 137 and 143 = killed by a signal."""
+"""The exit codes after which Argo retries a step. -1 means that the pod was deleted, 137 and 143 killed by a signal."""

@@ -1,4 +1,7 @@
-"""Command line, parameter file and environment -> Parameters. Precedence: flag, file, environment, default."""
+"""Read the parameters from the command line, a file and the environment.
+
+Precedence: flag, file, environment, default.
+"""
 
 import argparse
 import json
@@ -40,9 +43,9 @@ _FLAGS = (*KNOBS, *(knob for knob in BACKSTOP_KNOBS if knob.field not in Paramet
 Model = TypeVar("Model", bound=BaseModel)
 
 DEFAULTS = "defaults"
-"""In the YAML of `siteValues`: the key for all clusters, and in `canary` the key that the pools inherit from."""
+"""The key in the `siteValues` YAML for all clusters, and within `canary` the key that the pools inherit from."""
 ALL_POOLS = "all"
-"""In the YAML of `siteValues`: the key in `hooks` for all pools."""
+"""The key in the `siteValues` YAML, within `hooks`, that applies to all pools."""
 
 _SITE_VALUES = TypeAdapter(dict[str, dict[str, str]])
 
@@ -55,7 +58,7 @@ EXAMPLES = """examples:
 
 
 class BadInput(Exception):
-    """The input cannot be used; nothing was touched. `exit` is USAGE or CONTRACT."""
+    """Raised for invalid input, before anything is changed. `exit` is USAGE or CONTRACT."""
 
     def __init__(self, message: str, code: Exit = Exit.USAGE) -> None:
         super().__init__(message)
@@ -64,11 +67,11 @@ class BadInput(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """What to do, and how to reach the management cluster (None: as kubectl would find it)."""
+    """A parsed command line: the verb, its parameters, and the kubeconfig and context (None for kubectl's defaults)."""
 
     verb: str
     parameters: Parameters | BackstopParameters | RoundParameters
-    """The verbs `backstop` and `round` have their own."""
+    """The verb's parameters. `backstop` and `round` have their own models."""
     kubeconfig: str | None
     context: str | None
 
@@ -79,7 +82,7 @@ class _Parser(argparse.ArgumentParser):
 
 
 def read_command(argv: list[str], environment: Mapping[str, str]) -> Command:
-    """Raises BadInput; argparse itself leaves with SystemExit(0) on --help."""
+    """Parse the command line, parameter file and environment. Raise BadInput, or SystemExit(0) for --help."""
     given = vars(_parser().parse_args(argv))
     verb = given["verb"]
     if verb == "round":
@@ -102,14 +105,18 @@ def _fields(knobs: tuple[Knob, ...]) -> set[str]:
 
 
 def read_parameters(texts: Mapping[str, str]) -> Parameters:
-    """Parameters from workflow names and texts. BadInput names every bad one, what was seen and what is expected."""
+    """Build Parameters from workflow parameter names and values.
+
+    Raise BadInput that lists each invalid parameter with its actual and expected value.
+    """
     return _read(filled_in(texts), Parameters, KNOBS)
 
 
 def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
-    """With the site's values for this Cluster where the run was given none.
+    """Return the parameters with the empty ones filled in from this Cluster's `siteValues`.
 
-    Not in the WorkflowTemplate: Argo hands the arguments of a run, empty ones too, to its entrypoint and its exit hook.
+    The WorkflowTemplate cannot do this, because Argo passes a run's arguments, even empty ones, to its entrypoint and
+    its exit hook.
     """
     if not texts.get("siteValues"):
         return texts
@@ -126,9 +133,10 @@ def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
 
 @lru_cache(maxsize=4)
 def read_site_values(text: str) -> dict[str, dict[str, str]]:
-    """Return parameter texts by NAMESPACE/NAME; the empty key has those of all clusters. Raises ValueError.
+    """Parse `siteValues` into parameter values by NAMESPACE/NAME. The empty key holds those for all clusters.
 
-    `text` is the YAML that `export` writes, or the JSON of earlier releases, which holds the result as it is.
+    `text` is the YAML that `export` writes, or the JSON of earlier releases, which already has the result's format.
+    Raise ValueError if it is invalid.
     """
     if text.lstrip().startswith("{"):
         return _SITE_VALUES.validate_json(text)
@@ -148,7 +156,7 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
 
 
 def _as_text(name: str, value: Any) -> Any:
-    """Return the parameter text of a structure. Any other value is returned unchanged."""
+    """Serialize a structured `siteValues` entry as parameter text. Return any other value unchanged."""
     match name, value:
         case "windows", list():
             return "; ".join(value)
@@ -191,7 +199,7 @@ def _read(texts: Mapping[str, str], model: type[Model], knobs: tuple[Knob, ...])
 
 
 def read_file(path: Path) -> dict[str, str]:
-    """Argo's file of a script step: `[{"name": "clusterName", "value": "homelab"}, …]`."""
+    """Read the parameter file of an Argo script step: `[{"name": "clusterName", "value": "homelab"}, …]`."""
     try:
         rows = json.loads(path.read_text(encoding="utf-8"))
     except OSError as error:
@@ -210,7 +218,7 @@ def read_file(path: Path) -> dict[str, str]:
 
 
 def _sentence(detail: Mapping[str, object]) -> str:
-    """One pydantic error as `clusterName (--cluster-name): is required`."""
+    """Format one pydantic error, as in `clusterName (--cluster-name): is required`."""
     where = detail["loc"]
     name = str(where[0]) if isinstance(where, tuple) and where else "parameters"
     knob = _KNOB.get(name)

@@ -1,4 +1,6 @@
-"""Carry out the gate's plan: revoke at once, grant only with fresh lists, a live gate and the Lease."""
+"""Apply the gate's plan: revoke permits immediately, and grant them only with fresh lists, a live
+gate and the Lease.
+"""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -36,9 +38,9 @@ from guards.parameters import Parameters
 from guards.revocation import LAST_RESULT, Withheld, revoke, run_name, try_attention
 
 FRESH = timedelta(seconds=10)
-"""Older lists grant nothing."""
+"""The maximum age of the lists on which a new permit may be based."""
 RETRY_FIRST, RETRY_LONGEST = timedelta(seconds=1), timedelta(minutes=1)
-"""After a failed write or probe the delay doubles from the first to the second."""
+"""The first and the longest retry delay after a failed write or probe. The delay doubles each time."""
 
 
 @dataclass
@@ -53,11 +55,14 @@ class Gatekeeper:
     _delay: timedelta = RETRY_FIRST
     _problem: str = ""
     _attention: list[datetime | None] = field(default_factory=list)
-    """The value that this pod has published last, if any."""
+    """The attention timestamp that this pod last published. Empty if it has published none."""
     _unpermitted: set[str] = field(default_factory=set)
 
     def with_workflow(self, look: Look) -> Look:
-        """Note Argo's Suspend and finished hooks. If the Workflow cannot be read, the last answer stands."""
+        """Return the poll updated with the Workflow's Suspend state and finished hooks.
+
+        If the Workflow cannot be read, the last known state is kept.
+        """
         known, parameters = look.memory.workflow, look.parameters
         could_move = any(turn.allowed or turn.waits for turn in plan(look)) and not self._problem
         if not (known.suspended or could_move or is_in_hooks(look) or outstanding(look.snapshot)):
@@ -70,7 +75,7 @@ class Gatekeeper:
         return look
 
     def after_look(self, look: Look, verdict: Verdict) -> Verdict:
-        """Bring the permits in line with this poll, and return the verdict with what came of it."""
+        """Grant and revoke permits according to this poll, and return the verdict updated with the outcome."""
         self._unpermitted.update(machine.name for machine in unpermitted(look.snapshot))
         if verdict.exit is not None:
             return verdict
@@ -96,7 +101,7 @@ class Gatekeeper:
             self._publish_attention(look.memory.held_since)
 
     def _reconcile(self, look: Look) -> bool:
-        """Write at most once. Return True if a permit waits only for fresh lists."""
+        """Reconcile the permits with at most one write. Return True if a permit only awaits fresh lists."""
         permits, active = wanted(look, self.session.step), set(outstanding(look.snapshot))
         lacking, gate = not active.issuperset(permits), gate_of(look.snapshot)
         sets = current_sets(look, permits)
@@ -172,7 +177,7 @@ class Gatekeeper:
             self.journal.line(look.now, event.finding, event)
 
     def finish(self, look: Look, verdict: Verdict) -> Verdict:
-        """Revoke at the end of the step, and add to its status message whether the gate still holds."""
+        """Revoke the permits at the end of the step, and add any bypass or gate failure to its status message."""
         bypassed = f"removed without a permit: {few(sorted(self._unpermitted))}" if self._unpermitted else ""
         notes = [Finding("unpermitted", bypassed)] if bypassed else []
         failed = verdict.exit is not Exit.DONE
@@ -203,7 +208,10 @@ def _probe(cluster: ManagementCluster, gate: Gate, parameters: Parameters) -> st
 
 
 def why_not_live(cluster: ManagementCluster, clock: Clock, parameters: Parameters, tries: int) -> str | None:
-    """Probe the gate until it is live, since the API server loads a new policy late. Return the last failure."""
+    """Probe the gate up to `tries` times, and return the last failure or None if the gate is live.
+
+    Retries are needed because the API server loads a new policy with a delay.
+    """
     why = None
     for attempt in range(tries):
         if attempt:

@@ -1,4 +1,4 @@
-"""What the steps and the WorkflowTemplate share about hooks: their phases, the run parameter, and their values."""
+"""Hook definitions shared by the steps and the WorkflowTemplate: the phases, the run parameter and the hook inputs."""
 
 import base64
 import json
@@ -12,7 +12,7 @@ PREFIX = "hook-"
 
 
 class Phase(StrEnum):
-    """When a hook runs. The value is the key in the config file."""
+    """The point in a rollout at which a hook runs. The value is the key in the config file."""
 
     BEFORE_ROLLOUT = "beforeRollout"
     BEFORE_MACHINE = "beforeMachine"
@@ -51,7 +51,7 @@ VALUES = {
 CALL = "call"
 """The only input of a phase's template: the result of `encode_call`."""
 LONGEST_RESULT = 4_096
-"""Bytes. A longer result of a `beforeMachine` hook is not stored."""
+"""The maximum size in bytes of a stored `beforeMachine` hook result. A longer one is not stored."""
 
 _CALLS = TypeAdapter(dict[str, dict[str, str]], config={"defer_build": True})
 
@@ -69,7 +69,7 @@ def hooks_of(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
 
 
 def encode_call(calls: Mapping[str, Mapping[str, str]]) -> str:
-    """Return base64 of a JSON object: hook name -> all VALUES. Argo cannot mistake any of it for a template tag."""
+    """Encode each hook's input values as base64 JSON, so that Argo cannot mistake any of it for a template tag."""
     complete = {name: {key: values.get(key, "") for key in VALUES} for name, values in calls.items()}
     return base64.b64encode(json.dumps(complete, separators=(",", ":")).encode()).decode() if calls else ""
 
@@ -82,7 +82,7 @@ def _decoded(call: str) -> dict[str, dict[str, str]]:
 
 
 def names_in_call(call: str) -> tuple[str, ...]:
-    """Return the hooks that a result of `encode_call` names; none if it is anything else."""
+    """Return the hook names in a result of `encode_call`. Empty for any other input."""
     return tuple(_decoded(call))
 
 
@@ -92,5 +92,5 @@ def run_in_call(call: str) -> str:
 
 
 def pool_name(key: str) -> str:
-    """Return the value `pool` for a pool key."""
+    """Return the hook input `pool` for a pool key: the MachineDeployment's name, or `control-plane`."""
     return key.rpartition("/")[2]

@@ -1,6 +1,6 @@
-"""Everything a step says: lines on stdout, the last word in the termination log, Argo's outputs and progress file.
+"""A step's output: log lines on stdout, the status message in the termination log, and Argo's outputs and progress.
 
-A failing output never changes a verdict: what cannot be written is given up, the exit code still tells.
+An output failure never changes the result: the write is skipped, and the exit code still reports the result.
 """
 
 import math
@@ -26,14 +26,14 @@ TERMINATION_LOG = Path("/dev/termination-log")
 OUTPUTS = Path("/tmp/outputs")  # noqa: S108 - Argo reads output parameters from here; the pod has its own /tmp
 LINE_LIMIT = 2_000
 TERMINATION_LIMIT = 4_096
-"""Kubernetes cuts termination messages at 4096 bytes."""
+"""The size in bytes at which Kubernetes truncates a termination message."""
 OUTPUT_LIMIT = 8_192
 
 
 class Journal:
-    """Prints what changed, once. `outputs` None: a person's terminal, no files.
+    """Writes a step's log and outputs, printing each change once. With `outputs` None (a terminal), it writes no files.
 
-    Two threads may speak: the one that works, and the one that a signal woke. The first last word stands.
+    Both the worker thread and the signal-handling thread may write. The first final result wins.
     """
 
     def __init__(
@@ -60,13 +60,13 @@ class Journal:
 
     @classmethod
     def of_pod(cls, environment: Mapping[str, str]) -> "Journal":
-        """All the files Argo and Kubernetes read."""
+        """Return a Journal that writes all the files that Argo and Kubernetes read from a pod."""
         progress = environment.get("ARGO_PROGRESS_FILE")
         log = TERMINATION_LOG if os.access(TERMINATION_LOG, os.W_OK) else None
         return cls(outputs=OUTPUTS, termination_log=log, progress_file=Path(progress) if progress else None)
 
     def say(self, now: datetime, *lines: str | Finding) -> None:
-        """What is to be said at this look. Only the lines that were not said at the last one are printed."""
+        """Log this poll's lines, skipping those that the previous poll also had."""
         for line in lines:
             if line not in self._last:
                 self.line(now, line)
@@ -80,12 +80,12 @@ class Journal:
                 self._keep(event)
 
     def progress(self, done: int, total: int) -> None:
-        """`N/M` for the Argo UI; Argo wants M > 0."""
+        """Write the progress as `N/M` for the Argo UI. Skip it if M is 0, which Argo does not accept."""
         if self._progress_file is not None and total:
             _write(self._progress_file, f"{done}/{total}\n")
 
     def count(self, figures: Mapping[str, int]) -> None:
-        """Numeric outputs, for Argo's metrics and conditions."""
+        """Write numeric output parameters for Argo's metrics and conditions."""
         self.outputs({name: str(value) for name, value in figures.items()})
 
     def outputs(self, values: Mapping[str, str]) -> None:
@@ -97,16 +97,22 @@ class Journal:
                 _write(self._outputs / name, value)
 
     def release(self, approval: str) -> None:
-        """Name the approval node that the end of the `wait` step releases; empty for none."""
+        """Set the ID of the approval node to release when the `wait` step ends. Empty for none."""
         self._release = approval
 
     @property
     def released(self) -> str:
-        """The output `released`. An attempt that Argo retries leaves the approval node open."""
+        """Return the value of the `released` output.
+
+        Empty if Argo retries this attempt, so that the approval stays open.
+        """
         return (self._release or "") if self._result and self._result.exit not in RETRIED else ""
 
     def end(self, now: datetime, result: Result) -> Result:
-        """The last word, everywhere it is looked for; the one that stands, when there was one before."""
+        """Write the step's final result to the log and all outputs, and return it.
+
+        If one was already written, return that.
+        """
         with self._lock:
             if self._result is None:
                 self._result = result
@@ -132,7 +138,7 @@ class Journal:
                 self._emit(now, self._note(now, text), event)
 
     def recall(self, lines: Iterable[str]) -> None:
-        """What the steps of this run have said: the timeline of `report` is theirs, and its own last word."""
+        """Replace the timeline with the log lines of the run's steps, to which `report` adds its own status message."""
         timeline = Timeline(OF_A_RUN)
         for line in lines:
             timeline.add(printable(line, LINE_LIMIT))
@@ -140,7 +146,10 @@ class Journal:
             self._timelines = (timeline,)
 
     def _note(self, now: datetime, text: str) -> str:
-        """Before it is printed: a pipe that nobody reads stops the print."""
+        """Add a line to the timelines and return it sanitized.
+
+        This precedes printing, which can block on an unread pipe.
+        """
         line = printable(text, LINE_LIMIT)
         for timeline in self._timelines:
             timeline.add(f"{now:%m-%d %H:%M:%S} {line}")  # with the day: a wait may last for days
@@ -152,7 +161,7 @@ class Journal:
                 log.add(event)
 
     def _emit(self, now: datetime, line: str, event: Event | None) -> None:
-        """A rehearsal overrides this to keep each line with its event."""
+        """Print a log line. A rehearsal overrides this to keep each line with its event."""
         self._print(now, line)
 
     def _print(self, now: datetime, line: str) -> None:
@@ -164,7 +173,7 @@ class Journal:
             _write(self._termination_log, result.text_within(TERMINATION_LIMIT))
         if self._outputs is not None:
             with suppress(OSError):
-                self._outputs.mkdir(parents=True)  # it may be there
+                self._outputs.mkdir(parents=True)  # it may already exist
             _write(self._outputs / "decision", str(result.decision or ""))
             _write(self._outputs / "summary", result.text_within(OUTPUT_LIMIT))
             for name, value in _suspension(result).items():
@@ -177,7 +186,7 @@ class Journal:
 
 
 def _suspension(result: Result) -> dict[str, str]:
-    """Argo substitutes these outputs into templates, so they must not contain a tag."""
+    """Return the output parameters for a suspension, with template tags defused because Argo substitutes them."""
     if (wait := result.suspension) is None:
         return {}
     duration = f"{math.ceil(result.resume_in.total_seconds())}s" if result.resume_in else suspension.INDEFINITE

@@ -1,4 +1,4 @@
-"""What a step keeps in the Cluster's Lease, so that a restarted pod goes on where the last one stopped."""
+"""Persist a step's state in the Cluster's Lease, so that a restarted pod continues where the previous one stopped."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -26,19 +26,22 @@ from guards.text import all_or_none
 
 GONE_LOOKS = 3
 GONE_PERIOD = timedelta(seconds=30)
-"""A Machine is gone when it was absent from so many looks in a row over so long: a label may be edited and put back."""
+"""The polls and time for which a Machine must be absent to count as gone. Its label may be edited and restored."""
 OUTCOME_TIMEOUT = timedelta(minutes=2)
-"""So long the last word is tried to be stored: the next run must know of it."""
+"""The time for which storing the run's result is retried, because the next run depends on it."""
 LONGEST_SENTENCE = 4_000
-"""Characters of the status message that are stored."""
+"""The maximum number of characters of the status message that are stored."""
 LONGEST_COMMANDS = 8_000
-"""Bytes of pause commands that are stored."""
+"""The maximum number of bytes of pause commands that are stored."""
 OUTCOME_RETRY = 5.0
-"""Seconds."""
+"""The seconds between attempts to store the run's result."""
 
 
 class LeaseSession:
-    """Holds the Lease for one step, as well as it can: a watcher without it only forgets more when its pod dies."""
+    """Holds the Lease for one step, on a best-effort basis.
+
+    A step that only watches just loses more state without it.
+    """
 
     renew_every = RENEW_EVERY
 
@@ -57,21 +60,24 @@ class LeaseSession:
 
     @property
     def why_not(self) -> str | None:
-        """Why nothing may be done by this run now; None = the Lease is held."""
+        """Return why this run may not act now, or None if it holds the Lease."""
         return None if self.fence.held else (self.fence.lost or self._last_line or "the Lease is not held")
 
     def summary_of_acts(self) -> str:
-        """What this run did, for its last word; "" = nothing."""
+        """Return a status message suffix that lists this run's remediation actions. Empty if there were none."""
         acts = [str(act) for act in self.fence.ledger.acts if act.run == self.parameters.workflow_uid]
         return f"; this run did: {', '.join(acts)}" if acts else ""
 
     def take_up(self) -> None:
-        """Before `begin`, in a run that is under way. KubeError: to begin now would overwrite what it remembers."""
+        """Reacquire the Lease for a run in progress, before `begin`.
+
+        A KubeError is propagated, because beginning without the Lease would overwrite the stored state.
+        """
         if reason := self.fence.acquire(first_pod=False):
             self._say(f"{reason}; remediation is suspended until it is acquired")
 
     def begin(self, first: Snapshot) -> Memory:
-        """The Memory to go on with: an earlier pod's of this run, or a new one."""
+        """Return the RunState to start from: the one that an earlier pod of this run stored, or a new one."""
         return replace(self._stored_or_new(first), workflow=self.workflow)
 
     def _stored_or_new(self, first: Snapshot) -> Memory:
@@ -92,7 +98,10 @@ class LeaseSession:
         return acted(memory, self.step, first.taken_at, f"waiting for {self.step} began")
 
     def renew_and_store(self, look: Look) -> None:
-        """Renew the Lease when it is due; store at once what must not be forgotten. Often called, seldom written."""
+        """Renew the Lease when due, and store changed state immediately.
+
+        Cheap to call often, because it seldom writes.
+        """
         self._count_absent(look.snapshot)
         now = self._clock.now()
         due = self._written_at is None or now - self._written_at >= RENEW_EVERY
@@ -103,12 +112,18 @@ class LeaseSession:
             self.store(self.ledger(look))
 
     def finish(self, look: Look, result: Result) -> str:
-        """Store how the step ended, for a while if need be. What its last word has to add when that failed, or ""."""
+        """Store the step's result, with retries.
+
+        Return a status message suffix if that failed, otherwise an empty string.
+        """
         self._acquire()
         return self._store_last(replace(self.ledger(look), outcome=self._outcome(look, result)))
 
     def suspend(self, look: Look, wait: Wait) -> None:
-        """Store what the next pod needs. The run keeps the Lease, as it keeps the mutex."""
+        """Store the state that the next pod needs after a suspension.
+
+        The run keeps the Lease, as it keeps the mutex.
+        """
         memory = suspended(look.memory, wait, look.snapshot.server_time)
         self._store_last(replace(self.ledger(look), progress=memory))
 
@@ -124,7 +139,7 @@ class LeaseSession:
         return ""
 
     def store(self, ledger: Ledger) -> bool:
-        """Write; False when it is not sure that this is what the Lease says now."""
+        """Write the state to the Lease. Return False if the write failed or its outcome is unknown."""
         try:
             self.fence.write(ledger)
         except (KubeError, Lost) as error:
@@ -138,7 +153,7 @@ class LeaseSession:
         return True
 
     def ledger(self, look: Look) -> Ledger:
-        """The ledger with this pod's progress in it."""
+        """Return the Lease state updated with this pod's progress."""
         gone = [uid for uid, one in self._absent.items() if one.lasted(look.now, GONE_LOOKS, GONE_PERIOD)]
         return replace(
             pruned(self.fence.ledger, look.snapshot, gone),
@@ -158,7 +173,10 @@ class LeaseSession:
         self._absent = {uid: longer(self._absent.get(uid), snapshot.taken_at) for uid in absent}
 
     def _outcome(self, look: Look, result: Result | None) -> LastRun:
-        """Of the run, which has ended with its last step, or with the first one that was not done."""
+        """Return the run's result to store.
+
+        It has an exit code only after the last step, or the first one that failed.
+        """
         is_last = look.scopes_with_pools[-1:] == (self.step,)
         ended = result if result and (result.exit is not Exit.DONE or is_last) else None
         return LastRun(
@@ -194,7 +212,7 @@ class LeaseSession:
 
 
 class NoLease:
-    """Outside of a Workflow: nothing is stored, nothing is taken up."""
+    """A no-op Lease session for use outside a Workflow: it stores and restores nothing."""
 
     renew_every = timedelta.max
 
@@ -205,10 +223,10 @@ class NoLease:
         return Memory(started_at=first.taken_at)
 
     def renew_and_store(self, look: Look) -> None:
-        """There is nothing to renew."""
+        """Do nothing, because there is no Lease to renew."""
 
     def suspend(self, look: Look, wait: Wait) -> None:
-        """Only a Workflow is suspended."""
+        """Do nothing, because only a Workflow can be suspended."""
 
     def summary_of_acts(self) -> str:
         return ""
@@ -221,12 +239,12 @@ Session = LeaseSession | NoLease
 
 
 def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> str:
-    """The end of the run, by its exit hook: give the Lease back, with the outcome where no step could store it.
+    """Release the Lease from the run's exit hook, and store the result if no step could.
 
-    Tried for OUTCOME_TIMEOUT; what to add to the last word when that failed, "" = nothing.
+    Retry for OUTCOME_TIMEOUT. Return a status message suffix if that failed, otherwise an empty string.
     """
     last = None
-    if result.exit is not Exit.BUG:  # else how it ended is not established
+    if result.exit is not Exit.BUG:  # otherwise the run's outcome is unknown
         run, name = parameters.workflow_uid, parameters.workflow_name
         sentence, commands = result.reason[:LONGEST_SENTENCE], all_or_none(result.commands, LONGEST_COMMANDS)
         last = LastRun(run, name, {}, int(result.exit), sentence, clock.now(), commands=commands)
@@ -234,7 +252,7 @@ def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, re
     while True:
         try:
             Fence(cluster, clock, parameters).release(last)
-        except Forbidden:  # no step has held it, or one has ended with this very word; the next run takes it over
+        except Forbidden:  # no step held it, or one already failed with this error; the next run takes it over
             return ""
         except KubeError as error:
             if clock.now() >= until or not isinstance(error, Unreachable | Conflict):

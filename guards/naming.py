@@ -1,4 +1,4 @@
-"""Names that two sides must agree on: the trigger makes them, the guards look for them. And how long runs are kept."""
+"""The names, labels, annotations and retention times that the exported manifests and the steps must agree on."""
 
 from datetime import timedelta
 from typing import TypedDict
@@ -6,26 +6,31 @@ from typing import TypedDict
 WORKFLOW_TEMPLATE = "capi-rollout-orchestrator"
 
 RUN_KEPT = timedelta(days=7)
-"""How long the WorkflowTemplate lets a run stand after its end: a younger generation without a run has had none."""
+"""The time for which a finished run is kept. A younger generation without a run therefore never had one."""
 
 RUN_DEADLINE = "48h"
 """The default of `argo.deadline`: Argo fails a run that takes longer."""
 
 PATIENCE = timedelta(minutes=55)
-"""A wait that may never end by itself is brought to a person's attention after this long."""
+"""The time after which an operator is notified of a wait that may never end by itself."""
 
 INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
-"""A controller handles only the objects whose label equals its `instanceID`, or that lack it if it has none."""
+"""The label that assigns an object to an Argo controller.
+
+A controller handles only objects whose label equals its `instanceID`, or unlabelled ones if it has none.
+"""
 
 TALOS_FOLDER = "/var/run/capi-rollout/talos"
-"""Where the acting steps find the Talos credentials, one file per cluster, named by `talosconfig_key`."""
+"""The folder in which remediating steps find the Talos credentials: one file per cluster, named by
+`talosconfig_key`.
+"""
 
 TALOSCTL_FOLDER = "/var/run/capi-rollout/talosctl"
 TALOSCTL = f"{TALOSCTL_FOLDER}/talosctl"
 """Where a sidecar puts the program."""
 
 NOTIFY_FOLDER = "/var/run/capi-rollout/notify"
-"""Where the steps find who is to be told: a folder for each Secret, with its keys as files."""
+"""The folder in which the notification Secrets are mounted: one subfolder per Secret, one file per key."""
 
 CLUSTER_LABEL = "cluster.x-k8s.io/cluster-name"
 CONTROL_PLANE_LABEL = "cluster.x-k8s.io/control-plane"
@@ -33,11 +38,11 @@ PAUSED_ANNOTATION = "cluster.x-k8s.io/paused"
 SKIP_REMEDIATION = "cluster.x-k8s.io/skip-remediation"
 REMEDIATE_MACHINE = "cluster.x-k8s.io/remediate-machine"
 DELETE_MACHINE = "cluster.x-k8s.io/delete-machine"
-"""With it a person says which machine is to go first."""
+"""The annotation with which an operator marks the Machine that is to be deleted first."""
 SKIP_CHECKS = "machineset.cluster.x-k8s.io/skip-preflight-checks"
-"""Names of checks that Cluster API leaves out before it creates a worker, with commas between them."""
+"""The annotation with the comma-separated preflight checks that Cluster API skips before it creates a worker."""
 MARK = "capi-rollout/"
-"""With it begin the annotations by which people speak to a run."""
+"""The prefix of the annotations with which operators control a run."""
 HOLD_ANNOTATION = f"{MARK}hold"
 PAUSE_CLUSTER = '{"spec":{"paused":true}}'
 """The merge patch that pauses the reconciliation of all objects of a Cluster."""
@@ -45,20 +50,20 @@ IN_PLACE_PREFIX = "in-place-updates.internal.cluster.x-k8s.io/"
 UPDATE_IN_PROGRESS = f"{IN_PLACE_PREFIX}update-in-progress"
 PENDING_HOOKS = "runtime.cluster.x-k8s.io/pending-hooks"
 UPDATE_MACHINE = "UpdateMachine"
-"""The hook among the pending ones that says of a Machine that it is being updated in place."""
+"""The entry in a Machine's pending hooks which indicates that it is being updated in place."""
 
 ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
 """The Talos control-plane provider sets this Machine annotation to "true" before it removes the etcd member."""
 NUDGE_ANNOTATION = f"{MARK}nudge"
-"""Has no meaning: changing any annotation of a pool ends its controller's back-off."""
+"""An annotation without meaning of its own: changing any annotation of a pool ends its controller's back-off."""
 GATE_LABEL, GATE_DISABLED = f"{MARK}gate", "disabled"
 """The Namespace label and value that exclude a namespace from the admission policy."""
 GATE_LIVE = "capi-rollout gate is live at resourceVersion "
 """The policy rejects a probe with this text, the resourceVersion of its cached RolloutPermit, and a full stop."""
 GATES_SPEC = " It ties each permit to a spec."
-"""Follows that text in every policy that knows `status.currentSets`."""
+"""The text that follows GATE_LIVE in the message of every policy that supports `status.currentSets`."""
 GATES_DELETE = " It gates the DELETE of the control-plane provider."
-"""Follows that text for a cluster whose provider needs it."""
+"""The text that follows GATE_LIVE in the message of a policy that gates the control-plane provider's DELETE."""
 
 
 def permit_name(cluster: str) -> str:
@@ -77,39 +82,42 @@ def binding_name(namespace: str, cluster: str) -> str:
 
 
 def settings_name(namespace: str, cluster: str) -> str:
-    """Return the name of the ConfigMap with a Cluster's run parameters, which only a large site has."""
+    """Return the name of the ConfigMap with a Cluster's run parameters, which exists only for large configurations."""
     return f"capi-rollout-settings.{namespace}.{cluster}"
 
 
 def lease_name(cluster: str) -> str:
-    """Of the Lease in the Cluster's namespace, so that every installation that watches this Cluster meets the same."""
+    """Return the name of a Cluster's Lease.
+
+    It is in the Cluster's namespace, so all installations share the same lock.
+    """
     return f"capi-rollout-{cluster}"
 
 
 def attention_lease_name(cluster: str) -> str:
-    """Return the name of the Lease whose `renewTime` tells since when a Cluster's run may need a person."""
+    """Return the name of the Lease whose `renewTime` records since when a Cluster's run may need an operator."""
     return f"capi-rollout.attention.{cluster}"
 
 
 def talosconfig_key(namespace: str, cluster: str) -> str:
-    """Under which key the Secret holds this Cluster's Talos credential; in the pod, the name of its file."""
+    """Return the Secret key of a Cluster's Talos credential, which is also its file name in the pod."""
     return f"{namespace}.{cluster}"
 
 
 class RunMetadata(TypedDict):
-    """What people find a run by, as a part of its metadata."""
+    """The labels and annotations that identify a run in its Workflow's metadata."""
 
     labels: dict[str, str]
     annotations: dict[str, str]
-    """Title and description, as Argo's web interface shows them."""
+    """The run's title and description for Argo's web interface."""
 
 
 def run_metadata(cluster: str, namespace: str, scope: str) -> RunMetadata:
-    """Labels, title and description of a run. The arguments are values, or tags for them.
+    """Return the labels, title and description of a run. The arguments are values, or template tags for them.
 
-    The WorkflowTemplate sets them too (workflowMetadata). But Argo does so in the first operation of a run only, and
-    never for one that it postpones before that (`parallelism`): so whoever creates the Workflow puts them on it. The
-    values of labels are names of a Cluster and of a namespace: 63 characters at most.
+    The WorkflowTemplate also sets them (workflowMetadata), but Argo applies that only in a run's first operation, and
+    never if it postpones the run before that (`parallelism`). The creator of the Workflow therefore sets them too. The
+    label values are Cluster and namespace names, which have at most 63 characters.
     """
     return {
         "labels": {
@@ -131,10 +139,10 @@ def instance_labels(instance_id: str | None) -> dict[str, str]:
 
 
 def triggered_workflow(control_plane: str, uid: str, generation: int | str) -> str:
-    """Name of the Workflow that one generation of a control plane starts, however often it is announced.
+    """Return the deterministic Workflow name for one generation of a control plane.
 
     The Sensor builds the same name with Sprig (`trunc 30 | trimSuffix "-" | trimSuffix "."`, `trunc 8`), so a duplicate
-    is AlreadyExists. No part of a DNS name begins with "-", so it must not be cut behind a ".". At most 30 + 8 + 19 + 7
-    characters: inside Argo's 63 for every generation below 10^18.
+    fails with AlreadyExists. No DNS label may begin with "-", so the truncated name must not end with ".". The length
+    is at most 30 + 8 + 19 + 7 characters, which is within Argo's 63 for every generation below 10^18.
     """
     return f"capi-{control_plane[:30].removesuffix('-').removesuffix('.')}-{uid[:8]}-g{generation}"

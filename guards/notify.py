@@ -1,9 +1,8 @@
-"""Telling people: at least once, and with a mark where it may be the second time.
+"""Send notifications at least once, and mark those that may be duplicates.
 
-Before a message is sent, that is put on record; and again when its receiver has answered with 2xx. A receiver that does
-not answer costs a few seconds a minute and changes nothing else. Its URL is a secret: no error is told in full.
-
-Alertmanager keeps alerts in memory only, so it is also sent what it has already accepted.
+A message is recorded before it is sent, and again once its receiver returns 2xx. An unresponsive receiver costs a few
+seconds per minute and has no other effect. Its URL is a secret, so errors are never logged in full. Alertmanager keeps
+alerts only in memory, so accepted alerts are resent to it.
 """
 
 import re
@@ -29,27 +28,27 @@ from guards.parameters import Notify, Parameters
 from guards.receivers import request
 
 LONGEST = 5.0
-"""Seconds that one message may take."""
+"""The timeout in seconds for sending one message."""
 AGAIN_AFTER = timedelta(minutes=1)
-"""From a message that did not arrive to the next try of any."""
+"""The delay after a failed delivery before any message is sent again."""
 DELIVERY_TIMEOUT = timedelta(minutes=1)
-"""So long the last message of a run is tried."""
+"""The time for which a run's final message is retried."""
 AT_THE_END = 10.0
-"""Seconds between two tries of that one."""
+"""The seconds between two attempts to send a run's final message."""
 
 
 @dataclass(frozen=True)
 class Receiver:
-    """One URL, in a mounted Secret that may change, or be missing."""
+    """A notification receiver, whose URL is in a mounted Secret that may change or be missing."""
 
     form: Notify
     secret: str
-    """`namespace/name`, for messages."""
+    """The Secret's `namespace/name`, for error messages."""
     folder: Path
-    """Its keys as files: `url`, `key` where messages are to be signed, and `proxy` where they need one."""
+    """The folder with the Secret's keys as files: `url`, and optionally `key` for signing and `proxy`."""
 
     def send(self, message: Message) -> str | None:
-        """Why nobody knows that it has arrived; None = it has."""
+        """Send the message. Return None if its delivery is confirmed, otherwise the reason why not."""
         try:
             url, key, proxy = self._read("url"), self._read("key"), self._read("proxy")
             if not url:
@@ -57,7 +56,7 @@ class Receiver:
             if proxy and not is_supported(proxy):
                 return f"key proxy of Secret {self.secret} is not a URL like http://HOST:PORT"
             return self._post(url, key, proxy, message)
-        except (OSError, ValueError) as error:  # the text of some holds the URL
+        except (OSError, ValueError) as error:  # some of these errors quote the URL
             return f"Secret {self.secret} holds no URL, or an invalid key ({type(error).__name__})"
 
     def _post(self, url: str, key: str, proxy: str, message: Message) -> str | None:
@@ -79,23 +78,23 @@ class Receiver:
 
 
 def _forgets(receiver: Receiver) -> bool:
-    """Whether it loses accepted messages in a restart. A caller's own receiver needs nothing but `send`."""
+    """Return whether the receiver loses accepted messages when it restarts. A custom receiver needs only `send`."""
     return getattr(receiver, "form", None) is Notify.ALERTMANAGER
 
 
 class Notifier:
-    """Tells what one step sees, and keeps in the Lease what was told."""
+    """Sends one step's notifications, and records their delivery in the Lease."""
 
     def __init__(self, clock: Clock, journal: Journal, receiver: Receiver, session: LeaseSession) -> None:
         self._clock, self._journal, self._receiver, self._session = clock, journal, receiver, session
         self._not_before: datetime | None = None
         self._why_not: str | None = None
-        """What was said of the receiver last; the same is not said again every minute."""
+        """The last delivery error, kept so that the same one is not logged every minute."""
         self._sent_at: dict[str, datetime] = {}
-        """By message id, when this pod last sent it."""
+        """The time at which this pod last sent each message, by message ID."""
 
     def after_look(self, look: Look, verdict: Verdict, first: Iterable[Message] = ()) -> Look:
-        """Tell what is new. The look remembers it."""
+        """Send this poll's new notifications, and return the poll with their delivery recorded."""
         for message in (*first, *news(look, verdict, self._session.step, self._session.fence.ledger.acts)):
             if self._not_before is not None and look.now < self._not_before:
                 break
@@ -103,7 +102,10 @@ class Notifier:
         return look
 
     def before_suspension(self, look: Look, verdict: Verdict) -> Look:
-        """No pod is left to send anything later, so keep trying for DELIVERY_TIMEOUT."""
+        """Send the pending notifications before a suspension.
+
+        Retry for DELIVERY_TIMEOUT, because no pod is left to send them later.
+        """
         until = self._clock.now() + DELIVERY_TIMEOUT
         while True:
             self._not_before = self._why_not = None
@@ -114,7 +116,10 @@ class Notifier:
             self._session.renew_and_store(look)
 
     def end(self, look: Look, result: Result) -> None:
-        """Tell how the run ended, if it did with this step, and that is on record: else its report tells it."""
+        """Send the run's result if this step ended the run and stored that in the Lease.
+
+        Otherwise `report` sends it.
+        """
         if has_ended(self._session.fence.ledger, self._session.parameters.workflow_uid):
             self._tell(look, last_message(look.parameters, result, look.now))
 
@@ -155,9 +160,10 @@ class Notifier:
 
 
 def tell_end(clock: Clock, receiver: Receiver, parameters: Parameters, result: Result, ledger: Ledger | None) -> str:
-    """The end of a run, by its report, where no step could tell it. A run that found nothing to do is not news.
+    """Send the run's result from the `report` step, if no earlier step delivered it. Skip a run that had nothing to do.
 
-    `ledger`: None = it cannot be read. What to add to the last word when nobody could be told; "" = nothing.
+    `ledger` is None if the Lease cannot be read. Return a status message suffix if the delivery failed, otherwise an
+    empty string.
     """
     message = last_message(parameters, result, clock.now())
     ours = ledger is not None and ledger.progress_run == parameters.workflow_uid

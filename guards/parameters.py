@@ -42,14 +42,14 @@ class Scope(StrEnum):
 
 
 Role = Literal[Scope.CONTROL_PLANE, Scope.WORKERS]
-"""The scope that a machine or a pool belongs to: never "all"."""
+"""The scope that a machine or a pool belongs to: control-plane or workers, never "all"."""
 
 SCOPES: tuple[Role, Role] = (Scope.CONTROL_PLANE, Scope.WORKERS)
-"""The two kinds of pools, in the order of waiting."""
+"""The two scopes, in rollout order."""
 
 
 class BudgetScope(StrEnum):
-    """Whether both scopes have a budget each, or share one."""
+    """The choice between one unavailability budget per scope and one shared by the whole cluster."""
 
     SCOPE = "scope"
     CLUSTER = "cluster"
@@ -122,7 +122,10 @@ def _names(value: object) -> object:
 
 
 def _condition_types(value: object) -> object:
-    """None in an empty text; spaces and repetitions do no harm, an empty place between commas is a mistake."""
+    """Parse and validate comma-separated condition types. Empty text yields none.
+
+    Spaces and duplicates are ignored, but an empty entry between commas is an error.
+    """
     if isinstance(value, str):
         names: object = tuple(dict.fromkeys(name.strip() for name in value.split(","))) if value.strip() else ()
     else:
@@ -187,7 +190,7 @@ Period = Annotated[timedelta, BeforeValidator(_duration), AfterValidator(_positi
 
 
 _knob: Any = Field
-"""A field whose default is workflow text ("30s") and goes through the same validation as any value."""
+"""`Field` without type checking, so that a default can be workflow text ("30s"), validated like any other value."""
 
 
 class Parameters(BaseModel):
@@ -331,7 +334,10 @@ class Parameters(BaseModel):
         return self.scope in (Scope.ALL, scope)
 
     def reads(self, scope: Scope) -> bool:
-        """Whether this run reads the pools of `scope`. A permit depends on both scopes."""
+        """Return whether this run reads the pools of `scope`.
+
+        An enforced run reads both, because permits depend on both.
+        """
         return self.enforce or self.covers(scope)
 
 
@@ -378,7 +384,7 @@ class RoundParameters(BaseModel):
 
 @dataclass(frozen=True, slots=True)
 class Knob:
-    """One row of the parameter table. `default` is workflow text, None where a value is required."""
+    """The specification of one parameter. `default` is in workflow syntax, or None if a value is required."""
 
     name: str
     field: str
@@ -386,7 +392,7 @@ class Knob:
     choices: tuple[str, ...]
     help: str
     own: bool
-    """Filled in by the WorkflowTemplate itself (identity of the run), never asked of a person."""
+    """Whether the WorkflowTemplate sets the parameter itself (such as the run's identity) instead of a user."""
 
     @property
     def flag(self) -> str:
@@ -418,13 +424,13 @@ def _knobs(model: type[BaseModel]) -> tuple[Knob, ...]:
 
 
 KNOBS = _knobs(Parameters)
-"""All rows, in the order of the WorkflowTemplate's arguments."""
+"""The specifications of all run parameters, in the order of the WorkflowTemplate's arguments."""
 
 ASKED = tuple(knob for knob in KNOBS if not knob.own)
-"""The rows a person or the trigger may set: the arguments of the WorkflowTemplate."""
+"""The parameters that a user or the trigger may set: the arguments of the WorkflowTemplate."""
 
 BACKSTOP_KNOBS = _knobs(BackstopParameters)
-"""What the verb `backstop` takes instead."""
+"""The parameters of the `backstop` verb."""
 
 ROUND_KNOBS = _knobs(RoundParameters)
-"""What the verb `round` takes. Only the WorkflowTemplate calls it, so it has no flags."""
+"""The parameters of the `round` verb. Only the WorkflowTemplate calls it, so it has no flags."""

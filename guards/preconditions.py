@@ -12,7 +12,7 @@ _ENTRY = re.compile(r"([A-Za-z]+)(?:=([a-z0-9][-a-z0-9.]{0,252}))?")
 
 
 class Probe(StrEnum):
-    """Preconditions that need more than a poll. Each value is also the key that enables it in `rollout.yaml`."""
+    """The preconditions that need reads beyond a poll. Each value is also the key that enables it in `rollout.yaml`."""
 
     REFERENCES = "references"
     TALOSCTL = "talosctl"

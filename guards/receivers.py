@@ -1,4 +1,4 @@
-"""A message in the form that its receiver takes, with everything escaped that means something there. Sends nothing."""
+"""Format a notification as the HTTP request for each receiver type, with the necessary escaping. Sends nothing."""
 
 import base64
 import hashlib
@@ -17,18 +17,18 @@ from guards.parameters import Notify
 from guards.text import cut, split_login
 
 NTFY_LIMIT = 4_095
-"""Bytes; a longer message arrives as a file, or is rejected where attachments are off."""
+"""ntfy's message limit in bytes. A longer message arrives as a file, or is rejected if attachments are disabled."""
 NTFY_JSON_LIMIT = 8_191
-"""Bytes of the request body, in which an escaped character takes up to twelve."""
+"""ntfy's request body limit in bytes. An escaped character takes up to twelve."""
 DISCORD_LIMIT = 4_096
-"""Characters of a description."""
+"""Discord's limit for an embed description, in characters."""
 FIRING = {True: timedelta(days=1), False: timedelta(hours=1)}
-"""How long Alertmanager takes an alert for current: nobody tells it that a person has come. Urgent or not."""
+"""The lifetime of an Alertmanager alert, keyed by whether it is urgent. Nothing resolves an alert explicitly."""
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A POST of JSON."""
+    """An HTTP POST request with a JSON body."""
 
     url: str
     body: Any
@@ -36,7 +36,10 @@ class Request:
 
 
 def request(receiver: Notify, url: str, key: str, message: Message) -> Request:
-    """`url` may hold a name and a password. `key` signs a webhook; "" = nothing does. ValueError: one is malformed."""
+    """Build the request that delivers a message to a receiver. Raise ValueError if `url` or `key` is malformed.
+
+    `url` may contain a username and password. `key` signs the request, unless it is empty.
+    """
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise ValueError("is not a URL like https://…")
@@ -49,7 +52,7 @@ def request(receiver: Notify, url: str, key: str, message: Message) -> Request:
 
 
 def _ntfy(url: str, message: Message) -> Request:
-    """JSON goes to the server's root and names the topic."""
+    """Build an ntfy request. JSON is posted to the server's root, with the topic in the body."""
     parts = urlsplit(url)
     body = {
         "topic": parts.path.strip("/"),
@@ -65,7 +68,10 @@ def _ntfy(url: str, message: Message) -> Request:
 
 
 def _slack(url: str, message: Message) -> Request:
-    """https://docs.slack.dev/messaging/formatting-message-text: three signs are escaped; a backtick cannot be."""
+    """Build a Slack request. `&`, `<` and `>` are escaped, and backticks, which cannot be, are replaced.
+
+    See https://docs.slack.dev/messaging/formatting-message-text.
+    """
 
     def escaped(text: str) -> str:
         return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace("`", "'")
@@ -75,7 +81,7 @@ def _slack(url: str, message: Message) -> Request:
 
 
 def _discord(url: str, message: Message) -> Request:
-    """Markdown, in which every sign may be escaped; nobody is called by a name in the text."""
+    """Build a Discord request, with Markdown escaped and mentions disabled."""
     plain = re.sub(r"([\\*_~`|<>\[\]#])", r"\\\1", message.text)
     commands = "".join(f"\n```sh\n{command}\n```" for command in message.commands)
     embed = {
@@ -90,12 +96,12 @@ def _discord(url: str, message: Message) -> Request:
 
 
 def _webhook(url: str, message: Message) -> Request:
-    """All of it. The fields are described in docs/notify.md."""
+    """Build a generic webhook request with all fields of the message, as described in docs/notify.md."""
     return Request(url, {**asdict(message), "at": message.at.isoformat()})
 
 
 def _alertmanager(url: str, message: Message) -> Request:
-    """Its API, version 2. The same labels are the same alert, so a repeated message is not a second one."""
+    """Build an Alertmanager API v2 request. Equal labels identify one alert, so a repeated message is deduplicated."""
     namespace, _, cluster = message.cluster.partition("/")
     alert = {
         "labels": {
@@ -126,13 +132,16 @@ def _title(message: Message) -> str:
 
 
 def _with_commands(text: str, message: Message, limit: int = 1 << 20) -> str:
-    """Plain text with a command a line, in at most `limit` bytes: the text is cut first."""
+    """Return the text followed by one command per line, in at most `limit` bytes. The text is truncated first."""
     commands = "".join(f"\n{command}" for command in message.commands)
     return cut(cut(text, max(3, limit - len(commands.encode()))) + commands, limit)
 
 
 def _signed(key: str, body: Any, message: Message) -> dict[str, str]:
-    """https://www.standardwebhooks.com: libraries of many languages check it. Over the very bytes that are sent."""
+    """Return the signature headers for the exact bytes that are sent. Empty if there is no key.
+
+    The format is https://www.standardwebhooks.com, which libraries in many languages can verify.
+    """
     if not key:
         return {}
     at = str(int(message.at.timestamp()))
@@ -143,7 +152,11 @@ def _signed(key: str, body: Any, message: Message) -> dict[str, str]:
 
 
 def _secrets(key: str) -> list[bytes]:
-    """Without the prefix a key is ambiguous: the libraries decode it as base64, other receivers use its bytes."""
+    """Return the signing secrets for a key.
+
+    A key without the `whsec_` prefix is ambiguous and may yield two: the standard libraries decode it as base64, while
+    other receivers use its bytes.
+    """
     if key.startswith("whsec_"):
         return [base64.b64decode(key.removeprefix("whsec_") + "==")]
     with suppress(ValueError):

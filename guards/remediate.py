@@ -1,4 +1,4 @@
-"""Carrying out what `core.remediation` advises: look again, fence, record, act once, look for the proof."""
+"""Execute remediation decisions: recheck the evidence, confirm the Lease, record the intent, act once, and verify."""
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
@@ -29,16 +29,16 @@ from guards.parameters import Parameters, Scope
 from guards.talos.ports import BadCredential, Channel, NoCredential, Refused, TalosError, TalosMachines, Unproven
 
 ASK_EVERY = timedelta(seconds=10)
-"""Machines that are down are asked whether they answer, however often the cluster changes."""
+"""The minimum interval between Talos API queries while a machine is down, however often the cluster changes."""
 
 
 class Withheld(Exception):
-    """An act that did not happen. The text says why; nothing was done."""
+    """Raised when a remediation action is withheld, before anything was done. The message is the reason."""
 
 
 @dataclass
 class Remediator:
-    """Acts for one step, at most once a look. Not thread-safe."""
+    """Performs remediation for one step, with at most one action per poll. Not thread-safe."""
 
     cluster: ManagementCluster
     clock: Clock
@@ -46,10 +46,10 @@ class Remediator:
     talos: TalosMachines
     session: LeaseSession
     relist: Callable[[], Snapshot]
-    """Everything afresh, one try. KubeError."""
+    """A function that relists all kinds in a single attempt. Raises KubeError."""
     _answers: Round | None = None
     _against: tuple[Finding, ...] = ()
-    """What spoke against an act at the last look: a run that ends without one says why."""
+    """The findings that forbade an action at the last poll, for the status message of a run that times out."""
 
     @property
     def parameters(self) -> Parameters:
@@ -60,7 +60,10 @@ class Remediator:
         return self.session.step
 
     def after_look(self, look: Look, verdict: Verdict) -> tuple[Look, Verdict]:
-        """What this look leads to beyond waiting: an act, a reason against it, or the end of what can be done."""
+        """Remediate a stuck machine if that is allowed, and return the updated poll and verdict.
+
+        The verdict reports the action or the reasons against it, and fails the run if no action is left.
+        """
         if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
             return self._disabled(look, verdict, why_not)
         if verdict.exit is Exit.TIMED_OUT and self._against:
@@ -83,7 +86,10 @@ class Remediator:
         return look, replace(verdict, findings=(*verdict.findings, *findings))
 
     def _disabled(self, look: Look, verdict: Verdict, why: str) -> tuple[Look, Verdict]:
-        """Send nothing to any machine until the credential is renewed, and keep the verdict's exit code."""
+        """Report remediation as disabled until the credential is renewed.
+
+        Contact no machine, and keep the exit code.
+        """
         self._answers, self._against = None, ()
         unasked = Round(look.now, {}, {})
         look = replace(look, memory=note_answers(look.memory, unasked, (), look.now))
@@ -100,7 +106,7 @@ class Remediator:
         return known
 
     def _settle(self, look: Look, answers: Round) -> None:
-        """Look for the proof of the act that is under way, of this pod or of one before it."""
+        """Check whether the pending action, of this or an earlier pod, has taken effect, and store its new state."""
         ledger = self.session.fence.ledger
         act = open_act(ledger)
         if act is None or not self.session.fence.held:
@@ -112,7 +118,10 @@ class Remediator:
     # -- acting
 
     def _try(self, order: Order, look: Look) -> tuple[Look, Finding]:
-        """One act, or the reason why not. Whatever fails here before the call leaves everything as it was."""
+        """Attempt one action, and return a finding with its result or why it was withheld.
+
+        A failure before the call is sent changes nothing.
+        """
         try:
             with self._channel(order) as channel:
                 answers = self._answers = self.talos.ask(targets(look, self.step))
@@ -126,7 +135,7 @@ class Remediator:
         except Withheld as why:
             return look, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {why}")
         except Forbidden:
-            raise  # a permission that is gone ends the run: F-A9
+            raise  # a revoked permission ends the run
         except (KubeError, Lost, TalosError) as error:
             return look, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {error}")
         memory = acted(look.memory, order.machine.scope, self.clock.now(), f"our {act.action} of {act.machine}")
@@ -136,7 +145,7 @@ class Remediator:
 
     @contextmanager
     def _channel(self, order: Order) -> Iterator[Channel | None]:
-        """For a reboot: open to the very machine, before anything is looked at. A stuck machine greets slowly."""
+        """For a reboot, connect to the machine before refreshing the evidence: a stuck machine is slow to connect."""
         if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
             raise Withheld(why_not)
         if order.rung.action is not Action.REBOOT:
@@ -152,7 +161,10 @@ class Remediator:
             channel.close()
 
     def _again(self, order: Order, memory: Memory, answers: Round) -> tuple[Order, Snapshot]:
-        """The same judgement on evidence that is seconds old, for this very machine, act and boot."""
+        """Repeat the decision with fresh evidence.
+
+        Raise Withheld unless the machine, action and boot time are the same.
+        """
         look = advance(memory, self.relist(), self.parameters)
         look = replace(look, memory=note_answers(look.memory, answers, (order.machine,), look.now))
         advice = advise(look, self.session.fence.ledger, self.step, answers)
@@ -164,7 +176,10 @@ class Remediator:
         return again, look.snapshot
 
     def _fence(self, order: Order, pool: Pool) -> None:
-        """The Lease, our own Workflow, and what people mark: S-7, S-12."""
+        """Raise Withheld unless this run holds the Lease and its Workflow is running (S-7, S-12).
+
+        Also raise it if a pause, a hold or a change to the Machine has appeared since the poll.
+        """
         if self.session.why_not or not self.session.fence.confirm():
             raise Withheld(self.session.why_not or "the Lease has just been written by another process of this run")
         own = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
@@ -174,7 +189,7 @@ class Remediator:
             raise Withheld(changed)
 
     def _intend(self, order: Order, look: Look, pool: Pool) -> Act:
-        """The intent on record: S-8."""
+        """Record the intended action in the Lease and return it (S-8). Raise Withheld if that fails."""
         act = Act(
             action=order.rung.action,
             machine=order.machine.name,
@@ -192,7 +207,10 @@ class Remediator:
         return act
 
     def _last_check(self, order: Order, act: Act, look: Look, answers: Round) -> None:
-        """The call has not begun: what speaks against it now takes the intent back. Only this process may do that."""
+        """Check the evidence age and the invariants just before the call, and withdraw the intent if either fails.
+
+        Only this process may withdraw it, since only it can be sure that the call was not sent.
+        """
         if too_old(look.snapshot, answers, self.clock.now(), self.clock.server_ahead()):
             self._withdraw(act)
             raise Withheld("the safety checks expired before the call")
@@ -203,11 +221,14 @@ class Remediator:
             raise
 
     def _withdraw(self, act: Act) -> None:
-        """By compare-and-swap: where it fails, the intent stays on record and counts."""
+        """Remove the intent from the Lease by compare-and-swap. If that fails, it stays recorded and counts."""
         self.session.store(withdrawn(self.session.fence.ledger, act))
 
     def _send(self, order: Order, act: Act, channel: Channel | None) -> State:
-        """The call. From here on its outcome may be unknown, and the act stays on record whatever comes of it."""
+        """Send the reboot or delete, and return its state.
+
+        The action stays recorded, even if its outcome is unknown.
+        """
         try:
             if channel is not None:
                 channel.reboot(self.parameters.reboot_mode)

@@ -20,16 +20,16 @@ LAST_RESULT = "last result: "
 
 
 class Withheld(Exception):
-    """The planned permit cannot be granted now. The text is the reason."""
+    """Raised when a planned permit cannot be granted now. The message is the reason."""
 
 
 def run_name(parameters: Parameters) -> str:
-    """Return the run as `status.run` names it."""
+    """Return the run's `namespace/name`, as stored in the RolloutPermit's `status.run`."""
     return f"{parameters.workflow_namespace}/{parameters.workflow_name}"
 
 
 def try_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> bool:
-    """Return False if it is worth another try. An alert that cannot be raised must not hold the rollout."""
+    """Publish the attention Lease, and return False if that should be retried. A failure must not hold the rollout."""
     try:
         publish_attention(cluster, parameters, since)
     except KubeError as error:
@@ -43,9 +43,9 @@ def revoke_all(cluster: ManagementCluster, clock: Clock, parameters: Parameters,
 
 
 def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, message: str, last: Look | None) -> str:
-    """Revoke this run's permits, or a dead run's.
+    """Revoke this run's permits, or those of a dead run. Return a status message suffix if that failed.
 
-    `last`: the step's last poll. Its records are stored too, unless somebody has changed them since.
+    `last` is the step's last poll. Its records are stored too, unless they have changed since.
     """
     until, fence = clock.now() + OUTCOME_TIMEOUT, Fence(cluster, clock, parameters)
     while True:
@@ -72,7 +72,7 @@ def _is_open(gate: Gate) -> bool:
 
 
 def _granted_by(gate: Gate, parameters: Parameters) -> bool:
-    """A run may always revoke its own permits, also after its Lease was deleted or taken."""
+    """Return whether the gate has open permits of this run, which it may revoke even after losing its Lease."""
     return _is_open(gate) and gate.run == run_name(parameters)
 
 

@@ -1,4 +1,4 @@
-"""The verb `round`: a pod that stands for one stage of a round in Argo's graph. It only reads the Lease."""
+"""The `round` step: a pod that represents one stage of a round in Argo's graph. It never writes the Lease."""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -25,16 +25,16 @@ from guards.stages import MACHINE, NUMBER, POOL, ROUND, STAGES, Stage, display_n
 SHORTEST, LONGEST = timedelta(seconds=1), timedelta(seconds=20)
 """The time between polls is a tenth of the pod's age, within these bounds."""
 SILENCE = timedelta(seconds=45)
-"""If the Lease has not been renewed for so long, its step may have died."""
+"""Time without a Lease renewal after which the supervising step may have died."""
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """One poll."""
+    """The result of one poll: the rounds in the Lease and the phase of the supervising step."""
 
     rounds: tuple[Round, ...]
     step_phase: str
-    """How the step beside the rounds has ended; empty while it runs."""
+    """Final Argo phase of the supervising step. Empty while it runs."""
 
 
 def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
@@ -48,7 +48,7 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
 
 
 def _next(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """A round that has ended before its machine was touched needs no node."""
+    """Wait for the next round and write its outputs. Skip rounds abandoned before their machine was touched."""
     last = shown(_nodes(cluster, parameters))
     for seen in _polls(cluster, clock, journal, parameters):
         later = (each for each in seen.rounds if each.number > last)
@@ -89,7 +89,10 @@ def _calls(current: Round) -> dict[str, str]:
 
 
 def _polls(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Iterator[Seen]:
-    """Yield for ever. The Workflow can be large, so it is read only if the step may have ended."""
+    """Poll the Lease indefinitely and yield each result.
+
+    The Workflow can be large, so it is read only if the supervising step may have ended.
+    """
     began = renewed = clock.now()
     version, ending = "", False
     while True:
@@ -117,7 +120,7 @@ def _lease(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
 
 
 def _memory(lease: Object, parameters: RoundParameters) -> Memory | None:
-    with suppress(Malformed):  # the step reports that
+    with suppress(Malformed):  # the supervising step reports a malformed Lease
         ledger = ledger_of(lease)
         return ledger.progress if ledger.progress_run == parameters.workflow_uid else None
     return None

@@ -220,4 +220,4 @@ PRECONDITIONS = {
 """Rule -> the reason not to replace a machine. `preconditions.waive` accepts these ids."""
 
 RULES = frozenset((*GUARDS, *GATE, *PRECONDITIONS, *REFUSALS, *OBJECTIONS, *QUORUM, *REMARKS))
-"""What `Finding.rule` may be."""
+"""All valid values of `Finding.rule`."""

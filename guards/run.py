@@ -1,4 +1,4 @@
-"""The loop of a step: look, decide, say, wait; until the verdict ends it."""
+"""The main loop of a step: poll, decide, log and wait until a verdict ends the step."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from guards.remediate import Remediator
 
 OUTAGE_LIMIT = timedelta(minutes=15)
-"""The management API may be away for so long: it rolls too when the cluster manages itself."""
+"""Longest tolerated outage of the management API, which is itself upgraded in a self-managed cluster."""
 RETRY_AFTER = timedelta(seconds=5)
 SHORTEST_WAIT = timedelta(milliseconds=1)
 
@@ -41,7 +41,7 @@ T = TypeVar("T")
 
 @dataclass
 class Poller:
-    """Looks that survive outages of the management API. Raises OutageTooLong when one lasts too long."""
+    """A poller that retries through management API outages, and raises OutageTooLong after OUTAGE_LIMIT."""
 
     observer: Observer
     clock: Clock
@@ -50,16 +50,16 @@ class Poller:
     _changed: frozenset[Kind] = field(default_factory=frozenset)
     _unreachable_since: datetime | None = None
     _errors: set[Exit] = field(default_factory=set)
-    """What the errors since then would each have ended the run with."""
+    """Exit codes of the errors seen during the current outage."""
 
     def look(self, *, whole: bool = False) -> Snapshot:
-        """The next snapshot, however many tries it takes. `whole`: with every kind listed."""
+        """Return the next snapshot, retrying through outages. With `whole`, relist every kind."""
         snapshot = self.reachable(self.relist if whole else lambda: self._probed(self.observer.look(self._changed)))
         self._changed = frozenset()
         return snapshot
 
     def reachable(self, ask: Callable[[], T]) -> T:
-        """The answer to a question that only reads, however many tries it takes."""
+        """Return the result of the read-only call `ask`, retrying through outages."""
         while True:
             try:
                 answer = ask()
@@ -73,7 +73,7 @@ class Poller:
                 return answer
 
     def wait(self, period: timedelta) -> bool:
-        """Sleep for `period`, or until something watched has changed and the pace allows another look: True."""
+        """Sleep for `period`, or return True early once a watched object changes and the rate limit allows a poll."""
         self.reachable(self.observer.watch)
         seconds = period.total_seconds()
         still = min(self.observer.pace.owed(), seconds)
@@ -84,13 +84,13 @@ class Poller:
         return bool(self._changed)
 
     def _rest(self, seconds: float) -> None:
-        """Sleep for so long whatever happens; what changes meanwhile is read at the next look."""
+        """Sleep for the full time, and record which kinds change meanwhile for the next poll."""
         until = self.clock.now() + timedelta(seconds=seconds)
         while (left := until - self.clock.now()) >= SHORTEST_WAIT:
             self._changed |= self.clock.wait(left.total_seconds())
 
     def relist(self) -> Snapshot:
-        """Everything listed again, one try. KubeError."""
+        """Relist all kinds and return the snapshot. Raises KubeError without retrying."""
         return self._probed(self.observer.look(self.observer.kinds), fresh=True)
 
     def _probed(self, snapshot: Snapshot, *, fresh: bool = False) -> Snapshot:
@@ -109,7 +109,7 @@ class Poller:
 class OutageTooLong(KubeError):
     """The management API could not be read for OUTAGE_LIMIT.
 
-    Starting again helps where it did not answer, not where an object had a shape all the time that nobody can read.
+    Retrying the step helps if the API was unreachable, but not if an object was malformed throughout.
     """
 
     def __init__(self, text: str, exit: Exit) -> None:
@@ -124,7 +124,10 @@ def supervise(
     remediator: "Remediator | None" = None,
     notifier: Notifier | None = None,
 ) -> Result:
-    """Watch the session's scope until it is rolled, or until a guard says no. `first`: the look the step began with."""
+    """Monitor the session's scope until its rollout completes or a guard ends the step.
+
+    `first` is the step's initial snapshot.
+    """
     memory, snapshot, scope = session.begin(first), first, session.step
     announced: set[str] = set()
     recorded: dict[str, Observed] | None = None
@@ -152,7 +155,7 @@ def supervise(
         if gatekeeper is not None and verdict.exit is not None:
             verdict = gatekeeper.finish(look, verdict)
         ending = without_rounds(look, verdict.sentence) if verdict.exit is not None else None
-        session.renew_and_store(ending or look)  # what this look has taught is stored before its verdict counts
+        session.renew_and_store(ending or look)  # persist this poll's state before acting on its verdict
         poller.journal.say(look.now, *report.lines(verdict))
         poller.journal.progress(*report.progress(look))
         if ending is not None:
@@ -182,7 +185,10 @@ def end_step(verdict: Verdict, session: Session, look: Look, notifier: Notifier 
 
 
 def rest(poller: Poller, session: Session, look: Look, period: timedelta, changed: Callable[[], bool] = bool) -> None:
-    """Wait for `period` or the next change, and keep the Lease meanwhile. `changed` is asked after each renewal."""
+    """Wait for `period` or the next change while renewing the Lease.
+
+    Return early if `changed()` is true after a renewal.
+    """
     while period > timedelta(0):
         part = min(period, session.renew_every)
         if poller.wait(part):

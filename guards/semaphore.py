@@ -5,6 +5,6 @@ QUEUE = "queue"
 QUEUES = (QUEUE, f"{QUEUE}-control-plane", f"{QUEUE}-workers")
 """The templates that hold a slot: one for the whole run in earlier releases, now one for each scope."""
 ENFORCED = "enforced"
-"""Output of preflight: 1 in enforce mode, 0 in watch mode."""
+"""Name of the preflight output that is 1 in enforce mode and 0 in watch mode."""
 SEMAPHORE, LIMIT = "capi-rollout-semaphore", "maxConcurrentClusters"
-"""The ConfigMap in the namespace of the runs, and its key."""
+"""Name of the semaphore's ConfigMap in the runs' namespace, and the key that holds the limit."""

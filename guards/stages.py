@@ -1,4 +1,4 @@
-"""What the steps and the WorkflowTemplate share about rounds. A round shows one replacement and runs its hooks."""
+"""Names that the steps and the WorkflowTemplate share for rounds. A round shows one replacement and runs its hooks."""
 
 import re
 from enum import StrEnum
@@ -6,7 +6,7 @@ from enum import StrEnum
 ROUNDS = "rounds"
 """The Steps template that repeats ROUND beside the step `control-plane` or `workers`."""
 ROUND = "round"
-"""The Steps template of one round, the verb of its pods, and the global output that extends ROUNDS."""
+"""Name of one round's Steps template, of its pods' subcommand, and of the global output that extends ROUNDS."""
 MACHINE = "machine"
 """The Steps template that is named after the round's Machine."""
 NEXT, STAGE = "next", "stage"
@@ -14,13 +14,13 @@ NEXT, STAGE = "next", "stage"
 NUMBER, POOL, STAGES = "number", "pool", "stages"
 """Outputs of NEXT besides MACHINE, and inputs of MACHINE."""
 CONCLUDE = "conclude"
-"""The step that closes the gate and works out the call of the `afterRollout` hooks."""
+"""The step that closes the gate and computes the input of the `afterRollout` hooks."""
 REFERENCED = "referenced"
 """The step that calls the `templateRef` of a hook."""
 
 
 class Stage(StrEnum):
-    """What a round waits for, in order. The value is the name of its node."""
+    """The stages of a round, in order. Each value is the name of the stage's Argo node."""
 
     CHECK_BEFORE = "check-before"
     PREPARE = "prepare"
@@ -43,5 +43,5 @@ class Stage(StrEnum):
 
 
 def display_name(text: str) -> str:
-    """Return a name that Argo accepts for a node. A long one keeps its end, which tells Machines apart."""
+    """Return a valid Argo node name. A long name is cut at the front, because its end distinguishes Machines."""
     return re.sub(r"[^A-Za-z0-9.-]+", "-", text)[-63:].strip(".-").rjust(2, "0")

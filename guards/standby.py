@@ -36,24 +36,29 @@ from guards.run import Poller, end_step, rest
 from guards.suspension import SUSPEND
 
 TRIGGER_WATCH = timedelta(minutes=5)
-"""For so long after a commit each poll looks for the triggered run; later only those that list everything."""
+"""Time after a commit during which every poll checks for the triggered run. Later, only full relists do."""
 
 
 class WaitSession(LeaseSession):
-    """Holds the Lease for the step that waits."""
+    """The session that holds the Lease during the `wait` step."""
 
     def hand_back(self, look: Look) -> None:
-        """Store what the next pod needs. The time until it starts is waiting time too."""
+        """Store the run state for the next pod. The time until that pod starts also counts as waiting."""
         self._store_last(replace(self.ledger(look), progress=handed_back(look.memory, look.snapshot.server_time)))
 
     def _outcome(self, look: Look, result: Result | None) -> LastRun:
-        """No rollout has failed in a wait, so the next run needs no `--acknowledge`."""
+        """Return the run's outcome, without generations once it has ended.
+
+        No rollout fails during a wait, so the next run needs no `--acknowledge`.
+        """
         outcome = super()._outcome(look, result)
         return replace(outcome, generations={}) if result else outcome
 
 
 def own_workflow(poller: Poller) -> Object:
-    """Read the run's Workflow. Until an approval proves valid, every final exit releases its node."""
+    """Return the run's Workflow, and mark its approval node for release on any final exit until the approval is
+    validated.
+    """
     parameters, cluster = poller.observer.parameters, poller.observer.cluster
     workflow = poller.reachable(lambda: cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))
     approval = suspensions.requested(workflow)
@@ -68,12 +73,12 @@ def waiting_scope(workflow: Object) -> Scope:
 
 
 def stand_by(poller: Poller, first: Snapshot, session: WaitSession, notifier: Notifier | None) -> Result:
-    """Watch until the session's step has work again, or the run must end."""
+    """Poll until the suspended step can continue or the run must end."""
     cluster, journal = poller.observer.cluster, poller.journal
     gatekeeper = Gatekeeper(cluster, poller.clock, journal, session)
     memory, snapshot = session.begin(first), first
     if not is_under_way(session.fence.ledger, session.parameters.workflow_uid):
-        # `argo retry` deletes the attempt that has released the node, and the Lease remembers no Suspend.
+        # `argo retry` deletes the attempt that released the node, and the Lease has no record of the Suspend.
         earlier = suspensions.requested(own_workflow(poller))
         memory = replace(memory, suspended_approval=earlier.id if earlier and earlier.resumed else "")
     spec, spec_since = spec_id(first), first.taken_at
@@ -138,7 +143,10 @@ def _newer_run(poller: Poller, look: Look) -> str:
 
 
 def _approval_has_changed(poller: Poller, before: Object) -> Callable[[], bool]:
-    """No watch announces a Resume, so the Workflow is read again while an approval is pending."""
+    """Return a function that rereads the Workflow to detect a change to a pending approval.
+
+    No watch reports a Resume.
+    """
     approval, suspended = suspensions.requested(before), is_suspended(before)
 
     def changed() -> bool:

@@ -1,4 +1,4 @@
-"""From a command line to a step at work: its parameters, its API server, its machines, and whom it notifies."""
+"""Step startup: parse the command line, then set up the API client, Talos client and notification receiver."""
 
 import os
 import threading
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 
 def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
-    """Run the verb of `argv` to its end; the exit code. Once `stop` is set, no more requests are sent."""
+    """Run the step named in `argv` and return its exit code. No more requests are sent once `stop` is set."""
     try:
         command = read_command(argv, os.environ)
         client = _client(command, stop)
@@ -75,7 +75,7 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
 
 
 def _machines(verb: str, parameters: Parameters, client: Client, stop: threading.Event) -> TalosMachines | None:
-    """The machines themselves, for the steps that may act; a run that only watches does not load what talks to them."""
+    """Return a Talos client if this step may remediate, else None. The client's code is imported only when needed."""
     if parameters.max_remediations == 0 or verb not in SCOPES:
         return None
     from guards.talos.client import TalosClient
@@ -85,7 +85,7 @@ def _machines(verb: str, parameters: Parameters, client: Client, stop: threading
 
 
 def _monitor(parameters: Parameters, client: Client) -> "Monitor":
-    """A step without health checks does not load this code."""
+    """Create the health check monitor. The imports are local so that steps without checks do not load them."""
     from guards.checks.credentials import mounted
     from guards.checks.evaluator import Evaluator
     from guards.checks.monitor import Monitor

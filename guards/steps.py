@@ -75,14 +75,14 @@ class Environment:
     receiver: Receiver | None = None
     """The notification receiver. None disables notifications."""
     readings: Callable[[], Mapping[Check, Reading]] = dict
-    """Returns the latest results of the health checks without blocking. A check without one never passes."""
+    """A non-blocking function that returns the latest health check results. A check without a result never passes."""
     tools: Tools = field(default_factory=Tools)
-    """What the probes of the preconditions need besides the API. A probe that lacks its tool never passes."""
+    """The tools that precondition probes need besides the API. A probe that lacks its tool never passes."""
 
 
 LOOK_AGAIN = timedelta(seconds=10)
 GATE_TRIES = 8
-"""Probes, 5 s apart: admission discovers a new parameter kind within 30 s."""
+"""Number of gate probes, 5 s apart. Admission discovers a new parameter kind within 30 s."""
 UNLISTED = (
     "Cluster {} is not in the exported rollout.yaml, so it has no Lease: watch mode, no remediation, and no state "
     "is kept between pods or runs; next: add it to clusters in rollout.yaml, capi-rollout export, and sync"
@@ -113,7 +113,10 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 
 
 def _with_live_gate(environment: Environment, look: Look, result: Result) -> Result:
-    """Both a rollout and a refusal without pause commands rely on the gate."""
+    """Return the preflight result, or a failure if the gate is not live in enforce mode.
+
+    Both a rollout and a refusal without pause commands rely on the gate.
+    """
     if not look.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
     why = why_not_live(environment.cluster, environment.clock, look.parameters, tries=GATE_TRIES)
@@ -129,7 +132,10 @@ def run_workers(environment: Environment, parameters: Parameters) -> Result:
 
 
 def run_wait(environment: Environment, parameters: Parameters) -> Result:
-    """Watch while the run waits. The decision `roll` starts the step that has asked for the wait again."""
+    """Run the `wait` step, which monitors a waiting run.
+
+    Its decision `roll` restarts the step that requested the wait.
+    """
     if not (parameters.enforce and parameters.workflow_uid):
         return Result(Exit.USAGE, "wait runs only in a Workflow in enforce mode")
     _introduce(environment, parameters, "watches while the run waits, grants no permit")
@@ -148,7 +154,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
 
 
 def run_conclude(environment: Environment, parameters: Parameters) -> Result:
-    """Close the gate, and output the call of the `afterRollout` hooks of the pools that have had a round."""
+    """Close the gate, and output the input of the `afterRollout` hooks for the pools that had a round."""
     cluster, clock = environment.cluster, environment.clock
     result = result_of_run(cluster, clock, parameters)
     failed = revoke_all(cluster, clock, parameters, result.sentence) if parameters.enforce else ""
@@ -167,9 +173,9 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
 
 
 def run_report(environment: Environment, parameters: Parameters) -> Result:
-    """How our Workflow ended, read from its own nodes, and told on the Cluster too.
+    """Derive the run's result from its Workflow nodes and report it, including on the Cluster.
 
-    The Lease is released, so that the next run need not wait.
+    The Lease is released so that the next run need not wait.
     """
     result = result_of_run(environment.cluster, environment.clock, parameters)
     failed = ""
@@ -187,7 +193,7 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
 
 
 def _kept(environment: Environment, parameters: Parameters) -> Ledger | None:
-    """What the Lease says; None = it cannot be read."""
+    """Return the state stored in the Lease, or None if it cannot be read."""
     try:
         return Fence(environment.cluster, environment.clock, parameters).peek()[0]
     except (KubeError, Unreadable):
@@ -195,7 +201,7 @@ def _kept(environment: Environment, parameters: Parameters) -> Ledger | None:
 
 
 def _recall(environment: Environment, parameters: Parameters) -> None:
-    """Repeat what the steps said; without it the run has its outcome all the same."""
+    """Log the earlier steps' timelines. A failure to read them does not affect the run's result."""
     try:
         workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
         environment.journal.recall(timelines.lines(workflow, parameters.workflow_uid))
@@ -248,9 +254,9 @@ def _poller(environment: Environment, parameters: Parameters) -> Poller:
 
 
 def _first_look(environment: Environment, parameters: Parameters, poller: Poller) -> Snapshot:
-    """Check the permissions, then poll.
+    """Check the permissions, then return the first snapshot.
 
-    The kinds of infrastructure machines only the look can name; one that it may not read is a fact about a pool.
+    Infrastructure machine kinds are known only after polling, so a missing permission for one is reported on its pool.
     """
     if parameters.workflow_namespace:
         poller.reachable(lambda: _permitted(environment, [WORKFLOW], parameters.workflow_namespace, ["get"]))
@@ -260,7 +266,10 @@ def _first_look(environment: Environment, parameters: Parameters, poller: Poller
 
 
 def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[str]:
-    """The configured provider's kinds are needed unless the Cluster turns out to have another control plane."""
+    """Return the missing read permissions.
+
+    The configured provider's kinds are exempt if the Cluster has another kind of control plane.
+    """
     adapter, namespace = registry.of_provider(parameters.control_plane_provider), parameters.cluster_namespace
     missing = missing_permissions(cluster, used_kinds(parameters, adapter.kinds if adapter else ()), namespace)
     if missing and adapter:
@@ -272,7 +281,10 @@ def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[s
 
 
 def _has_lease(environment: Environment, parameters: Parameters, poller: Poller, verbs: Iterable[str]) -> bool:
-    """Check `verbs` on the Lease, once the Cluster is known to exist. An unlisted Cluster is watched without one."""
+    """Return whether the Cluster has a Lease, and raise Forbidden if `verbs` are not permitted on it.
+
+    Call this once the Cluster is known to exist. A Cluster that is not in the config file is monitored without a Lease.
+    """
     missing = poller.reachable(lambda: missing_on_lease(environment.cluster, parameters, verbs))
     unlisted = bool(missing) and poller.reachable(lambda: is_unlisted(environment.cluster, parameters))
     if unlisted:
@@ -310,7 +322,7 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
     ledger = _peek(environment, parameters, poller)[0] if leased else Ledger()
     if stored := poller.reachable(lambda: _stored_result(environment, parameters, scope, ledger)):
         return stored
-    if not is_under_way(ledger, parameters.workflow_uid):  # else the rules of a run that has begun hold
+    if not is_under_way(ledger, parameters.workflow_uid):  # a run that has started skips these checks
         refused = step_may_begin(Look(first, Memory(started_at=first.taken_at), parameters), ledger)
         if refused:
             return refused
@@ -332,7 +344,10 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
 
 
 def _workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
-    """Approvals exist only as resumed nodes of the run's own Workflow, which no pod may write."""
+    """Read the approvals and other state from the run's Workflow.
+
+    Approvals exist only as its resumed nodes, which no pod may write.
+    """
     if not (parameters.enforce and parameters.workflow_uid):
         return WorkflowState()
     namespace, name = parameters.workflow_namespace, parameters.workflow_name
@@ -347,17 +362,17 @@ def _workflow_state(environment: Environment, parameters: Parameters, poller: Po
 
 
 def _stored_result(environment: Environment, parameters: Parameters, step: str, ledger: Ledger) -> Result | None:
-    """The verdict of an earlier pod of this step, which died between putting it on record and its last word."""
+    """Return the result that an earlier pod of this step stored in the Lease before it died, or None."""
     last = ledger.outcome
     if last is None or last.exit is None or not has_ended(ledger, parameters.workflow_uid):
         return None
     workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    again = retried(workflow, step)  # else a person has asked for a new try: `argo retry`
+    again = retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
     return Result(Exit(last.exit), last.sentence, commands=last.commands) if again else None
 
 
 def _remediator(environment: Environment, poller: Poller, session: LeaseSession) -> "Remediator":
-    """The power to act, where nothing speaks against it from the beginning. A step that only watches never loads it."""
+    """Check the delete permission if needed and create the Remediator. Steps that only monitor never import it."""
     from guards.remediate import Remediator
 
     assert environment.talos is not None
@@ -405,7 +420,7 @@ def _credential_problem(environment: Environment, parameters: Parameters) -> str
 
 
 def _newer_run(environment: Environment, parameters: Parameters, snapshot: Snapshot) -> str | None:
-    """The Workflow of the live generation, when this run is for an older one and that one has not ended; else None."""
+    """Describe the unfinished Workflow of a newer control-plane generation, or return None if there is none."""
     pools = snapshot.pools_of(Scope.CONTROL_PLANE)
     if not parameters.tcp_generation or not parameters.workflow_namespace or not pools:
         return None
@@ -417,6 +432,6 @@ def _newer_run(environment: Environment, parameters: Parameters, snapshot: Snaps
         newer = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, name)
     except NotFound:
         return None
-    if text(newer, "status", "phase") in FINISHED:  # stopped by somebody perhaps: this one looks itself
+    if text(newer, "status", "phase") in FINISHED:  # it may have been stopped, so this run proceeds
         return None
     return f"{name} ({live} is at generation {live.generation})"

@@ -1,7 +1,7 @@
 """Names that the steps and the WorkflowTemplate share for suspending a run."""
 
 APPROVAL, WINDOW = "wait-for-approval", "wait-for-window"
-"""The Suspend templates. The first lasts until a person resumes it. Only earlier releases have the second."""
+"""Names of the Suspend templates. APPROVAL lasts until a person resumes it; only earlier releases use WINDOW."""
 WAIT, WAITING = "wait", "waiting"
 """The step that watches during a wait, and the Steps template that runs it beside APPROVAL."""
 CONTINUE = "continue"

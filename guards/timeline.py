@@ -1,4 +1,4 @@
-"""What an attempt said, as an output of the Workflow: bounded in bytes, cut in the middle."""
+"""The log of one step attempt, stored as a Workflow output. Middle lines are dropped to fit a size limit."""
 
 from collections import deque
 from typing import Generic, TypeVar
@@ -8,10 +8,10 @@ from guards.text import cut
 OF_AN_ATTEMPT = 16 * 1024
 OF_A_RETRIED_ATTEMPT = 8 * 1024
 OF_A_RUN = 64 * 1024
-"""Bytes. Argo keeps outputs in the Workflow itself, which may have 1 MiB before it is packed."""
+"""Size limit for a run's timelines, in bytes. Argo stores outputs in the Workflow, which it compresses above 1 MiB."""
 
 _MARKER = 40
-"""Bytes that are kept free for the line that stands for those left out."""
+"""Bytes reserved for the line that replaces the omitted lines."""
 
 T = TypeVar("T")
 
@@ -45,7 +45,7 @@ class Excerpt(Generic[T]):
 
 
 class Timeline(Excerpt[str]):
-    """The first and the last lines of all that are added: at most `limit` bytes, also while it grows for days."""
+    """A log that keeps only its first and last lines, so that it never exceeds `limit` bytes."""
 
     def __init__(self, limit: int = OF_AN_ATTEMPT) -> None:
         self._half = (limit - _MARKER) // 2

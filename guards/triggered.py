@@ -1,4 +1,4 @@
-"""The Workflow that a change of a control plane starts: the Sensor and the backstop create the same object."""
+"""The Workflow that a control-plane change starts. The Sensor and the backstop create the same object."""
 
 from collections.abc import Mapping
 
@@ -8,11 +8,14 @@ from guards.naming import WORKFLOW_TEMPLATE, instance_labels, run_metadata
 from guards.parameters import Scope
 
 ARGUMENTS = ("clusterName", "clusterNamespace", "tcpGeneration")
-"""In this order: the Sensor finds them by their position. Each is a parameter of the WorkflowTemplate."""
+"""The WorkflowTemplate parameters of a triggered run. The order matters: the Sensor sets them by position."""
 
 
 def triggered_run(name: str, namespace: str, values: Mapping[str, str], instance_id: str | None = None) -> Object:
-    """Only what `templateReferencing: Strict` lets a submitter set. `values`: one for each of ARGUMENTS."""
+    """Build the triggered Workflow, using only fields that `templateReferencing: Strict` allows.
+
+    `values` has one entry for each of ARGUMENTS.
+    """
     described = run_metadata(values["clusterName"], values["clusterNamespace"], Scope.ALL.value)
     described["labels"] |= instance_labels(instance_id)
     return {

@@ -1,4 +1,6 @@
-"""Values of Cluster API objects, shared by the core and the control-plane adapters, which must not import it."""
+"""Value types for Cluster API objects, shared by the core and the control-plane adapters, which must not import the
+core.
+"""
 
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -15,30 +17,30 @@ class Ready(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """What another object names. All empty = nothing is named."""
+    """A reference to another object. All fields are empty if the reference is unset."""
 
     group: str
     kind: str
     name: str
     version: str = field(default="", compare=False)
-    """As far as the reference says one (an ObjectReference does): never part of a comparison."""
+    """The API version, if the reference has one, as an ObjectReference does. Ignored in comparisons."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}".strip() or "absent"
 
     @property
     def kind_and_group(self) -> str:
-        """`MetalMachine.infrastructure.cluster.x-k8s.io`, as Go writes a GroupKind."""
+        """The kind and group in Go's GroupKind format, such as `MetalMachine.infrastructure.cluster.x-k8s.io`."""
         return f"{self.kind}.{self.group}" if self.group else self.kind
 
 
 DeletionStage = Literal["drain", "etcd-hook", "quorum-hold", "unserved-hook"]
-"""What the deletion of a control-plane Machine waits for. Each is also a rule id."""
+"""The stage at which a control-plane Machine's deletion is waiting. Each value is also a rule ID."""
 
 
 @dataclass(frozen=True, slots=True)
 class Deletion:
-    """How a provider that leaves etcd in a pre-terminate hook handles the deletion of one Machine."""
+    """The deletion state of one Machine whose provider removes the etcd member in a pre-terminate hook."""
 
     machine: str
     stage: DeletionStage | None
@@ -47,4 +49,4 @@ class Deletion:
     unsafe: str
     """Why a DELETE now would not remove its etcd member safely; empty if it would."""
     endless_drain: bool
-    """It has a Node and no drain timeout."""
+    """True if the Machine has a Node and no drain timeout, so that its drain can block indefinitely."""

@@ -1,4 +1,4 @@
-"""Maintenance windows, as people write them: `sat,sun 22:00 6h Europe/Berlin`. No days: every day; no zone: UTC."""
+"""Maintenance windows in the form `sat,sun 22:00 6h Europe/Berlin`. The defaults are every day and UTC."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -17,15 +17,15 @@ _TIME = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])")
 _ZONE = re.compile(r"[A-Za-z][\w+/-]*")
 
 Opening = tuple[datetime, datetime]
-"""Begin and end, in the time zone of the window."""
+"""Start and end of one occurrence of a window, in the window's time zone."""
 
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """Once or several times a week."""
+    """A maintenance window that recurs on one or more days of the week."""
 
     days: tuple[int, ...]
-    """On which it begins; 0 = Monday."""
+    """The weekdays on which the window starts, with Monday as 0."""
     start: time
     lasts: timedelta
     zone: str
@@ -48,12 +48,12 @@ def _zone(name: str) -> tzinfo:
 
 
 def _later(begin: datetime, time: timedelta) -> datetime:
-    """Real time, whatever the clocks on the wall do meanwhile."""
+    """Return `begin` plus an elapsed duration, regardless of daylight saving changes in between."""
     return (begin.astimezone(UTC) + time).astimezone(begin.tzinfo)
 
 
 def parse_window(text: str) -> Window:
-    """Raises ValueError that says how to write it."""
+    """Parse one maintenance window. Raises ValueError with the expected format."""
     try:
         return _window(re.sub(r" ?([,-]) ?", r"\1", " ".join(text.split())).split())
     except ValueError as error:
@@ -111,7 +111,7 @@ def _duration(text: str) -> timedelta:
 
 
 def parse_windows(text: str) -> tuple[Window, ...]:
-    """Several, with semicolons between them. Raises ValueError."""
+    """Parse a semicolon-separated list of maintenance windows. Raises ValueError."""
     return tuple(parse_window(part.strip()) for part in text.split(";") if part.strip())
 
 

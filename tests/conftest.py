@@ -23,10 +23,10 @@ pytest_plugins = ["tests.selection"]
 
 
 WATCHED = frozenset(("api", "lease", "talos", "remediation", "simulator", "signals"))
-"""Folders of the tests in which secrets are planted."""
+"""Names of the test folders that plant secrets and are therefore checked for leaks."""
 
 
-# How long an example takes tells how busy the computer is.
+# No Hypothesis deadline: the time an example takes only reflects the load of the computer.
 settings.register_profile("patient", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("patient")
 
@@ -52,7 +52,7 @@ _folders: Counter[str] = Counter()
 
 @pytest.fixture
 def tmp_path(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Like pytest's own, which lists the folders of all earlier tests to find a free number."""
+    """Return a fresh temporary directory, like pytest's fixture but without listing all earlier ones for a number."""
     name = re.sub(r"\W", "_", request.node.name)[:30]
     _folders[name] += 1
     return tmp_path_factory.mktemp(f"{name}-{_folders[name]}", numbered=False)
@@ -77,7 +77,7 @@ def _no_secret_gets_out(request: pytest.FixtureRequest, monkeypatch: pytest.Monk
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
-    """Standard output and error of the whole test, once it is over."""
+    """Fail a test at teardown if its captured stdout or stderr contains a planted secret."""
     report = yield
     printed = "".join(text for _, text in report.sections)
     if report.when == "teardown" and is_watched(item) and leaks(printed):
@@ -88,19 +88,19 @@ def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def deep(request: pytest.FixtureRequest) -> bool:
-    """Whether a test that can be longer or shorter is to take its time."""
+    """Return whether `--deep` was given, in which case tests of variable length use their long form."""
     return bool(request.config.getoption("--deep"))
 
 
 @pytest.fixture(scope="session")
 def promised(request: pytest.FixtureRequest) -> bool:
-    """Whether other people's tools and modules have to be there: in CI, and with --cluster."""
+    """Return whether external tools and modules are required, which they are in CI and with `--cluster`."""
     return os.environ.get("CI") == "true" or bool(request.config.getoption("--cluster", default=False))
 
 
 @pytest.fixture(scope="session")
 def must_have(promised: bool) -> Callable[[str], Any]:
-    """Skips the test for want of a tool; fails it where tools are promised."""
+    """Return a function that skips the test for a missing tool, or fails it where tools are required."""
 
     def missing(what: str) -> None:
         if promised:
@@ -112,9 +112,9 @@ def must_have(promised: bool) -> Callable[[str], Any]:
 
 @pytest.fixture(scope="session")
 def debian_program(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str, str], str]:
-    """Path of a program: on PATH, else out of its Debian package, which is unpacked and not installed.
+    """Return a function that finds a program on PATH, or else unpacks its Debian package without installing it.
 
-    Skipped where there is neither, also in CI: none of these programs is needed for anything but its test.
+    If neither works, the test is skipped, even in CI: each of these programs is needed only by its own test.
     """
 
     @network.outside()

@@ -14,10 +14,10 @@ SWITCHES = {
     "cluster": "need the test cluster or its programs",
     "thorough": "are slow: whole rollouts, processes",
 }
-"""Marker, which is also the switch -> why its tests do not run by default."""
+"""The reason why each marker's tests do not run by default. The marker is also the name of the command-line switch."""
 
 DESELECTED = pytest.StashKey[dict[str, int]]()
-"""Marker -> number of tests."""
+"""The stash key for the number of deselected tests per marker."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -26,7 +26,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def excluded_markers(config: pytest.Config) -> list[str]:
-    """--cluster includes the thorough tests, and so does naming a file."""
+    """Return the markers whose tests are deselected. Both --cluster and naming a file enable the thorough tests."""
     thorough = config.getoption("--cluster") or config.args != config.getini("testpaths")
     return [each for each in SWITCHES if not (config.getoption(f"--{each}") or (each == "thorough" and thorough))]
 
@@ -55,7 +55,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node: Any) -> None:
-    """With xdist only the workers collect."""
+    """Copy the deselection counts from an xdist worker, because only the workers collect tests."""
     if deselected := getattr(node, "workeroutput", {}).get("deselected"):
         node.config.stash[DESELECTED] = deselected
 

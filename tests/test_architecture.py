@@ -1,4 +1,4 @@
-"""The layers of this repository hold, and what runs in pods stays small."""
+"""The import layers are respected, and the code that runs in pods imports few dependencies."""
 
 import ast
 import os
@@ -19,15 +19,15 @@ def python(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.thorough
-def test_import_contracts() -> None:
+def test_import_linter_contracts_are_kept() -> None:
     done = python("-c", "from importlinter.cli import lint_imports_command as run; run()")
     assert done.returncode == 0, done.stdout
     assert " 0 broken" in done.stdout
 
 
 @pytest.mark.thorough
-def test_the_core_imports_only_what_computes() -> None:
-    """A list of what is allowed: one of what is forbidden would miss the next way to a file or a socket."""
+def test_core_imports_only_allowlisted_modules_without_io() -> None:
+    """Use an allowlist, because a denylist would miss new ways to reach a file or a socket."""
     pure = "collections.abc contextlib dataclasses datetime enum functools hashlib ipaddress itertools json math "
     pure += "operator re shlex statistics typing urllib.parse zoneinfo"
     nodes = [node for file in (ROOT / "guards/core").rglob("*.py") for node in ast.walk(ast.parse(file.read_text()))]
@@ -37,7 +37,7 @@ def test_the_core_imports_only_what_computes() -> None:
 
 
 @pytest.mark.thorough
-def test_a_step_imports_nothing_that_only_a_laptop_has() -> None:
+def test_step_imports_no_cli_or_simulator_dependencies() -> None:
     step = "guards.__main__, guards.start, guards.remediate, guards.talos.client"
     loaded = set(python("-c", f"import sys, {step}; print(*sys.modules)").stdout.split())
     assert {"guards.steps", "guards.talos.client", "urllib3"} <= loaded
@@ -45,7 +45,7 @@ def test_a_step_imports_nothing_that_only_a_laptop_has() -> None:
 
 
 @pytest.mark.thorough
-def test_a_step_that_only_watches_does_not_load_what_acts() -> None:
+def test_watch_only_step_does_not_import_remediation_code() -> None:
     loaded = set(python("-c", "import sys, guards.start; print(*sys.modules)").stdout.split())
     assert loaded & {"guards.steps", "guards.remediate", "grpclib", "cryptography"} == {"guards.steps"}
 
@@ -55,7 +55,7 @@ def test_signals_are_handled_before_the_libraries_are_loaded() -> None:
     assert set(python("-c", probe).stdout.split()) & {"guards", "urllib3", "pydantic"} == {"guards"}
 
 
-def test_the_map_of_the_code_names_what_is_there() -> None:
+def test_paths_in_architecture_page_exist_and_glossary_is_short() -> None:
     """Every path in docs/architecture.md that has a folder exists, and the glossary is short enough to be read."""
     page = (ROOT / "docs/architecture.md").read_text()
     named = re.findall(r"`((?:guards|workflows|tests|docs|overlay|scripts)/[^` ]+)", page)

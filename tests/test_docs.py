@@ -1,4 +1,4 @@
-"""The pages tell the truth: links lead somewhere, commands are understood, no message is left unexplained."""
+"""The docs are accurate: links resolve, commands parse, and every rule and exit code is explained."""
 
 import re
 import shlex
@@ -22,12 +22,14 @@ COMMAND = re.compile(
 )
 COMMANDS = typer.main.get_command(app).commands  # type: ignore[attr-defined]
 LONGEST = 6
-"""Lines of what is said about one rule: somebody reads it at three in the morning."""
+"""The maximum number of lines that explain one rule, so that an on-call operator can read them quickly."""
 
 
 @cache
 def anchors(page: Path) -> frozenset[str]:
-    """As GitHub and Forgejo make them: small letters, no punctuation, hyphens for spaces."""
+    """Return the page's heading anchors as GitHub and Forgejo build them: lower case, no punctuation, hyphens for
+    spaces.
+    """
     titles = re.findall(r"^#+ (.+)$", FENCED.sub("", page.read_text(encoding="utf-8")), re.MULTILINE)
     return frozenset(re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles)
 
@@ -41,11 +43,11 @@ def broken(page: Path) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_its_links_lead_somewhere(page: Path) -> None:
+def test_relative_links_and_anchors_resolve(page: Path) -> None:
     assert list(broken(page)) == []
 
 
-def test_a_page_that_the_code_names_exists() -> None:
+def test_docs_pages_named_in_the_code_exist() -> None:
     code = "".join(
         path.read_text(encoding="utf-8") for top in ("guards", "workflows") for path in ROOT.glob(f"{top}/**/*.py")
     )
@@ -60,8 +62,8 @@ def commands() -> Iterator[str]:
 
 
 @pytest.mark.parametrize("command", sorted({command.strip() for command in commands()}))
-def test_its_commands_are_understood(command: str) -> None:
-    """Name, flags and their kinds of values; nothing is run."""
+def test_documented_commands_are_accepted_by_the_cli_parser(command: str) -> None:
+    """Parse the command's name, flags and value types without running it."""
     name, *words = shlex.split(command)
     found = COMMANDS[name]
     if words and hasattr(found, "commands"):
@@ -70,7 +72,7 @@ def test_its_commands_are_understood(command: str) -> None:
 
 
 def sections() -> dict[str, list[str]]:
-    """Title -> lines, of the parts of docs/operate.md that explain one rule or one exit code."""
+    """Return the lines of each section of docs/operate.md that explains one rule or exit code, by title."""
     parts = re.split(r"^###? ", (ROOT / "docs/operate.md").read_text(encoding="utf-8"), flags=re.MULTILINE)
     titled = (part.splitlines() for part in parts)
     return {title: [line for line in lines if line] for title, *lines in titled if re.match(r"\[|exit code ", title)}

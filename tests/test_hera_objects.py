@@ -57,7 +57,9 @@ def test_the_objects_have_the_exported_content(expected: list[Any]) -> None:
 @pytest.mark.parametrize(
     "inner", [hera.Steps, *(pytest.param(i, marks=pytest.mark.thorough) for i in (None, hera.DAG))]
 )
-def test_inside_a_hera_context(inner: Any, expected: list[Any], tmp_path: Path) -> None:
+def test_library_can_be_used_inside_callers_hera_context_without_side_effects(
+    inner: Any, expected: list[Any], tmp_path: Path
+) -> None:
     def mine(between: Any) -> Any:
         with hera.Workflow(name="mine", entrypoint="main") as workflow, ExitStack() as blocks:
             echo = hera.Container(name="echo", image="busybox")
@@ -77,7 +79,7 @@ def test_inside_a_hera_context(inner: Any, expected: list[Any], tmp_path: Path) 
 
 
 @pytest.mark.thorough
-def test_global_defaults_do_not_apply(expected: list[Any]) -> None:
+def test_hera_global_defaults_do_not_change_the_exported_objects(expected: list[Any]) -> None:
     global_config.namespace = global_config.image = global_config.service_account_name = "theirs"
     global_config.api_version, global_config.script_command = "theirs/v1", ["theirs"]
     defaults = {"scheduler_name": "theirs", "parallelism": 7, "when": "theirs", "timezone": "theirs"}
@@ -100,7 +102,7 @@ def test_export_calls_no_hook_and_fetches_no_token() -> None:
 
 
 @pytest.mark.thorough
-def test_from_several_threads(expected: list[Any]) -> None:
+def test_objects_can_be_built_from_several_threads(expected: list[Any]) -> None:
     with ThreadPoolExecutor(3) as pool:
         assert list(pool.map(lambda _: contents(), range(3))) == [expected] * 3
 
@@ -124,7 +126,7 @@ def test_an_object_can_be_extended_and_uses_the_callers_server(expected: list[An
         ({"clusterName": "other"}, "other"),
     ],
 )
-def test_invalid_parameters(parameters: Any, named: str) -> None:
+def test_invalid_workflow_parameters_raise_usage_error(parameters: Any, named: str) -> None:
     with pytest.raises(RunError, match=named) as caught:
         workflows.hera_workflow(SITE, "homelab", parameters)
     assert caught.value.exit_code == 2

@@ -1,4 +1,4 @@
-"""What Python programs may rely on: the public names, their types, and an import that costs nothing."""
+"""The public Python API: its names, its type hints, and an import that loads no dependencies."""
 
 import ast
 import subprocess
@@ -30,12 +30,12 @@ def test_the_public_names_are_documented() -> None:
 
 
 def test_no_module_hides_a_public_name() -> None:
-    """An import of `workflows.export` would put the module where the function was."""
+    """Importing a module `workflows.export` would replace the function of the same name."""
     assert [name for name in workflows.__all__ if (ROOT / f"workflows/{name}.py").exists()] == []
 
 
-def test_their_types_are_told() -> None:
-    """To a type checker the names are what the lazy import finds."""
+def test_type_checking_imports_match_the_lazy_public_names() -> None:
+    """A type checker must resolve each public name to the same object as the lazy import."""
     tree = ast.parse((ROOT / "workflows/__init__.py").read_text())
     imported = [node for node in ast.walk(tree) if isinstance(node, ast.ImportFrom) and node.module != "typing"]
     told = {name.asname or name.name: (node.module, name.name) for node in imported for name in node.names}
@@ -43,7 +43,7 @@ def test_their_types_are_told() -> None:
     assert all((ROOT / package / "py.typed").exists() for package in ("guards", "workflows"))
 
 
-def test_the_import_loads_nothing() -> None:
+def test_importing_workflows_loads_no_third_party_package() -> None:
     code = "import sys, workflows; print(*{name.split('.')[0] for name in sys.modules} - sys.stdlib_module_names)"
     done = subprocess.run(
         [sys.executable, "-I", "-S", "-c", f"import sys; sys.path.append('.'); {code}"],
@@ -56,7 +56,7 @@ def test_the_import_loads_nothing() -> None:
 
 
 @pytest.mark.thorough
-def test_they_author_what_the_command_writes(site: Site, tmp_path: Path) -> None:
+def test_export_template_and_trigger_functions_build_the_manifests(site: Site, tmp_path: Path) -> None:
     exported = workflows.export(site, tmp_path)
     assert len(exported.changes) == len(exported.files) > 10
     assert workflows.export(site, tmp_path, check=True).changes == ()
@@ -64,7 +64,7 @@ def test_they_author_what_the_command_writes(site: Site, tmp_path: Path) -> None
     assert [document["kind"] for document in workflows.trigger(site)] == ["Sensor", "EventSource"]
 
 
-def test_a_step_is_called_with_a_cluster_a_clock_and_parameters(capsys: pytest.CaptureFixture[str]) -> None:
+def test_step_can_be_run_from_python_with_cluster_clock_and_parameters(capsys: pytest.CaptureFixture[str]) -> None:
     world = SCENARIOS["healthy"].simulation()
     result = run_step("preflight", Environment(world, world), Parameters(cluster_name="homelab"))
     assert (result.exit, result.decision) == (0, Decision.ROLL)
@@ -87,7 +87,7 @@ def test_arguments_of_the_wrong_type_are_usage_errors(site: Site) -> None:
         assert caught.value.exit_code == 2
 
 
-def test_a_path_stands_for_its_site(site: Site) -> None:
+def test_config_file_path_is_accepted_in_place_of_a_site_object(site: Site) -> None:
     path = str(ROOT / "rollout.yaml")
     assert workflows.workflow_template(path) == workflows.workflow_template(site)
     assert workflows.trigger(path) == workflows.trigger(site)
@@ -105,7 +105,7 @@ def test_a_path_stands_for_its_site(site: Site) -> None:
         ({"cluster": "a/homelab", "parameters": {"clusterNamespace": "b"}}, "a/homelab"),
     ],
 )
-def test_errors_name_arguments_and_no_flags(site: Site, arguments: dict, named: str) -> None:
+def test_library_errors_name_python_arguments_not_cli_flags(site: Site, arguments: dict, named: str) -> None:
     with pytest.raises(workflows.RunError, match=named) as caught:
         workflows.submit(**{"site": site} | arguments)
     assert (caught.value.exit_code, "--" in str(caught.value)) == (2, False)

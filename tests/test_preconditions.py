@@ -1,4 +1,4 @@
-"""The scenarios of tests/cluster tell a lab that failed from a product that did."""
+"""The scenarios in tests/cluster distinguish a failure of the test lab from a failure of the product."""
 
 import pytest
 
@@ -24,31 +24,31 @@ def recorded(*life: Object) -> Recording:
 
 
 @pytest.mark.parametrize("notes", [{}, HUNG], ids=["before its fault", "with its fault"])
-def test_a_machine_that_was_to_hang_and_was_ready_is_the_failure_of_the_lab(notes: dict[str, str]) -> None:
+def test_machine_that_becomes_ready_despite_injected_hang_is_a_lab_failure(notes: dict[str, str]) -> None:
     with pytest.raises(LabFailed, match=r"^the lab did not do its part: new was born with"):
         recorded(machine(notes, ready=True), machine(HUNG)).check()
 
 
 @pytest.mark.parametrize("notes", [HUNG | {"reboot-calls": "1"}, {"born": HUNG["born"]}], ids=["reboot", "by hand"])
-def test_one_that_was_healed_is_not(notes: dict[str, str]) -> None:
+def test_hung_machine_healed_by_reboot_or_manually_is_no_lab_failure(notes: dict[str, str]) -> None:
     seen = recorded(machine({}), machine(HUNG), machine(notes, ready=True))
     seen.check()
     assert "new" in seen.first_ready
 
 
-def test_a_fault_of_birth_is_waited_for_until_there_is_a_node() -> None:
+def test_missing_injected_fault_is_a_lab_failure_only_once_machine_has_a_node() -> None:
     assert [is_born_with(machine(notes), {"node": "hung"}) for notes in ({}, HUNG)] == [False, True]
     with pytest.raises(LabFailed, match="born with no fault"):
         is_born_with(machine({}, ready=True), {"node": "hung"})
 
 
-def test_a_lab_has_three_tries_and_each_lost_one_is_told() -> None:
+def test_lab_failure_is_tried_three_times_with_a_warning_per_retry() -> None:
     with pytest.warns(match="waiting for a Node") as told, pytest.raises(LabFailed):
         played_well(lambda: wait_for_lab("a Node", lambda: None, 0))
     assert len(told) == 2
 
 
-def test_the_product_has_one() -> None:
+def test_product_failure_is_not_retried() -> None:
     tries = []
 
     def wrong() -> None:

@@ -1,4 +1,7 @@
-"""The README tells the truth: its commands run, but those that need a cluster or a network. Its links: test_docs.py."""
+"""The README is accurate: its commands run, except those that need a cluster or a network.
+
+Its links are checked with the other docs.
+"""
 
 import os
 import re
@@ -18,29 +21,32 @@ def runnable() -> list[str]:
 
 
 def persons_shell() -> dict[str, str]:
-    """Nothing of ours is on PATH, unless the text puts it there."""
+    """Return a new user's environment, without the project's virtualenv on PATH."""
     path = [each for each in os.environ["PATH"].split(":") if not Path(each, "ruff").exists()]
     return {key: value for key, value in os.environ.items() if key != "VIRTUAL_ENV"} | {"PATH": ":".join(path)}
 
 
-def test_it_begins_with_exactly_two_set_up_commands() -> None:
+def test_readme_begins_with_the_demo_and_test_commands() -> None:
     first = re.findall(r"```sh\n(.*?)```", README, re.DOTALL)[0].splitlines()
     assert [line.split()[0] for line in first] == ["scripts/demo", "scripts/test"]
 
 
-def test_it_shows_the_commands_of_the_installation_page() -> None:
+def test_readme_shows_the_commands_of_the_installation_page() -> None:
     page = (ROOT / "docs/install.md").read_text(encoding="utf-8")
     assert re.findall(r"```sh\n.*?```", page, re.DOTALL)[0] in README
 
 
-def test_its_table_lists_every_page() -> None:
+def test_readme_table_lists_every_docs_page() -> None:
     table = README.partition("## Documentation")[2]
     assert [page.name for page in ROOT.glob("docs/*.md") if f"](docs/{page.name})" not in table] == []
 
 
 @pytest.mark.thorough
-def test_its_commands_run_as_typed_and_the_demo_prints_what_it_shows() -> None:
-    """One after the other, in one shell, from the root; what they write must leave the tree as it was committed."""
+def test_readme_commands_run_and_demo_prints_the_output_shown() -> None:
+    """The commands run in order, in one shell, from the repository root.
+
+    What they write must leave the tree as committed.
+    """
     shell = ["bash", "-exc", "\n".join(runnable())]
     done = subprocess.run(
         shell, cwd=ROOT, env=persons_shell(), capture_output=True, text=True, check=False, timeout=600

@@ -1,4 +1,4 @@
-"""What a release is made by: actions that cannot change under us, and notes that belong to the version."""
+"""The release process: pinned GitHub Actions, and release notes that match the version."""
 
 import re
 import runpy
@@ -22,7 +22,7 @@ WORKFLOWS = [ROOT / "action.yml", *sorted(ROOT.glob(".github/workflows/*.yml"))]
 
 
 @pytest.mark.parametrize("workflow", WORKFLOWS, ids=lambda path: path.name)
-def test_every_action_is_a_commit_and_says_which_version_that_is(workflow: Path) -> None:
+def test_every_github_action_is_pinned_to_a_commit_with_a_version_comment(workflow: Path) -> None:
     used = re.findall(r"uses: (.*)", workflow.read_text())
     assert used
     assert [each for each in used if not re.fullmatch(r"[\w/-]+@[0-9a-f]{40} # v\d+\.\d+\.\d+", each)] == []
@@ -46,7 +46,7 @@ def test_the_example_configs_use_the_image_of_this_version(config: str) -> None:
 
 
 def notes(folder: Path, head: str, wanted: str) -> subprocess.CompletedProcess[str]:
-    """What scripts/notes says in a tree whose CHANGELOG.md has this head for the version."""
+    """Run scripts/notes in a tree whose CHANGELOG.md has `head` as the version's heading."""
     for name in ("scripts/notes", "guards/__init__.py"):
         (folder / name).parent.mkdir()
         shutil.copy(ROOT / name, folder / name)
@@ -55,18 +55,18 @@ def notes(folder: Path, head: str, wanted: str) -> subprocess.CompletedProcess[s
     return subprocess.run([folder / "scripts/notes", wanted], capture_output=True, text=True, check=False)
 
 
-def test_the_notes_are_those_of_the_version(tmp_path: Path) -> None:
+def test_release_notes_are_the_changelog_section_of_the_version(tmp_path: Path) -> None:
     done = notes(tmp_path, f"## {__version__} – 2026-01-31", __version__)
     assert (done.returncode, done.stdout.strip(), done.stderr) == (0, "- This.", "")
 
 
-def test_a_version_without_a_date_is_no_release(tmp_path: Path) -> None:
+def test_release_notes_fail_if_changelog_heading_has_no_date(tmp_path: Path) -> None:
     done = notes(tmp_path, f"## {__version__} – not released yet", __version__)
     assert (done.returncode, done.stdout) == (1, "")
     assert "CHANGELOG.md" in done.stderr
 
 
-def test_a_tag_that_is_not_the_version_is_no_release(tmp_path: Path) -> None:
+def test_release_notes_fail_if_tag_differs_from_package_version(tmp_path: Path) -> None:
     done = notes(tmp_path, "## 9.9.9 – 2026-01-31", "9.9.9")
     assert (done.returncode, done.stdout) == (1, "")
     assert __version__ in done.stderr

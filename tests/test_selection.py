@@ -1,4 +1,4 @@
-"""The summary says which tests did not run, and pytest's count stays the last line."""
+"""The pytest summary lists the tests that did not run, and pytest's count stays the last line."""
 
 import pytest
 

@@ -6,11 +6,13 @@ from workflows.terminal import streams
 
 
 def main() -> None:
-    """A full disk, a closed pipe, a folder that is none, and Ctrl-C are not bugs: a line at most, and an exit code."""
+    """Run the CLI. A full disk, closed pipe, bad path or Ctrl-C gives an exit code and at most one line, not a
+    traceback.
+    """
     try:
         with streams.checked():
             _command()
-    except KeyboardInterrupt:  # while it was still loading; later the command has its own word
+    except KeyboardInterrupt:  # during startup; later, each command handles Ctrl-C itself
         sys.exit(130)
     except streams.Unwritten as error:
         sys.exit(streams.PIPE_CLOSED if error.pipe_closed else f"error: {error}")
@@ -21,8 +23,10 @@ def main() -> None:
 
 
 def _command() -> None:
-    """Completions are of the installed command, whoever asks for them: nobody wants ours behind every `python`."""
-    # Not above: until `main` runs, Ctrl-C is a traceback.
+    """Run the Typer app. Shell completion always targets the installed command, so that it does not
+    attach to `python`.
+    """
+    # Imported here, because Ctrl-C prints a traceback until `main` runs.
     import typer
 
     from guards.cli_hints import PROGRAM

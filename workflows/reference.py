@@ -1,4 +1,4 @@
-"""Tables of the documentation and the published schemas, made of the code: `python -m workflows.reference`."""
+"""Generation of the documentation's tables and the published schemas from the code: `python -m workflows.reference`."""
 
 import ast
 import inspect
@@ -44,39 +44,39 @@ def operate(page: str) -> str:
 
 
 def parameters(page: str) -> str:
-    """Return the page with the current parameters."""
+    """Return the page with its run parameter tables regenerated."""
     page = _with_rows(page, _knobs("Parameter"), dict(map(_row, ASKED)))
     return _with_rows(page, _knobs("Internal parameter"), dict(_row(knob) for knob in KNOBS if knob.own))
 
 
 def enforce(page: str) -> str:
-    """Return the page with the current rules of enforce mode."""
+    """Return the page with its table of enforce mode rules regenerated."""
     return _with_rows(page, "| Rule | Meaning |\n|---|---|\n", rules.GATE)
 
 
 def preconditions(page: str) -> str:
-    """Return the page with the current preconditions."""
+    """Return the page with its table of preconditions regenerated."""
     return _with_rows(page, "| Rule | Fails if |\n|---|---|\n", rules.PRECONDITIONS)
 
 
 def hooks(page: str) -> str:
-    """Return the page with the values that hooks receive."""
+    """Return the page with its table of hook values regenerated."""
     return _with_rows(page, "| Value | Meaning |\n|---|---|\n", VALUES)
 
 
 def gitops(page: str) -> str:
-    """The page with the rules of verify as they are in the code."""
+    """Return the page with its table of `verify` rules regenerated."""
     return _with_rows(page, "| rule | what must hold |\n|---|---|\n", findings.RULES)
 
 
 def install(page: str) -> str:
-    """The page with what doctor looks at."""
+    """Return the page with its table of `doctor` checks regenerated."""
     checks = {check.name: f"{check.expected} | `{check.look}`" for check in CHECKS}
     return _with_rows(page, "| Check | Requirement | Inspect with |\n|---|---|---|\n", checks)
 
 
 def _exit_codes() -> Iterator[tuple[str, str]]:
-    """Each code with the text that stands below it in the code."""
+    """Yield each exit code with its docstring from the source of `Exit`."""
     (exit_class,) = ast.parse(inspect.getsource(exits.Exit)).body
     assert isinstance(exit_class, ast.ClassDef)
     for code, below in zip(exit_class.body, exit_class.body[1:], strict=False):
@@ -116,7 +116,7 @@ PAGES: dict[str, Callable[[str], str]] = {
     "rollout.schema.json": lambda _: site.schema(),
     "status.schema.json": lambda _: document.schema(),
 }
-"""File -> what makes of its text the current one."""
+"""Generated file -> the function that updates its text."""
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
-"""The automatic trigger: one control-plane generation starts one Workflow, and nothing else starts any.
+"""The Argo Events trigger, which starts exactly one Workflow for each control-plane generation.
 
-The EventSource reports additions too: after a restart Argo Events replays every object as added, and what changed in
-between would be lost otherwise. Repeated news is cheap, because the Workflow's name is made of the control plane's
-uid and generation: the second one is AlreadyExists.
+The EventSource also reports additions: after a restart, Argo Events replays every object as added, and changes made in
+between would otherwise be lost. Duplicate events are harmless. The Workflow's name contains the control plane's UID and
+generation, so a second create fails with AlreadyExists.
 """
 
 import os
@@ -43,25 +43,28 @@ if old == nil then return true end
 if not cluster(old.metadata) then return true end
 return new.generation ~= old.metadata.generation
 """
-"""Lua. Status updates do not move the generation; a deletion does, and is no reason to roll."""
+"""Lua filter that passes only new generations.
+
+Status updates do not change the generation. A deletion does, but must not start a run.
+"""
 
 WORKFLOW_NAME = (
     'capi-{{ .Input.body.metadata.name | trunc 30 | trimSuffix "-" | trimSuffix "." }}'
     "-{{ .Input.body.metadata.uid | trunc 8 }}"
     "-g{{ .Input.body.metadata.generation | int64 }}"
 )
-"""The Sprig twin of guards.naming.triggered_workflow; int64, or Go prints 1.234567e+06."""
+"""The Sprig equivalent of guards.naming.triggered_workflow. Without `int64`, Go would print 1.234567e+06."""
 
 KEYS = {
     "clusterName": "body.metadata.labels." + CLUSTER_LABEL.replace(".", r"\."),
     "clusterNamespace": "body.metadata.namespace",
     "tcpGeneration": "body.metadata.generation",
 }
-"""Argument of the run -> where the event holds it."""
+"""Run argument -> the path of its value in the event."""
 
 _LABELLED = f'{{{{ index .Input.body.metadata.labels "{CLUSTER_LABEL}" }}}}'
 _OWNER = '{{ range .Input.body.metadata.ownerReferences }}{{ if eq .kind "Cluster" }}{{ .name }}{{ end }}{{ end }}'
-"""The Cluster's name, as Go templates over the event."""
+"""Go templates that read the Cluster's name from the event, by label or by owner reference."""
 
 FILLED_IN = "set-by-the-sensor"
 
@@ -102,7 +105,7 @@ def _sources(watched: _Events) -> dict[str, dict[str, events.ControlPlaneGenerat
 
 
 def _event_source(site: Site, name: str, resources: dict[str, events.ControlPlaneGeneration]) -> Manifest:
-    """Watches the control planes of namespaces that hold Clusters."""
+    """Return an EventSource that watches the control planes in the Clusters' namespaces."""
     return events.EventSource(
         # After the Sensor, which misses earlier events. Argo CD does not wait for it to subscribe.
         metadata=metadata(name, site.argo.namespace, annotations={SYNC_WAVE: "2"}),
@@ -115,7 +118,9 @@ def _event_source(site: Site, name: str, resources: dict[str, events.ControlPlan
 
 
 def _sensors(site: Site, watched: _Events, source_of: dict[str, str]) -> Iterator[Manifest]:
-    """They create a Workflow for every new generation, with nothing but metadata and three arguments."""
+    """Yield the Sensors that create a Workflow for each new generation, setting only its metadata
+    and three arguments.
+    """
     pairs = (
         (_dependency(event, source_of[event], adapter), _trigger(site, event, adapter))
         for event, (_, adapter) in watched.items()
@@ -134,7 +139,10 @@ def _sensors(site: Site, watched: _Events, source_of: dict[str, str]) -> Iterato
 
 
 def event_bus(site: Site, jetstream: JetStream) -> Manifest:
-    """The bus between the two, where the site does not bring its own. Argo CD waits for it before the Sensor."""
+    """Return the JetStream EventBus, for installations without an existing one.
+
+    Argo CD waits for it before the Sensor.
+    """
     # In the wave of the Roles: a Degraded bus fails the sync, and `submit` must work without it.
     volume = events.Persistence(volume_size=jetstream.volume_size) if jetstream.volume_size else None
     return events.EventBus(
@@ -146,7 +154,10 @@ def event_bus(site: Site, jetstream: JetStream) -> Manifest:
 
 
 def _events(site: Site) -> _Events:
-    """Event name -> namespace and adapter. Watching all namespaces at once would need a ClusterRole."""
+    """Return the namespace and adapter for each event name.
+
+    Each namespace has its own, because watching all would need a ClusterRole.
+    """
     suffix = "" if len(site.namespaces) == 1 else "-{}"
     return {
         f"{adapter.event}-upsert{suffix.format(namespace)}": (namespace, adapter)
@@ -183,7 +194,10 @@ def _trigger(site: Site, event: str, adapter: Adapter) -> events.Trigger:
 
 
 def _fills(event: str, adapter: Adapter) -> list[events.Fill]:
-    """What the event puts where in the Workflow. Arguments are found by their position, as Argo Events wants it."""
+    """Return the trigger parameters that copy event values into the Workflow.
+
+    Argo Events addresses arguments by position.
+    """
     cluster = _LABELLED if adapter.labelled else _OWNER
     described = run_metadata(cluster, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value)
     origins = {argument: events.Origin(dependency_name=event, data_key=key) for argument, key in KEYS.items()}
@@ -205,6 +219,9 @@ def _fills(event: str, adapter: Adapter) -> list[events.Fill]:
 
 
 def _written(event: str, template: str, *path: str) -> events.Fill:
-    """A Go template over the event, put where `path` leads: a dot in one of its keys would be a step more."""
+    """Return a trigger parameter that writes a Go template's result to `path`.
+
+    Dots in keys are escaped, because they separate path segments.
+    """
     dest = ".".join(key.replace(".", r"\.") for key in path)
     return events.Fill(src=events.Origin(dependency_name=event, data_template=template), dest=dest)

@@ -44,10 +44,10 @@ ENFORCE_MODE = (
 )
 
 NAMED = 20
-"""The most enforced clusters that the description names."""
+"""The maximum number of enforced clusters listed in the template's description."""
 
 FINISH = "finish"
-"""The exit handler of a site with `afterRollout` hooks."""
+"""Name of the exit handler template if the config file has `afterRollout` hooks."""
 
 CLUSTER = "{{workflow.parameters.clusterNamespace}}/{{workflow.parameters.clusterName}}"
 
@@ -56,7 +56,7 @@ CLUSTER = "{{workflow.parameters.clusterNamespace}}/{{workflow.parameters.cluste
 ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
 CONTROL_PLANE_DONE = "'{{steps.control-plane.status}}' in ('Succeeded', 'Skipped')"
 STILL_ROLLING = pasted(f"({output_of(Scope.CONTROL_PLANE, DECISION)}) in ['', 'roll']")
-"""After a wait, the control plane can find the run superseded."""
+"""Argo condition that the control-plane step did not find the run superseded, which can happen after a wait."""
 
 
 def _value_of(name: str) -> str:
@@ -88,7 +88,7 @@ def build(site: Site | str | os.PathLike[str]) -> Manifest:
 
 
 def _call(name: str, template: Script | Steps, *conditions: str) -> None:
-    """Add a step whose failure does not end the list: the report gives the run its exit code and message."""
+    """Add a step with `continueOn`, because the report step sets the run's exit code and message."""
     mode = {ENFORCED: pasted(output_of("preflight", ENFORCED, "1")), AGAIN: "false"}
     arguments = mode if isinstance(template, Steps) else None
     Step(name=name, template=template, arguments=arguments, when=" && ".join(conditions) or None, continue_on=TOLERATED)
@@ -106,7 +106,7 @@ def _preflight(site: Site) -> Script:
 
 
 def _scopes(site: Site, preflight: Script) -> Sequence[Script | Steps]:
-    """In watch mode a scope is one pod. In enforce mode that pod runs beside a round for each machine."""
+    """Return the template of each scope: one pod in watch mode, plus a round per machine in enforce mode."""
     more = EXPECTS_MORE if site.enforced else {}
     supervisors = [
         step(site, scope, summary(), timeline(), *_asks_to_wait(site), acts=True, **more) for scope in SCOPES
@@ -122,7 +122,7 @@ def _asks_to_wait(site: Site) -> list[Parameter]:
 
 
 def _exit_handler(site: Site) -> None:
-    """Only the exit handler runs after `argo stop`, so the `afterRollout` hooks are part of it."""
+    """Define the exit handler. It includes the `afterRollout` hooks, because nothing else runs after `argo stop`."""
     figures = [output(name, "0") for name in FIGURES]
     stored = [stored_timeline()] if site.argo.artifacts else []
     report = step(site, "report", of_the_run(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS)

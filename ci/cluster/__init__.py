@@ -1,4 +1,4 @@
-"""The test cluster: a real management cluster as plain processes of this machine, without Docker.
+"""The test cluster: a real management cluster that runs as local processes, without Docker.
 
-`scripts/cluster` runs it (`python -m ci.cluster`). README.md beside this file tells how it works.
+`scripts/cluster` runs it (`python -m ci.cluster`). See README.md in this folder.
 """

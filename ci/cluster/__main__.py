@@ -99,7 +99,7 @@ def run_verb(arguments: argparse.Namespace) -> int:
 
 
 def on_kind(arguments: argparse.Namespace) -> int:
-    """The verbs that do something else there."""
+    """Run a subcommand that has a separate implementation for the kind cluster."""
     match arguments.verb:
         case "down":
             kind.down()

@@ -1,4 +1,6 @@
-"""Level api: etcd, kube-apiserver, kube-controller-manager (default service accounts, garbage collection)."""
+"""Test cluster level `api`: etcd, kube-apiserver, and kube-controller-manager for ServiceAccounts and garbage
+collection.
+"""
 
 import os
 import shutil
@@ -32,7 +34,7 @@ def apiserver() -> Program:
         --service-cluster-ip-range={SERVICE_CIDR} --authorization-mode=Node,RBAC
         --enable-admission-plugins=NodeRestriction --allow-privileged=true --profiling=true --v=1"""
     argv = (str(BIN / "kube-apiserver"), *flags.split())
-    # It holds 1.5 GB, mostly schemas of Argo: with the usual limit two fifths of its time go into garbage collection.
+    # Its heap is 1.5 GB, mostly Argo's schemas: with the default GOGC it spends 40% of its time on garbage collection.
     env = {"GOGC": "400", "GOMEMLIMIT": "8GiB"}
     return Program("kube-apiserver", argv, lambda: kube.exists("/readyz"), env, (PKI / "apiserver.crt",))
 
@@ -48,7 +50,7 @@ def controller_manager() -> Program:
 
 
 def forwarder() -> tuple[Program, ...]:
-    """The host's way to the API server; not needed without the namespace."""
+    """Return the program that forwards the API port from the host. Empty if there is no network namespace."""
 
     def listening() -> bool:
         return "listening" in (LOGS / "api-forwarder.log").read_text().splitlines()
@@ -64,7 +66,7 @@ def default_namespace_usable() -> bool:
 
 
 def prepare(*, fresh: bool) -> None:
-    """The network namespace and the certificates; `fresh` removes what an earlier cluster left in etcd."""
+    """Create the network namespace and the certificates. `fresh` also removes an earlier cluster's etcd data."""
     if fresh:
         shutil.rmtree(STATE / "etcd", ignore_errors=True)
         if os.geteuid() == 0 and not NETNS.exists():
@@ -77,7 +79,10 @@ def programs() -> tuple[Program, ...]:
 
 
 def up() -> None:
-    """Returns when the API answers; service accounts may still be on their way, see `programs`."""
+    """Start the API level and return once the API server responds.
+
+    ServiceAccounts may not exist yet; see `programs`.
+    """
     run(etcd(), *forwarder())
     run(apiserver())
     start(controller_manager())

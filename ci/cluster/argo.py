@@ -27,13 +27,13 @@ def controller() -> Program:
     flags = f"""--kubeconfig {PKI / "argo.kubeconfig"} --namespace {ARGO_NAMESPACE} --executor-image {executor_image()}
         --executor-image-pull-policy IfNotPresent --loglevel info"""
     argv = (str(BIN / "workflow-controller"), *flags.split())
-    # One controller needs no election. By default it looks at a run only 10 s after its pods have changed.
+    # A single controller needs no election. By default it reconciles a Workflow only 10 s after its pods change.
     env = {"LEADER_ELECTION_DISABLE": "true", "DEFAULT_REQUEUE_TIME": "1s"}
     return Program("workflow-controller", argv, lambda: kube.http_ok("http://127.0.0.1:6060/healthz"), env=env)
 
 
 def manifests(folder: str) -> list[render.Object]:
-    """A kustomization of the release."""
+    """Return the objects of one kustomization in the pinned Argo Workflows release."""
     return render.kustomize(f"{render.module_folder(MODULE, pins()['ARGO_WF_VERSION'])}/manifests/{folder}")
 
 
@@ -50,8 +50,10 @@ def rbac() -> list[render.Object]:
 
 
 def settings() -> list[render.Object]:
-    """The controller's configuration, and the right of hand-written test Workflows (service account `default`) to
-    report results. The exported overlay brings its own service accounts and Roles."""
+    """Return the controller's ConfigMap, and RBAC that lets test Workflows (ServiceAccount `default`) report results.
+
+    The exported overlay has its own ServiceAccounts and Roles.
+    """
     here = {"namespace": ARGO_NAMESPACE}
     data = {
         "metricsConfig": "enabled: false\n",
@@ -79,7 +81,7 @@ def settings() -> list[render.Object]:
 
 
 def write_kubeconfig() -> None:
-    """A kubeconfig that holds a token of Argo's own service account: the controller runs with Argo's RBAC."""
+    """Write a kubeconfig with a token of Argo's ServiceAccount, so that the controller runs with Argo's RBAC."""
     path = PKI / "argo.kubeconfig"
     token = kube.kubectl("-n", ARGO_NAMESPACE, "create", "token", "argo", "--duration=24h").strip()
     config = json.loads(kube.kubectl("config", "view", "--raw", "-o", "json"))

@@ -1,6 +1,7 @@
-"""Level capi: Cluster API with in-memory machines, the real Talos providers, and talos-lab that gives them Talos.
+"""Test cluster level `capi`: Cluster API with in-memory machines, the real Talos providers, and talos-lab.
 
-Every manager is a process with the admin certificate; its webhooks are reached by URL on the loopback address.
+talos-lab simulates Talos on those machines. Each manager runs as a process with the admin certificate, and its webhooks
+are called by URL on the loopback address.
 """
 
 from dataclasses import dataclass
@@ -16,7 +17,7 @@ GATES = "ClusterTopology=true,MachinePool=false"
 
 @dataclass(frozen=True)
 class Provider:
-    """One manager: `folder` is the kustomization inside `module`; its three ports follow from `number`."""
+    """A Cluster API provider's manager. `folder` holds its kustomization in `module`; `number` sets its three ports."""
 
     number: int
     name: str
@@ -35,11 +36,11 @@ class Provider:
         return 9470 + self.number
 
     def published(self) -> list[render.Object]:
-        """Everything that its module installs."""
+        """Return all objects of the provider's default kustomization."""
         return render.kustomize(f"{render.module_folder(self.module, pins()[self.pin])}/{self.folder}/config/default")
 
     def objects(self) -> list[render.Object]:
-        """CRDs, RBAC and webhook configurations; no Deployment."""
+        """Return the provider's CRDs, RBAC and webhook configurations, without the Deployment."""
 
         def make() -> list[render.Object]:
             return list(render.for_local_manager(self.published(), f"https://127.0.0.1:{self.webhook_port}"))

@@ -1,7 +1,7 @@
-"""Level events: Argo Events as it is released, its controller in a pod, and a NATS server as process for its EventBus.
+"""Test cluster level `events`: the Argo Events controller in a pod, and a local NATS process for its EventBus.
 
-The EventBus `default` points to that server: one of Argo Events' own needs images that only a registry has, and names
-that only a cluster DNS resolves. What differs from the release: the image, its pull policy.
+The EventBus `default` points to that process, because a managed one needs registry images and cluster DNS. Only the
+image and its pull policy differ from the release.
 """
 
 from dataclasses import dataclass
@@ -50,7 +50,7 @@ BUS = Nats("nats", NATS, MONITOR)
 
 
 def objects() -> list[render.Object]:
-    """CRDs, RBAC, configuration and controller of the release, with our image."""
+    """Return the CRDs, RBAC, configuration and controller of the Argo Events release, using the local image."""
 
     def make() -> list[render.Object]:
         folder = render.module_folder(MODULE, pins()["ARGO_EVENTS_VERSION"])

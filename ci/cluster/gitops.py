@@ -12,9 +12,9 @@ NAMESPACE = "argocd"
 DATA = STATE / "argocd"
 REDIS, REPO_SERVER, REPO_METRICS, CONTROLLER_METRICS = 16379, 18081, 18084, 18082
 BUS = events.Nats("gitops-nats", 14223, 18223)
-"""For the installation that Argo CD syncs: on one server, Sensors of the same name consume each other's events."""
+"""A separate NATS server for the installation that Argo CD syncs. On a shared one, same-named Sensors steal events."""
 RESTARTABLE = frozenset(("redis", "argocd-repo-server", "argocd-application-controller"))
-"""These hold only caches. If one has died, `up` restarts it and keeps the cluster."""
+"""Processes that hold only caches. If one has died, `up` restarts it and keeps the cluster."""
 
 
 def listens(port: int) -> bool:
@@ -31,7 +31,7 @@ def redis() -> Program:
 
 
 def component(name: str, port: int, flags: str) -> Program:
-    """One binary contains all of Argo CD; an environment variable selects the component."""
+    """Return the Program for one Argo CD component. All share one binary, and an environment variable selects one."""
     env = {
         "ARGOCD_BINARY_NAME": name,
         "ARGOCD_FAKE_IN_CLUSTER": "true",  # https://kubernetes.default.svc means the cluster of $KUBECONFIG
@@ -57,7 +57,7 @@ def programs() -> tuple[Program, ...]:
 
 
 def objects() -> list[render.Object]:
-    """The release's CRDs and default configuration."""
+    """Return the CRDs and default configuration of the Argo CD release."""
     version = pins()["GITOPS_ARGO_CD_VERSION"]
 
     def make() -> list[render.Object]:
@@ -72,7 +72,7 @@ def objects() -> list[render.Object]:
 
 
 def default_project() -> render.Object:
-    """The project that argocd-server creates on its first start."""
+    """Return the `default` AppProject, which argocd-server would create on its first start."""
     return {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "AppProject",

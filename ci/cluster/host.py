@@ -1,6 +1,6 @@
-"""What the cluster changes on this machine outside its own folder, and how each change is undone.
+"""The test cluster's changes to the host outside its own folder, and their cleanup.
 
-Undoing looks at what is there, not only at what was written down, so that it works after a crash of anything.
+Cleanup inspects the actual state instead of relying on records, so that it works after any crash.
 """
 
 import os
@@ -18,13 +18,18 @@ from ci.cluster.settings import NETWORK, SOCKET, STATE, ClusterError
 CNI_RESULTS = Path("/var/lib/cni/results")
 CGROUPS = Path("/sys/fs/cgroup")
 POD_SHARES = "20480"
-"""Of the processors, for all pods together: as much as twenty busy processes. They would have that of one, and starve
-on a machine that computes something else too."""
+"""The CPU shares of all pods together, equal to twenty busy processes.
+
+The default equals one process, which would starve the pods on a busy host.
+"""
 
 
 def cgroup() -> str | None:
-    """Parent of all pods, below the caller's own memory cgroup: pods stay accounted to, and end with, whatever started
-    the cluster. None on cgroup v2, where the kubelet's own layout is fine."""
+    """Return the parent cgroup for pods, or None on cgroup v2, where the kubelet's own layout works.
+
+    It is below the caller's memory cgroup, so that pods are accounted to, and end with, the process that started the
+    cluster.
+    """
     if os.path.exists(CGROUPS / "cgroup.controllers"):
         return None
     lines = Path("/proc/self/cgroup").read_text().splitlines()
@@ -41,19 +46,19 @@ def make_cgroup(parent: str) -> None:
             if not (folder / name).read_text().strip():
                 (folder / name).write_text((folder.parent / name).read_text())
     for folder in levels("cpu", parent):
-        if not (folder / "cgroup.procs").read_text():  # nobody else's
+        if not (folder / "cgroup.procs").read_text():  # not used by other processes
             (folder / "cpu.shares").write_text(POD_SHARES)
 
 
 def levels(controller: str, parent: str) -> list[Path]:
-    """The folders of a cgroup, the uppermost first; none where there is no such controller."""
+    """Return the existing folders on a cgroup's path, outermost first. Empty if the controller does not exist."""
     parts = Path(parent.strip("/")).parts
     folders = [(CGROUPS / controller).joinpath(*parts[:depth]) for depth in range(1, len(parts) + 1)]
     return [folder for folder in folders if folder.is_dir()]
 
 
 def restore() -> None:
-    """Undo everything; each part stands for itself and finds nothing the second time."""
+    """Undo all changes to the host. Each step is independent and idempotent."""
     kill_containers()
     unmount()
     remove_network()
@@ -62,26 +67,26 @@ def restore() -> None:
 
 
 def own_cgroups() -> list[Path]:
-    """Every cgroup folder of our name, whoever started the cluster, the deepest first."""
+    """Return all cgroup folders of the test cluster, whichever process started it, deepest first."""
     found = [path for path in CGROUPS.glob(f"*/**/{NETWORK}") if path.is_dir()]
     below = [path for root in found for path in root.glob("**/") if path.is_dir()]
     return sorted(set(found + below), key=lambda path: len(path.parts), reverse=True)
 
 
 def shims() -> Iterable[int]:
-    """The shims that containerd leaves behind on purpose: known by our socket in their arguments."""
+    """Yield the PIDs of containerd shims that use the cluster's socket. containerd deliberately leaves them running."""
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
             try:
                 words = (entry / "cmdline").read_bytes().split(b"\0")
-            except OSError:  # it ended in this moment
+            except OSError:  # the process just exited
                 continue
             if b"containerd-shim" in words[0] and os.fsencode(SOCKET) in words:
                 yield int(entry.name)
 
 
 def kill_containers() -> None:
-    """Containers outlive containerd: kill whatever is left in our cgroups, and the shims around it."""
+    """Kill all processes in the cluster's cgroups, and their shims, because containers outlive containerd."""
     pids = set(shims())
     for folder in own_cgroups():
         procs = folder / "cgroup.procs"
@@ -99,7 +104,7 @@ def kill_containers() -> None:
 
 
 def unmount() -> None:
-    """Unmount what lies in our folder (root file systems and volumes of pods), the deepest first."""
+    """Unmount the pods' root file systems and volumes in the cluster's folders, deepest first."""
     points = [line.split()[1] for line in Path("/proc/mounts").read_text().splitlines()]
     for point in sorted(points, reverse=True):
         if point.startswith((f"{STATE}/", f"{SOCKET.parent}/")):
@@ -107,7 +112,7 @@ def unmount() -> None:
 
 
 def remove_network() -> None:
-    """Network namespaces of pods by CNI's own results, then that of the cluster."""
+    """Delete the pods' network namespaces, found in CNI's result files, and then the cluster's."""
     for result in CNI_RESULTS.glob(f"{NETWORK}-*"):
         for namespace in set(re.findall(r"/netns/(cni-[0-9a-f-]+)", result.read_text())):
             quiet("ip", "netns", "delete", namespace)
@@ -116,7 +121,7 @@ def remove_network() -> None:
 
 
 def remove_cgroups() -> None:
-    """Cgroups go when their last process is gone, which takes the kernel a moment."""
+    """Remove the cluster's cgroups, retrying until the kernel has released their last processes."""
     for _ in range(100):
         left = own_cgroups()
         for folder in left:

@@ -23,13 +23,13 @@ int main(void) { signal(SIGINT, quit); signal(SIGTERM, quit); signal(SIGCHLD, re
 
 
 def archives() -> list[Path]:
-    """The archives to import, made when they are missing."""
+    """Return the image archives to import, building any that are missing."""
     IMAGES.mkdir(parents=True, exist_ok=True)
     return [pause_archive(), executor_archive()]
 
 
 def pause_archive() -> Path:
-    """What holds a pod's namespaces: wait for a signal, reap children."""
+    """Return the archive of the pause image, building it if needed. It holds a pod's namespaces and reaps children."""
     archive = IMAGES / f"{PAUSE.rpartition(':')[2]}-pause.tar"
     if not archive.exists():
         with tempfile.TemporaryDirectory(dir=IMAGES) as scratch:
@@ -43,7 +43,7 @@ def pause_archive() -> Path:
 
 
 def executor_archive() -> Path:
-    """Argo's executor: one static binary."""
+    """Return the archive of Argo's executor image, one static binary, building it if needed."""
     archive = IMAGES / f"executor-{pins()['ARGO_WF_VERSION']}.tar"
     if not archive.exists():
         single_program(archive, executor_image(), "bin/argoexec", BIN / "argoexec", "argoexec")
@@ -64,7 +64,10 @@ def talosctl_archive() -> Path:
 
 
 def single_program(archive: Path, reference: str, name: str, program: Path, entrypoint: str) -> None:
-    """With a /tmp for everybody, as distroless images have it: Argo's executor puts a step's manifest there."""
+    """Write an image archive with one program and a world-writable /tmp, as in distroless images.
+
+    Argo's executor writes a step's manifest to /tmp.
+    """
     with tempfile.TemporaryDirectory(dir=IMAGES) as scratch:
         layer = oci.layer_of_files({name: program.read_bytes()}, Path(scratch) / "layer.tar", mode=0o755)
         tmp = Path(scratch, "root/tmp")

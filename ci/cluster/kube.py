@@ -1,4 +1,4 @@
-"""Talking to the cluster's API: quick looks over HTTPS with the admin certificate, everything else through kubectl."""
+"""Access to the test cluster's API: quick GETs over HTTPS with the admin certificate, everything else by kubectl."""
 
 import json
 import ssl
@@ -14,7 +14,10 @@ SERVER = f"https://127.0.0.1:{API_PORT}"
 
 
 def get(path: str) -> Any:
-    """GET a path of the API as JSON. OSError (urllib's errors are ones) when it is not there or does not answer."""
+    """GET an API path and return its JSON.
+
+    Raises OSError, including urllib's errors, if it is missing or unreachable.
+    """
     context = ssl.create_default_context(cafile=str(PKI / "ca.crt"))
     context.load_cert_chain(PKI / "admin.crt", PKI / "admin.key")
     with network.inside(), urllib.request.urlopen(SERVER + path, context=context, timeout=10) as answer:  # noqa: S310  fixed https
@@ -22,7 +25,7 @@ def get(path: str) -> Any:
 
 
 def exists(path: str) -> bool:
-    """Whether the API answers this path now. For waiting only: a refusal and an absence look the same here."""
+    """Return whether a GET of the API path succeeds. Use it only for waiting: it does not distinguish errors."""
     try:
         get(path)
     except json.JSONDecodeError:  # health endpoints answer plain "ok"
@@ -43,7 +46,7 @@ def http_ok(url: str) -> bool:
 
 
 def kubectl(*arguments: str, stdin: str | None = None) -> str:
-    """Standard output of one kubectl call against this cluster. ClusterError with its standard error on failure."""
+    """Run kubectl against the test cluster and return its stdout. Raise ClusterError with its stderr on failure."""
     command = ["kubectl", *arguments]
     done = subprocess.run(command, input=stdin, env=environment(), capture_output=True, text=True, check=False)
     if done.returncode:
@@ -52,8 +55,8 @@ def kubectl(*arguments: str, stdin: str | None = None) -> str:
 
 
 def apply(manifest: str) -> None:
-    """Server-side apply of YAML or JSON documents; we own every field we write.
+    """Apply YAML or JSON documents server-side, forcing ownership of every field.
 
-    Without validation by kubectl: it would fetch the description of the whole API each time, which takes seconds.
+    kubectl's validation is off, because it fetches the whole API schema on each call, which takes seconds.
     """
     kubectl("apply", "--server-side", "--force-conflicts", "--validate=false", "-f", "-", stdin=manifest)

@@ -1,4 +1,7 @@
-"""Workload clusters of in-memory machines: 3 control-plane machines and 3 workers, no spare, several side by side."""
+"""Labs: test workload clusters with 3 control-plane and 3 worker machines in memory and no spare.
+
+Several can coexist.
+"""
 
 import subprocess
 from string import Template
@@ -11,12 +14,12 @@ KINDS = ("talos", "kubeadm")
 
 
 def manifest(kind: str, name: str, namespace: str = "default") -> str:
-    """YAML of one lab: Cluster NAME, control plane NAME-cp, MachineDeployment NAME-workers."""
+    """Return the YAML of a lab cluster: Cluster NAME, control plane NAME-cp and MachineDeployment NAME-workers."""
     return Template((HERE / "labs" / f"{kind}.yaml").read_text()).substitute(name=name, namespace=namespace)
 
 
 def create(kind: str, name: str, namespace: str = "default") -> None:
-    """Apply a lab; a Talos one gets its certificate authorities first (the in-memory backend takes RSA only)."""
+    """Create a lab cluster. For Talos, create its CAs first, because the in-memory backend accepts only RSA."""
     if namespace != "default":
         kube.apply(f"{{apiVersion: v1, kind: Namespace, metadata: {{name: {namespace}}}}}")
     if kind == "talos":
@@ -29,6 +32,9 @@ def create(kind: str, name: str, namespace: str = "default") -> None:
 
 
 def delete(name: str, namespace: str = "default") -> None:
-    """Delete the Cluster and wait; the rest follows by owner references. Never the manifest: the DevCluster would go
-    first, and then nobody removes the machines' finalizers."""
+    """Delete a lab's Cluster and wait. Owner references remove the rest.
+
+    Do not delete the whole manifest: the DevCluster would go first, and the machines' finalizers would never be
+    removed.
+    """
     kube.kubectl("-n", namespace, "delete", "cluster", name, "--timeout=180s")

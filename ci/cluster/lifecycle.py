@@ -1,4 +1,4 @@
-"""Up and down: levels in order, a fresh etcd each time, nothing left behind."""
+"""Start and stop the test cluster: levels start in order with a fresh etcd, and teardown leaves nothing behind."""
 
 import fcntl
 import shutil
@@ -14,12 +14,12 @@ from ci.cluster.settings import HERE, KIND, LEVELS, LOGS, STATE, ClusterError
 
 LOCK = STATE.with_suffix(".lock")
 LEVEL = STATE / "level"
-"""The levels that stand, one per line; written when a level is complete."""
+"""The file that lists the running levels, one per line. A level is added once it is complete."""
 THROWN_AWAY = (
     "etcd", "containerd", "kubelet", "cni", "pod-logs", "volume-plugins", "nats", "processes", "level", "cgroup",
     "argocd",
 )  # fmt: skip
-"""What belongs to one life of the cluster; keys and logs stay."""
+"""Entries of the state folder that teardown removes. Keys and logs are kept."""
 BUILDS = {
     "api": ("etcd", "k8s"),
     "argo": ("argo",),
@@ -33,7 +33,7 @@ MODULES = {"api": api, "argo": argo, "pods": pods, "events": events, "gitops": g
 
 @contextmanager
 def alone() -> Iterator[None]:
-    """One `up` or `down` at a time on this machine."""
+    """Hold a file lock, so that only one `up` or `down` runs at a time on this host."""
     with LOCK.open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -53,7 +53,7 @@ def reachable(level: str) -> tuple[str, ...]:
 
 @network.outside()  # builds and manifests may need downloads
 def up(level: str, talos_lab_flags: tuple[str, ...]) -> None:
-    """Bring the cluster to at least this level; what runs with other flags than now wanted is restarted."""
+    """Bring the cluster up to at least this level, restarting any process whose flags have changed."""
     wanted = reachable(level)
     if "pods" in wanted:
         pods.check()
@@ -76,14 +76,14 @@ def up(level: str, talos_lab_flags: tuple[str, ...]) -> None:
 
 
 def build(*groups: str) -> None:
-    """Groups of build.sh; quick when they are built."""
+    """Run build.sh for these groups of binaries. It returns quickly if they are already built."""
     done = subprocess.run([HERE / "build.sh", *groups], check=False)
     if done.returncode:
         raise ClusterError(f"building {' '.join(groups)} failed, see above; next: scripts/install --cluster")
 
 
 def healthy() -> bool:
-    """False when nothing runs, or when something that was started is gone: then everything starts anew."""
+    """Return whether processes are recorded and all that cannot be restarted are alive. If not, `up` starts afresh."""
     found = [record for record in records() if record.name not in gitops.RESTARTABLE]
     for record in found:
         if not record.alive():
@@ -119,7 +119,7 @@ def down(*, purge: bool) -> None:
 
 
 def tear_down() -> None:
-    """Stop what was started, undo what was changed on this machine, drop the data. Finds nothing the second time."""
+    """Stop all processes, undo the changes to the host and delete the cluster's data. This is idempotent."""
     STATE.mkdir(parents=True, exist_ok=True)
     stop(*records())
     host.restore()
@@ -135,7 +135,7 @@ def remove(path: Path) -> None:
 
 
 def status() -> tuple[list[str], bool]:
-    """One line per process (name, pid, running or dead, log), and whether all of them run."""
+    """Return one line per process (name, PID, state, log), and whether all of them are running."""
     found = records()
     return [line(record) for record in found], bool(found) and all(record.alive() for record in found)
 

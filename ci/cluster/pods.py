@@ -18,7 +18,7 @@ CNI_PLUGINS = Path("/usr/lib/cni")
 
 
 def check() -> None:
-    """ClusterError when this machine lacks what pods need."""
+    """Raise ClusterError if this host lacks root privileges or a program that pods need."""
     if os.geteuid() != 0:
         raise ClusterError("pods need root: containerd, cgroups, network; run it as root, or use `up argo`")
     missing = [name for name in NEEDED if not shutil.which(name)]
@@ -28,7 +28,7 @@ def check() -> None:
 
 
 def configuration(template: str, **more: str) -> Path:
-    """A file of templates/ with its @NAMES@ filled in, written to the state folder."""
+    """Fill in the @NAMES@ of a file in templates/, write it to the state folder and return its path."""
     values = {"RUN": str(STATE), "PKI": str(PKI), "SOCK": str(SOCKET), "PAUSE": images.PAUSE, **more}
     text = (HERE / "templates" / template).read_text()
     for name, value in values.items():
@@ -39,7 +39,10 @@ def configuration(template: str, **more: str) -> Path:
 
 
 def cni() -> None:
-    """One bridge. No masquerading: pods need nothing beyond this machine, so CNI adds no iptables chain."""
+    """Write the CNI configuration: one bridge without masquerading, since pods need no access beyond this host.
+
+    CNI therefore adds no iptables chain.
+    """
     ipam = {
         "type": "host-local",
         "ranges": [[{"subnet": POD_CIDR}]],
@@ -65,7 +68,7 @@ def containerd_answers() -> bool:
 
 
 def pods_parent() -> str | None:
-    """The cgroup of all pods, chosen once for this life of the cluster: with another one the kubelet would restart."""
+    """Return the parent cgroup of all pods. It is fixed until teardown, because a change would restart the kubelet."""
     chosen = STATE / "cgroup"
     if not chosen.exists():
         chosen.write_text(host.cgroup() or "")
@@ -92,7 +95,7 @@ def node_ready() -> bool:
 
 
 def import_images(archives: Iterable[Path]) -> None:
-    """Make images known to the kubelet."""
+    """Import image archives into containerd."""
     for archive in archives:
         done = subprocess.run([*CTR, "images", "import", str(archive)], capture_output=True, text=True, check=False)
         if done.returncode:
@@ -102,7 +105,7 @@ def import_images(archives: Iterable[Path]) -> None:
 
 
 def built() -> build.Image:
-    """This tree's step image."""
+    """Build this tree's step image, or return the cached one."""
     try:
         with network.outside():
             return build.build()
@@ -111,7 +114,7 @@ def built() -> build.Image:
 
 
 def step_image() -> build.Image:
-    """Build this tree's step image if needed, and make it known to the cluster if that runs."""
+    """Build this tree's step image if needed, and import it into containerd if that is running."""
     image = built()
     if containerd_answers() and image.reference not in known_images():
         import_images([image.archive])
@@ -124,7 +127,7 @@ def known_images() -> list[str]:
 
 
 def prepare() -> None:
-    """Everything that needs no API yet, so that it can happen while the API comes up."""
+    """Set up CNI, containerd and the images. This needs no API server, so it can run while that starts."""
     cni()
     SOCKET.parent.mkdir(parents=True, exist_ok=True)
     run(containerd())

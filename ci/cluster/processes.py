@@ -1,7 +1,7 @@
-"""The processes of the cluster: started detached, recorded on disk, stopped by record and never by name.
+"""Manage the test cluster's processes: start them detached, record them on disk, and stop them by record, not name.
 
-One JSON file per process holds its pid, its start time and a digest of how it was started. The start time makes sure
-that a recycled pid is never killed; the digest tells when flags or configuration have changed.
+One JSON file per process holds its PID, its start time and a digest of how it was started. The start time ensures that
+a recycled PID is never killed; the digest detects changed flags or configuration.
 """
 
 import contextlib
@@ -25,18 +25,18 @@ _BEGAN = monotonic()
 
 
 def say(text: str) -> None:
-    """One line of progress on stderr, with the seconds since the start."""
+    """Print a progress line to stderr, with the elapsed seconds."""
     print(f"{monotonic() - _BEGAN:6.1f}s  {text}", file=sys.stderr, flush=True)
 
 
 def pause(seconds: float) -> None:
-    """Wait between two looks at a condition; the only place that lets time pass."""
+    """Sleep between two polls of a condition. All waiting goes through this function."""
     Event().wait(seconds)
 
 
 @dataclass(frozen=True)
 class Program:
-    """How one process is started. `ready` answers whether it serves; `files` are read at its start only."""
+    """The specification of one process. `ready` is its readiness probe; `files` are read only at its start."""
 
     name: str
     argv: tuple[str, ...]
@@ -50,7 +50,7 @@ class Program:
     """Start it outside the cluster's network namespace."""
 
     def digest(self) -> str:
-        """Changes when a restart would make a difference: flags, environment, configuration files, the program."""
+        """Return a hash of the flags, environment, configuration files and binary. A change requires a restart."""
         binary = os.stat(self.argv[0])
         parts = [*self.argv, repr(sorted(self.env.items())), str((binary.st_size, binary.st_mtime_ns))]
         parts += [path.read_text() for path in self.files]
@@ -59,7 +59,7 @@ class Program:
 
 @dataclass(frozen=True)
 class Record:
-    """A process that was started: `started` is /proc's start time in clock ticks since boot."""
+    """The record of a started process. `started` is its start time from /proc, in clock ticks since boot."""
 
     name: str
     pid: int
@@ -76,7 +76,7 @@ def boot_id() -> str:
 
 
 def start_time(pid: int) -> int | None:
-    """Start time of a running process in ticks since boot, None when there is none (a zombie counts as none)."""
+    """Return a process's start time in ticks since boot, or None if it does not exist or is a zombie."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
     except (FileNotFoundError, ProcessLookupError):
@@ -86,20 +86,23 @@ def start_time(pid: int) -> int | None:
 
 
 def records() -> list[Record]:
-    """Every process on record, oldest first."""
+    """Return the records of all started processes, oldest first."""
     files = sorted(RECORDS.glob("*.json"), key=lambda path: path.stat().st_mtime_ns)
     return [Record(**json.loads(path.read_text())) for path in files]
 
 
 NICENESS = "-10"
-"""The cluster goes before whatever else this machine computes: with caches that lag behind, the Talos control-plane
-provider creates machines too many. Who may not do that gets a warning in the log, and no priority."""
+"""The nice value of the cluster's processes, which gives them priority over other work on the host.
+
+With lagging caches, the Talos control-plane provider creates too many machines. Without the privilege to set it, a
+process logs a warning and runs at normal priority.
+"""
 _children: list[subprocess.Popen[bytes]] = []
-"""What this process has started and outlives it; a Popen object that is collected while its program runs complains."""
+"""References to the started daemons, kept because Popen warns if it is garbage-collected while its process runs."""
 
 
 def start(program: Program) -> None:
-    """Start it, or leave it alone when it runs as wanted, or restart it when its flags or files have changed."""
+    """Start the program unless it is already running. Restart it if its flags or files have changed."""
     LOGS.mkdir(parents=True, exist_ok=True)
     RECORDS.mkdir(parents=True, exist_ok=True)
     known = next((record for record in records() if record.name == program.name), None)
@@ -130,7 +133,7 @@ def start(program: Program) -> None:
 
 
 def wait_ready(program: Program) -> None:
-    """Return when it serves. ClusterError with the end of its log when it dies first or takes too long."""
+    """Wait until the program is ready. Raise ClusterError with the end of its log if it exits or times out."""
     record = next(record for record in records() if record.name == program.name)
     deadline = monotonic() + program.timeout
     while not program.ready():
@@ -142,7 +145,7 @@ def wait_ready(program: Program) -> None:
 
 
 def run(*programs: Program) -> None:
-    """Start all of them, then wait for each."""
+    """Start all programs, then wait until each is ready."""
     for program in programs:
         start(program)
     for program in programs:
@@ -159,7 +162,7 @@ def failure(name: str, what: str) -> ClusterError:
 
 
 def stop(*doomed: Record, grace: float = 5) -> None:
-    """End these processes together, by force after `grace` seconds, and forget them."""
+    """Terminate these processes together, kill them after `grace` seconds, and delete their records."""
     for how in (signal.SIGTERM, signal.SIGKILL):
         for record in doomed:
             send(record, how)
@@ -172,11 +175,11 @@ def stop(*doomed: Record, grace: float = 5) -> None:
         (RECORDS / f"{record.name}.json").unlink(missing_ok=True)
     for child in _children:
         if child.pid in {record.pid for record in doomed}:
-            child.wait()  # its first thread has ended, the others take a moment; reaped, it is silent when we end
+            child.wait()  # wait for its remaining threads; reaping avoids a warning at exit
 
 
 def send(record: Record, how: signal.Signals) -> None:
-    """Signal exactly this process: the descriptor pins the pid before its start time is compared."""
+    """Signal exactly the recorded process. A pidfd pins the PID before its start time is compared."""
     with contextlib.suppress(ProcessLookupError):
         descriptor = os.pidfd_open(record.pid)
         try:

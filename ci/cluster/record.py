@@ -1,8 +1,8 @@
-"""Record real objects in telling moments of a roll: the ground truth of the parser's tests.
+"""Record real API objects at key moments of a rollout, as fixtures for the parser's tests.
 
-A lab is created and its scopes are rolled; every look takes all kinds in every recorded version, and the first look
-that shows a moment is kept. An object that did not change between two moments is written once, as name/resourceVersion.
-Nothing secret is written: no Secrets, no status and no data of TalosConfigs.
+A lab cluster is created and its scopes are rolled out. Each poll lists all kinds in every recorded API version, and the
+first poll that shows a moment is kept. An object that is unchanged between moments is written once, as
+name/resourceVersion. No Secrets, and no status or data of TalosConfigs, are written.
 """
 
 import http.client
@@ -23,7 +23,9 @@ Object = dict[str, Any]
 
 @dataclass(frozen=True)
 class Look:
-    """`objects`: path of a kind below /apis, like cluster.x-k8s.io/v1beta2/machines -> its objects."""
+    """One poll of the API. `objects` maps a path below /apis, like
+    cluster.x-k8s.io/v1beta2/machines, to its objects.
+    """
 
     objects: dict[str, list[Object]]
     at: str = field(default_factory=lambda: strftime("%Y-%m-%dT%H:%M:%SZ", gmtime()))
@@ -33,7 +35,7 @@ class Look:
         return self.objects[MACHINES]
 
     def is_one_moment(self) -> bool:
-        """Nothing changed between the lists of the two versions of a kind."""
+        """Return whether the poll is consistent: nothing changed between listing the two API versions of a kind."""
         pairs = ((path, path.replace("/v1beta2/", "/v1beta1/")) for path in CAPI if "/v1beta2/" in path)
         return all(set(map(key, self.objects[new])) == set(map(key, self.objects[old])) for new, old in pairs)
 
@@ -41,7 +43,7 @@ class Look:
 TARGET = ROOT / "tests" / "kube" / "recorded"
 NAME = "homelab"
 VERSION = "v1.35.1"
-"""What the labs, born with v1.35.0, are rolled to."""
+"""The Kubernetes version that the labs are upgraded to, from v1.35.0."""
 MACHINES = "cluster.x-k8s.io/v1beta2/machines"
 CAPI = tuple(
     f"cluster.x-k8s.io/{version}/{plural}"
@@ -58,7 +60,7 @@ KEPT = {
     "talos": ("created", "workers-gone", "control-plane-deleting", "control-plane-new-machine", "control-plane-rolled"),
     "kubeadm": ("workers-deleting", "workers-rolled"),
 }
-"""Moments worth their size in the repository: every kind of moment, and both sorts of pools."""
+"""The moments that are stored in the repository: enough to cover each type of moment and both types of pool."""
 PROGRAMS = {
     "kubernetes": "K8S_VERSION",
     "cluster-api": "CAPI_VERSION",
@@ -72,7 +74,7 @@ def namespace(kind: str) -> str:
 
 
 def record(kind: str) -> Path:
-    """Record every moment of one kind of lab; ClusterError names the moments that never showed."""
+    """Record a rollout of one kind of lab and return the file. Raise ClusterError if a moment is never observed."""
     lab.create(kind, NAME, namespace(kind))
     try:
         moments = {"created": first(kind, new_machine, 60), "settled": first(kind, settled, 240)}
@@ -86,7 +88,7 @@ def record(kind: str) -> Path:
 
 
 def roll(kind: str, scope: str, what: str, change: Object) -> dict[str, Look]:
-    """Change one object and keep the first look at each moment, until everything is settled again."""
+    """Patch one object and return the first poll of each rollout moment, once the cluster has settled again."""
     kube.kubectl("-n", namespace(kind), "patch", what, "--type=merge", "-p", json.dumps(change))
     wanted: dict[str, Callable[[list[Object]], bool]] = {
         f"{scope}-deleting": deleting,
@@ -121,7 +123,7 @@ def deleting(machines: list[Object]) -> bool:
 
 
 def gone(machines: list[Object]) -> bool:
-    """The gap: the old machine is gone, the new one does not exist yet."""
+    """Return whether the old machine is gone and its replacement does not exist yet."""
     return len(machines) == 5 and not any("deletionTimestamp" in each["metadata"] for each in machines)
 
 
@@ -138,13 +140,13 @@ def of_control_plane(thing: Object) -> bool:
 
 
 def rolled(look: Look, scope: str) -> bool:
-    """Every machine of the scope has the version that the roll asked for."""
+    """Return whether every machine of the scope has the target version."""
     mine = [each for each in look.machines if of_control_plane(each) == (scope != "workers")]
     return all(each["spec"]["version"] == VERSION for each in mine)
 
 
 def looks(kind: str, seconds: float) -> Iterator[Look]:
-    """One look after the other at every kind, over one connection: about ten in a second."""
+    """Yield consistent polls of all kinds for `seconds`, about ten per second over one connection."""
     context = ssl.create_default_context(cafile=str(PKI / "ca.crt"))
     context.load_cert_chain(PKI / "admin.crt", PKI / "admin.key")
     connection = http.client.HTTPSConnection("127.0.0.1", 6443, context=context, timeout=10)
@@ -172,7 +174,7 @@ def key(thing: Object) -> str:
 
 
 def cleaned(thing: Object) -> Object:
-    """Without what nobody parses, and without anything that could be a secret."""
+    """Strip the fields that are never parsed or that could hold a secret, and return the object."""
     thing["metadata"].pop("managedFields", None)
     thing["metadata"].get("annotations", {}).pop("cluster.x-k8s.io/conversion-data", None)
     for part in ("nodeInfo", "addresses", "deprecated"):
@@ -186,7 +188,7 @@ def cleaned(thing: Object) -> Object:
 
 
 def supervised(kind: str, look: Look) -> dict[str, list[Object]]:
-    """What the guards judge: a kubeadm control plane is none of ours, only the workers of its lab count."""
+    """Return the objects that the guards evaluate. For a kubeadm lab, the control plane's objects are omitted."""
     if kind == "talos":
         return look.objects
     return {path: [each for each in found if not of_control_plane(each)] for path, found in look.objects.items()}

@@ -1,7 +1,7 @@
-"""Published manifests of Argo and the Cluster API providers, turned into what controllers run as processes need.
+"""Adapt the published manifests of Argo and the Cluster API providers for controllers that run as local processes.
 
-Rendering a provider takes seconds of YAML, so the result is kept in the cache per version; only the certificate
-authority, which is new on every machine, is filled in at use.
+Rendering a provider takes seconds, so the result is cached per version. Only the CA, which differs on every host, is
+filled in at use.
 """
 
 import json
@@ -24,7 +24,7 @@ CA = "@CA-BUNDLE@"
 
 
 def module_folder(module: str, version: str) -> str:
-    """Folder of a Go module in the module cache; fetched when it is not there."""
+    """Return the folder of a Go module in the module cache, downloading it if needed."""
     command = ["go", "mod", "download", "-json", f"{module}@{version}"]
     done = subprocess.run(command, cwd="/", capture_output=True, text=True, check=False)
     if done.returncode:
@@ -33,7 +33,7 @@ def module_folder(module: str, version: str) -> str:
 
 
 def kustomize(folder: str) -> list[Object]:
-    """The objects of a kustomization of a module, with clusterctl's ${VAR:=default} filled in."""
+    """Build a kustomization and return its objects, with clusterctl's ${VAR:=default} filled in."""
     command = [str(BIN / "kubectl"), "kustomize", "--load-restrictor", "LoadRestrictionsNone", folder]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
@@ -47,7 +47,7 @@ def with_defaults(text: str) -> str:
 
 
 def cached(name: str, make: Callable[[], Iterable[Object]]) -> list[Object]:
-    """The objects kept under this name, made on first use. The name carries the version."""
+    """Return the cached objects for this name, calling `make` on first use. The name must include the version."""
     path = CACHE / "manifests" / f"{name}.json"
     if not path.exists():
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -60,7 +60,7 @@ def cached(name: str, make: Callable[[], Iterable[Object]]) -> list[Object]:
 
 
 def as_list(objects: Iterable[Object]) -> str:
-    """One List document for kubectl."""
+    """Serialize objects as one List document for kubectl."""
     return json.dumps({"apiVersion": "v1", "kind": "List", "items": list(objects)})
 
 
@@ -76,7 +76,9 @@ def in_namespace(objects: Iterable[Object], namespace: str) -> Iterable[Object]:
 
 
 def for_local_manager(objects: Iterable[Object], webhook_url: str) -> Iterable[Object]:
-    """A provider whose manager runs as a process: no Deployment, and webhooks by URL instead of by Service."""
+    """Adapt a provider's objects for a manager that runs as a process: drop the Deployment, and
+    call webhooks by URL.
+    """
     for each in objects:
         if each["kind"] in DROPPED:
             continue
@@ -89,7 +91,7 @@ def for_local_manager(objects: Iterable[Object], webhook_url: str) -> Iterable[O
 
 
 def webhook_clients(each: Object) -> Iterable[Object]:
-    """Where an object says how the API server calls a webhook."""
+    """Yield each webhook `clientConfig` of a webhook configuration or a CRD."""
     if each["kind"] in WEBHOOKS:
         yield from (hook["clientConfig"] for hook in each.get("webhooks") or [])
     if each["kind"] == "CustomResourceDefinition" and (hook := (each["spec"].get("conversion") or {}).get("webhook")):

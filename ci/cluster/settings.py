@@ -1,4 +1,4 @@
-"""Where things are, which versions are pinned, and the few names and addresses everything agrees on."""
+"""Shared settings of the test cluster: paths, pinned versions, names and addresses."""
 
 import os
 import subprocess
@@ -8,19 +8,19 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "capi-rollout"
-"""What is worth keeping between runs and clones: binaries, images, rendered manifests."""
+"""The cache folder for binaries, images and rendered manifests, shared between runs and clones."""
 BIN = Path(os.environ.get("CLUSTER_BIN") or CACHE / "bin")
 STATE = Path("/var/tmp/capi-rollout-cluster")  # noqa: S108  fixed on purpose: one cluster per machine, found after a crash
-"""Keys, data, logs and process records of the running cluster. `down --purge` removes it."""
+"""The folder for the running cluster's keys, data, logs and process records. `down --purge` removes it."""
 PKI = STATE / "pki"
 LOGS = STATE / "logs"
 SOCKET = Path("/run/capi-rollout-cluster/containerd.sock")  # a short path: unix sockets end at 108 bytes
 KUBECONFIG = PKI / "admin.kubeconfig"
 KIND = Path("/var/tmp/capi-rollout-kind")  # noqa: S108  fixed for the same reason
-"""There while the cluster is one on kind: its kubeconfig."""
+"""The folder with the kind cluster's kubeconfig. It exists only while the test cluster runs on kind."""
 
 LEVELS = ("api", "argo", "pods", "capi", "events", "gitops")
-"""Each level contains the ones before it."""
+"""The levels of the test cluster. Each includes the ones before it."""
 NODE = "node0"
 NETWORK = "capi-rollout-cluster"
 """Name of the CNI network, of the cgroup below the caller's own, and of the network namespace."""
@@ -37,12 +37,12 @@ ARGO_NAMESPACE = "argo"
 
 
 class ClusterError(Exception):
-    """Something about the test cluster does not hold; the message names it and the next command."""
+    """A test cluster error. The message gives the cause and the next command to run."""
 
 
 @cache
 def pins() -> dict[str, str]:
-    """versions.env: NAME -> value."""
+    """Return the pinned versions in versions.env, by variable name."""
     lines = (HERE / "versions.env").read_text().splitlines()
     return dict(line.split("=", 1) for line in lines if line and not line.startswith("#"))
 
@@ -63,10 +63,10 @@ def node_ip() -> str:
 
 
 def kubeconfig() -> Path:
-    """Of the cluster that runs, on kind or as processes."""
+    """Return the kubeconfig path of the running test cluster, on kind or as processes."""
     return KIND / "kubeconfig" if KIND.exists() else KUBECONFIG
 
 
 def environment() -> dict[str, str]:
-    """The environment of every child: our binaries first, our cluster as the only one they know."""
+    """Return the environment for child processes: the cluster's binaries first on PATH, and only its kubeconfig."""
     return {**os.environ, "PATH": f"{BIN}:{os.environ['PATH']}", "KUBECONFIG": str(kubeconfig())}

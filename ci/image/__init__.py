@@ -1,1 +1,1 @@
-"""The step image, built without Docker; Containerfile makes the same content for everybody else."""
+"""Build the step image without Docker. The Containerfile builds the same content with a container engine."""

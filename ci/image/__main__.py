@@ -1,7 +1,7 @@
-"""The step image for a registry: one name for all architectures.
+"""Build the multi-architecture step image for a registry.
 
-Builds without a container engine and says where the archive is; with --push skopeo brings it to a registry. The same
-files, Debian packages and zlib give the same digest.
+It builds without a container engine and prints the archive's path; --push uploads it with skopeo. The same files,
+Debian packages and zlib give the same digest.
 """
 
 import argparse
@@ -20,7 +20,7 @@ def main(words: Sequence[str] | None = None) -> int:
     arguments = top.parse_args(words)
     try:
         if arguments.push:
-            debian.run("skopeo", "--version")  # missed now, and not after minutes of building
+            debian.run("skopeo", "--version")  # fail now, not after minutes of building
         image = build.build_for(arguments.arch, arguments.push or "localhost/capi-rollout-guards:latest")
         if arguments.push:
             push(image.archive, arguments.push)
@@ -40,14 +40,14 @@ def architectures(text: str) -> tuple[str, ...]:
 
 
 def push(archive: Path, reference: str) -> None:
-    """Bring it there as it is: the registry names it by the digest that was built."""
+    """Push the archive to a registry unchanged, so that it keeps the digest that was built."""
     plain = ("--dest-tls-verify=false",) if on_this_machine(reference) else ()
     options = ("--all", "--preserve-digests", *plain)
     debian.run("skopeo", "--insecure-policy", "copy", *options, f"oci-archive:{archive}", f"docker://{reference}")
 
 
 def on_this_machine(reference: str) -> bool:
-    """As with Docker, a registry on loopback may speak plain HTTP."""
+    """Return whether the registry is on loopback, where plain HTTP is allowed, as with Docker."""
     host = reference.partition("/")[0].rpartition(":")[0].strip("[]")
     try:
         return host == "localhost" or ipaddress.ip_address(host).is_loopback

@@ -20,7 +20,7 @@ ROOT = Path(__file__).resolve().parents[2]
 LOCK = ROOT / "ci/image/requirements.lock"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "capi-rollout" / "images"
 HOME = "opt/capi-rollout"
-"""Where libraries and the package lie in the image, and its PYTHONPATH."""
+"""The folder of the libraries and the `guards` package in the image, which is also its PYTHONPATH."""
 UNUSED = "cel_expr_python/ext"
 """CEL's extensions, which no check can use: 47 MB."""
 CONFIG = {
@@ -33,7 +33,7 @@ CONFIG = {
 
 @dataclass(frozen=True)
 class Image:
-    """`reference` is localhost/capi-rollout-guards:<content digest>; `archive` holds it; `manifest` is its sha256:…"""
+    """A built image: its `reference` (localhost/capi-rollout-guards:<content digest>), archive and manifest digest."""
 
     reference: str
     archive: Path
@@ -41,7 +41,7 @@ class Image:
 
 
 def build(source: Path = ROOT) -> Image:
-    """Build the image of `source`'s guards for this machine, unless it stands in the cache already."""
+    """Build the step image from `source` for this host's architecture, unless it is already cached."""
     CACHE.mkdir(parents=True, exist_ok=True)
     lower = base(debian.HOST)
     contents = [f"{path.relative_to(source)} {oci.digest(path.read_bytes())}" for path in package_files(source)]
@@ -56,7 +56,7 @@ def build(source: Path = ROOT) -> Image:
 
 
 def build_for(architectures: Iterable[str], reference: str, source: Path = ROOT) -> Image:
-    """Build one image for all these architectures, compressed as a registry wants it."""
+    """Build a multi-architecture step image with compressed layers, for a registry."""
     CACHE.mkdir(parents=True, exist_ok=True)
     archive = CACHE / "release.tar"
     with tempfile.TemporaryDirectory(dir=CACHE) as name:
@@ -77,7 +77,7 @@ def keyed(*parts: str) -> str:
 
 
 def package_files(source: Path) -> list[Path]:
-    """What the package consists of, in a fixed order. ValueError when there is none."""
+    """Return the files of the `guards` package, sorted. Raise ValueError if there are none."""
     found = sorted(
         path for path in (source / "guards").rglob("*") if path.is_file() and "__pycache__" not in path.parts
     )
@@ -87,7 +87,7 @@ def package_files(source: Path) -> list[Path]:
 
 
 def package(source: Path, scratch: Path) -> oci.Layer:
-    """The upper layer: the guards and their byte code."""
+    """Build the top layer: the `guards` package and its bytecode."""
     root = scratch / "package"
     for path in package_files(source):
         target = root / HOME / path.relative_to(source)
@@ -98,19 +98,19 @@ def package(source: Path, scratch: Path) -> oci.Layer:
 
 
 def forget_old_archives(keep: int = 5) -> None:
-    """Every edit makes an archive of a hundred megabytes: keep the newest few."""
+    """Delete all but the newest `keep` image archives, because each code change adds about 100 MB."""
     newest_first = sorted(CACHE.glob("guards-*.tar"), key=lambda path: path.stat().st_mtime_ns, reverse=True)
     for archive in newest_first[keep:]:
         archive.unlink(missing_ok=True)
 
 
 def base(architecture: str) -> list[oci.Layer]:
-    """The lower layers: Debian with Python, and the locked libraries."""
+    """Return the base layers: Debian with Python, and the locked libraries."""
     return [system_layer(architecture), library_layer(architecture)]
 
 
 def cached(name: str, make: Callable[[Path], Path]) -> oci.Layer:
-    """The layer of this name, packed from the folder that `make` returns unless it is there."""
+    """Return the cached layer of this name. If it is missing, pack it from the folder that `make` returns."""
     layer, known = CACHE / f"{name}.tar", CACHE / f"{name}.digest"
     if not known.exists() or not layer.exists():
         print(f"building {name} of the step image (about a minute, once)", file=sys.stderr, flush=True)
@@ -140,7 +140,10 @@ def make_system(architecture: str, scratch: Path) -> Path:
 
 
 def make_libraries(architecture: str, scratch: Path) -> Path:
-    """The wheels of that architecture, without the commands that name the builder's Python and the lists with these."""
+    """Install the locked wheels for an architecture, and return the layer's root folder.
+
+    Scripts are removed because they contain the builder's Python path, and so are the RECORD files that list them.
+    """
     target = scratch / "root" / HOME
     debian.run(sys.executable, *pip_options(architecture, target))
     shutil.rmtree(target / "bin", ignore_errors=True)
@@ -158,7 +161,7 @@ def pip_options(architecture: str, target: Path) -> list[str]:
 
 
 def interpreter() -> tuple[str, ...]:
-    """The image's own Python: byte code is the same, whichever the builder has."""
+    """Return the command for the image's own Python, so that bytecode does not depend on the builder's version."""
     layer = system_layer(debian.HOST).path
     root = layer.with_suffix("")
     if not root.exists():

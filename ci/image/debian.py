@@ -1,6 +1,6 @@
-"""The part of Debian that a step needs: packages of any architecture, unpacked, none of their scripts run.
+"""Build the step image's Debian root by unpacking packages, without running their maintainer scripts.
 
-So it takes neither root nor a machine of that architecture, and the same packages give the same files.
+This needs neither root nor a host of the target architecture, and the same packages give the same files.
 """
 
 import platform
@@ -12,9 +12,9 @@ from pathlib import Path
 SUITE = "bookworm"
 PACKAGES = ("python3", "ca-certificates", "tzdata", "libstdc++6")  # for notifications, maintenance windows and CEL
 PYTHON = "3.11"
-"""The suite's own."""
+"""The Python version that the Debian suite ships."""
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
-"""Debian's name of an architecture -> the kernel's and Python's."""
+"""Maps Debian's architecture names to those of the kernel and Python."""
 HOST = next((name for name, machine in MACHINES.items() if machine == platform.machine()), platform.machine())
 KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
 SOURCES = f"""\
@@ -29,7 +29,7 @@ WRITTEN = {  # what the scripts of the packages would have written
 
 
 def run(*command: str) -> str:
-    """Standard output of a command. RuntimeError with its last lines when it fails."""
+    """Run a command and return its stdout. Raise RuntimeError with its last lines of output if it fails."""
     try:
         done = subprocess.run(command, capture_output=True, text=True, check=False)
     except FileNotFoundError as error:
@@ -42,7 +42,9 @@ def run(*command: str) -> str:
 
 
 def download(architecture: str, folder: Path) -> list[Path]:
-    """The newest packages with all that they need, by apt with a state of its own in the new `folder`."""
+    """Download the newest packages and their dependencies, with a private apt state in `folder`, and return their
+    paths.
+    """
     for each in ("lists/partial", "archives/partial"):
         (folder / each).mkdir(parents=True, exist_ok=True)
     (folder / "status").touch()
@@ -58,7 +60,9 @@ def download(architecture: str, folder: Path) -> list[Path]:
 
 
 def unpack(packages: Sequence[Path], root: Path) -> None:
-    """Make `root` of them. Scanners find in status.d what it consists of; licences stay, manuals go."""
+    """Unpack the packages into `root`, keeping licences, dropping manuals, and listing them in
+    status.d for scanners.
+    """
     known = root / "var/lib/dpkg/status.d"
     known.mkdir(parents=True)
     for package in packages:
@@ -80,7 +84,10 @@ def unpack(packages: Sequence[Path], root: Path) -> None:
 
 
 def python(root: Path) -> tuple[str, ...]:
-    """How the Python in `root`, of this machine's architecture, is started from outside, without root."""
+    """Return the command that runs the Python in `root` without chroot or privileges.
+
+    It must match the host architecture.
+    """
     libraries = f"{platform.machine()}-linux-gnu"
     loader = next(iter(sorted(root.glob("lib*/ld-linux-*.so.*"))), None)
     if loader is None:
@@ -91,9 +98,9 @@ def python(root: Path) -> tuple[str, ...]:
 
 
 def compile_all(interpreter: Sequence[str], root: Path, folder: str) -> None:
-    """Byte code for everything in this folder of `root`, valid without a look at the source.
+    """Compile a folder of `root` to bytecode that is used without checking the source.
 
-    A step starts in a third of a second, but only when nothing has to be compiled.
+    A step starts in a third of a second, but only if nothing has to be compiled.
     """
     options = f"-m compileall -q -f --invalidation-mode unchecked-hash -s {root} -p /".split()
     run(*interpreter, *options, str(root / folder))

@@ -23,7 +23,7 @@ PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 @dataclass(frozen=True)
 class Layer:
-    """A layer on disk. `digest` is that of the file, sha256:…; `packed` that of the tar in it, if it is compressed."""
+    """An image layer on disk. `digest` is the file's sha256; `packed` is that of the inner tar, if it is compressed."""
 
     path: Path
     digest: str
@@ -35,7 +35,7 @@ class Layer:
             return cls(path, f"sha256:{hashlib.file_digest(content, 'sha256').hexdigest()}", packed)
 
     def compressed(self, target: Path) -> "Layer":
-        """For a registry: a third of the size."""
+        """Return a gzip-compressed copy of the layer for a registry, about a third of the size."""
         with (
             self.path.open("rb") as content,
             target.open("wb") as file,
@@ -46,7 +46,7 @@ class Layer:
 
 
 def anonymous(info: tarfile.TarInfo) -> tarfile.TarInfo:
-    """Nothing of who packs it, nor of his umask."""
+    """Reset a tar entry's owner, time and mode, so that it does not depend on the builder's user or umask."""
     info.uid = info.gid = info.mtime = 0
     info.uname = info.gname = ""
     if not info.mode & 0o7000 and not info.issym():
@@ -55,7 +55,7 @@ def anonymous(info: tarfile.TarInfo) -> tarfile.TarInfo:
 
 
 def layer_of_folder(root: Path, target: Path) -> Layer:
-    """Pack a root folder; links are kept, and who may run what."""
+    """Pack a root folder into a layer, keeping links and executable bits."""
     with tarfile.open(target, "w", format=tarfile.GNU_FORMAT) as tar:
         for name in sorted(os.listdir(root)):
             tar.add(root / name, arcname=name, filter=anonymous)
@@ -92,7 +92,7 @@ def write_index(archive: Path, reference: str, images: Mapping[str, Sequence[Lay
 
 
 def manifest(architecture: str, layers: Sequence[Layer], config: dict[str, Any]) -> tuple[dict[str, Any], list[bytes]]:
-    """How an index names the image, and its configuration and manifest."""
+    """Return an image's index entry, and its configuration and manifest blobs."""
     image = encoded(
         architecture=architecture,
         os="linux",
@@ -119,7 +119,7 @@ def manifest(architecture: str, layers: Sequence[Layer], config: dict[str, Any])
 
 
 def save(archive: Path, reference: str, entry: dict[str, Any], blobs: Iterable[bytes], layers: Iterable[Layer]) -> None:
-    """The archive appears whole or not at all."""
+    """Write the OCI archive atomically."""
     names = {"io.containerd.image.name": reference, "org.opencontainers.image.ref.name": reference}
     draft = archive.with_suffix(".draft")
     with tarfile.open(draft, "w") as tar:

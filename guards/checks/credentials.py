@@ -1,4 +1,7 @@
-"""The Secrets of checks. Their content must not choose a program to run or a file to send, and is never quoted."""
+"""Read the credentials of health checks from Secrets.
+
+A Secret's content must not be able to select a program to run or a file to send, and never appears in messages.
+"""
 
 import base64
 from collections.abc import Callable
@@ -12,7 +15,10 @@ from guards.checks.outcome import Unusable
 from guards.kube.api.endpoint import Endpoint, sendable
 
 Secrets = Callable[[str, str], bytes | None]
-"""Secret name, key -> the value; None if either is missing. Raises Unusable if the Secret cannot be read."""
+"""A function that returns the value for a Secret name and key, or None if either is missing.
+
+Raises Unusable if the Secret cannot be read.
+"""
 
 _SUPPORTED = {
     "cluster": {"server", "certificate-authority-data", "tls-server-name", "disable-compression", "extensions"},
@@ -21,7 +27,7 @@ _SUPPORTED = {
 
 
 def mounted(folder: Path) -> Secrets:
-    """Read Secrets from their volumes, again for each evaluation: kubelet updates the files."""
+    """Return a reader of mounted Secrets. It rereads the files on each call, because kubelet updates them."""
 
     def read(secret: str, key: str) -> bytes | None:
         try:

@@ -17,7 +17,7 @@ from guards.text import printable
 
 @dataclass
 class Evaluator:
-    """Each evaluation reads its credentials again and has its own connections. Not thread-safe."""
+    """Evaluates one health check, with fresh credentials and connections on each call. Not thread-safe."""
 
     check: Check
     cluster_namespace: str

@@ -23,13 +23,13 @@ class Monitor:
     _started: bool = False
 
     def readings(self) -> Mapping[Check, Reading]:
-        """Return at once, whatever the evaluations are doing."""
+        """Return a copy of the latest readings, without waiting for running evaluations."""
         return self._latest.copy()
 
     def follow(self, stop: threading.Event) -> Mapping[Check, Reading]:
-        """Like `readings`, but the first call gives each check a thread, which ends after `stop` is set.
+        """Return the latest readings. The first call starts one thread per check, which runs until `stop` is set.
 
-        Nothing starts before the first poll, because the step's clock is set by the API server's first answer.
+        No thread starts before the first poll, because the step's clock is set from the API server's first response.
         """
         for check in () if self._started else self.evaluators:
             threading.Thread(target=self._repeat, args=(check, stop), name=f"check {check}", daemon=True).start()
@@ -37,7 +37,7 @@ class Monitor:
         return self.readings()
 
     def evaluate(self, check: Check) -> None:
-        """Take one reading."""
+        """Evaluate one check, store the reading, and call `wake` if the check started or stopped passing."""
         started, before = self.clock.now(), self._latest.get(check)
         try:
             outcome = self.evaluators[check]()

@@ -18,7 +18,7 @@ def kind_of(check: ObjectCheck) -> Kind:
 
 
 def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespace: str) -> Outcome:
-    """Pass if all selected objects satisfy the expression. Raises KubeError if it cannot ask."""
+    """Pass if all selected objects satisfy the expression. Raise KubeError if they cannot be read."""
 
     def judge(item: Object) -> tuple[bool, str]:
         head = item["metadata"]
@@ -45,7 +45,7 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespa
 
 
 def _empty(check: ObjectCheck, client: Client, namespace: str) -> Outcome:
-    """Judge an empty list. The API server also returns one for a namespace that does not exist."""
+    """Return the outcome for an empty list, which the API server also returns for a nonexistent namespace."""
     labels = f" with labels {check.selector}" if check.selector else ""
     seen = f"no {check.kind}{labels} in {namespace or 'the cluster'}"
     if not check.allow_empty:

@@ -6,16 +6,16 @@ from enum import StrEnum
 from guards.kube.api.transport import Limits
 
 TIMEOUT = 10.0
-"""Seconds for one evaluation, with all its requests."""
+"""The timeout in seconds for one evaluation of a check, including all its requests."""
 RESPONSE_BYTES = 2 * 1024 * 1024
-"""The limit of a query result or a page of objects. Parsing takes about ten times as much memory."""
+"""The size limit of a query result or a page of objects. Parsing takes about ten times as much memory."""
 OBJECT_BYTES = 8 * 1024 * 1024
-"""The limit of one object. etcd stores 1.5 MiB by default, and JSON escapes can turn a ConfigMap into 6 MiB."""
+"""The size limit of one object. etcd stores 1.5 MiB by default, and JSON escapes can expand that to 6 MiB."""
 LIMITS = Limits(total=TIMEOUT, read=TIMEOUT, body=OBJECT_BYTES, tries=1, page=50, page_bytes=RESPONSE_BYTES)
 SEEN_LIMIT = 400
-"""Characters of a message."""
+"""The maximum length of an outcome's message, in characters."""
 SHOWN = 3
-"""Failing objects or series that a message names."""
+"""The maximum number of failing objects or series that a message names."""
 
 
 class State(StrEnum):
@@ -23,14 +23,14 @@ class State(StrEnum):
     FAILING = "failing"
     """The source answered, and the answer is not healthy or cannot be used."""
     UNKNOWN = "unknown"
-    """The source could not be asked. This never passes, but another network or identity may get an answer."""
+    """The source could not be queried. This never passes, but the query may work from another network or identity."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
     state: State
     seen: str
-    """The value seen, or the error."""
+    """The observed value, or the error message."""
 
 
 class Unusable(Exception):

@@ -23,7 +23,7 @@ _INCOMPLETE = re.compile("partial|warning|limited|truncated|error", re.IGNORECAS
 
 
 def evaluate(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Outcome:
-    """Send the query once and follow no redirect. Raises Unusable or KubeError if it cannot ask."""
+    """Send the query once, without following redirects. Raise Unusable or KubeError if it cannot be sent."""
     endpoint, confidential = _endpoint(check, secrets, folder)
     optional = {"Authorization": endpoint.authorization(), "X-Scope-OrgID": check.tenant}
     headers = {"Accept": "application/json", "User-Agent": "capi-rollout"}
@@ -45,7 +45,10 @@ def evaluate(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Outcome:
 
 
 def _endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> tuple[Endpoint, tuple[str, ...]]:
-    """Also return the texts that no message may quote. A token takes precedence over a username and password."""
+    """Return the check's endpoint and the secret strings to redact from messages.
+
+    A token takes precedence over a username and password.
+    """
     if not check.secret:
         return Endpoint(check.url), ()
     where = f"Secret {check.secret}"
@@ -62,7 +65,10 @@ def _endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> tuple[E
 
 
 def judge(answer: Response, url: str) -> Outcome:
-    """Pass a scalar 1, or a non-empty vector of only 1s, if it is complete. A proxy's error page is never quoted."""
+    """Evaluate a Prometheus response: only a complete scalar 1, or a complete non-empty vector of 1s, passes.
+
+    A proxy's error page is never quoted.
+    """
     try:
         body = parse(answer.body)
         if answer.status == 200 and body["status"] == "success":
@@ -85,7 +91,10 @@ def _incomplete(body: dict[str, Any], headers: Mapping[str, str]) -> str | None:
 
 
 def _header_value(text: str) -> object:
-    """Decode JSON, so that `false` is not a marker. M3 sends `{"Limited": false, ...}` with a complete result."""
+    """Parse a header value as JSON, so that `false` does not mark a result as incomplete.
+
+    M3 sends `{"Limited": false, ...}` with a complete result.
+    """
     try:
         value = parse(text.encode())
     except ValueError:

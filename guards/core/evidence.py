@@ -1,4 +1,4 @@
-"""What machines say about themselves through the Talos API, in one round. Facts only: `remediation` judges them."""
+"""Data types for one round of Talos API queries to the machines. The remediation rules evaluate them."""
 
 import re
 from collections.abc import Mapping
@@ -9,49 +9,51 @@ from ipaddress import ip_address
 
 
 class NoAnswer(StrEnum):
-    """Why a machine gave no usable answer."""
+    """The reason why a machine gave no usable Talos API response."""
 
     UNREACHABLE = "unreachable"
-    """No connection, a reset, or no whole answer in time."""
+    """The connection failed or was reset, or the response timed out."""
     UNKNOWN_AUTHORITY = "unknown authority"
-    """Its certificate is of no known authority: maintenance mode, or nobody can tell."""
+    """The machine's certificate has an unknown CA: it is in maintenance mode, or the cause cannot be determined."""
     FOREIGN = "foreign"
-    """Something else is at its address: no Talos machine, or another cluster's. It tells nothing about this one."""
+    """The address belongs to a non-Talos host or another cluster's machine, so this machine's state is unknown."""
     DENIED = "denied"
-    """It does not accept our certificate, or our role may not ask this."""
+    """The machine rejects the client certificate, or the certificate's role does not allow the request."""
     BROKEN = "broken"
-    """It answered, but not in the shape or with the content that the API promises."""
+    """The machine responded, but the format or content does not match the Talos API."""
     NOT_ASKED = "not asked"
-    """There is no address to ask, or no credential to ask with."""
+    """No request was sent, because there is no address or no credential."""
 
 
 @dataclass(frozen=True, slots=True)
 class Unanswered:
-    """No answer is never a good answer."""
+    """A Talos API query without a usable response. It never counts as healthy."""
 
     why: NoAnswer
     text: str
-    """One line: address, what was seen, what was expected."""
+    """A one-line message with the address, the observed result and the expected result."""
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """One machine about itself."""
+    """The status that one machine reports through the Talos API."""
 
     address: str
-    """The one of its addresses that answered."""
+    """The machine address that responded."""
     hostname: str
     version: str
-    """Talos, as `v1.12.4`."""
+    """The Talos version, such as `v1.12.4`."""
     boot_time: int
-    """Unix seconds of the kernel's start (SystemStat). It moves when somebody sets the machine's clock."""
+    """The kernel's boot time in Unix seconds (SystemStat). It shifts when the machine's clock is set."""
     up_for: timedelta
-    """How long its kernel has been running, by the time its processors have spent: no clock has a part in it."""
+    """The kernel's uptime, derived from CPU time and therefore independent of any clock."""
     stage: str
-    """MachineStatus: booting, installing, maintenance, running, rebooting, shutting down, resetting, upgrading or
-    unknown."""
+    """The machine's MachineStatus stage.
+
+    One of booting, installing, maintenance, running, rebooting, shutting down, resetting, upgrading or unknown.
+    """
     ready: bool = False
-    """MachineStatus: it runs, its services are healthy, and its own Node is Ready."""
+    """Whether MachineStatus is ready: the machine is running, its services are healthy, and its Node is Ready."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,64 +62,67 @@ class Member:
 
     id: int
     hostname: str
-    """"" while the member has not started."""
+    """The member's hostname. Empty until the member has started."""
     learner: bool
     peer_urls: tuple[str, ...]
-    """Where the other members reach it, as `https://10.0.0.2:2380`."""
+    """The URLs at which other members reach this one, such as `https://10.0.0.2:2380`."""
 
 
 @dataclass(frozen=True, slots=True)
 class EtcdView:
-    """etcd as one control-plane machine sees it."""
+    """The etcd status and member list that one control-plane machine reports."""
 
     member_id: int
-    """Its own."""
+    """The etcd member ID of the reporting machine."""
     leader: int
-    """Member id; 0 = it knows of none."""
+    """The leader's member ID, or 0 if this member has no leader."""
     learner: bool
     errors: tuple[str, ...]
-    """What the member reports about itself (EtcdMemberStatus.errors)."""
+    """The errors that the member reports about itself (EtcdMemberStatus.errors)."""
     alarms: tuple[str, ...]
-    """All raised alarms, as `NOSPACE of member 1a2b`."""
+    """All active etcd alarms, such as `NOSPACE of member 1a2b`."""
     members: tuple[Member, ...]
-    """Ordered by id."""
+    """The etcd members, ordered by ID."""
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """A machine to ask, as Cluster API knows it."""
+    """A machine to query through the Talos API, identified by its Cluster API data."""
 
     uid: str
     name: str
     node: str
-    """Name of its Node, "" while there is none."""
+    """The name of the machine's Node. Empty if it has none."""
     addresses: tuple[str, ...]
-    """In Cluster API's order, internal ones first; may hold a virtual address that another machine answers."""
+    """The machine's addresses in Cluster API's order, internal ones first.
+
+    May include a virtual IP that another machine holds.
+    """
     control_plane: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """The answers of all machines to one round of questions, by Machine UID."""
+    """The responses of all machines to one round of Talos API queries, by Machine UID."""
 
     begun_at: datetime
-    """Instant before the first question was sent: nothing in the round is older."""
+    """The time just before the first query was sent. No response in the round is older."""
     machines: Mapping[str, Answer | Unanswered]
     etcd: Mapping[str, EtcdView | Unanswered]
-    """Control-plane machines only."""
+    """The etcd status by Machine UID, for control-plane machines only."""
 
 
 @dataclass(frozen=True, slots=True)
 class Credential:
-    """The talosconfig of this cluster, judged without using it."""
+    """The roles and expiry of the cluster's talosconfig, read without connecting to a machine."""
 
     roles: tuple[str, ...]
-    """Organizations of the client certificate, as `os:operator`."""
+    """The Talos roles (organizations) of the client certificate, such as `os:operator`."""
     not_after: datetime
 
 
 def is_ip(address: str) -> bool:
-    """Names are not asked: looking one up takes a thread that nothing can stop."""
+    """Return whether the address is an IP. Hostnames are not queried, because a DNS lookup cannot be cancelled."""
     try:
         ip_address(address)
     except ValueError:
@@ -126,9 +131,9 @@ def is_ip(address: str) -> bool:
 
 
 def same_host(one: str, other: str) -> bool:
-    """Whether two names mean the same host: they are compared as Node names, and a short name stands for a full one.
+    """Return whether two names refer to the same host, compared as Node names. A short name matches its FQDN.
 
-    An empty name is nobody's: it equals nothing, not even itself.
+    An empty name matches nothing, not even another empty name.
     """
     one, other = _node_name(one), _node_name(other)
     if not one or not other:
@@ -137,5 +142,5 @@ def same_host(one: str, other: str) -> bool:
 
 
 def _node_name(hostname: str) -> str:
-    """The name that Talos gives the Node of a host: `Rack1_Node3` becomes `rack1-node3`."""
+    """Return the Node name that Talos derives from a hostname: `Rack1_Node3` becomes `rack1-node3`."""
     return re.sub(r"[^A-Za-z0-9.-]", "", hostname.replace("_", "-")).lower().strip("-.")

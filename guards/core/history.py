@@ -17,7 +17,7 @@ class State(StrEnum):
     DELETING = "deleting"
     ABSENT = "absent"
     STARTING = "starting"
-    """It is new and has not been Ready yet."""
+    """The Machine is new and has not been Ready yet."""
     DOWN = "not Ready"
     UNSEEN = "not seen"
     """The workload cluster is unreachable, so the state is unknown (G4)."""
@@ -25,7 +25,7 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """The first poll of an attempt. Machines without an event at this time are Ready or gone."""
+    """The event for an attempt's first poll. Machines without an event at this time are Ready or gone."""
 
     type: ClassVar[str] = "start"
     at: datetime
@@ -41,15 +41,18 @@ class MachineChanged:
     state: State
     scope: str
     pool: str | None = None
-    """Empty for an orphaned Machine; None if unknown."""
+    """The name of the Machine's pool. Empty for an orphaned Machine, None if unknown."""
     created: datetime | None = None
-    """With `ready`, set when a new Machine is first seen Ready: its earlier events may be lost."""
+    """The Machine's creation time.
+
+    Set with `ready` when a new Machine is first seen Ready, as earlier events may be lost.
+    """
     ready: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """What an unavailable Machine waits for, until its state or reason changes."""
+    """An event with the reason why a Machine is unavailable. It applies until the state or the reason changes."""
 
     type: ClassVar[str] = "waiting"
     at: datetime
@@ -91,7 +94,7 @@ class PermitChanged:
 
 @dataclass(frozen=True, slots=True)
 class ReplacementChanged:
-    """Enforce mode saw a machine depart, or closed its replacement."""
+    """An event for a replacement that opened (its machine departed) or closed in enforce mode."""
 
     type: ClassVar[str] = "replacement"
     at: datetime
@@ -128,11 +131,11 @@ class Ended:
     message: str
     commands: tuple[str, ...] = ()
     rule: str = ""
-    """The last rule that the message cites."""
+    """The ID of the last rule that the message cites."""
     replaced: int | None = None
-    """The run's counter so far; None if this attempt supervised nothing."""
+    """The number of machines replaced in the run so far. None if this attempt supervised nothing."""
     updated: int | None = None
-    """The same for machines that were updated in place; None if there are none."""
+    """The number of machines updated in place in the run so far. None if there are none."""
 
 
 Event = Started | MachineChanged | Waiting | Reported | PermitChanged | ReplacementChanged | Dropped | Ended

@@ -1,4 +1,4 @@
-"""The part of a Memory that outlives the pod: taken out to be stored, and taken up by the next one."""
+"""Extract the part of the RunState that is persisted in the Lease, and restore it in the next pod."""
 
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace
@@ -9,15 +9,18 @@ from guards.core.memory import Memory, Rank
 from guards.core.verdict import Wait
 
 LONGEST_GAP = timedelta(minutes=5)
-"""From the last renewal of the Lease to the next pod's first look no more than this counts as time that has passed."""
+"""The most time that counts as elapsed between the last Lease renewal and the next pod's first poll."""
 SHARPEST = timedelta(seconds=30)
-"""A next pod that begins so long before the last renewal has another clock than the one before it."""
+"""The clock tolerance between pods: one that starts this long before the last renewal has a different clock."""
 UNANSWERED = timedelta(days=14)
-"""After so long, a run that waits for a person counts as inactive for the CapiRolloutHeld alert."""
+"""The time after which a run that waits for an operator counts as inactive for the CapiRolloutHeld alert."""
 
 
 def suspended(memory: Memory, wait: Wait, now: datetime) -> Memory:
-    """Keep what identifies the run and its counters. The pod after a suspension judges the machines afresh."""
+    """Return the state to keep across a suspension: the run's identity and counters.
+
+    The next pod evaluates the machines from scratch.
+    """
     kept = (
         "started_at", "cluster_uid", "restored", "forgetful", "pinned", "waits", "waiting_since", "waited", "told",
         "held_since", "replaced", "updated_machines", "update_seen_at", "sizes", "arriving", "most_down",
@@ -28,13 +31,16 @@ def suspended(memory: Memory, wait: Wait, now: datetime) -> Memory:
 
 
 def handed_back(memory: Memory, now: datetime) -> Memory:
-    """Return what the `wait` step leaves to the next pod, which may be its own retry."""
+    """Return the run state that the `wait` step passes to the next pod, which may be its own retry."""
     kept = suspended(memory, Wait("next", "", until=now), now)
     return replace(kept, suspensions=memory.suspensions, suspended_approval=memory.suspended_approval)
 
 
 def lasting_part(memory: Memory) -> Memory:
-    """All that a restarted pod could not learn again: of milestones only those of machines on their way, or down."""
+    """Return the part of the run state that a restarted pod could not rebuild from the cluster.
+
+    Milestones are kept only for machines that are starting, deleting or down.
+    """
     kept: dict[str, Any] = {one.name: getattr(memory, one.name) for one in fields(Memory) if one.metadata["lasting"]}
     on_the_way = {
         uid: one for uid, one in memory.milestones.items() if one.rank != Rank.READY or uid in memory.down_since
@@ -43,7 +49,7 @@ def lasting_part(memory: Memory) -> Memory:
 
 
 def same(one: Memory, other: Memory) -> bool:
-    """Whether two lasting parts differ in nothing but what every look moves."""
+    """Return whether two persisted run states are equal, ignoring the fields that change at every poll."""
     return all(
         getattr(one, each.name) == getattr(other, each.name)
         for each in fields(Memory)
@@ -52,10 +58,11 @@ def same(one: Memory, other: Memory) -> bool:
 
 
 def resumed(memory: Memory, renewed_at: datetime, now: datetime) -> Memory:
-    """What the next pod goes on with. All instants move by what does not count of the gap since the last renewal.
+    """Return the run state for a new pod, with timestamps adjusted for the gap since the last Lease renewal.
 
-    Nobody saw what happened in the gap, and the API server's clock may have been set meanwhile: so a long gap counts as
-    LONGEST_GAP, and one that ends before it began as none; ages of objects and silences start anew then.
+    The gap was not observed, and the API server's clock may have been set during it. A long gap therefore counts as
+    LONGEST_GAP and a negative one as zero, and all timestamps shift by the uncounted part. Object ages and
+    unreachability timers then restart.
     """
     if memory.suspended_until is not None:
         return replace(memory, suspended_until=None)

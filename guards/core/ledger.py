@@ -1,6 +1,6 @@
-"""What must outlive a pod: the acts of all runs on one Cluster, how the last run ended, how far this one has come.
+"""The state stored in the Cluster's Lease: all remediation actions, the last run's result and this run's progress.
 
-Frozen values; `guards.kube.lease.fence` keeps them in the annotations of the Cluster's Lease.
+The values are immutable. `guards.kube.lease.fence` stores them in the Lease's annotations.
 """
 
 from collections.abc import Collection, Mapping
@@ -21,51 +21,51 @@ class Action(StrEnum):
 
 
 class State(StrEnum):
-    """What is known of an act."""
+    """The known outcome of a remediation action."""
 
     INTENDED = "intended"
-    """Recorded before the call. After a crash: it may have been sent, or not."""
+    """The action was recorded before the call. After a crash, the call may or may not have been sent."""
     SENT = "sent"
-    """The call was answered with OK, which proves nothing yet."""
+    """The call returned OK, but its effect is not confirmed yet."""
     UNKNOWN = "unknown"
-    """The call was sent, and no answer came."""
+    """The call was sent, but no response arrived."""
     PROVEN = "proven"
-    """Seen: a new boot time, a deletionTimestamp, or the Machine is gone."""
+    """The effect is confirmed by a new boot time, a deletionTimestamp or the Machine's disappearance."""
     NOT_BACK = "not come back"
-    """A reboot, and the machine has not been reached since, for stuckAfter."""
+    """The machine has been unreachable for `stuckAfter` since its reboot."""
     UNPROVEN = "unproven"
-    """Looked for long enough, and nothing of it was seen. It is not repeated."""
+    """No effect was observed within the confirmation period. The action is not repeated."""
     REFUSED = "refused"
-    """The machine or the API server said no, for certain: nothing was done."""
+    """The machine or the API server definitely refused the call, so nothing was done."""
 
 
 REFUSALS = 3
 REFUSED_AGAIN_AFTER = timedelta(minutes=10)
-"""A machine whose Talos has refused a reboot is asked again, so often and not sooner. Nothing else is ever repeated."""
+"""The maximum number of reboots that Talos may refuse, and the delay before each retry. No other action is retried."""
 
 OPEN = (State.INTENDED, State.SENT, State.UNKNOWN)
-"""States in which the proof is still looked for."""
+"""The states in which a remediation action still awaits confirmation."""
 
 
 @dataclass(frozen=True, slots=True)
 class Act:
-    """One reboot or delete. Counted from the moment it is intended, whatever came of it."""
+    """One reboot or delete. It counts against the remediation budget from the moment its intent is recorded."""
 
     action: Action
     machine: str
     uid: str
     at: datetime
     run: str
-    """UID of the Workflow."""
+    """The UID of the Workflow that took the action."""
     pool: str
-    """UID of the machine's pool."""
+    """The UID of the machine's pool."""
     generation: int
-    """The pool's, when the act was intended."""
+    """The pool's generation when the intent was recorded."""
     state: State
     boot_time: int = 0
-    """Unix seconds before the reboot; 0 for a delete."""
+    """The machine's boot time before the reboot, in Unix seconds. 0 for a delete."""
     why: str = ""
-    """The evidence, one line."""
+    """A one-line summary of the evidence for the action."""
 
     @property
     def open(self) -> bool:
@@ -73,7 +73,7 @@ class Act:
 
     @property
     def given_back(self) -> bool:
-        """Talos has refused it: it used up neither the budget nor the machine's one reboot."""
+        """Return whether Talos refused this reboot, so that it uses neither the budget nor the machine's one reboot."""
         return self.action is Action.REBOOT and self.state is State.REFUSED
 
     def __str__(self) -> str:
@@ -82,53 +82,59 @@ class Act:
 
 @dataclass(frozen=True, slots=True)
 class LastRun:
-    """How a run ended. `exit` None: it began, and has not said how it ended."""
+    """The recorded result of a run. `exit` is None if the run started but has recorded no result."""
 
     run: str
     workflow: str
-    """Name, for the message."""
+    """The Workflow's name, for messages."""
     generations: Mapping[str, int]
-    """Pool UID -> generation that the run has supervised last."""
+    """The last generation of each pool that the run supervised, by pool UID."""
     exit: int | None
     sentence: str
     at: datetime
     earlier: "LastRun | None" = None
-    """A run before it that ended badly, of pools that this one has not supervised: nobody has looked at them since."""
+    """An earlier failed run that covered pools which this run did not supervise, so its failure still stands."""
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout. They are not part of `sentence`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Pace:
-    """What is usual in one pool, in whole seconds. None = no machine tells."""
+    """The typical replacement durations of one pool, in whole seconds. A duration is None if there is no data."""
 
     turn: timedelta | None
-    """From one new machine to the next."""
+    """The time from the creation of one new machine to the creation of the next."""
     starting: timedelta | None
-    """From the creation of a machine until it is Ready."""
+    """The time from the creation of a machine until it is Ready."""
     machines: int
-    """How many have told it."""
+    """The number of machines that were measured."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ledger:
-    """All of it. Frozen: each change is a new one, that is written as a whole."""
+    """The complete state stored in the Lease.
+
+    Immutable: each change creates a new value, which is written as a whole.
+    """
 
     acts: tuple[Act, ...] = ()
-    """Of all runs, the oldest first."""
+    """The remediation actions of all runs, oldest first."""
     outcome: LastRun | None = None
-    """Of the last run."""
+    """The result of the last run."""
     progress_run: str = ""
     """UID of the Workflow that `progress` belongs to."""
     progress_step: str = ""
-    """Its step: each has a clock of its own."""
+    """The step that `progress` belongs to. Each step has its own timers."""
     progress: Memory | None = None
     paces: Mapping[str, Pace] = field(default_factory=dict)
-    """`Kind name` of a pool -> how long its machines took in its last roll."""
+    """The replacement durations from each pool's last rollout, keyed by `Kind name`."""
 
 
 def with_history(memory: Memory, ledger: Ledger) -> Memory:
-    """Add the replacement times and unconfirmed pools of earlier runs. Those in watch mode record only a pace."""
+    """Add the replacement times and unconfirmed pools of earlier runs to the run state.
+
+    Runs in watch mode record only a `Pace`, which serves as the fallback.
+    """
     paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
     measured = ledger.progress.replacement_times if ledger.progress else {}
     unconfirmed = memory.unconfirmed.union(ledger.progress.unconfirmed if ledger.progress else ())
@@ -136,7 +142,10 @@ def with_history(memory: Memory, ledger: Ledger) -> Memory:
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
-    """What `LastRun.earlier` is for a run of these pools (UIDs). `last`: the one on record, which may be its own."""
+    """Return the value of `LastRun.earlier` for a run that supervises these pool UIDs.
+
+    `last` is the recorded result, which may belong to the same run.
+    """
     if last is None or last.run == run:
         return last.earlier if last else None
     bad = (one for one in (last, last.earlier) if one and one.exit not in (None, Exit.DONE))
@@ -145,17 +154,17 @@ def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | 
 
 
 def has_ended(ledger: Ledger, run: str) -> bool:
-    """This run has put on record how it ended."""
+    """Return whether this run has recorded its result in the Lease."""
     return ledger.outcome is not None and ledger.outcome.run == run and ledger.outcome.exit is not None
 
 
 def is_under_way(ledger: Ledger, run: str) -> bool:
-    """A step of this run has supervised before, and has not ended the run."""
+    """Return whether a step of this run has already supervised the rollout, and the run has not ended."""
     return bool(run) and ledger.progress_run == run and not has_ended(ledger, run)
 
 
 def figures(ledger: Ledger, run: str) -> dict[str, int]:
-    """What this run comes to, for metrics: machines replaced, the most that were down at once, acts."""
+    """Return the run's metrics: machines replaced, most machines down at once, and remediation actions."""
     progress = ledger.progress if ledger.progress_run == run else None
     return {
         "replaced": progress.replaced if progress else 0,
@@ -165,14 +174,14 @@ def figures(ledger: Ledger, run: str) -> dict[str, int]:
 
 
 def with_act(ledger: Ledger, act: Act) -> Ledger:
-    """The ledger with one more act; a machine that is rebooted twice, or deleted twice, is a bug."""
+    """Return the Lease state with the action added. Rebooting or deleting a machine twice fails an assertion."""
     before = act_on(ledger, act.uid, act.action)
     assert before is None, f"S-5: second {act}, after {before}"
     return replace(ledger, acts=(*ledger.acts, act))
 
 
 def settled(ledger: Ledger, act: Act, state: State) -> Ledger:
-    """The ledger with another state of this act."""
+    """Return the Lease state with this action's state changed."""
     changed = tuple(replace(a, state=state) if _is(a, act) else a for a in ledger.acts)
     return replace(ledger, acts=changed)
 
@@ -182,12 +191,12 @@ def _is(one: Act, other: Act) -> bool:
 
 
 def act_on(ledger: Ledger, uid: str, action: Action) -> Act | None:
-    """The one act of this kind on this machine, for ever. What Talos has refused is none."""
+    """Return the only action of this kind ever taken on the machine, or None. Refused reboots do not count."""
     return next((act for act in ledger.acts if act.uid == uid and act.action is action and not act.given_back), None)
 
 
 def refusals(ledger: Ledger, uid: str) -> tuple[Act, ...]:
-    """The reboots of this machine that its Talos has refused, the oldest first."""
+    """Return the reboots of this machine that Talos refused, oldest first."""
     return tuple(act for act in ledger.acts if act.uid == uid and act.given_back)
 
 
@@ -196,7 +205,7 @@ def open_act(ledger: Ledger) -> Act | None:
 
 
 def spent(ledger: Ledger, snapshot: Snapshot) -> tuple[Act, ...]:
-    """The acts that count against the budget now: those of the last 24 h, and those of the live generations."""
+    """Return the actions that count against the remediation budget: those of the last 24 h or of a live generation."""
     live = {pool.uid: pool.generation for pool in snapshot.pools}
     since = snapshot.taken_at - BUDGET_PERIOD
     counted = (act for act in ledger.acts if not act.given_back)
@@ -204,9 +213,9 @@ def spent(ledger: Ledger, snapshot: Snapshot) -> tuple[Act, ...]:
 
 
 def pruned(ledger: Ledger, snapshot: Snapshot, gone: Collection[str]) -> Ledger:
-    """Without the acts that can never matter again: no budget counts them, and their machine is gone.
+    """Return the Lease state without the actions that no budget counts and whose machine is gone.
 
-    `gone`: UIDs that have been absent look after look; absent from one may be an edited label.
+    `gone` holds the UIDs that were absent in several consecutive polls. A single absence may be an edited label.
     """
     since = snapshot.taken_at - BUDGET_PERIOD
     counted = spent(ledger, snapshot)
@@ -215,7 +224,7 @@ def pruned(ledger: Ledger, snapshot: Snapshot, gone: Collection[str]) -> Ledger:
 
 
 def withdrawn(ledger: Ledger, act: Act) -> Ledger:
-    """The ledger without an act that was intended and certainly never sent."""
+    """Return the Lease state without an action that was intended but definitely never sent."""
     assert act.state is State.INTENDED
     return replace(ledger, acts=tuple(a for a in ledger.acts if not _is(a, act)))
 

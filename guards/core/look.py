@@ -1,4 +1,4 @@
-"""What every rule goes by: what one look saw, what earlier looks have taught, and what the run was asked for."""
+"""The input of every rule: one poll's snapshot, the run state and the parameters, plus basic machine predicates."""
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -12,30 +12,30 @@ from guards.parameters import SCOPES, Parameters, Scope
 AFTER_UPDATE = timedelta(seconds=90)
 """The settle time of an in-place update, which can report its end before the reboot that it causes is noticed."""
 KUBELET_LIMIT = timedelta(days=1)
-"""An old kubelet is blamed on an in-place update for so long. A Talos patch can also pin its version."""
+"""The time for which an old kubelet version is attributed to an in-place update. A Talos patch can also pin it."""
 
 
-@dataclass(frozen=True)  # without slots: cached properties
+@dataclass(frozen=True)  # no slots=True: it has cached properties
 class Look(Facts):
-    """The one argument of a rule."""
+    """The input of a rule: the cluster snapshot, the run state and the run's parameters."""
 
     snapshot: Snapshot
     memory: Memory
-    """With what this very look has taught."""
+    """The run state, already updated with this poll."""
     parameters: Parameters
 
     @property
     def now(self) -> datetime:
-        """The instant of this look, by our own steady clock."""
+        """Return the time of this poll on the pod's monotonic clock."""
         return self.snapshot.taken_at
 
     @cached_property
     def scopes(self) -> tuple[Scope, ...]:
-        """Those whose machines count in this run, in the order of waiting."""
+        """Return the scopes that this run covers, in rollout order."""
         return tuple(scope for scope in SCOPES if self.parameters.covers(scope))
 
     def up_to(self, scope: Scope) -> tuple[Scope, ...]:
-        """This scope and the one that it waits for: MachineSets create nothing until the control plane is stable."""
+        """Return the run's scopes up to and including this one: MachineSets wait for a stable control plane."""
         return tuple(each for each in self.scopes if SCOPES.index(each) <= SCOPES.index(scope))
 
     @property
@@ -44,17 +44,17 @@ class Look(Facts):
 
     @cached_property
     def pools(self) -> tuple[Pool, ...]:
-        """Those that count in this run, in the order of waiting."""
+        """Return the pools that this run covers, in scope order."""
         return tuple(pool for scope in self.scopes for pool in self.snapshot.pools_of(scope))
 
     @cached_property
     def machines(self) -> tuple[Machine, ...]:
-        """Those that count in this run, foreign ones with the Cluster's labels too."""
+        """Return the machines that this run covers, including orphaned ones with the Cluster's labels."""
         return tuple(machine for scope in self.scopes for machine in self.snapshot.machines_of(scope))
 
     @property
     def paused(self) -> tuple[str, ...]:
-        """Everything paused that matters to this run, as `Kind name`."""
+        """Return all paused objects that affect this run, as `Kind name`."""
         cluster = self.snapshot.cluster
         found = [f"Cluster {cluster.name}"] if cluster.paused else []
         for scope in self.scopes:
@@ -64,7 +64,10 @@ class Look(Facts):
 
     @cached_property
     def parked(self) -> tuple[Pool, ...]:
-        """MachineDeployments that cannot roll, and that the run need not wait for yet: another pool has work."""
+        """Return the MachineDeployments that cannot roll out (paused, or wrong strategy) but do not block the run yet.
+
+        Such a pool is parked while another pool has work, or while it has none itself.
+        """
         busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
         stuck = [pool for pool in self.pools if is_paused(pool) or pool.wrong_strategy]
         others_go_on = any(pool not in stuck for pool in busy)
@@ -73,18 +76,23 @@ class Look(Facts):
 
     @cached_property
     def blocking_pauses(self) -> tuple[str, ...]:
-        """`paused` without the parked pools, their MachineSets and their Machines."""
+        """Return the paused objects that block the run: `paused` without parked pools, their
+        MachineSets and Machines.
+        """
         aside = {what for pool in self.parked for what in pool.paused}
         aside |= {f"Machine {machine.name}" for pool in self.parked for machine in self.snapshot.machines_in(pool)}
         return tuple(what for what in self.paused if what not in aside)
 
     def progress_timeout(self, scope: Scope) -> timedelta:
-        """Longest time without progress of a scope."""
+        """Return how long a scope may go without progress."""
         asked = self.parameters
         return asked.control_plane_timeout if scope is Scope.CONTROL_PLANE else asked.workers_timeout
 
     def remembering(self, **streaks: Any) -> "Look":
-        """The same look with streaks that were continued by what it has counted: no count depends on a streak."""
+        """Return this poll with the given run state fields replaced, keeping its cached results.
+
+        This is safe for streaks, because no cached count depends on them.
+        """
         look = replace(self, memory=replace(self.memory, **streaks))
         look.worked_out.update(self.worked_out)
         return look
@@ -103,8 +111,10 @@ def _is_busy(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def allowed(look: Look, *scopes: Scope) -> int:
-    """How many machines of one budget may be down at the same time. Of a control plane never more than etcd can spare:
-    the number is one for all pools, and meant for the workers where it is larger than 1.
+    """Return how many machines of one budget may be down at once.
+
+    For the control plane this is capped at what etcd can tolerate: the parameter applies to all pools, and values above
+    1 are meant for workers.
     """
     limit = look.parameters.max_concurrent_unavailable
     if scopes != (Scope.CONTROL_PLANE,):
@@ -114,9 +124,9 @@ def allowed(look: Look, *scopes: Scope) -> int:
 
 
 def age(instant: datetime, look: Look) -> timedelta:
-    """How old something is that the server has dated; never longer than since its clock jumped last, never negative.
+    """Return the age of an API server timestamp: never negative, and at most the time since the last clock jump.
 
-    What lies in the future after a jump back has no age yet: a controller whose clock did not jump may have said it.
+    After a backward jump, a future timestamp has age zero: a controller whose clock did not jump may have written it.
     """
     found = look.snapshot.server_time - instant
     if look.memory.ages_since is not None:
@@ -131,22 +141,22 @@ def is_young(machine: Machine, look: Look) -> bool:
 
 
 def is_hidden(machine: Machine) -> bool:
-    """This look does not tell how it is."""
+    """Return whether the machine's status is unknown at this poll, because it is stale or in an older format."""
     return machine.stale or machine.unread
 
 
 def is_ready(machine: Machine) -> bool:
-    """Seen at this look: Ready is True."""
+    """Return whether the machine's Ready condition is True and current."""
     return machine.ready is Ready.TRUE and not is_hidden(machine)
 
 
 def is_available(machine: Machine) -> bool:
-    """Seen at this look: Ready, a pool's own, and nothing is taking it away or changing it."""
+    """Return whether the machine is Ready, pool-owned, meets the required conditions and is not leaving or updating."""
     return is_ready(machine) and may_serve(machine)
 
 
 def has_settled(machine: Machine) -> bool:
-    """Ready for minReadySeconds, as Cluster API asks of the Machines of a MachineDeployment."""
+    """Return whether a worker has been Ready for `minReadySeconds`. Always True for a control-plane machine."""
     return machine.scope is not Scope.WORKERS or machine.available is Ready.TRUE
 
 
@@ -156,9 +166,10 @@ def updated_at(machine: Machine) -> datetime | None:
 
 
 def is_settling(machine: Machine, look: Look) -> bool:
-    """Return whether the machine has yet to run its version, and be Ready for AFTER_UPDATE, since its update ended.
+    """Return whether the machine is still settling after an in-place update.
 
-    A change of Ready more than a progress timeout after the update is not attributed to it.
+    It has settled once it runs its new version and has been Ready for AFTER_UPDATE. A change of Ready more than a
+    progress timeout after the update is not attributed to the update.
     """
     if (ended := updated_at(machine)) is None:
         return False
@@ -175,13 +186,16 @@ def is_in_update(machine: Machine, look: Look) -> bool:
 
 
 def may_serve(machine: Machine) -> bool:
-    """A pool's own, and nothing is taking it away or changing it."""
-    unmet = machine.unmet and not is_hidden(machine)  # else its conditions are as old as the rest
+    """Return whether the machine is owned by a pool, meets the required conditions and is not leaving or updating."""
+    unmet = machine.unmet and not is_hidden(machine)  # stale conditions do not count
     return machine.deleting_since is None and not (machine.foreign or machine.updating or unmet or machine.leaving)
 
 
 def seen_available(snapshot: Snapshot) -> frozenset[str]:
-    """UIDs of the machines that are. Nearly all are at nearly every look: what is asked of the others costs little."""
+    """Return the UIDs of the available machines.
+
+    Nearly all machines are available at most polls, so checking only the rest is cheap.
+    """
     return snapshot.once(_available)
 
 
@@ -190,7 +204,7 @@ def _available(snapshot: Snapshot) -> frozenset[str]:
 
 
 def others(snapshot: Snapshot) -> tuple[Machine, ...]:
-    """The machines that are not."""
+    """Return the machines that are not available at this poll."""
     return snapshot.once(_others)
 
 

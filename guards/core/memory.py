@@ -1,7 +1,7 @@
-"""What earlier looks taught, as one frozen value: each look is folded into it (`guards.core.rollout.fold`).
+"""The run state: one immutable value accumulated from earlier polls by `guards.core.rollout.fold`.
 
-A restarted pod takes up the part that cannot be learned again from the cluster (`guards.core.lasting`). Each field says
-itself whether it belongs to that part, so that a new one cannot be forgotten.
+A restarted pod restores the part that cannot be rebuilt from the cluster (`guards.core.lasting`). Each field declares
+whether it is persisted, so that a new field cannot be overlooked.
 """
 
 from collections.abc import Mapping
@@ -17,19 +17,22 @@ from guards.parameters import Scope
 
 
 def lasting(*, moves: bool = False, server_time: bool = False, **details: Any) -> Any:
-    """A field that outlives the pod. `moves`: it changes at every look, so a change alone is no reason to store it.
-    `server_time`: its instants are the API server's and not ours."""
+    """Declare a field that is persisted across pods.
+
+    `moves`: the field changes at every poll, so a change alone does not trigger a write. `server_time`: its timestamps
+    use the API server's clock instead of the pod's.
+    """
     return field(metadata={"lasting": True, "moves": moves, "server_time": server_time}, **details)
 
 
 def passing(**details: Any) -> Any:
-    """A field that the next pod learns anew."""
+    """Declare a field that is not persisted: the next pod rebuilds it."""
     return field(metadata={"lasting": False}, **details)
 
 
 @dataclass(frozen=True, slots=True)
 class Streak:
-    """The same observation, look after look."""
+    """A series of consecutive polls that made the same observation."""
 
     since: datetime
     looks: int
@@ -40,14 +43,14 @@ class Streak:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """The latest milestone of a scope: when, and what."""
+    """The time and description of a scope's latest milestone."""
 
     at: datetime
     what: str
 
 
 class Rank(IntEnum):
-    """How far a machine has come. The numbers are stored in the Lease."""
+    """The lifecycle stage that a machine has reached. The numbers are stored in the Lease."""
 
     CREATED = 0
     INFRASTRUCTURE_READY = 1
@@ -61,7 +64,7 @@ class Rank(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Milestone:
-    """The highest milestone of one machine, and since when it has it."""
+    """The highest lifecycle stage that one machine has reached, and when it did."""
 
     name: str
     scope: Scope
@@ -76,34 +79,37 @@ class Milestone:
 
 @dataclass(frozen=True, slots=True)
 class Handover:
-    """G3: one control-plane machine is deleting, and the new one for the machine before it is still starting."""
+    """A G3 handover: one control-plane machine is deleting while the previous machine's successor is still starting."""
 
     deleting: str
-    """Machine UID."""
+    """The UID of the deleting Machine."""
     starting: str
     since: datetime
-    """When the deletion began, by our clock."""
+    """The time at which the deletion began, on the pod's clock."""
     inferred: bool = False
-    """First noticed during an outage, from frozen conditions. `deleting` is empty if that machine was already gone."""
+    """Whether the handover was inferred from stale conditions during an outage.
+
+    `deleting` is empty if that machine was already gone.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Attempts:
-    """The closest that a pool has come to its goal (guards.core.rollout.retries)."""
+    """A pool's best progress so far, and the attempts made since then (guards.core.rollout.retries)."""
 
     revision: str
-    """Identifies the goal."""
+    """The pool's generation and current MachineSet, which identify the rollout's target."""
     backlog: int
-    """The smallest so far."""
+    """The smallest backlog of the pool so far."""
     created: int = 0
-    """Machines that were starting then, or were created since."""
+    """The number of machines that were starting when the backlog last shrank, or were created since."""
     updates: int = 0
-    """Polls since then at which an in-place update had started or ended."""
+    """The number of polls since the backlog last shrank at which an in-place update had started or ended."""
 
 
 @dataclass(frozen=True, slots=True)
 class Pin:
-    """What must stay as it is while a run lasts, of one pool."""
+    """The properties of one pool that must not change during a run."""
 
     kind: str
     name: str
@@ -112,150 +118,153 @@ class Pin:
     replicas: int
     strategy: Strategy
     template: str = ""
-    """Enforce mode: `Pool.template`."""
+    """The pool's template fingerprint (`Pool.template`). Set in enforce mode only."""
     idle: bool = False
-    """The pool has had no machine to replace in this run."""
+    """Whether the pool has had no machine to replace in this run."""
     unfilled: int = 0
-    """Replicas of a scale-up that have not had a Ready machine yet."""
+    """The number of replicas added by a scale-up that have not had a Ready machine yet."""
 
 
 @dataclass(frozen=True, slots=True)
 class WorkflowState:
-    """What the run's own Workflow shows."""
+    """The state read from the run's own Argo Workflow."""
 
     approved: frozenset[str] = frozenset()
-    """The stops that a person has resumed."""
+    """The approval stops that an operator has approved."""
     can_suspend: bool = True
     suspended: bool = False
-    """Somebody has used Argo's Suspend. Unlike the other fields, this is read at each poll."""
+    """Whether the Workflow is suspended with Argo's Suspend. Unlike the other fields, this is read at each poll."""
     has_slot: bool = False
-    """The run holds a slot of `maxConcurrentClusters`."""
+    """Whether the run holds a place in the `maxConcurrentClusters` semaphore."""
     display: Display = field(default_factory=Display)
-    """Read again while a permit or a hook is awaited."""
+    """The Workflow's rounds and hook results. Reread while a permit or a hook is awaited."""
 
 
 @dataclass(frozen=True, slots=True)
 class Memory:
-    """See the module. All instants are `Snapshot.taken_at` but where it says otherwise; UIDs are those of Machines."""
+    """The state that a run accumulates across polls.
+
+    Unless stated otherwise, timestamps are `Snapshot.taken_at` values and UIDs are Machine UIDs.
+    """
 
     started_at: datetime = lasting()
     cluster_uid: str = lasting(default="")
     restored: str = lasting(default="")
-    """What was seen going back in time: the management cluster was restored from a backup."""
+    """The evidence that the management cluster was restored from a backup. Empty if there is none."""
     forgetful: bool = lasting(default=False)
-    """An earlier pod of this run could not store all that it remembered."""
+    """Whether an earlier pod of this run failed to persist all of its state."""
 
     # the API server's clock (guards.core.rollout.clocks)
     server_ahead: timedelta | None = passing(default=None)
-    """As it was when it jumped last, or at the first look."""
+    """The API server's clock offset at its last jump, or at the first poll."""
     ages_since: datetime | None = lasting(default=None)
-    """The latest jump: no age that is taken from the server's timestamps is longer than the time since then."""
+    """The time of the latest clock jump. Ages derived from server timestamps are capped at the time since then."""
     jumping_since: datetime | None = lasting(default=None)
     calm: Streak | None = passing(default=None)
-    """Looks in a row without a jump, while it counts as jumping."""
+    """The consecutive polls without a clock jump, while the clock still counts as jumping."""
 
-    # what can be seen (guards.core.rollout.sight)
+    # connectivity and last known status (guards.core.rollout.sight)
     seen: Mapping[str, bool] = passing(default_factory=dict)
-    """UID -> whether it was Ready in the last report that was not stale."""
+    """The last non-stale Ready status of each machine, by UID."""
     stale_since: Mapping[str, datetime] = passing(default_factory=dict)
-    """UID -> first of the looks in a row at which it was stale."""
+    """The time since which each machine's status has been continuously stale, by UID."""
     unavailable: frozenset[str] = lasting(default=frozenset())
-    """UIDs of the machines that were not available when they were seen last."""
+    """The UIDs of the machines that were unavailable when their status was last known."""
     good_at: datetime | None = lasting(moves=True, server_time=True, default=None)
-    """The last look outside of an outage, by the API server's clock."""
+    """The time of the last poll outside an outage, on the API server's clock."""
     outage_since: datetime | None = lasting(default=None)
     sight: Streak | None = passing(default=None)
-    """Looks in a row with sight, while the outage still counts."""
+    """The consecutive polls with connectivity, while the outage is not yet considered over."""
 
     # machines and pools
     handover: Handover | None = lasting(default=None)
     was_ready: frozenset[str] = lasting(default=frozenset())
-    """UIDs of the control-plane machines that were Ready at some look of this run."""
+    """The UIDs of the control-plane machines that were Ready at any poll of this run."""
     milestones: Mapping[str, Milestone] = lasting(default_factory=dict)
     down_since: Mapping[str, datetime] = lasting(default_factory=dict)
-    """UID -> first of the looks in a row at which it was seen not to be Ready."""
+    """The time since which each machine has been continuously observed as not Ready, by UID."""
     down_before: frozenset[str] = lasting(default=frozenset())
-    """UIDs of machines that were down at the first look of the run and were not just starting."""
+    """The UIDs of the machines that were down, and not merely starting, at the run's first poll."""
     silent_since: Mapping[str, datetime] = lasting(default_factory=dict)
-    """UID -> first of the rounds in a row in which its Talos API was asked and not reached."""
+    """The time since which each machine's Talos API has been unreachable in consecutive query rounds, by UID."""
     asked_at: datetime | None = passing(default=None)
-    """The latest round."""
+    """The time of the latest round of Talos API queries."""
     updated: frozenset[Scope] = lasting(default=frozenset())
-    """Scopes in which a machine was being updated in place at some look of this run."""
+    """The scopes in which a machine was being updated in place at any poll of this run."""
     update_seen_at: datetime | None = lasting(server_time=True, default=None)
-    """The latest start or end of an in-place update that this run has seen."""
+    """The time of the latest start or end of an in-place update that this run has seen."""
     progress: Mapping[Scope, Progress] = lasting(default_factory=dict)
     pinned: Mapping[str, Pin] = lasting(default_factory=dict)
-    """Pool UID -> the pool as this run accepts it (guards.core.rollout.pins)."""
+    """The pinned properties of each pool, by pool UID (guards.core.rollout.pins)."""
     attempts: Mapping[str, Attempts] = lasting(default_factory=dict)
-    """By pool UID."""
+    """The replacement attempts of each pool, by pool UID."""
 
     # deliberate waits (guards.core.rollout.waiting)
     waits: tuple[Wait, ...] = lasting(moves=True, server_time=True, default=())
-    """Those of the latest poll."""
+    """The deliberate waits at the latest poll."""
     waiting_since: datetime | None = lasting(default=None)
-    """Since when the step has waited for nothing else."""
+    """The time since which the step has been waiting only for deliberate waits."""
     waited: timedelta = lasting(default=timedelta(0))
-    """The total of such periods that have ended."""
+    """The total duration of the finished periods in which the step waited only for deliberate waits."""
     unconfirmed: frozenset[str] = lasting(default=frozenset())
-    """UIDs of the pools in which a release without replacement records left a soak time or checks pending."""
+    """The UIDs of the pools in which a release without replacement records left a soak time or checks pending."""
     held_since: datetime | None = lasting(server_time=True, default=None)
-    """Since when there has been a wait that may need a person (guards.core.rollout.attention)."""
+    """The time since which there has been a wait that may need an operator (guards.core.rollout.attention)."""
     stable_at: datetime | None = passing(default=None)
-    """When the awaited `stableFor` was first due to end, by the API server's clock."""
+    """The time at which the awaited `stableFor` period was first due to end, on the API server's clock."""
     passed: Mapping[str, tuple[datetime, datetime]] = lasting(moves=True, server_time=True, default_factory=dict)
-    """Check with `skipForRepair` -> the start and the end of its latest row of passes."""
+    """The start and end of the latest period of consecutive passes, for each check with `skipForRepair`."""
     suspensions: int = lasting(default=0)
     suspended_until: datetime | None = lasting(server_time=True, default=None)
-    """Set while the run is suspended: when its next pod is due."""
+    """The time at which a suspended run's next pod is due. None if the run is not suspended."""
     suspended_approval: str = lasting(default="")
     """The id of the approval node during which Argo's Suspend was set (guards.core.rollout.standby)."""
     never_ready: Mapping[str, datetime] = passing(default_factory=dict)
-    """Successor -> the latest poll that knew it never to have been Ready (guards.core.gate.tracking)."""
+    """The time of the latest poll that confirmed each successor as never Ready (guards.core.gate.tracking)."""
     control_plane_size: int = lasting(default=0)
-    """The most machines seen in a control plane of an unsupported kind."""
+    """The largest number of machines seen in a control plane of an unsupported kind."""
     workflow: WorkflowState = passing(default=WorkflowState())
     replacing_since: Mapping[str, datetime] = lasting(server_time=True, default_factory=dict)
-    """Pool UID -> when the machine departed whose replacement is awaited."""
+    """The departure time of the machine whose replacement is in progress, by pool UID."""
     replacement_times: Mapping[str, tuple[timedelta, ...]] = lasting(default_factory=dict)
-    """`Kind name` of a pool -> how long its last replacements took. The next run takes these over."""
+    """The durations of each pool's latest replacements, keyed by `Kind name`. The next run inherits them."""
     observes: bool = passing(default=False)
-    """This is a CLI command, which repeats the run's `waits` and evaluates none itself."""
+    """Whether the reader is a CLI command, which shows the run's stored `waits` instead of evaluating them."""
 
     # rounds (guards.core.rollout.agenda)
     rounds: tuple[Round, ...] = lasting(server_time=True, default=())
     rounds_ended: bool = lasting(default=False)
-    """The step is about to exit, and announces no further round."""
+    """Whether the step is about to exit and will announce no further round."""
 
-    # what is told and counted
+    # notifications and counters
     replaced: int = lasting(moves=True, default=0)
-    """Replacements that became Ready during this run (guards.core.rollout.replacements)."""
+    """The number of replacements that became Ready during this run (guards.core.rollout.replacements)."""
     updated_machines: int = lasting(moves=True, default=0)
-    """Machines that were Ready again after an in-place update in this run (guards.core.rollout.updates)."""
+    """The number of machines that were Ready again after an in-place update in this run."""
     sizes: Mapping[str, int] = lasting(default_factory=dict)
-    """Pool UID -> replicas at the first poll."""
+    """The replicas of each pool at the first poll, by pool UID."""
     arriving: frozenset[str] = lasting(default=frozenset())
     """UIDs of the machines that were still starting at the first poll."""
     most_down: int = lasting(moves=True, default=0)
-    """The most machines of one budget that were not Ready at the same look."""
+    """The largest number of machines of one budget that were not Ready at the same poll."""
     workers_violation: str = lasting(default="")
     """The first budget violation of the workers in a control-plane run. That run fails when it is finished."""
     told: Mapping[str, bool] = lasting(default_factory=dict)
-    """Id of a message -> whether its receiver has said that it arrived; False: it was sent, and nobody knows."""
+    """The delivery status of each notification by ID: True if acknowledged, False if sent without confirmation."""
 
-    # the same, look after look
+    # streaks of consecutive polls
     looked_at: datetime | None = passing(default=None)
     steady: Streak | None = passing(default=None)
-    """Looks without a gap: before an act, the API servers must have been reachable for a while."""
+    """The consecutive polls without a gap. The API servers must have been reachable for a while before remediation."""
     sustained: Mapping[tuple[str, str], Streak] = passing(default_factory=dict)
-    """(name of what is observed, budget or scope) -> the looks that saw it (guards.core.rollout.sustained)."""
+    """The streak of each sustained condition, by name and budget or scope (guards.core.rollout.sustained)."""
 
 
 def acted(memory: Memory, scope: Scope, now: datetime, what: str) -> Memory:
-    """An act of ours is progress: what it does takes as long as any other milestone."""
+    """Record a remediation action as progress, so that it gets as much time to take effect as any other milestone."""
     return replace(memory, progress={**memory.progress, scope: Progress(now, what)}, attempts={})
 
 
 def longer(streak: Streak | None, now: datetime) -> Streak:
-    """One look more of it, or the first one."""
+    """Return the streak extended by one poll, or a new streak if there is none."""
     return Streak(now, 1) if streak is None else replace(streak, looks=streak.looks + 1)

@@ -1,4 +1,4 @@
-"""What was seen: frozen facts about one Cluster at one instant, free of API versions and of judgement."""
+"""The snapshot model: immutable facts about one Cluster at one instant, independent of API versions and rules."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -23,19 +23,22 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MachineFacts:
-    """What a Machine object says by itself."""
+    """The facts that can be read from a Machine object alone."""
 
     name: str
     uid: str
     created_at: datetime
     deleting_since: datetime | None
     deletion: str
-    """Why the deletion is not through yet, in Cluster API's words ("DrainingNode: …"); "" when not deleting."""
+    """Cluster API's reason why the deletion has not finished ("DrainingNode: …").
+
+    Empty if the Machine is not deleting.
+    """
     node: str
-    """Name of the Node, "" until one has registered."""
+    """The name of the Machine's Node. Empty until one has registered."""
     infrastructure_ready: bool
     updating: str
-    """The state of its in-place update, in Cluster API's words where there are any; empty if none is running."""
+    """The state of the Machine's in-place update, as Cluster API reports it if it does. Empty if none is running."""
     unmet: tuple[str, ...]
     """Conditions that the run requires and that are not True ("StorageSettled is False: …")."""
     paused: bool
@@ -43,63 +46,82 @@ class MachineFacts:
     addresses: tuple[str, ...] = ()
     """IP addresses, internal ones first, as Cluster API lists them."""
     hostnames: tuple[str, ...] = ()
-    """Its addresses of type Hostname."""
+    """The Machine's addresses of type Hostname."""
     node_awaited: str = ""
-    """Which Node Cluster API waits for, in its words; "" = it does not say, or there is one."""
+    """Cluster API's message about the Node that it waits for. Empty if there is no message or the Node exists."""
     kubelet_silent: bool = False
-    """The workload cluster hears nothing of it (Node Ready Unknown, or no Node), and not for want of sight."""
+    """Whether the kubelet does not report (Node Ready is Unknown, or no Node) although the cluster is reachable."""
     remediation_blocked_by: tuple[str, ...] = ()
-    """Why it must not be remediated from here: marks of people and of MachineHealthChecks."""
+    """The reasons not to remediate this Machine: marks set by operators or by MachineHealthChecks."""
     version: str = ""
-    """Its Kubernetes version as written; "" = none is."""
+    """The Kubernetes version in the Machine's spec. Empty if unset."""
     goes_first: bool = False
-    """A person has marked it to be deleted before all others of its pool."""
+    """Whether an operator has marked the Machine to be deleted before all others of its pool."""
     leaving: bool = False
-    """The provider has begun to remove its etcd member. It is unavailable from then on, even if it is Ready."""
+    """Whether the provider has begun to remove the Machine's etcd member.
+
+    It then counts as unavailable, even if Ready.
+    """
     failing: bool = False
-    """NodeHealthy or HealthCheckSucceeded is False, so its MachineSet deletes it before healthy machines."""
+    """Whether NodeHealthy or HealthCheckSucceeded is False, so that its MachineSet deletes it
+    before healthy machines.
+    """
     update_failed: bool = False
-    """The last attempt of its running in-place update has failed."""
+    """Whether the last attempt of the Machine's running in-place update failed."""
     update_changed_at: datetime | None = None
-    """When an in-place update of it last started or ended; None if it never had one."""
+    """The time at which an in-place update of the Machine last started or ended. None if it never had one."""
     old_kubelet: str = ""
-    """After an in-place update: the version that its Node reports, if that is older than `version`."""
+    """The version that the Node reports after an in-place update, if it is older than `version`. Otherwise empty."""
     awaits_bootstrap_data: bool = False
-    """The bootstrap provider has not generated its configuration yet."""
+    """Whether the bootstrap provider has yet to generate the Machine's configuration."""
     cause: str = ""
-    """What Cluster API reports about the first of bootstrap data, infrastructure and Ready that is missing."""
+    """Cluster API's message about the first missing stage: bootstrap data, infrastructure or Ready."""
     node_ready: Ready = Ready.UNKNOWN
     """The Node's own Ready condition, without pressure and readiness gates."""
     node_ready_since: datetime | None = None
     has_host: bool = True
-    """It has a providerID, an address or provisioned infrastructure, so a Node may be running on it."""
+    """Whether the Machine has a providerID, an address or provisioned infrastructure, so that a Node may be running."""
     was_paused: bool = False
-    """It or its Cluster is or has been paused, so its conditions may have missed a change."""
+    """Whether the Machine or its Cluster is or has been paused, so that its conditions may have missed a change."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Machine(MachineFacts):
-    """One Machine that carries the Cluster's label, with what only the other objects can tell of it."""
+    """A Machine with the Cluster's label, extended with facts derived from related objects."""
 
     scope: Role
     pool: str
-    """Name of the control plane or MachineDeployment at the end of the verified owner chain; "" = foreign."""
+    """The name of the control plane or MachineDeployment that owns the Machine, as verified.
+
+    Empty if it is orphaned.
+    """
     foreign: str
-    """Why no owner chain could be verified ("has no owner", "is owned by X"); "" when it could."""
+    """The reason why the Machine is orphaned ("has no owner", "is owned by X").
+
+    Empty if its owner chain was verified.
+    """
     ready: Ready
     ready_reason: str
     ready_since: datetime | None
     stale: bool
-    """Ready is only Unknown because Cluster API cannot see the Node (ConnectionDown, InternalError,
-    InspectionFailed), or the object's status is older than its spec: the last known value may still hold."""
+    """Whether the Ready status is out of date, so that the last known value may still hold.
+
+    Either Ready is Unknown only because Cluster API cannot inspect the Node (ConnectionDown, InternalError,
+    InspectionFailed), or the object's status is older than its spec.
+    """
     unread: bool
-    """It carries older conditions and a Node, and not those that are read here: an upgrade of Cluster API has not
-    reached it yet, so nobody can tell how it is."""
+    """Whether the Machine has a Node but only old-format conditions, so that its state is unknown.
+
+    This happens until an upgraded Cluster API has reconciled the Machine.
+    """
     connection_down: bool
     available: Ready
-    """Condition Available: Ready for minReadySeconds. UNKNOWN where it is missing."""
+    """The Available condition: Ready for `minReadySeconds`. UNKNOWN if the condition is missing."""
     outdated: tuple[str, ...]
-    """Why its controller will replace it ("version v1.35.0, wanted v1.35.1"); empty = up to date."""
+    """The reasons why its controller will replace the Machine ("version v1.35.0, wanted v1.35.1").
+
+    Empty if up to date.
+    """
     machine_set: str = ""
     """UID of the MachineSet that owns it; empty if none does."""
 
@@ -114,9 +136,9 @@ class MachineSet:
     replicas: int
     outdated: bool
     moves: bool = False
-    """It shrinks by moving Machines to the current set, which updates them in place."""
+    """Whether the set shrinks by moving Machines to the current set, which updates them in place."""
     ready: int | None = None
-    """`status.readyReplicas`."""
+    """The MachineSet's `status.readyReplicas`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,16 +147,16 @@ class HealthCheck:
 
     name: str
     startup_timeout: timedelta | None
-    """After so long without a node it remediates a Machine; None = never."""
+    """The time without a Node after which the check remediates a Machine. None if it never does."""
     machines: tuple[str, ...]
-    """Names of the Machines it selects."""
+    """The names of the Machines that the check selects."""
     unhealthy_timeout: timedelta | None = None
-    """After so long it remediates a Machine that is not Ready, as during a reboot; None if it never does."""
+    """The time after which the check remediates a Machine that is not Ready, as in a reboot. None if it never does."""
 
 
 @dataclass(frozen=True, slots=True)
 class Strategy:
-    """A pool's rollout strategy as written. None = the field is absent."""
+    """A pool's rollout strategy as written in its spec. An absent field is None."""
 
     type: str
     max_surge: int | str | None
@@ -151,59 +173,62 @@ class Pool:
     scope: Role
     generation: int
     replicas: int
-    """Slots: spec.replicas, 1 when absent."""
+    """The desired number of machines: `spec.replicas`, or 1 if absent."""
     strategy: Strategy
     paused: tuple[str, ...]
-    """What of it is paused, as `kind/name` (the pool itself, its MachineSets)."""
+    """The paused objects among the pool itself and its MachineSets, as `Kind name`."""
     deleting: bool
     unfinished: tuple[str, ...]
-    """Why the pool is not rolled although its Machines might look so ("MachineSet x still has 1 replica")."""
+    """The reasons why the rollout is unfinished even if the Machines look done ("MachineSet x still has 1 replica")."""
     unknown: tuple[str, ...]
-    """Why it cannot be told whether its Machines are up to date ("MetalMachines of … are not granted")."""
+    """The reasons why it is unknown whether the Machines are up to date ("MetalMachines of … are not granted")."""
     min_ready: timedelta
-    """minReadySeconds: so long a Machine is Ready before it is Available."""
+    """The pool's `minReadySeconds`: how long a Machine must be Ready before it is Available."""
     gated: bool
-    """Readiness gates or minReadySeconds make Ready or Available mean more than "the Node is up"."""
+    """Whether readiness gates or `minReadySeconds` make Ready or Available mean more than "the Node is up"."""
     held_up: tuple[str, ...] = ()
-    """Control plane: what its provider wants to be well before it goes on, and is not."""
+    """Control plane: the failing health conditions that its provider waits for before it continues."""
     version: str = ""
-    """The Kubernetes version that its machines are to have; "" = none is written."""
+    """The target Kubernetes version of the pool's machines. Empty if unset."""
     deletion_order: str = ""
-    """MachineDeployment: which machine goes first, "Oldest" or "Newest"; "" and "Random" = by name."""
+    """MachineDeployment: the deletion order, "Oldest" or "Newest". Empty or "Random" means by name."""
     skipped_checks: tuple[str, ...] = ()
-    """MachineDeployment: what Cluster API does not check before it creates a machine ("ControlPlaneIsStable")."""
+    """MachineDeployment: the checks that Cluster API skips before creating a machine ("ControlPlaneIsStable")."""
     sets: tuple[MachineSet, ...] = ()
     """MachineDeployment: its MachineSets, oldest first."""
     template: str = ""
     """MachineDeployment: a fingerprint of the fields whose change replaces its machines."""
     etcd_healthy: bool = False
-    """Control plane: the provider reports etcd as healthy."""
+    """Control plane: whether the provider reports etcd as healthy."""
     blocked: str = ""
-    """Why its controller cannot create or remove the next Machine, as reported. For messages only."""
+    """The controller's reported reason for being unable to create or remove the next Machine. For messages only."""
     provider: str = ""
     """Control plane: the `controlPlaneProvider` of the adapter that has read it."""
     removal_order: tuple[str, ...] = ()
-    """Control plane: Machine names, the provider's next choice first. Empty: marked, then outdated, then oldest."""
+    """Control plane: Machine names in the provider's removal order.
+
+    If empty: marked first, then outdated, then oldest.
+    """
     expendable: tuple[str, ...] | None = None
     """Control plane: Machines whose peers all have a healthy etcd member. None if the provider does not report that."""
     deletions: tuple[Deletion, ...] = ()
-    """Control plane: one for each Machine, if the adapter follows the provider's pre-terminate hook."""
+    """Control plane: the deletion state of each Machine, if the adapter tracks the provider's pre-terminate hook."""
     ungated: str = ""
     """Enforce mode: why the exported policy does not hold this pool, with the fix."""
     from_topology: bool = False
-    """The topology controller writes its spec, from the Cluster and its ClusterClass."""
+    """Whether the topology controller writes the pool's spec, from the Cluster and its ClusterClass."""
     pending: str = ""
-    """An upgrade that the topology controller has not written to it yet. It is unfinished, but not rolling."""
+    """An upgrade that the topology controller has yet to apply. The pool is then unfinished, but not rolling."""
     remediating: tuple[str, ...] = ()
     """Control plane: Machines that its provider replaces for a MachineHealthCheck, which needs no permit."""
     joins_with_kubeadm: bool = False
-    """MachineDeployment: its bootstrap template is a KubeadmConfigTemplate."""
+    """MachineDeployment: whether its bootstrap template is a KubeadmConfigTemplate."""
     exempt: bool = False
-    """Control plane: the config file exempts it from the gate."""
+    """Control plane: whether the config file exempts it from the gate."""
     wrong_strategy: str = ""
-    """MachineDeployment in enforce mode: why its strategy gets no permit."""
+    """MachineDeployment in enforce mode: the reason why its rollout strategy is unsupported and gets no permit."""
     left_to_delete: int = 0
-    """OnDelete MachineDeployment in enforce mode: its outdated machines, which the rules see as up to date."""
+    """OnDelete MachineDeployment in enforce mode: the number of outdated machines, which rules treat as up to date."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
@@ -215,16 +240,16 @@ class Topology:
 
     version: str
     step: str
-    """The control plane's current target in a chained upgrade; empty if there is none."""
+    """The control plane's current target version in a chained upgrade. Empty if there is none."""
     following: frozenset[str]
-    """Its MachineDeployment entries whose upgrade is not deferred."""
+    """The topology's MachineDeployment entries whose upgrade is not deferred."""
     unapplied: str
-    """Why the pools may not reflect it yet, whatever their versions."""
+    """The reason why the pools may not reflect the topology yet, regardless of their versions. Empty if they do."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterFacts:
-    """The Cluster object itself."""
+    """The facts read from the Cluster object."""
 
     name: str
     namespace: str
@@ -232,15 +257,15 @@ class ClusterFacts:
     paused: bool
     deleting: bool
     marks: Mapping[str, str]
-    """Its annotations that begin with `capi-rollout/`: what a person has to say to a run."""
+    """The Cluster's annotations with the prefix `capi-rollout/`, by which operators control a run."""
     control_plane_ref: Reference | None
-    """spec.controlPlaneRef, if there is one."""
+    """The Cluster's `spec.controlPlaneRef`, or None if it has none."""
     control_plane_initialized: bool
     remote_connection: Ready
-    """Condition RemoteConnectionProbe: whether Cluster API reaches the workload cluster's API."""
+    """The RemoteConnectionProbe condition: whether Cluster API can reach the workload cluster's API."""
     remote_connection_message: str
     failure_domains: tuple[str, ...] = ()
-    """Those for control-plane machines, in the order of the status."""
+    """The failure domains for control-plane machines, in the order of the Cluster's status."""
     topology: Topology | None = None
     remote_connection_since: datetime | None = None
     control_plane_replicas: int | None = None
@@ -249,15 +274,17 @@ class ClusterFacts:
 
     @property
     def hold(self) -> str | None:
-        """Why a person holds it back, which may be ""; None = nobody does."""
+        """Return the value of the Cluster's hold annotation, which may be empty. None if the Cluster is not held."""
         return self.marks.get(HOLD_ANNOTATION)
 
 
 class Facts:
-    """Frozen facts, and what was worked out of them: with thousands of machines that takes its time."""
+    """A base class for immutable data that caches derived results, which are slow to compute for
+    thousands of machines.
+    """
 
     def once(self, conclusion: Callable[[Self], T]) -> T:
-        """What `conclusion` says of these facts, worked out only once."""
+        """Return `conclusion(self)`, computing it only on the first call."""
         if conclusion not in self.worked_out:
             self.worked_out[conclusion] = conclusion(self)
         found: T = self.worked_out[conclusion]
@@ -268,26 +295,26 @@ class Facts:
         return {}
 
 
-@dataclass(frozen=True)  # without slots: cached properties
+@dataclass(frozen=True)  # no slots=True: it has cached properties
 class Snapshot(Facts):
-    """Everything one look saw."""
+    """The state of a Cluster and its pools and machines, as read at one poll."""
 
     taken_at: datetime
-    """By our steady clock: durations between looks are true, whatever anybody sets a clock to."""
+    """The time of the poll on the pod's monotonic clock, so durations between polls are unaffected by clock changes."""
     cluster: ClusterFacts
     pools: tuple[Pool, ...]
     machines: tuple[Machine, ...]
     notes: tuple[str, ...] = ()
-    """What the look wants said that is not a fact about a machine ("read at v1beta1: …")."""
+    """Informational messages from the poll that do not concern a single machine ("read at v1beta1: …")."""
     health_checks: tuple[HealthCheck, ...] = ()
     server_ahead: timedelta = timedelta(0)
-    """How far the API server's clock is ahead of `taken_at`: its timestamps are compared with both together."""
+    """The offset of the API server's clock from `taken_at`. Server timestamps are compared with the sum of both."""
     whole: bool = False
-    """Every kind was listed for this look."""
+    """Whether every kind was freshly listed for this poll."""
     after_failure: bool = False
-    """The poll before this one failed."""
+    """Whether the previous poll failed."""
     restored: str = ""
-    """What has gone back in time since the run began, if anything has: the management cluster was restored."""
+    """The evidence that the management cluster was restored from a backup during the run. Empty if there is none."""
     gate: Gate | None = None
     """The RolloutPermit, read before everything else; None in watch mode."""
     unsupported_control_plane: str = ""
@@ -295,7 +322,7 @@ class Snapshot(Facts):
     wrong_provider: str = ""
     """How the live control plane differs from the run's `controlPlaneProvider`, with the fix."""
     no_remediation: str = ""
-    """Why this kind of cluster is never remediated."""
+    """The reason why remediation is unsupported for this kind of cluster. Empty if it is supported."""
     readings: Mapping[Check, Reading] = field(default_factory=dict)
     """The latest result of each health check that has been evaluated."""
     probed: Probed = field(default_factory=Probed)
@@ -311,7 +338,7 @@ class Snapshot(Facts):
 
     @property
     def server_time(self) -> datetime:
-        """The instant of this look by the clock that the timestamps of its objects are written with."""
+        """Return the time of this poll on the API server's clock, which the objects' timestamps use."""
         return self.taken_at + self.server_ahead
 
     @cached_property
@@ -332,6 +359,6 @@ Key = TypeVar("Key")
 
 def _grouped(machines: Iterable[Machine], key: Callable[[Machine], Key]) -> dict[Key, tuple[Machine, ...]]:
     groups: dict[Key, list[Machine]] = {}
-    for each, in_a_row in groupby(machines, key):  # they come by name: mostly a pool at once
+    for each, in_a_row in groupby(machines, key):  # sorted by name, so a pool's machines are mostly adjacent
         groups.setdefault(each, []).extend(in_a_row)
     return {each: tuple(found) for each, found in groups.items()}

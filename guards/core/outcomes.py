@@ -24,20 +24,26 @@ class Outcome:
     rule: RuleId
     status: Status
     pool: str
-    """The pool whose replacement it concerns, as `Kind name`."""
+    """The pool whose replacement the precondition concerns, as `Kind name`."""
     name: str
     """The name of the offending object, which a waiver `RULE/NAME` matches."""
     text: str
-    """The object, the cause and the fix. It never contains a secret, and is stable while the cause lasts."""
+    """A message with the object, the cause and the fix.
+
+    It never contains a secret, and is stable while the cause lasts.
+    """
     machine: str = ""
-    """The one Machine that it concerns; empty if it concerns every replacement in the pool."""
+    """The name of the affected Machine. Empty if the outcome affects every replacement in the pool."""
 
 
 @dataclass(frozen=True, slots=True)
 class Probed:
-    """The latest evaluation of the probes."""
+    """The latest results of the precondition probes."""
 
     at: datetime | None = None
-    """`taken_at` of the poll that they were evaluated for."""
+    """The `taken_at` of the poll for which the probes were evaluated."""
     outcomes: Mapping[Probe, tuple[Outcome, ...]] = field(default_factory=dict)
-    """A probe without outcomes has passed. One that is missing has not been evaluated."""
+    """The outcomes of each evaluated probe.
+
+    A probe with no outcomes has passed, and a missing one was not evaluated.
+    """

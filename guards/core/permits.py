@@ -21,7 +21,7 @@ class Permit:
     name: str
     uid: str
     generation: int | None = None
-    """MachineSet only. The permitted write increments the generation, so the permit cannot be used twice."""
+    """MachineSet only: its generation. The permitted write increments it, so the permit cannot be used twice."""
     floor: int | None = None
     """MachineSet only: the lowest `spec.replicas` that the write may set."""
     granted_at: datetime | None = field(default=None, compare=False)
@@ -43,7 +43,7 @@ class Override:
     reason: str
     at: datetime | None = None
     uid: str = ""
-    """Empty matches any object of this name."""
+    """The target's UID. If empty, any object with this name matches."""
     generation: int | None = None
     floor: int | None = None
 
@@ -60,11 +60,11 @@ class Gate:
     overrides: tuple[Override, ...] = ()
     message: str = ""
     run: str = ""
-    """`namespace/name` of the Workflow that wrote last."""
+    """The `namespace/name` of the Workflow that last wrote the status."""
     missing: str = ""
     """Why the RolloutPermit does not exist; empty if it does."""
     records: Records = field(default_factory=Records)
     current_sets: Mapping[str, str] = field(default_factory=dict)
     """MachineDeployment name -> its current MachineSet, which the policy keeps current while a permit is pending."""
     stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
-    """The API object, as the base of a compare-and-swap. No decision reads it."""
+    """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""

@@ -9,18 +9,18 @@ from guards.parameters import Role, Scope
 
 
 class Cause(StrEnum):
-    """What opened a record."""
+    """The reason why a replacement record was opened."""
 
     PERMIT = "permit"
     UNPERMITTED = "unpermitted"
-    """An override, a MachineHealthCheck, a manual delete or a scale-down."""
+    """The machine left without a permit: by an override, a MachineHealthCheck, a manual delete or a scale-down."""
     INFERRED = "inferred"
-    """No run saw the departure."""
+    """The departure was inferred afterwards, because no run observed it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Departure:
-    """What the `afterMachine` hooks are told about a Machine that no longer exists. Unknown values are empty."""
+    """The details of a departed Machine that are passed to the `afterMachine` hooks. Unknown values are empty."""
 
     machine: str
     node: str = ""
@@ -32,7 +32,7 @@ class Departure:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Replacement:
-    """One replica, from the permit for its machine until its successor has passed the soak time and the checks."""
+    """The record of one replica's replacement, from the permit until the successor passes the soak time and checks."""
 
     name: str
     """The Machine that opened the record. If that is unknown: its successor, or a name for the vacant replica."""
@@ -43,18 +43,18 @@ class Replacement:
     departed: str = ""
     """The Machine that left last: a successor that is removed continues the record. Empty if none is known."""
     departed_at: datetime | None = None
-    """None while the permit is unused."""
+    """The time at which the Machine departed. None while the permit is unused."""
     gone_at: datetime | None = None
     """When the departed Machine was first seen to be gone."""
     successor: str = ""
     in_place: bool = False
-    """The successor is a Machine that was updated in place."""
+    """Whether the successor is a Machine that was updated in place."""
     scale_down: bool = False
-    """The replica was removed, so no successor comes."""
+    """Whether the replica was removed by a scale-down, so that there is no successor."""
     was_ready: bool = False
-    """The successor's Node has been Ready, or that cannot be ruled out. It may hold data."""
+    """Whether the successor's Node has or may have been Ready, so that it may hold data."""
     node_changed_at: datetime | None = None
-    """The last transition of the successor's NodeReady condition that is known not to follow a Ready Node."""
+    """The successor's last NodeReady transition time up to which the Node is known never to have been Ready."""
     available_at: datetime | None = None
     """When the soak time and `stableFor` start; None while the successor is missing or unavailable."""
     permitted: Departure | None = None
@@ -62,7 +62,7 @@ class Replacement:
     pending: tuple[Departure, ...] = ()
     """The departed Machines whose `afterMachine` hooks have not succeeded."""
     waiting_for: str = ""
-    """For people. No decision reads it."""
+    """A human-readable description of what keeps the record open. No decision depends on it."""
 
     @property
     def scope(self) -> Role:
@@ -84,6 +84,6 @@ class Records:
 
     replacements: tuple[Replacement, ...] = ()
     roster: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """Pool key -> its machines that may hold data. A Machine that leaves this list opens a record."""
+    """The machines that may hold data, by pool key. A record is opened when a Machine leaves this set."""
     cluster_uid: str = ""
-    """Another UID means that the objects were restored from a backup."""
+    """The Cluster's UID when the records were written. A different live UID indicates a restore from a backup."""

@@ -1,4 +1,4 @@
-"""The rounds that a step announces in the Lease, and what the Workflow shows of them."""
+"""The rounds that a step announces in the Lease, and their state in the Argo Workflow."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -10,7 +10,7 @@ from guards.stages import Stage
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """One Machine, from when it is chosen until its replacement closes. Its stage never goes back."""
+    """The progress of one Machine, from its selection until its replacement closes. The stage only moves forward."""
 
     number: int
     machine: str
@@ -22,11 +22,11 @@ class Round:
     record: str = ""
     """The name of the replacement; empty until the Machine has departed."""
     stages: tuple[Stage, ...] = ()
-    """The stages that get a node."""
+    """The stages that get their own node in the Workflow."""
     calls: Mapping[Phase, str] = field(default_factory=dict)
     """The hooks of the current stage, from `guards.hooks.encode_call`."""
     abandoned: str = ""
-    """Why the round has ended before its replacement was complete."""
+    """The reason why the round ended before its replacement was complete. Empty if it was not abandoned."""
 
     @property
     def finished(self) -> bool:
@@ -35,7 +35,7 @@ class Round:
 
 @dataclass(frozen=True, slots=True)
 class HookRun:
-    """The finished hooks of one phase."""
+    """The result of one phase's finished hooks in a round."""
 
     round: int
     phase: Phase
@@ -47,16 +47,16 @@ class HookRun:
 
 @dataclass(frozen=True, slots=True)
 class Display:
-    """The rounds as the run's own Workflow has them."""
+    """The state of the rounds and hooks, as read from the run's own Workflow."""
 
     active: bool = False
-    """The Workflow follows the rounds of this step. Without that no hook can run."""
+    """Whether the Workflow is following this step's rounds. Hooks can run only if it is."""
     shown: int = 0
-    """The highest number of a round that has a node."""
+    """The highest round number that has a node in the Workflow."""
     hooks: tuple[HookRun, ...] = ()
     failed: frozenset[int] = frozenset()
     """The rounds whose node has failed. They run no further hooks."""
     templates: frozenset[str] = frozenset()
     """The names of the Workflow's templates; empty if unknown."""
     full: bool = False
-    """The Workflow has no room for further rounds."""
+    """Whether the Workflow is too large for further rounds."""

@@ -1,4 +1,4 @@
-"""What a look leads to."""
+"""The result types of rules and steps: findings, waits, verdicts and final results."""
 
 import re
 from dataclasses import dataclass, replace
@@ -24,7 +24,7 @@ class Decision(StrEnum):
 
 
 RULE = re.compile(r" \[([\w-]+)\]$")
-"""How the text of a Finding ends."""
+"""The pattern of the `[rule]` suffix that ends a formatted Finding."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,9 +34,9 @@ class Finding:
     rule: RuleId
     text: str
     subject: str = ""
-    """The object it is about, as `Kind name`; "" where the text names it."""
+    """The object that the finding concerns, as `Kind name`. Empty if the text names it."""
     field: tuple[str, ...] = ()
-    """The one that is wrong, from a pool's strategy down; empty where it is about no such field."""
+    """The path of the invalid field, relative to the pool's strategy. Empty if the finding concerns no such field."""
 
     def __str__(self) -> str:
         return f"{self.subject}: {self.text} [{self.rule}]" if self.subject else f"{self.text} [{self.rule}]"
@@ -51,19 +51,25 @@ class Wait:
     seen: str = ""
     """The value that was observed."""
     until: datetime | None = None
-    """When it ends by the API server's clock, if that is known."""
+    """The time at which the wait ends on the API server's clock. None if unknown."""
     suspends: bool = False
-    """It needs no pod. The run is suspended until `until`; without one, until a person resumes it."""
+    """Whether the wait needs no pod.
+
+    The run is then suspended until `until` or, if that is None, until it is resumed.
+    """
     key: str = ""
-    """Identifies it for notifications, by default with the next removal. Resuming approves the words of this key."""
+    """The wait's notification key, by default derived from the next removal.
+
+    For an approval, it lists the space-separated stops that resuming approves.
+    """
     command: str = ""
-    """What a person can run to end it."""
+    """A command that an operator can run to end the wait."""
     pool: str = ""
     """The held pool as `Kind name`. Set by `waits`, as is `before`."""
     before: str = ""
-    """The held removal; empty after the pool's last one."""
+    """The removal that the wait holds. Empty if the wait follows the pool's last removal."""
     urgent: bool = False
-    """A person is paged at once."""
+    """Whether an operator is paged immediately."""
 
     @property
     def text(self) -> str:
@@ -85,9 +91,9 @@ class Approval:
     key: str
     resumed: bool = False
     rejected: bool = False
-    """Somebody has failed this node without stopping the Workflow."""
+    """Whether someone failed the approval node without stopping the Workflow."""
     void: bool = False
-    """It approves nothing, however it ends."""
+    """Whether the node is void, so that it approves nothing regardless of how it ends."""
 
     @property
     def pending(self) -> bool:
@@ -100,22 +106,24 @@ class Approval:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The judgement of one look. `exit` None = wait and look again within `look_within`."""
+    """The decision for one poll. If `exit` is None, the step waits and polls again within `look_within`."""
 
     exit: Exit | None
     sentence: str
-    """Object, seen, expected, next command: the text for the run list. One line."""
+    """The one-line status message for the run list: the object, the observed and expected state,
+    and the next command.
+    """
     findings: tuple[Finding, ...] = ()
-    """Everything else worth saying at this look."""
+    """Additional findings to log for this poll."""
     look_within: timedelta = timedelta(seconds=30)
     counts: tuple[str, ...] = ()
-    """What was counted, a line for each budget."""
+    """The machine counts, as one line per budget."""
     relist: bool = False
-    """The next look lists every kind, whatever the watches say."""
+    """Whether the next poll must relist every kind, regardless of watch events."""
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout. They are not part of `sentence`."""
     suspension: Wait | None = None
-    """With exit code 0: the step ends unfinished, and the run is suspended for this wait."""
+    """The wait for which the run is suspended, if the step exits with code 0 but is unfinished."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,9 +139,9 @@ class Result:
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout. Only `run_step` also appends them to `sentence`."""
     suspension: Wait | None = None
-    """With exit code 0: the step is unfinished, and must run again after this wait."""
+    """The wait after which the step must run again, if it exited with code 0 but is unfinished."""
     resume_in: timedelta | None = None
-    """How long that wait lasts; None if a person ends it."""
+    """The duration of the suspension. None if an operator must end it."""
 
     @property
     def reason(self) -> str:

@@ -1,4 +1,4 @@
-"""How lists read in a sentence."""
+"""Format lists of names and causes for messages."""
 
 from collections.abc import Iterable
 
@@ -6,7 +6,7 @@ from guards.core.model import Machine, Ready
 
 
 def few(texts: Iterable[str], most: int = 3) -> str:
-    """`a, b, c and 4 more`."""
+    """Join the first `most` texts and count the rest, as in `a, b, c and 4 more`."""
     listed = list(texts)
     more = f" and {len(listed) - most} more" if len(listed) > most else ""
     return ", ".join(listed[:most]) + more
@@ -18,7 +18,7 @@ def plural(number: int, noun: str) -> str:
 
 
 def names(machines: Iterable[Machine]) -> str:
-    """`a, b, c`, or "none"; more than 8 are counted, not named."""
+    """Return the machines' names as `a, b, c`, or "none". Machines beyond the first 8 are only counted."""
     return few((machine.name for machine in machines), 8) or "none"
 
 
@@ -29,7 +29,7 @@ def unmet_conditions(machine: Machine) -> tuple[str, ...]:
 
 
 def with_causes(text: str, machines: Iterable[Machine]) -> str:
-    """Append why these machines are unavailable, as far as that is reported: at most two distinct causes."""
+    """Return `text` with the reported reasons why these machines are unavailable: at most two distinct ones."""
     found: dict[str, list[Machine]] = {}
     for machine in machines:
         unmet = few(unmet_conditions(machine))

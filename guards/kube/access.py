@@ -1,6 +1,6 @@
-"""Which objects of the management cluster are used, and how: the one table behind every Role and every request.
+"""The single table of the management cluster's resources and verbs that this project uses.
 
-The client, the simulator, the exported RBAC and each step's own permission check read it; an access that is not
+The client, the simulator, the exported RBAC and each step's permission check all read it, so an access that is not
 listed here cannot happen.
 """
 
@@ -20,7 +20,7 @@ GATE = "capi-rollout.github.io"
 
 READ = ("get", "list", "watch")
 LEASE_CREATE, LEASE_NAMED = ("create",), ("get", "update")
-"""What the steps do with a Lease: what is about to be created has no name yet that a Role could be bound to."""
+"""The verbs that the steps use on Leases. `create` is separate because RBAC cannot restrict it to a name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,14 +58,16 @@ SECRET = Kind("Secret", "", "secrets", ("v1",))
 ROLLOUT_PERMIT = Kind("RolloutPermit", GATE, "rolloutpermits", ("v1alpha1",))
 
 INFRASTRUCTURE_GROUP = re.compile(r"(?=.{1,253}\Z)infrastructure(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+")
-"""Groups of infrastructure providers, by Cluster API's convention; the Talos control plane provider itself may read
-`infrastructure.cluster.x-k8s.io` alone. No API of Kubernetes (core with its Secrets, apps, rbac …) begins like this:
-none of them can be granted."""
+"""The pattern of infrastructure providers' API groups, by Cluster API's convention.
+
+The Talos control-plane provider itself may read only `infrastructure.cluster.x-k8s.io`. No built-in Kubernetes group
+(core with its Secrets, apps, rbac …) matches, so none of them can be granted.
+"""
 KIND_NAME = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
 
 
 def no_infrastructure(group: str, kind: str) -> str | None:
-    """Why these cannot be the machines of an infrastructure provider; None = they can, and may be granted and read."""
+    """Return why this group and kind cannot be an infrastructure machine, or None if it may be granted and read."""
     if not INFRASTRUCTURE_GROUP.fullmatch(group):
         return f"its group is {group!r}, expected one like {INFRASTRUCTURE}"
     if not KIND_NAME.fullmatch(kind) or kind == "Secret":
@@ -83,7 +85,7 @@ def infrastructure_kind(kind: str, group: str, version: str) -> Kind:
 
 
 def pluralized(kind: str) -> str:
-    """The resource of a kind, as the names of custom resources are made: MetalMachine -> metalmachines."""
+    """Return a kind's plural resource name by the usual CRD convention: MetalMachine -> metalmachines."""
     name = kind.lower()
     if re.search(r"(s|x|z|ch|sh)$", name):
         return f"{name}es"
@@ -92,22 +94,25 @@ def pluralized(kind: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One row of a Role: these verbs on these resources of one API group."""
+    """One RBAC rule of a Role: the allowed verbs on resources of one API group."""
 
     group: str
     resources: tuple[str, ...]
     verbs: tuple[str, ...]
     names: tuple[str, ...] = ()
-    """Of the objects that are meant; none = all."""
+    """The names of the objects that the rule applies to. Empty for all objects."""
 
     def allows(self, verb: str, group: str, resource: str, name: str = "") -> bool:
-        """As the API server reads it: a rule with names answers no question about all objects."""
+        """Return whether the rule allows the request.
+
+        As in RBAC, a rule with names allows no request for all objects.
+        """
         meant = not self.names or name in self.names
         return meant and group == self.group and resource in self.resources and verb in self.verbs
 
 
 def rules_for(kinds: tuple[Kind, ...], verbs: tuple[str, ...]) -> tuple[Rule, ...]:
-    """Return one rule per API group."""
+    """Return the RBAC rules that allow the verbs on these kinds, one per API group."""
     plurals = {one.group: dict.fromkeys(kind.plural for kind in kinds if kind.group == one.group) for one in kinds}
     return tuple(Rule(group, tuple(resources), verbs) for group, resources in plurals.items())
 
@@ -121,11 +126,11 @@ def cluster_rules(
     permits: tuple[str, ...] = (),
     providers: tuple[Kind, ...] = (TALOS_CONTROL_PLANE, TALOS_CONFIG, TALOS_CONFIG_TEMPLATE),
 ) -> tuple[Rule, ...]:
-    """What the steps need in a namespace that holds Clusters.
+    """Return the RBAC rules that the steps need in a namespace with Clusters.
 
-    `infrastructure_machines`: (group, plural) of the site. `leases`: the names of its Clusters' Leases.
-    `permits`: the names of the RolloutPermits of its enforced Clusters.
-    `providers`: the control-plane and bootstrap kinds of its Clusters.
+    `infrastructure_machines` are the (group, plural) pairs from the config file, `leases` the names of the Clusters'
+    Leases, `permits` the names of the enforced Clusters' RolloutPermits, and `providers` the Clusters' control-plane
+    and bootstrap kinds.
     """
     capi = (CLUSTER, MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)
     rules = [
@@ -145,22 +150,22 @@ def cluster_rules(
 
 
 _RESULTS = Rule(ARGO, ("workflowtaskresults",), ("create", "patch"))
-"""What every pod of a Workflow needs: its executor reports through them."""
+"""The RBAC rule that every Workflow pod needs: Argo's executor reports through WorkflowTaskResults."""
 
 RUN_RULES = (replace(_RESULTS, verbs=(*_RESULTS.verbs, "get", "update")), Rule(ARGO, (WORKFLOW.plural,), ("get",)))
-"""What the steps need in the namespace their Workflow runs in: Argo's results, and a look at the own Workflow."""
+"""The RBAC rules that the steps need in their Workflow's namespace: to write task results and read the Workflow."""
 
 HOOK_RULES = (_RESULTS,)
-"""What the pod of a hook needs."""
+"""The RBAC rules that a hook's pod needs."""
 
 SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)
-"""What the Sensor needs in the run namespace."""
+"""The RBAC rules that the Sensor needs in the run namespace."""
 
 EVENT_SOURCE_VERBS, BACKSTOP_VERBS = ("list", "watch"), ("list",)
-"""What the EventSource and the backstop do with the control planes of a Cluster's namespace."""
+"""The verbs that the EventSource and the backstop use on the control planes in a Cluster's namespace."""
 EVENT_SOURCE_RULES = rules_for((TALOS_CONTROL_PLANE,), EVENT_SOURCE_VERBS)
 BACKSTOP_RULES = rules_for((TALOS_CONTROL_PLANE,), BACKSTOP_VERBS)
-"""Their rules where all control planes are TalosControlPlanes."""
+"""The RBAC rules of the EventSource and the backstop if all control planes are TalosControlPlanes."""
 
 BACKSTOP_RUN_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "create")))
-"""What the backstop needs in the run namespace: Argo's results, and runs to look for and to create."""
+"""The RBAC rules that the backstop needs in the run namespace: to write task results, and to get and create runs."""

@@ -69,6 +69,6 @@ class Malformed(KubeError):
     exit = Exit.CONTRACT
 
     def __init__(self, what: str, problem: str = "", path: tuple[str, ...] = ()) -> None:
-        """`what` is the object or the whole message, `problem` the mismatch, and `path` the affected field."""
+        """Create the error. `what` is the object or the whole message, `problem` the mismatch, and `path` the field."""
         super().__init__(f"{what}: {problem}" if problem else what)
         self.problem, self.path = problem, path

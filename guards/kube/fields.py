@@ -1,4 +1,7 @@
-"""Strict reading of JSON fields. A wrong type is Malformed, never a guess; an absent field is the caller's business."""
+"""Strict accessors for JSON fields.
+
+A wrong type raises Malformed, and the caller decides what an absent field means.
+"""
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -14,14 +17,17 @@ MAX_SECONDS = 2**31 - 1
 
 
 def describe(item: Object) -> str:
-    """`Kind namespace/name` for a message, whatever is missing."""
+    """Return `Kind namespace/name` for a message, with `?` for any missing part."""
     found = item.get("metadata")
     metadata = found if isinstance(found, dict) else {}
     return f"{item.get('kind', '?')} {metadata.get('namespace', '?')}/{metadata.get('name', '?')}"
 
 
 def at(item: Object, *path: str) -> Any:
-    """The value at the path, None where something on the way is absent or null. Malformed when it is not an object."""
+    """Return the value at the path, or None if a part of it is absent or null.
+
+    Raise Malformed if a parent is no object.
+    """
     value: Any = item
     for i, key in enumerate(path):
         if value is None:
@@ -42,12 +48,12 @@ def _typed(item: Object, path: tuple[str, ...], kind: type, name: str) -> Any:
 
 
 def text(item: Object, *path: str) -> str:
-    """A string; "" when absent."""
+    """Return the string at the path. Empty if it is absent."""
     return _typed(item, path, str, "a string") or ""
 
 
 def required(item: Object, *path: str) -> str:
-    """A non-empty string."""
+    """Return the string at the path. Raise Malformed if it is absent or empty."""
     value = text(item, *path)
     if not value:
         raise Malformed(describe(item), f"{'.'.join(path)} is missing", path)
@@ -55,18 +61,18 @@ def required(item: Object, *path: str) -> str:
 
 
 def flag(item: Object, *path: str) -> bool:
-    """A boolean; False when absent."""
+    """Return the boolean at the path, or False if it is absent."""
     return bool(_typed(item, path, bool, "true or false"))
 
 
 def whole(item: Object, *path: str) -> int | None:
-    """A whole number of any size; None when absent."""
+    """Return the integer at the path, of any size, or None if it is absent."""
     value: int | None = _typed(item, path, int, "a whole number")
     return value
 
 
 def replicas(item: Object, *path: str) -> int:
-    """A number of replicas; 1 when absent, as every one of these APIs defaults it."""
+    """Return the replica count at the path, or 1 if it is absent, which is the default in all of these APIs."""
     value = whole(item, *path)
     if value is None:
         return 1
@@ -76,7 +82,7 @@ def replicas(item: Object, *path: str) -> int:
 
 
 def int_or_text(item: Object, *path: str) -> int | str | None:
-    """IntOrString as written; None when absent."""
+    """Return the IntOrString at the path unchanged, or None if it is absent."""
     value = at(item, *path)
     if value is None or isinstance(value, str) or (isinstance(value, int) and not isinstance(value, bool)):
         return value
@@ -84,7 +90,7 @@ def int_or_text(item: Object, *path: str) -> int | str | None:
 
 
 def items(item: Object, *path: str) -> list[Object]:
-    """A list of objects; empty when absent."""
+    """Return the list of objects at the path. Empty if it is absent."""
     value = at(item, *path)
     if value is None:
         return []
@@ -94,7 +100,7 @@ def items(item: Object, *path: str) -> list[Object]:
 
 
 def texts(item: Object, *path: str) -> tuple[str, ...]:
-    """A list of strings; empty when absent."""
+    """Return the list of strings at the path. Empty if it is absent."""
     value = at(item, *path)
     if value is None:
         return ()
@@ -104,12 +110,12 @@ def texts(item: Object, *path: str) -> tuple[str, ...]:
 
 
 def mapping(item: Object, *path: str) -> Object:
-    """An object with any keys; {} when absent."""
+    """Return the JSON object at the path. Empty if it is absent."""
     return _typed(item, path, dict, "an object") or {}
 
 
 def instant(item: Object, *path: str) -> datetime | None:
-    """An RFC 3339 instant in UTC; None when absent."""
+    """Return the RFC 3339 timestamp at the path in UTC, or None if it is absent."""
     value = text(item, *path)
     if not value:
         return None
@@ -117,14 +123,14 @@ def instant(item: Object, *path: str) -> datetime | None:
         raise Malformed(describe(item), f"{'.'.join(path)} is {value[:40]!r}, expected an RFC 3339 timestamp", path)
     try:
         return datetime.fromisoformat(value).astimezone(UTC)
-    except (ValueError, OverflowError):  # the 45th of a month
+    except (ValueError, OverflowError):  # an impossible date, such as day 45
         raise Malformed(
             describe(item), f"{'.'.join(path)} is {value!r}, which is not a valid timestamp", path
         ) from None
 
 
 def created(item: Object) -> datetime:
-    """metadata.creationTimestamp."""
+    """Return the object's `metadata.creationTimestamp`. Raise Malformed if it is absent."""
     required(item, "metadata", "creationTimestamp")
     found = instant(item, "metadata", "creationTimestamp")
     assert found is not None
@@ -132,7 +138,7 @@ def created(item: Object) -> datetime:
 
 
 def seconds(item: Object, *path: str) -> timedelta | None:
-    """A whole number of seconds as Kubernetes has them (int32, not negative); None when absent."""
+    """Return the non-negative int32 number of seconds at the path as a duration, or None if it is absent."""
     value = whole(item, *path)
     if value is None:
         return None
@@ -142,22 +148,22 @@ def seconds(item: Object, *path: str) -> timedelta | None:
 
 
 def label(item: Object, key: str) -> str | None:
-    """A label's value; None when the object does not carry it."""
+    """Return a label's value, or None if the object does not have it."""
     return string_map(item, "labels").get(key)
 
 
 def annotation(item: Object, key: str) -> str | None:
-    """An annotation's value; None when the object does not carry it."""
+    """Return an annotation's value, or None if the object does not have it."""
     return string_map(item, "annotations").get(key)
 
 
 def string_map(item: Object, which: str) -> dict[str, str]:
-    """metadata.labels or metadata.annotations; {} when absent."""
+    """Return `metadata.labels` or `metadata.annotations`. Empty if absent."""
     return strings(item, "metadata", which)
 
 
 def strings(item: Object, *path: str) -> dict[str, str]:
-    """An object of strings with any keys; {} when absent."""
+    """Return the map of strings at the path. Empty if it is absent."""
     found = mapping(item, *path)
     for key, value in found.items():
         if not isinstance(value, str):
@@ -173,7 +179,7 @@ def selector(item: Object, *path: str) -> Selector:
 
 
 def controller(item: Object) -> Object | None:
-    """The owner reference with controller: true; Malformed when there are two."""
+    """Return the owner reference with `controller: true`, or None. Raise Malformed if there are several."""
     owners = [owner for owner in items(item, "metadata", "ownerReferences") if owner.get("controller") is True]
     if len(owners) > 1:
         raise Malformed(f"{describe(item)}: has {len(owners)} controllers, expected at most one")
@@ -181,7 +187,7 @@ def controller(item: Object) -> Object | None:
 
 
 class Owner(NamedTuple):
-    """The controller of an object; both empty when there is none."""
+    """The kind and UID of an object's controller. Both are empty if it has none."""
 
     kind: str
     uid: str

@@ -37,7 +37,7 @@ def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
 
 
 def last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
-    """Move the commands out of a Lease's outcome if its JSON, `stored`, has no field for them."""
+    """Return the last run's result, splitting the commands out of its message if `stored` has no field for them."""
     if last.earlier:
         last = replace(last, earlier=last_run(last.earlier, stored["earlier"]))
     if "commands" in stored:
@@ -75,7 +75,7 @@ def events(lines: Sequence[tuple[datetime | None, str]], began: datetime) -> tup
 
 @dataclass
 class _Machines:
-    """Infers states from lines that name only the machines that are deleting or not Ready."""
+    """Infers machine states from old log lines, which name only the machines that are deleting or not Ready."""
 
     scopes: set[str]
     rolled: set[str]
@@ -134,7 +134,7 @@ class _Machines:
             failed -= not new
         self.available[scope], self.replicas[scope] = available, int(counts["replicas"])
         for name, state in after.items():
-            if resumed and state is State.ABSENT:  # its slot may have been refilled during the gap
+            if resumed and state is State.ABSENT:  # its replica may have been refilled during the gap
                 self.states[scope][name] = state
             elif state is not before.get(name) or (resumed and name in (*deleting, *down)):
                 yield self._change(at, scope, name, state)

@@ -1,26 +1,38 @@
-"""How often the API server is asked, whatever happens there.
+"""Rate limits for requests to the API server.
 
-An event only says "look again". A machine that flaps, or an upgrade of Cluster API that touches every object, would
-have everything read again without a pause; and whoever asks too much makes an API server slower that is in trouble.
+A watch event only triggers a poll. Without limits, a flapping machine or a Cluster API upgrade that touches every
+object would cause continuous relisting, and further slow an overloaded API server.
 """
 
 import threading
 from collections.abc import Callable
 
 READS = (1, 120)
-"""Objects and lists read, watches begun: two a second. What a look reads at once is made up for by waiting after it."""
+"""The (burst, per minute) limit for gets, lists and new watches: two a second.
+
+A poll's burst is repaid by waiting after it.
+"""
 LISTS = (25, 9)
-"""Lists between two milestones. With WATCHES: at most 150 in any ten minutes, 15 a minute."""
+"""The (burst, per minute) limit for lists between two milestones.
+
+With WATCHES: at most 150 in any ten minutes, 15 a minute.
+"""
 WATCHES = (8, 2)
-"""Watches begun: one for each kind, and again every five to ten minutes. A proxy may end them after seconds."""
+"""The (burst, per minute) limit for new watches.
+
+Each kind needs one every five to ten minutes, but a proxy may end them after seconds.
+"""
 FOR_A_PERSON = (100, 120)
-"""Reads, and lists, of `watch` between two milestones. Events come in bursts, and the one that matters comes last."""
+"""The (burst, per minute) limit for the `watch` command's reads and lists between two milestones.
+
+Events arrive in bursts, and the relevant one comes last.
+"""
 
 
 class Pace:
-    """So many `at_once`, and so many `a_minute` from then on. Counting never waits: who is too fast owes time.
+    """A rate limiter with a burst of `at_once` and a sustained rate of `a_minute`.
 
-    Calls may come from several threads. `now`: steady seconds.
+    It never blocks, but reports the delay. Thread-safe. `now` returns monotonic seconds.
     """
 
     def __init__(self, at_once: int, a_minute: float, now: Callable[[], float]) -> None:
@@ -30,12 +42,12 @@ class Pace:
         self._lock = threading.Lock()
 
     def allow(self, at_once: int, a_minute: float) -> None:
-        """From now on."""
+        """Set the burst size and the rate per minute for future requests."""
         self._each = 60 / a_minute
         self._ahead = (at_once - 1) * self._each
 
     def count(self) -> float:
-        """One more. Seconds until it is due: whoever can wait does so."""
+        """Count one request, and return the seconds until it is due. Callers that can wait should do so."""
         with self._lock:
             now = self._now()
             due = max(0.0, self._paid_until - self._ahead - now)
@@ -43,9 +55,9 @@ class Pace:
             return due
 
     def owed(self) -> float:
-        """Seconds until the next one is due."""
+        """Return the seconds until the next request is due."""
         return max(0.0, self._paid_until - self._ahead - self._now())
 
     def forgive(self) -> None:
-        """Begin anew."""
+        """Reset the limiter, restoring the full burst."""
         self._paid_until = float("-inf")

@@ -11,7 +11,7 @@ from guards.text import printable
 
 MESSAGE_LIMIT = 1_000
 _PROBE = {"probe": True, "currentSets": {}}
-"""An older CRD rejects or prunes the second field, as it would the replacement records."""
+"""The status fields of the probe's dry run. An older CRD rejects or prunes `currentSets`, as it would the records."""
 _OUTDATED = "is from an earlier release: export again, and apply gate-crd.yaml and gate-policy.yaml"
 
 
@@ -81,7 +81,10 @@ def is_stored(gate: Gate) -> bool:
 
 
 def _body(gate: Gate) -> Object:
-    """Empty fields are left out, so that revoking also works with the CRD of an earlier release."""
+    """Return the RolloutPermit object to store.
+
+    Empty fields are omitted, so that revoking also works with an older CRD.
+    """
     fields = {"currentSets": dict(gate.current_sets), **record_fields(gate.records)}
     body = with_status(gate, fields | {"permits": list(map(permit_entry, gate.permits)), "run": gate.run})
     status = {key: value for key, value in body["status"].items() if value or key not in fields}

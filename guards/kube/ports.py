@@ -1,4 +1,4 @@
-"""The two ports to the outside: the management cluster, and time. The real client and the simulator implement both."""
+"""The interfaces to the management cluster and to time. The real client and the simulator implement both."""
 
 from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
@@ -13,48 +13,54 @@ Object = dict[str, Any]
 
 
 class ManagementCluster(Protocol):
-    """One namespace's objects. Every method raises guards.kube.errors.
+    """The interface to the management cluster's objects. Every method raises guards.kube.errors.
 
-    A write is sent once and never repeated: Unreachable from one of them means that nobody knows whether it was done.
+    A write is sent once and never retried. If it raises Unreachable, its outcome is unknown.
     """
 
     def served_version(self, kind: Kind) -> str:
-        """The first of `kind.versions` that is served. NotServed when there is none."""
+        """Return the first of `kind.versions` that is served. Raise NotServed if there is none."""
         ...
 
     def discovered(self, group: str, name: str) -> Kind:
-        """This kind as it is served: its resource, and the version that the API server prefers. NotServed."""
+        """Return the kind with its resource name and preferred version from API discovery.
+
+        Raise NotServed if it is absent.
+        """
         ...
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        """One object. NotFound when it does not exist."""
+        """Return one object. Raise NotFound if it does not exist."""
         ...
 
     def list(self, kind: Kind, namespace: str, labels: str, read: "Callable[[Object], T]") -> "list[T]":
-        """All objects with these labels (`key=value`), each passed through `read` and then dropped.
+        """Return all objects with these labels (`key=value`), each parsed by `read` and then discarded.
 
-        Whole and consistent, or an error: half a list is never returned.
+        The list is complete and consistent, or an error is raised. A partial list is never returned.
         """
         ...
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
-        """Whether the caller may do this (SelfSubjectAccessReview); `name` "": to all objects of the resource."""
+        """Return whether the caller has this permission (SelfSubjectAccessReview).
+
+        An empty `name` means all objects.
+        """
         ...
 
     def went_back(self) -> str:
-        """What was seen that is older than something seen before, since the first time; "" = nothing.
+        """Return a description of the first resourceVersion regression seen. Empty if there was none.
 
-        An API server that lags behind catches up; a management cluster that was restored from a backup looks the same
-        at first, and what this process knows of its objects is no longer true.
+        A lagging API server catches up. A management cluster restored from a backup looks the same at first, but
+        invalidates this process's knowledge of its objects.
         """
         ...
 
     def create(self, kind: Kind, namespace: str, body: Object) -> Object:
-        """Create one object; the stored one. Conflict when the name is taken."""
+        """Create an object and return it as stored. Raise Conflict if the name is taken."""
         ...
 
     def update(self, kind: Kind, namespace: str, body: Object) -> Object:
-        """Replace one object whose metadata.resourceVersion is still the one in `body` (Conflict when not)."""
+        """Replace an object. Raise Conflict if its resourceVersion differs from the one in `body`."""
         ...
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
@@ -62,25 +68,25 @@ class ManagementCluster(Protocol):
         ...
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
-        """Delete exactly this object in exactly this state. Conflict when it has another UID or resourceVersion."""
+        """Delete an object. Raise Conflict if its UID or resourceVersion differs from the given one."""
         ...
 
     def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
-        """From now on let `Clock.wait` return early when an object of these kinds changes."""
+        """Start watching these kinds, so that `Clock.wait` returns early when one of their objects changes."""
         ...
 
 
 class Clock(Protocol):
-    """Time enters here and nowhere else."""
+    """The interface to time: the only source of the current time and of waiting."""
 
     def now(self) -> datetime:
-        """The present instant, UTC: as the API server said when it first answered, and steady from then on."""
+        """Return the current UTC time, set by the API server's first response and monotonic from then on."""
         ...
 
     def server_ahead(self) -> timedelta:
-        """How far the API server's clock is ahead of `now()` at its latest answer."""
+        """Return how far the API server's clock was ahead of `now()` at its latest response."""
         ...
 
     def wait(self, seconds: float) -> frozenset[Kind]:
-        """Sleep, but not longer than `seconds`, and less when a watched kind changed: those kinds are returned."""
+        """Sleep for up to `seconds`, or until a watched kind changes. Return the kinds that changed."""
         ...

@@ -1,1 +1,1 @@
-"""The I/O of the preconditions that need more than a poll. Each probe reads; none writes."""
+"""Probes: read-only evaluation of the preconditions that need data beyond a poll."""

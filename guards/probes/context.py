@@ -1,4 +1,4 @@
-"""What a probe can read. One evaluation shares each list between all probes and pools."""
+"""The data that a probe can read. One evaluation shares each list between all probes and pools."""
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -26,24 +26,29 @@ SECONDS = 4.0
 
 @dataclass(frozen=True, slots=True)
 class Tools:
-    """What differs between a pod and an operator's machine."""
+    """The probes' access to Secrets and talosctl, which differs between a pod and an operator's machine."""
 
     secrets: Callable[[str, str], bytes | None] = lambda _name, _key: None
-    """Secret name, key -> the value of a Secret in the namespace of the runs; None if either is missing."""
+    """A function that returns the value for a Secret name and key in the run namespace, or None if
+    either is missing.
+    """
     talosctl: Callable[[], Path | None] = lambda: None
     """Return the program, or None if there is none. It may raise `Unavailable` to say why."""
 
 
 @dataclass
 class Context:
-    """One evaluation. Its objects can contain secrets, and are never logged or stored. Raises guards.kube.errors."""
+    """The context of one probe evaluation. Its objects can contain secrets, and are never logged or stored.
+
+    Methods raise guards.kube.errors.
+    """
 
     cluster: ManagementCluster
     parameters: Parameters
     snapshot: Snapshot
     tools: Tools = field(default_factory=Tools)
     kept: dict[Any, Any] = field(default_factory=dict)
-    """Results that stay valid between the evaluations of one process. Each user prefixes its keys."""
+    """A cache that persists between the evaluations of one process. Each user of it prefixes its keys."""
     _results: dict[Hashable, Any] = field(default_factory=dict)
 
     @property
@@ -77,7 +82,7 @@ class Context:
         return self.listed(self.cluster.discovered(named.group, named.kind), self.namespace).get(named.name)
 
     def object_of(self, pool: Pool) -> Object:
-        """Return the pool at the generation of the poll. Raises Conflict if it has changed since."""
+        """Return the pool's API object at the poll's generation. Raise Conflict if it has changed since."""
         key = "pool", pool.uid
         if key not in self.kept or whole(self.kept[key], "metadata", "generation") != pool.generation:
             self.kept[key] = self._read(pool)
@@ -99,7 +104,7 @@ class Context:
         return reference(self.object_of(pool), *self.adapter_of(pool).infrastructure_path)
 
     def bootstrap_of(self, pool: Pool) -> tuple[str, Object] | None:
-        """Return the kind and spec of its new machines' bootstrap configuration; None if there is no such template."""
+        """Return the kind and spec of the pool's bootstrap configuration, or None if it has no such template."""
         if pool.scope is Scope.CONTROL_PLANE:
             adapter = self.adapter_of(pool)
             return adapter.bootstrap.name, mapping(self.object_of(pool), *adapter.config_path)
@@ -124,4 +129,4 @@ def _by_name(item: Object) -> tuple[str, Object]:
 
 
 Evaluate = Callable[[Context, Pool], Iterable[Outcome]]
-"""A probe: yields what has not passed for one pool. An API error that it raises makes the pool's result unknown."""
+"""The type of a probe: it yields one pool's unmet preconditions. An API error makes the pool's result unknown."""

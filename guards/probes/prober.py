@@ -1,4 +1,4 @@
-"""Evaluate the probes when their result can matter, and add it to each poll."""
+"""Evaluate the precondition probes when their results can matter, and add the results to each poll."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
@@ -26,7 +26,7 @@ _MODULES = {
     Probe.IMAGES: "images",
     Probe.DISRUPTION_BUDGETS: "disruption_budgets",
 }
-"""Each module has a function of its own name. A step loads only those that are enabled."""
+"""The module of each probe, which defines a function of the same name. A step imports only the enabled ones."""
 
 
 @dataclass
@@ -42,7 +42,10 @@ class Prober:
     _kept: dict[Any, Any] = field(default_factory=dict)
 
     def with_results(self, snapshot: Snapshot, *, fresh: bool = False) -> Snapshot:
-        """Return the poll with the latest results. `fresh` evaluates them anew, as before a permit."""
+        """Return the snapshot with the latest probe results.
+
+        `fresh` forces a new evaluation, as needed before a permit.
+        """
         pools = [pool for pool in pools_to_replace(snapshot) if self.parameters.covers(pool.scope)]
         state = (
             [(pool.uid, pool.generation) for pool in pools],
@@ -55,7 +58,10 @@ class Prober:
         return replace(snapshot, probed=self._latest)
 
     def _is_due(self, snapshot: Snapshot) -> bool:
-        """An unmet precondition may have been fixed, and a met one may have failed under an unused permit."""
+        """Return whether the results are old enough to recheck, and a precondition is unmet or a permit is unused.
+
+        An unmet precondition may have been fixed, and a met one may have failed while the permit was unused.
+        """
         found = (each for group in self._latest.outcomes.values() for each in group)
         waivers = self.parameters.waive
         unmet = any(

@@ -1,4 +1,4 @@
-"""Probe: the templates and Secrets that a pool's new machines refer to exist."""
+"""The probe that checks that the templates and Secrets which a pool's new machines refer to exist."""
 
 from collections.abc import Iterator
 

@@ -30,13 +30,13 @@ class Admission:
         self._seconds = seconds
         self.bound = False
         self.gates_delete = False
-        """The policy was exported for the community provider."""
+        """True if the policy was exported for the community provider, and so also gates Machine deletion."""
         self.exempt: set[str] = set()
-        """The names of the pools that the policy was exported without."""
+        """Names of the pools that the exported policy does not gate."""
         self.lag = 0.0
         """Seconds until admission sees a write to the RolloutPermit."""
         self.frozen: Revision | None = None
-        """Set it to `cached` to stop the cache from receiving updates."""
+        """The revision that a stalled cache returns. Set it to `cached` to stop cache updates."""
         self.revisions: list[Revision] = []
         """Every write to the RolloutPermit, oldest first."""
 
@@ -51,7 +51,7 @@ class Admission:
         return self.frozen or next(arrived, Revision(0, 0, None))
 
     def admits_leaving(self, machine: MachineRecord) -> bool:
-        """Whether the provider may set the etcd-leaving annotation on this Machine, or update-in-progress."""
+        """Return whether the provider may set the etcd-leaving or update-in-progress annotation on this Machine."""
         updating = machine.conditions.get("Updating")
 
         def is_unspent(entry: Object) -> bool:
@@ -65,7 +65,7 @@ class Admission:
         return not (self.gates_delete and ETCD_HOOK in machine.annotations) or self.admits_leaving(machine)
 
     def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:
-        """Whether the MachineDeployment controller may write these replicas to a set with so many Ready machines."""
+        """Return whether the controller may scale the MachineSet, which has `ready` Ready machines, to `replicas`."""
         if not self.bound:
             return True
         if replicas >= min(machine_set.replicas, machine_set.deployment.replicas):

@@ -1,4 +1,4 @@
-"""Every fault that people can ask for by name, and the rules that none of them shows."""
+"""The catalogue of named faults for `rehearse`, and the rules that no fault triggers."""
 
 from guards.simulator.community_faults import COMMUNITY_FAULTS
 from guards.simulator.fault import Fault
@@ -9,7 +9,7 @@ from guards.simulator.roll_faults import ROLL_FAULTS
 FAULTS: dict[str, Fault] = {
     fault.name: fault for fault in (*ROLL_FAULTS, *REMEDIATION_FAULTS, *QUORUM_FAULTS, *COMMUNITY_FAULTS)
 }
-"""By name, in the order to list them."""
+"""All faults by name, in display order."""
 
 NOT_PLAYED = {
     "R-memory": (
@@ -29,4 +29,4 @@ NOT_PLAYED = {
         "tests/core/test_quorum_names_its_evidence.py",
     ),
 }
-"""R- or Q-rule -> why no rehearsal comes to it, and where it is tested instead."""
+"""R or Q rule -> why no rehearsal triggers it, and the test file that covers it instead."""

@@ -1,4 +1,4 @@
-"""Wall clocks that somebody sets. True time goes on: what began does not begin anew."""
+"""Wall-clock jumps in the simulated cluster. Simulated time itself is unaffected, so nothing restarts."""
 
 from datetime import timedelta
 
@@ -7,10 +7,10 @@ from guards.simulator.world import World
 
 
 def step_server(world: World, seconds: float) -> None:
-    """The clocks of the management cluster jump by so much; what was stamped before keeps its stamps."""
+    """Shift the management cluster's clocks by `seconds`. Existing timestamps do not change."""
     world.ahead += timedelta(seconds=seconds)
 
 
 def step_machine(world: World, name: str, seconds: float) -> None:
-    """One machine's clock jumps: the boot time that it tells jumps too, what it tells of its uptime does not."""
+    """Shift one machine's clock by `seconds`. Its reported boot time shifts too, but its uptime does not."""
     named(world, name).apid.clock += timedelta(seconds=seconds)

@@ -41,7 +41,7 @@ def reconcile_community(world: State, pool: Pool) -> None:
 
 
 def add_hooks(world: State, machines: list[MachineRecord]) -> None:
-    """Add the hook to every Machine that is not deleting yet."""
+    """Add the etcd pre-terminate hook to every Machine that is not deleting yet."""
     for machine in machines:
         if machine.deleted is None and ETCD_HOOK not in machine.annotations:
             machine.annotations[ETCD_HOOK] = ""
@@ -103,7 +103,7 @@ def _preflight(world: State, machines: list[MachineRecord], victim: MachineRecor
 
 
 def _serve_hook(world: State, machines: list[MachineRecord]) -> None:
-    """Serve the oldest deletion, unless any deleting Machine lacks the hook."""
+    """Handle the etcd hook of the oldest deleting Machine, unless any deleting Machine lacks the hook."""
     deleting = sorted((m for m in machines if m.deleted), key=lambda m: (m.deleted, m.name))
     if not deleting or any(ETCD_HOOK not in m.annotations for m in deleting) or deleting[0].deleting != HELD:
         return
@@ -119,7 +119,7 @@ def _serve_hook(world: State, machines: list[MachineRecord]) -> None:
 
 
 def _remove_member(world: State, victim: MachineRecord, others: list[MachineRecord]) -> bool:
-    """Return whether the hook is released."""
+    """Try to remove the victim's etcd member, and return whether its hook can be released."""
     if not others:
         return True
     staying = [m for m in others if ETCD_LEAVING not in m.annotations]

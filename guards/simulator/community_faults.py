@@ -15,28 +15,28 @@ WITH_COMMUNITY = {"controlPlaneProvider": COMMUNITY}
 
 
 def stop_provider(world: World) -> None:
-    """The provider's pod stops."""
+    """Stop the control-plane provider's pod."""
     world.provider_down = True
 
 
 def start_provider(world: World) -> None:
-    """The provider's pod runs again."""
+    """Restart the control-plane provider's pod."""
     world.provider_down = False
     world.poke(world.control_plane)
 
 
 def quorum_hold(stage: Stage) -> None:
-    """Another member stops while the first machine drains."""
+    """Stop another etcd member while the first machine drains."""
     _while_draining(stage, partial(etcd_faults.stop_etcd, stage.world, stage.neighbour))
 
 
 def unserved_hook(stage: Stage) -> None:
-    """The provider stops while the first machine drains."""
+    """Stop the provider while the first machine drains."""
     _while_draining(stage, partial(stop_provider, stage.world))
 
 
 def in_place(stage: Stage) -> None:
-    """The provider updates the machines in place, and each update reboots its machine."""
+    """Make the provider update the machines in place. Each update reboots its machine."""
     stage.pool.in_place = True
 
 

@@ -8,19 +8,19 @@ from datetime import datetime, timedelta
 from guards.simulator.records import Condition, MachineRecord, Node
 
 Verdict = tuple[str, str, str]
-"""Status, reason, message."""
+"""A condition's status, reason and message."""
 
 PRE_TERMINATE_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io"
-"""An annotation that begins so holds a deletion behind the drain, until whoever set it takes it away."""
+"""Prefix of annotations that block a deletion after the drain until their owner removes them."""
 MIN_READY = "WaitingForMinReadySeconds"
 HELD = "WaitingForPreTerminateHook"
 
 DELETION_OVERDUE = timedelta(minutes=15)
-"""After this the message of Ready says that the deletion takes long."""
+"""Time after which the Ready condition's message reports a deletion as slow."""
 
 
 def machine_conditions(machine: MachineRecord, now: datetime, node: tuple[Verdict, Verdict]) -> dict[str, Verdict]:
-    """All conditions of one machine. `node`: what is to be said of NodeReady and NodeHealthy."""
+    """Return all conditions of one machine. `node` holds the values for NodeReady and NodeHealthy."""
     found: dict[str, Verdict] = {
         "Deleting": _deleting(machine),
         "Updating": _updating(machine),
@@ -40,7 +40,7 @@ def machine_conditions(machine: MachineRecord, now: datetime, node: tuple[Verdic
 
 
 def transition(old: dict[str, Condition], verdicts: dict[str, Verdict], now: datetime) -> dict[str, Condition]:
-    """Conditions keep their transition time while their status stays the same."""
+    """Return the updated conditions, keeping the transition time of those whose status is unchanged."""
     new = {}
     for type_, (status, reason, message) in verdicts.items():
         before = old.get(type_)
@@ -50,7 +50,7 @@ def transition(old: dict[str, Condition], verdicts: dict[str, Verdict], now: dat
 
 
 def hooks(machine: MachineRecord) -> list[str]:
-    """What holds the machine's deletion."""
+    """Return the pre-terminate hook annotations that block the machine's deletion."""
     return sorted(key for key in machine.annotations if key.startswith(PRE_TERMINATE_HOOK))
 
 
@@ -92,13 +92,13 @@ def _infrastructure(machine: MachineRecord) -> Verdict:
 
 
 def connection_down(probed_at: datetime) -> tuple[Verdict, Verdict]:
-    """NodeReady and NodeHealthy once Cluster API has given the workload API up."""
+    """Return NodeReady and NodeHealthy for when Cluster API considers the workload API unreachable."""
     down = ("Unknown", "ConnectionDown", f"Last successful probe at {probed_at:%Y-%m-%dT%H:%M:%SZ}")
     return down, down
 
 
 def kept(machine: MachineRecord) -> tuple[Verdict, Verdict] | None:
-    """NodeReady and NodeHealthy as written last; None when they never were."""
+    """Return the last written NodeReady and NodeHealthy, or None if they were never written."""
     ready, healthy = machine.conditions.get("NodeReady"), machine.conditions.get("NodeHealthy")
     if ready is None or healthy is None:
         return None
@@ -106,7 +106,7 @@ def kept(machine: MachineRecord) -> tuple[Verdict, Verdict] | None:
 
 
 def node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict]:
-    """NodeReady and NodeHealthy as the workload API shows the Node."""
+    """Return NodeReady and NodeHealthy, derived from the Node in the workload cluster."""
     node = machine.node
     if node is not None and not node.removed:
         return _node_ready(node), _node_healthy(node)

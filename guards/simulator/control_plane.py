@@ -1,7 +1,8 @@
-"""CACPPT (the Talos control-plane provider, v0.5.13) rolling with the runbook's maxSurge.
+"""A model of CACPPT (the Talos control-plane provider, v0.5.13) during a rollout with the runbook's maxSurge.
 
-Delete the oldest outdated machine, wait until the object is gone, create one, wait for its Node, etcd and the end of
-its boot sequence (not for Ready) and go on to the next: the hand-over of facts is real here.
+It deletes the oldest outdated machine, waits until the object is gone and creates a new one. It then waits for the
+Node, etcd and the end of the boot sequence, but not for Ready, so the control-plane handover (G3) occurs here too.
+
 Source: cluster-api-control-plane-provider-talos v0.5.12, controllers/{upgrade,scale,taloscontrolplane_controller}.go.
 """
 
@@ -17,7 +18,7 @@ RETRY = 5.0
 
 
 def reconcile_control_plane(world: State, pool: Pool) -> None:
-    """One look at a TalosControlPlane: status first, then at most one machine created or deleted."""
+    """Reconcile a TalosControlPlane once: write its status, then create or delete at most one machine."""
     if world.is_paused(pool):
         return
     machines = world.machines(pool)
@@ -33,7 +34,7 @@ def reconcile_control_plane(world: State, pool: Pool) -> None:
 
 
 def outdated_in(pool: Pool, machines: list[MachineRecord]) -> list[MachineRecord]:
-    """Return the machines that the provider rolls."""
+    """Return the outdated machines that the provider will replace."""
     return [m for m in machines if m.deleted is None and not m.up_to_date and pool.strategy != "OnDelete"]
 
 
@@ -43,7 +44,7 @@ def next_to_go(machines: list[MachineRecord], outdated: list[MachineRecord]) -> 
 
 
 def surge_of(pool: Pool) -> int:
-    """As IntOrString.IntValue(): texts that are not a number act as 0; absent acts as 1."""
+    """Return maxSurge as IntOrString.IntValue() does: 0 for a non-numeric string. It defaults to 1 if unset."""
     max_surge = pool.max_surge
     if max_surge is None:
         return 1
@@ -64,7 +65,7 @@ def _scale_down(world: State, machines: list[MachineRecord], outdated: list[Mach
             return
         victim.annotations[ETCD_LEAVING] = "true"
         world.touch(victim)
-    world.etcd.leave(victim)  # whether it left is not looked at
+    world.etcd.leave(victim)  # the provider ignores the result
     if victim.delete_fails:
         world.requeue(victim.pool, RETRY)
         return
@@ -77,16 +78,17 @@ def _marked(machines: list[MachineRecord]) -> list[MachineRecord]:
 
 
 def etcd_healthy(world: State, machines: list[MachineRecord]) -> bool:
-    """Every machine that stays has a voter that runs, and there are no others. A Node that is NotReady does not matter.
+    """Return whether etcd's members are exactly the remaining machines, each a running voter.
 
-    A Machine deleted by others keeps its member until the audit: unhealthy for so long.
+    A NotReady Node does not matter. A Machine deleted by another client keeps its member until the provider's audit,
+    and etcd is unhealthy until then.
     """
     staying = {m.hostname for m in machines if m.deleted is None and ETCD_LEAVING not in m.annotations}
     return {m.name for m in world.etcd.voters if m.up} == staying and len(world.etcd.members) == len(staying)
 
 
 def write_status(world: State, pool: Pool, machines: list[MachineRecord], **more: object) -> None:
-    """The provider's counters, with their traps: `ready` counts Nodes, `version` the slowest Machine."""
+    """Write the provider's status, with its quirks: `ready` counts Nodes, and `version` is the lowest Machine's."""
     ready = sum(m.node is not None and m.node.serving for m in machines) if world.workload_reachable else 0
     ready = min(ready, pool.replicas)
     outdated = any(m.deleted is None and not m.up_to_date for m in machines)

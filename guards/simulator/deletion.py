@@ -1,4 +1,4 @@
-"""The end of a machine's life: deleted, drained, wiped, gone. Each step schedules the next, as in lifecycle."""
+"""Simulated Machine deletion: deleted, drained, wiped, removed. Each stage schedules the next."""
 
 from guards.simulator.conditions import DELETION_OVERDUE, HELD, hooks
 from guards.simulator.lifecycle import RETRY, observe
@@ -7,7 +7,7 @@ from guards.simulator.state import State
 
 
 def delete(world: State, machine: MachineRecord) -> None:
-    """Set the deletionTimestamp; the finalizer keeps the object until the server is wiped. Twice does no more."""
+    """Set the Machine's deletionTimestamp, if unset. The finalizer keeps the object until the server is wiped."""
     if machine.deleted is not None:
         return
     machine.deleted = world.wall()
@@ -18,7 +18,7 @@ def delete(world: State, machine: MachineRecord) -> None:
 
 
 def remove_node(world: State, machine: MachineRecord) -> None:
-    """CACPPT deletes the Node object right after the Machine: nothing is drained then."""
+    """Delete the Node object, as CACPPT does right after deleting the Machine, so that no drain happens."""
     if machine.node is not None:
         machine.node.removed = True
 

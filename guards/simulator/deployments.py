@@ -1,7 +1,8 @@
-"""The MachineDeployment and MachineSet controllers of Cluster API v1.14, reduced to what moves machines.
+"""A minimal model of the MachineDeployment and MachineSet controllers of Cluster API v1.14.
 
-A deletion counts until the object is gone, and a new machine must be available before the next old one goes: with
-maxSurge 0 and maxUnavailable 1 that is delete, wait, create, wait, next.
+A deletion counts until the object is gone, and a new machine must be available before the next old one is deleted. With
+maxSurge 0 and maxUnavailable 1, the sequence is: delete, wait, create, wait, repeat.
+
 Source: core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupdate.go and machineset_preflight.go.
 """
 
@@ -19,17 +20,17 @@ REVISION = "machinedeployment.clusters.x-k8s.io/revision"
 RESYNC = 600.0
 """Seconds between periodic reconciles, which cap the back-off."""
 PREFLIGHT_RETRY = 15.0
-"""Seconds after which a MachineSet that may not create Machines looks again."""
+"""Seconds until a MachineSet that failed its preflight checks is reconciled again."""
 
 
 def reconcile_deployment(world: State, pool: Pool) -> None:
-    """One look of both controllers at a MachineDeployment, its MachineSets and their Machines."""
+    """Reconcile a MachineDeployment, its MachineSets and their Machines once."""
     if world.is_paused(pool):
         pool.watched = None
     elif (current := current_set(world, pool)) and not pool.paused and pool.strategy == "RollingUpdate":
         _roll(world, pool, current)
     for machine_set in sets_of(world, pool):
-        if not world.is_paused(machine_set):  # the pause of its MachineDeployment does not stop it
+        if not world.is_paused(machine_set):  # pausing the MachineDeployment does not pause the set
             _scale(world, machine_set)
             _update(world, machine_set, _counters(machines_of(world, machine_set)))
     if not world.is_paused(pool):
@@ -83,7 +84,7 @@ def create_set(world: State, pool: Pool, replicas: int) -> SetRecord:
 
 
 def machines_of(world: State, machine_set: SetRecord) -> list[MachineRecord]:
-    """Its Machines, deleting ones included, the oldest first."""
+    """Return the MachineSet's Machines, oldest first, including deleting ones."""
     return [m for m in world.machines() if m.owner is machine_set]
 
 
@@ -117,7 +118,10 @@ def _roll(world: State, pool: Pool, current: SetRecord) -> None:
 
 
 def _backs_off(world: State, pool: Pool, sizes: list[Size]) -> bool:
-    """After a rejected write, only its retry time or a change of a watched object starts the next reconcile."""
+    """Return whether the controller is backing off after a rejected write.
+
+    The back-off ends at the retry time or when a watched object changes.
+    """
     watched = pool.generation, dict(pool.annotations), sizes
     if pool.failures and world.engine.seconds < pool.retry_at and watched == pool.watched:
         return True
@@ -153,7 +157,10 @@ def _scale(world: State, machine_set: SetRecord) -> None:
 
 
 def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
-    """Sort as machineset_deletion_order.go does. A Node that is Unknown, as after a power loss, counts as healthy."""
+    """Return the machines in the deletion order of Cluster API's machineset_deletion_order.go.
+
+    A Node that is Unknown, as after a power loss, counts as healthy.
+    """
 
     def rank(machine: MachineRecord) -> tuple[int, float]:
         if machine.deleted is not None:
@@ -168,7 +175,10 @@ def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
 
 
 def _blocked(world: State, machine_set: SetRecord) -> str | None:
-    """The MachineSet preflight checks: no new Machine while the control plane upgrades or is behind. None = go on."""
+    """Return the message of the failing MachineSet preflight check, or None if Machines may be created.
+
+    The checks fail while the control plane is upgrading or is on a lower minor version.
+    """
     control_plane = world.control_plane
     if control_plane.status.get("version", control_plane.template.version) != control_plane.template.version:
         return (

@@ -1,4 +1,4 @@
-"""Simulated time: a queue of what happens next, worked off event by event."""
+"""The discrete-event engine that drives simulated time."""
 
 import heapq
 import math
@@ -12,7 +12,7 @@ COALESCE = 0.2
 
 
 class Engine:
-    """Events run in the order of their time, then of their scheduling. Nothing happens except in `advance`."""
+    """An event queue, ordered by time and then by scheduling order. Events run only in `advance`."""
 
     def __init__(self, start: datetime) -> None:
         self.start = start
@@ -31,11 +31,11 @@ class Engine:
         heapq.heappush(self._queue, (round(self.seconds + max(0.0, seconds), 3), self._scheduled, action))
 
     def advance(self, seconds: float, interrupted: Callable[[], bool]) -> None:
-        """Let time pass, at most `seconds`; stop COALESCE after the first event that makes `interrupted` true."""
+        """Run events for up to `seconds`, stopping COALESCE seconds after `interrupted` first returns true."""
         deadline = round(self.seconds + seconds, 3)
         stopping = False
         while True:
-            if interrupted() and not stopping:  # asked after every event: it measures too
+            if interrupted() and not stopping:  # called after every event, because it also records measurements
                 stopping = True
                 deadline = min(deadline, round(self.seconds + COALESCE, 3))
             if not self._queue or self._queue[0][0] > deadline:

@@ -1,7 +1,7 @@
-"""etcd of the simulated control plane: the truth that every machine's own view is cut from.
+"""The simulated control plane's etcd cluster, from which each machine's own view is derived.
 
-Only a quorum of voters elects a leader and changes the membership, under the conditions of etcd's strict
-reconfiguration check. Source: etcd v3.6, server/etcdserver/server.go, mayAddMember and mayRemoveMember.
+Leader election and membership changes need a quorum of voters, and follow etcd's strict reconfiguration check. Source:
+etcd v3.6, server/etcdserver/server.go, mayAddMember and mayRemoveMember.
 """
 
 from collections.abc import Callable, Collection
@@ -15,11 +15,11 @@ from guards.simulator.records import MachineRecord
 class EtcdMember:
     id: int
     machine: MachineRecord
-    """Whose member it is, also after the machine is gone: then it is stale."""
+    """The member's machine. It stays set after the machine is gone, which makes the member stale."""
     name: str
-    """"" while the member has not started."""
+    """The member's name. Empty until the member has started."""
     address: str
-    """Where its peers reach it: that of its machine when it was added."""
+    """The peer address: the address that the machine had when the member was added."""
     learner: bool = True
 
     @property
@@ -29,27 +29,27 @@ class EtcdMember:
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """The first instant without a quorum, by the Machine UIDs of the members."""
+    """The state of etcd when it first lost quorum. Members are identified by Machine UID."""
 
     at: datetime
     voters: frozenset[str]
     up: frozenset[str]
     taken: frozenset[str]
-    """Healthy voters that had been taken away through the ports, voters still or removed since."""
+    """Healthy voters that a client had rebooted or deleted, including those since removed from etcd."""
 
 
 class Etcd:
-    """The member list, and what became of it."""
+    """The simulated etcd cluster: its members, leader, alarms and first loss of quorum."""
 
     def __init__(self, uid: Callable[[str, str], str], now: Callable[[], datetime]) -> None:
         self.members: list[EtcdMember] = []
         self.leader = 0
-        """Member id; 0 = nobody leads."""
+        """The leader's member ID, or 0 if there is no leader."""
         self.alarms: list[str] = []
-        """As `NOSPACE of member 1a2b`."""
+        """Active alarms, such as `NOSPACE of member 1a2b`."""
         self.loss: Loss | None = None
         self.audited = True
-        """Whether the provider gets to its audit: members of deleted machines stay where it does not."""
+        """True if the provider's member audit runs. Otherwise the members of deleted machines remain."""
         self._uid, self._now = uid, now
         self._taken: set[str] = set()
         self._joined = 0
@@ -68,11 +68,11 @@ class Etcd:
     # Membership
 
     def found(self, machine: MachineRecord) -> None:
-        """A voter of the first hour."""
+        """Add the machine as a founding voter, without the checks that `join` makes."""
         self._add(machine).learner = False
 
     def join(self, machine: MachineRecord) -> bool:
-        """Add the machine's member as a learner: only while every voter is up."""
+        """Add the machine as a learner if every voter is up. Return whether it is a member now."""
         if self.member_of(machine) is not None:
             return True
         if not self.has_quorum or not all(member.up for member in self.voters):
@@ -88,14 +88,14 @@ class Etcd:
         return self.members[-1]
 
     def promote(self, machine: MachineRecord) -> bool:
-        """Make the machine's member a voter, added first where there is none. Whether it is one now."""
+        """Promote the machine's member to voter, adding it first if needed. Return whether it is a voter now."""
         member = self.member_of(machine) if self.join(machine) else None
         if member is not None and self.has_quorum:
             member.learner = False
         return member is not None and not member.learner
 
     def leave(self, machine: MachineRecord) -> bool:
-        """The graceful way out: by the member itself. Whether it is out now."""
+        """Make the machine's member leave gracefully, which requires it to be up. Return whether it is out."""
         member = self.member_of(machine)
         return member is None or (member.up and self._remove(member))
 
@@ -105,7 +105,7 @@ class Etcd:
         return member is None or self._remove(member)
 
     def audit(self, names: Collection[str]) -> None:
-        """CACPPT force-removes every member that no Machine has the name of."""
+        """Force-remove every started member whose name is not in `names`, as CACPPT's audit does."""
         for member in [m for m in self.members if self.audited and m.name and m.name not in names]:
             self._remove(member)
 
@@ -118,10 +118,10 @@ class Etcd:
         self.members.remove(member)
         return True
 
-    # The truth
+    # Leadership and quorum tracking
 
     def look(self) -> None:
-        """Elect a leader where there is none, and notice the loss of the quorum."""
+        """Elect a leader if there is none, and record the first loss of quorum."""
         voters = self.voters
         if not self.has_quorum:
             self.leader = 0
@@ -132,7 +132,7 @@ class Etcd:
             self.leader = next(member.id for member in voters if member.up)
 
     def take(self, machine: MachineRecord) -> None:
-        """Somebody takes this machine away through the ports: remembered if it is a healthy voter."""
+        """Record that a client is rebooting or deleting this machine, if it is a healthy voter."""
         member = self.member_of(machine)
         if member is not None and member.up and not member.learner:
             self._taken.add(machine.uid)
@@ -141,7 +141,7 @@ class Etcd:
         self._taken.discard(machine.uid)
 
     def lost_by(self, uids: Collection[str]) -> bool:
-        """Whether there was a loss, and would have been none with the taken members (of `uids`, if given) in place."""
+        """Return whether quorum was lost only because clients took members down (those in `uids`, if given)."""
         if self.loss is None:
             return False
         taken = self.loss.taken & frozenset(uids) if uids else self.loss.taken

@@ -1,4 +1,4 @@
-"""What a fault with a name is: it strikes a pool whose machines are being replaced, and a rule answers it."""
+"""The definition of a named fault: a failure injected during a pool's rollout to trigger a rule."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
@@ -16,12 +16,12 @@ HUNG = "a new machine hangs"
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """Where a fault strikes. The pool rolls from its oldest machine to its newest."""
+    """The simulation and pool into which a fault is injected. Machines are replaced oldest first."""
 
     world: Simulation
     pool: Pool
     stuck_after: float = 30 * MINUTE
-    """Seconds; the run's parameter."""
+    """The run's `stuckAfter` parameter, in seconds."""
 
     @property
     def leaving(self) -> str:
@@ -30,56 +30,56 @@ class Stage:
 
     @property
     def newcomer(self) -> str:
-        """The machine that comes in its place."""
+        """The name of the first replacement machine."""
         return newcomer(self.pool.name, self.pool.replicas)
 
     @property
     def neighbour(self) -> str:
-        """The machine that is replaced last. ValueError where there is only one."""
+        """The name of the machine that is replaced last. Raises ValueError if the pool has only one."""
         if self.pool.replicas < 2:
             raise ValueError(f"{self.pool.name} has one machine, and this fault needs two")
         return f"{self.pool.name}-{self.pool.replicas}"
 
     def meanwhile(self, minutes: float, action: Callable[[], object]) -> None:
-        """Do something so long after the newcomer has registered its Node."""
+        """Schedule `action` for `minutes` after the first replacement machine registers its Node."""
         self.world.once(with_node(self.world, self.newcomer), lambda: self.world.engine.after(minutes * MINUTE, action))
 
 
 def newcomer(pool: str, replicas: int) -> str:
-    """Machines are numbered; those of the first look have the numbers up to `replicas`."""
+    """Return the name of the pool's first replacement machine. The initial ones are numbered 1 to `replicas`."""
     return f"{pool}-{replicas + 1}"
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One that people can ask for."""
+    """A named fault that users can inject into a rehearsal."""
 
     name: str
     summary: str
     expected: Exit
-    """How a run ends with it, on the example cluster."""
+    """The exit code of a run with this fault on the example cluster."""
     strike: Callable[[Stage], object]
-    """Called before the first look, when the pool has begun to roll."""
+    """The function that injects the fault, called after the rollout starts and before the first poll."""
     rule: str = ""
-    """What the log calls it."""
+    """The ID of the rule that the fault triggers, as shown in the log."""
     scope: str = ""
-    """control-plane or workers; "" = either."""
+    """The scope that the fault applies to: control-plane or workers. Empty for either."""
     parameters: Mapping[str, str] = field(default_factory=dict)
-    """What the run must be told for this to happen; `{newcomer}` is the machine's name."""
+    """Run parameters that the fault requires. `{newcomer}` stands for the first replacement machine's name."""
     remediates: bool = False
-    """The run may reboot and delete."""
+    """True if the run may reboot and delete machines."""
     hung: bool = False
-    """It is about a new machine that hangs: `summary` goes on from there."""
+    """True if the fault starts with a hung new machine. `summary` then describes only what follows."""
     replicas: int = 0
-    """Machines that the pool must have; 0 = any number."""
+    """The number of machines that the pool must have, or 0 for any number."""
 
     def under(self, parameters: Mapping[str, str]) -> "Fault":
-        """The same, where it takes these parameters of the run to happen."""
+        """Return a copy of this fault that requires the given run parameters."""
         return replace(self, parameters=parameters)
 
     @property
     def label(self) -> str:
-        """For a list whose heading says HUNG."""
+        """The summary and rule ID without the HUNG prefix, for lists that have it as their heading."""
         return self.summary + (f" [{self.rule}]" if self.rule else "")
 
     @property
@@ -88,7 +88,7 @@ class Fault:
 
 
 def with_node(world: World, name: str) -> Callable[[], bool]:
-    """Condition: the machine of this name has a Node."""
+    """Return a predicate that is true once the named machine has a Node."""
 
     def holds() -> bool:
         machine = world.machine(name)
@@ -98,14 +98,15 @@ def with_node(world: World, name: str) -> Callable[[], bool]:
 
 
 def in_etcd(world: World, name: str) -> Callable[[], bool]:
-    """Condition: the machine of this name is a member of etcd, with or without a vote."""
+    """Return a predicate that is true once the named machine is an etcd voter or learner."""
     return lambda: (machine := world.machine(name)) is not None and world.etcd.member_of(machine) is not None
 
 
 def hang_at_birth(world: World, name: str, *, heals: bool) -> None:
-    """The machine of this name registers a Node and gets no further: no end of its boot, out of etcd, never Ready.
+    """Make the named machine hang after registering its Node: still booting, out of etcd and never Ready.
 
-    A reboot heals it, or only a new Machine does. (Were it only not Ready, the real provider would go on.)
+    If `heals`, a reboot fixes it; otherwise only a new Machine does. A machine that is merely not Ready would not stop
+    the real provider.
     """
     world.plan(name, settle=NEVER, ready=NEVER)
     world.once(in_etcd(world, name), lambda: etcd_faults.leave_etcd(world, name))

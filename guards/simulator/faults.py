@@ -1,4 +1,4 @@
-"""What goes wrong in a world: machines that die or answer oddly, links that break, people who intervene."""
+"""Fault injection for the simulator: failing machines, lost connectivity and manual interventions."""
 
 from typing import TYPE_CHECKING
 
@@ -20,28 +20,28 @@ PROBE_GRACE = 50.0
 
 
 def power_loss(world: World, name: str) -> None:
-    """The hardware dies: down at once, seen as Unknown after the node's grace."""
+    """Cut the machine's power. It is down at once, and its Node turns Unknown after the grace period."""
     machine, _ = _running(world, name)
     machine.away = False
     lifecycle.lose_node(world, machine)
 
 
 def not_ready(world: World, name: str, message: str = "container runtime is down") -> None:
-    """The kubelet reports NotReady: down and seen at once."""
+    """Make the machine's kubelet report NotReady, which Cluster API sees immediately."""
     machine, node = _running(world, name)
     node.status, node.message = "False", message
     lifecycle.observe(world, machine)
 
 
 def pressure(world: World, name: str, on: bool = True) -> None:
-    """The Node reports DiskPressure, or stops doing so. It stays Ready and keeps serving."""
+    """Set or clear DiskPressure on the Node. It stays Ready and keeps serving."""
     machine, node = _running(world, name)
     node.pressure = on
     lifecycle.observe(world, machine)
 
 
 def hang(world: World, name: str) -> None:
-    """A machine that a reboot heals: NotReady from now on, or never Ready where it is still to come."""
+    """Keep the machine NotReady until it is rebooted. The machine need not exist yet."""
     world.plan(name, ready=NEVER)
     machine = world.machine(name)
     if machine is not None and machine.node is not None:
@@ -49,13 +49,13 @@ def hang(world: World, name: str) -> None:
 
 
 def break_down(world: World, name: str) -> None:
-    """The same, and no reboot heals it: only a new Machine helps."""
+    """Keep the machine NotReady even after a reboot, so that only a replacement helps."""
     world.broken.add(name)
     hang(world, name)
 
 
 def recover(world: World, name: str) -> None:
-    """The machine is back, power and kubelet."""
+    """Restore the machine's power and make its Node Ready."""
     machine, node = _running(world, name)
     if node.off:
         machine.booted_at = world.now()
@@ -70,27 +70,27 @@ def _running(world: World, name: str) -> tuple[MachineRecord, Node]:
 
 
 def silence(world: World, name: str, why: NoAnswer | None) -> None:
-    """The Talos API of this machine gives no usable answer; None ends it."""
+    """Make the machine's Talos API fail for the given reason. None clears the fault."""
     named(world, name).apid.silence = why
 
 
 def rename(world: World, name: str, hostname: str) -> None:
-    """The machine says that it is another one."""
+    """Make the machine's Talos API report a different hostname."""
     named(world, name).apid.hostname = hostname
 
 
 def stage(world: World, name: str, stage: str) -> None:
-    """The machine is in this stage (installing, upgrading, resetting, ...); "" ends it."""
+    """Make Talos report this stage for the machine, such as `installing`. An empty string clears it."""
     named(world, name).apid.stage = stage
 
 
 def reboot_fault(world: World, name: str, fault: RebootFault | None) -> None:
-    """Requests to reboot this machine go wrong; None ends it."""
+    """Make reboot requests to this machine fail in the given way. None clears the fault."""
     named(world, name).apid.reboot = fault
 
 
 def virtual_address(world: World, address: str, listed_by: str, answered_by: str) -> None:
-    """Cluster API lists a virtual address first for one machine, and another machine answers there."""
+    """List a virtual address first on the Machine `listed_by`, and let `answered_by` respond at it."""
     machine = named(world, listed_by)
     machine.virtual.append(address)
     world.virtual[address] = answered_by
@@ -98,14 +98,14 @@ def virtual_address(world: World, address: str, listed_by: str, answered_by: str
 
 
 def named(world: World, name: str) -> MachineRecord:
-    """The Machine of this name."""
+    """Return the Machine with this name, which must exist."""
     machine = world.machine(name)
     assert machine is not None, f"there is no Machine {name}"
     return machine
 
 
 def cut_workload(world: World) -> None:
-    """Cluster API loses the workload cluster's API: the probe fails after a while, conditions go stale later."""
+    """Disconnect Cluster API from the workload API. The probe fails after a delay, and conditions go stale later."""
     cluster = world.cluster
     lost_at = cluster.contact_lost_at = world.now()
 
@@ -120,7 +120,7 @@ def cut_workload(world: World) -> None:
 
 
 def restore_workload(world: World) -> None:
-    """The workload API answers again."""
+    """Restore Cluster API's connection to the workload API."""
     cluster = world.cluster
     cluster.contact_lost_at = None
     if cluster.probe.status != "True":
@@ -130,37 +130,37 @@ def restore_workload(world: World) -> None:
 
 
 def delete(world: World, name: str) -> None:
-    """A person deletes a Machine."""
+    """Delete a Machine, as an operator would."""
     delete_machine(world, named(world, name))
 
 
 def hook(world: World, name: str) -> None:
-    """Somebody wants to be asked before the machine is taken down, and never answers."""
+    """Add a pre-terminate hook to the Machine that is never removed."""
     annotate(world, name, f"{PRE_TERMINATE_HOOK}/storage")
 
 
 def annotate(world: World, name: str, key: str, value: str = "") -> None:
-    """Somebody, or a controller, marks a Machine."""
+    """Set an annotation on a Machine."""
     machine = named(world, name)
     machine.annotations[key] = value
     world.touch(machine)
 
 
 def annotate_cluster(world: World, key: str, value: str) -> None:
-    """Somebody marks the Cluster."""
+    """Set an annotation on the Cluster."""
     world.cluster.annotations[key] = value
     world.touch(world.cluster)
 
 
 def break_infrastructure(world: World, name: str) -> None:
-    """Its provider says that the machine's infrastructure is not ready any more."""
+    """Make the provider report the machine's infrastructure as no longer ready."""
     machine = named(world, name)
     machine.infrastructure_fault = "the server is not in the inventory"
     lifecycle.observe(world, machine)
 
 
 def stray_control_plane(world: World) -> None:
-    """A healthy Machine with the control plane's label, that no pool owns and etcd does not know."""
+    """Add a healthy orphaned Machine that has the control-plane label but no etcd member."""
     pool = world.control_plane
     stray = lifecycle.stamp(world, pool, pool.template, pool)
     stray.owner = None
@@ -169,7 +169,7 @@ def stray_control_plane(world: World) -> None:
 
 
 def pause(world: World, kind: str, name: str) -> None:
-    """Someone pauses the Cluster (its spec) or any other object (annotation)."""
+    """Pause the Cluster through its spec, or any other object through the paused annotation."""
     record = world.find(kind, name)
     assert record is not None, f"there is no {kind} {name}"
     if record is world.cluster:
@@ -184,7 +184,7 @@ def pause(world: World, kind: str, name: str) -> None:
 
 
 def resume(world: World, kind: str, name: str) -> None:
-    """The pause is over."""
+    """Unpause the object."""
     record = world.find(kind, name)
     assert record is not None, f"there is no {kind} {name}"
     world.cluster.paused = False if record is world.cluster else world.cluster.paused
@@ -194,14 +194,14 @@ def resume(world: World, kind: str, name: str) -> None:
 
 
 def edit_lease(world: World, name: str, **spec: object) -> None:
-    """Somebody else writes these fields of a Lease's spec."""
+    """Overwrite fields of a Lease's spec, as another client would."""
     lease = _lease(world, name)
     lease.body = lease.body | {"spec": lease.body.get("spec", {}) | spec}
     world.touch(lease)
 
 
 def drop_lease(world: World, name: str) -> None:
-    """Somebody deletes a Lease."""
+    """Delete a Lease, as another client would."""
     world.remove(_lease(world, name))
 
 
@@ -212,7 +212,7 @@ def _lease(world: World, name: str) -> Stored:
 
 
 def cut_management(simulation: "Simulation", seconds: float) -> None:
-    """The management API does not answer for so long; the world goes on behind it."""
+    """Make the management API unreachable for `seconds`, while the controllers keep running."""
     simulation.reachable = False
 
     def back() -> None:

@@ -1,4 +1,4 @@
-"""How a world begins: every machine has been in service for a while."""
+"""Creation of the simulated cluster's initial state, in which every machine is already in service."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -29,7 +29,7 @@ def found_control_plane(world: State, replicas: int, version: str) -> Pool:
 
 
 def found_workers(world: State, workers: Mapping[str, int], version: str) -> None:
-    """MachineDeployments by name, each with so many machines."""
+    """Create the initial MachineDeployments from a mapping of name to replicas."""
     for deployment, replicas in workers.items():
         template = replace(INITIAL, version=version, config=f"{deployment}-1")
         pool = _pool(world, "MachineDeployment", deployment, replicas, template)

@@ -1,27 +1,27 @@
-"""What an object on the wire lacks although it is true: conditions nobody has written yet, addresses that vanished."""
+"""Simulation of incomplete API objects, such as unwritten conditions or missing addresses."""
 
 from guards.simulator.records import Record
 from guards.simulator.wire import Object
 from guards.simulator.world import World
 
 ADDRESSES, NODE, CONDITIONS = "addresses", "nodeRef", "conditions"
-"""CONDITIONS: those of v1beta2, all of them. Any other text is the type of one of them."""
+"""Status parts that can be omitted. CONDITIONS means all v1beta2 conditions; any other string names one type."""
 
 
 def lose(world: World, record: Record, *what: str) -> None:
-    """These parts of the object's status are gone from now on."""
+    """Omit these parts of the object's status from API responses."""
     record.missing |= frozenset(what)
     world.touch(record)
 
 
 def find_again(world: World, record: Record) -> None:
-    """The object is whole again."""
+    """Restore all omitted parts of the object's status."""
     record.missing = frozenset()
     world.touch(record)
 
 
 def cut(wire: Object, missing: frozenset[str], capi: str) -> Object:
-    """The object without what is missing."""
+    """Return the API object without the `missing` parts of its status."""
     status = dict(wire.get("status", {}))
     new = status if capi == "v1beta2" else dict(status.get("v1beta2", {}))
     new["conditions"] = [c for c in new.get("conditions", []) if c["type"] not in missing]

@@ -1,4 +1,4 @@
-"""Controllers that come late: each machine is looked at again in its own time."""
+"""Simulated controller lag, which delays the status updates of individual Machines."""
 
 from random import Random
 
@@ -9,13 +9,13 @@ from guards.simulator.world import World
 
 
 def hold_back(world: World, machine: MachineRecord, seconds: float) -> None:
-    """The Machine controller does not come to this machine for so long: its status stays as it was written last."""
+    """Stop the Machine controller from updating this machine's status for `seconds`."""
     machine.lag_until = max(machine.lag_until, round(world.engine.seconds + seconds, 3))
     world.engine.after(seconds, lambda: lifecycle.observe(world, machine))
 
 
 def restore_one_by_one(world: World, random: Random, longest: float) -> None:
-    """The workload API answers again; its machines are reported in random order, the last `longest` seconds later."""
+    """Restore the workload API, and delay each Machine's status update by a random time of up to `longest` seconds."""
     for machine in world.machines():
         hold_back(world, machine, random.uniform(0, longest))
     restore_workload(world)

@@ -1,6 +1,7 @@
-"""A machine's life: stamped, provisioned, booted, joined, Ready; rebooted. Its end is in deletion.
+"""The simulated Machine lifecycle up to deletion: creation, provisioning, boot, join, Ready and reboot.
 
-Each step schedules the next with the duration of the machine's plan. `observe` is the Machine controller's write.
+Each stage schedules the next, with the duration from the machine's plan. `observe` writes the status, as the Machine
+controller does.
 """
 
 from collections.abc import Callable
@@ -23,14 +24,14 @@ CONDITIONS_GRACE = timedelta(minutes=5)
 """How long Cluster API keeps the last node conditions without contact (--remote-conditions-grace-period)."""
 
 NODE_GRACE = 40.0
-"""Seconds without a heartbeat until Kubernetes calls a Node Unknown."""
+"""Seconds without a heartbeat until Kubernetes marks a Node Unknown."""
 
 RETRY = 10.0
-"""Seconds after which a controller, or a starting etcd, tries again what it could not do."""
+"""Seconds until a controller or a starting etcd member retries a failed operation."""
 
 
 def stamp(world: State, pool: Pool, template: Template, owner: Record) -> MachineRecord:
-    """Create a Machine with its TalosConfig and infrastructure machine, in no server yet."""
+    """Create a Machine with its TalosConfig and infrastructure machine. No server is assigned yet."""
     name = world.next_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name} | _role_labels(pool, owner)
     alone = pool.scope == "workers"  # MachineSets give all three objects one name, CACPPT does not
@@ -54,19 +55,19 @@ def _role_labels(pool: Pool, owner: Record) -> dict[str, str]:
 
 
 def provision(world: State, machine: MachineRecord) -> None:
-    """Let a stamped machine come up, as soon as its pool has a free server."""
+    """Start provisioning a new Machine as soon as its pool has a free server."""
     _then(world, machine, machine.plan.notice, lambda: _noticed(world, machine))
     world.servers.claim(machine)
 
 
 def power_on(world: State, machine: MachineRecord) -> None:
-    """The machine has a server: install and boot it."""
+    """Install and boot a machine that has been assigned a server."""
     plan = machine.plan
     _then(world, machine, plan.notice + plan.bootstrap + plan.provision, lambda: _provisioned(world, machine))
 
 
 def _then(world: State, machine: MachineRecord, seconds: float, step: Callable[[], None]) -> None:
-    """The next step of coming up: given up once the machine is being deleted, or rebooted."""
+    """Schedule the next startup step, which is skipped if the machine is deleted or rebooted first."""
     boots = machine.boots
     world.engine.after(seconds, lambda: None if machine.deleted or machine.boots != boots else step())
 
@@ -117,7 +118,7 @@ def _ready(world: State, machine: MachineRecord) -> None:
 
 
 def settle(world: State, machine: MachineRecord) -> None:
-    """Put a stamped machine into service at once: how every machine of the first look began."""
+    """Put a new Machine into service immediately, as is done for the cluster's initial machines."""
     machine.server = machine.address = world.servers.new()
     machine.bootstrap_ready = machine.infrastructure_ready = machine.booted = True
     machine.booted_at = world.now()
@@ -128,7 +129,7 @@ def settle(world: State, machine: MachineRecord) -> None:
 
 
 def reboot(world: State, machine: MachineRecord) -> None:
-    """The kernel starts again: away for a while, then the boot from its beginning. Heals all but what is broken."""
+    """Reboot the machine: it is offline for a while, then boots again. This fixes it unless it is in `world.broken`."""
     machine.boots += 1
     machine.away, machine.booted = True, False
     world.reboots.setdefault(machine.uid, []).append(world.now())
@@ -137,7 +138,7 @@ def reboot(world: State, machine: MachineRecord) -> None:
 
 
 def lose_node(world: State, machine: MachineRecord) -> None:
-    """No heartbeat from now on: down at once, seen as Unknown after the grace."""
+    """Stop the Node's heartbeat. It is down at once, and turns Unknown after the grace period."""
     world.poke(machine.pool)
     if machine.node is not None:
         machine.node.off = True
@@ -152,7 +153,7 @@ def _silent(world: State, machine: MachineRecord) -> None:
 
 def _returned(world: State, machine: MachineRecord) -> None:
     if not machine.away:
-        return  # the power went meanwhile
+        return  # the machine lost power during the reboot
     machine.away, machine.etcd_stopped, machine.booted_at = False, False, world.now()
     world.etcd.give_back(machine)
     healed = machine.name not in world.broken
@@ -162,7 +163,7 @@ def _returned(world: State, machine: MachineRecord) -> None:
         _then(world, machine, machine.plan.boot, lambda: _joined(world, machine))
         return
     machine.node = Node(name=machine.hostname, boot_id=_boot_id(world, machine), removed=machine.node.removed)
-    world.touch(machine)  # the boot id, if nothing else
+    world.touch(machine)  # at least the boot ID has changed
     observe(world, machine)
     _then(world, machine, machine.plan.settle, lambda: _settled(world, machine))
     if healed:
@@ -170,7 +171,7 @@ def _returned(world: State, machine: MachineRecord) -> None:
 
 
 def observe(world: State, machine: MachineRecord) -> None:
-    """What the Machine controller sees and writes now. Of a paused Machine it writes only that it is paused."""
+    """Update the Machine's status as the Machine controller does. If it is paused, write only the Paused condition."""
     if not world.exists(machine):
         return
     if world.is_paused(machine):
@@ -180,7 +181,7 @@ def observe(world: State, machine: MachineRecord) -> None:
             world.touch(machine)
         return
     if world.engine.seconds < machine.lag_until:
-        return  # who made it lag lets it look again
+        return  # `hold_back` has scheduled another update for when the lag ends
     verdicts = machine_conditions(machine, world.wall(), _node_verdicts(world, machine))
     fresh = transition(machine.conditions, verdicts, world.wall())
     seen = machine.node.name if machine.node and world.workload_reachable else machine.node_seen
@@ -194,7 +195,10 @@ def observe(world: State, machine: MachineRecord) -> None:
 
 
 def _node_verdicts(world: State, machine: MachineRecord) -> tuple[Verdict, Verdict]:
-    """Without contact the last verdicts stay for the grace period, then they turn to ConnectionDown."""
+    """Return NodeReady and NodeHealthy.
+
+    Without connectivity, they keep their last values for the grace period and then become ConnectionDown.
+    """
     lost_at = world.cluster.contact_lost_at
     if lost_at is None:
         return node_verdicts(machine)

@@ -1,4 +1,4 @@
-"""Faults of etcd while a control-plane machine hangs: what the Q-rules forbid to touch it for."""
+"""Simulated etcd faults that trigger the Q rules, which block remediation of a hung control-plane machine."""
 
 from collections.abc import Callable
 from functools import partial
@@ -11,7 +11,7 @@ from guards.simulator.timing import NEVER
 
 
 def _beside(lever: Callable[..., None], *more: str) -> Twist:
-    """Something is wrong with another machine's member."""
+    """Return a secondary fault that applies `lever` to a peer's etcd member."""
     return lambda stage: partial(lever, stage.world, stage.neighbour, *more)
 
 
@@ -24,7 +24,7 @@ def _another_list(stage: Stage) -> Callable[[], None]:
 
 
 def _one_of_two(stage: Stage) -> None:
-    """The newcomer votes already when it hangs: the other one has no majority without it."""
+    """Hang the replacement machine as an etcd voter, so that the only other member has no quorum without it."""
     world, name = stage.world, stage.newcomer
     world.plan(name, settle=NEVER, ready=NEVER)
     stage.meanwhile(1, lambda: world.etcd.promote(faults.named(world, name)))

@@ -1,4 +1,4 @@
-"""What the simulated cluster consists of: the truth, free of API versions. `wire` turns it into API objects."""
+"""The simulated cluster's objects, independent of API version. They are rendered as API objects on request."""
 
 import math
 from dataclasses import dataclass, field
@@ -11,7 +11,7 @@ from guards.simulator.timing import Plan
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Record:
-    """One API object. `version` is its resourceVersion, `spec_version` its metadata.generation."""
+    """One simulated API object. `version` is its resourceVersion, and `observed` its observedGeneration."""
 
     kind: str
     name: str
@@ -24,15 +24,15 @@ class Record:
     observed: int = 1
     version: int = 0
     missing: frozenset[str] = frozenset()
-    """What is not on the wire although it is true: see gaps."""
+    """Parts of the status that API responses omit, to simulate incomplete objects."""
     deleted: datetime | None = None
     status: dict[str, object] = field(default_factory=dict)
-    """What the object's controller wrote last, as plain facts (counters, texts)."""
+    """The status that the object's controller last wrote, as plain counters and strings."""
 
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """What a machine is stamped from; a difference means a roll."""
+    """The spec from which a machine is created. Changing it starts a rollout."""
 
     version: str
     config: str
@@ -58,7 +58,7 @@ class ClusterRecord(Record):
     contact_lost_at: datetime | None = None
     """Last contact with the workload API; None while it answers."""
     probe: Condition
-    """RemoteConnectionProbe."""
+    """The Cluster's RemoteConnectionProbe condition."""
     control_plane_status: dict[str, int] = field(default_factory=dict)
     """The counters that the Cluster copies from its control plane."""
 
@@ -73,21 +73,21 @@ class Pool(Record):
     max_unavailable: int | str | None = 1
     strategy: str = "RollingUpdate"
     drain_timeout: float = math.inf
-    """Seconds; MachineDeployments only."""
+    """The node drain timeout in seconds. MachineDeployments only."""
     paused: bool = False
-    """spec.paused; TalosControlPlanes have only the annotation."""
+    """The MachineDeployment's spec.paused. A TalosControlPlane is paused only by annotation."""
     deletion_order: str = ""
     """Random (the default), Oldest or Newest; MachineDeployments only."""
     min_ready: int = 0
     """minReadySeconds; MachineDeployments only."""
     in_place: bool = False
-    """A runtime extension accepts every change but that of the infrastructure template."""
+    """True if a runtime extension applies every change in place, except a new infrastructure template."""
     failures: int = 0
     """Consecutive reconciles that admission rejected."""
     retry_at: float = -math.inf
     """The simulated second of the controller's next retry."""
     watched: object = None
-    """What the controller watched at its last attempt. Any change ends the back-off."""
+    """The state of the watched objects at the controller's last attempt. Any change ends the back-off."""
 
     @property
     def scope(self) -> str:
@@ -102,12 +102,12 @@ class SetRecord(Record):
 
 
 NETWORK_NOT_READY = "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady"
-"""What the kubelet of a Node says until its network is there."""
+"""The kubelet's NotReady message until the Node's network is ready."""
 
 
 @dataclass(slots=True)
 class Node:
-    """The Kubernetes Node of a machine, as the workload cluster knows it. `off`: the hardware is dead or cut off."""
+    """A machine's Node in the workload cluster. `off` means that the hardware is dead or disconnected."""
 
     name: str
     boot_id: str
@@ -123,32 +123,32 @@ class Node:
 
 
 class RebootFault(StrEnum):
-    """What becomes of a request to reboot, other than a reboot."""
+    """The ways in which a Talos reboot request can fail."""
 
     IGNORED = "ignored"
-    """OK, and nothing happens: the sequence lock is held."""
+    """The request succeeds, but no reboot happens because the Talos sequence lock is held."""
     REFUSED = "refused"
     LOST_BEFORE = "lost before"
-    """No answer, and nothing happens."""
+    """The request is lost: no response and no reboot."""
     LOST_AFTER = "lost after"
-    """No answer, and it happens."""
+    """The response is lost, but the machine reboots."""
 
 
 @dataclass(slots=True)
 class Apid:
-    """What is odd about one machine's answers; the defaults are nothing."""
+    """Faults injected into one machine's Talos API responses. The defaults mean no fault."""
 
     silence: NoAnswer | None = None
     hostname: str = ""
     clock: timedelta = timedelta(0)
-    """How far its clock is ahead of true time: what it tells of its boot moves with it."""
+    """The machine's clock offset from true time, which also shifts its reported boot time."""
     stage: str = ""
     reboot: RebootFault | None = None
     leaderless: bool = False
-    """Its etcd member knows of no leader."""
+    """True if the machine's etcd member reports no leader."""
     etcd_errors: tuple[str, ...] = ()
     unlisted: str = ""
-    """The Machine whose member is missing in its member list."""
+    """Name of the Machine that is missing from this machine's etcd member list."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -159,21 +159,21 @@ class MachineRecord(Record):
     config: Record
     infrastructure: Record
     server: str = ""
-    """Address of the pool's server that it holds; the next machine in it has the same."""
+    """Address of the server that the machine occupies. The next machine on that server reuses it."""
     address: str = ""
-    """Address of the server that it holds or has held last."""
+    """Address of the machine's current or most recent server."""
     hostname: str = ""
-    """What it calls itself: name of its Node and of its etcd member. Its own name, where no server keeps another."""
+    """Name of the machine's Node and etcd member. It is the Machine's name, unless the server keeps an earlier one."""
     virtual: list[str] = field(default_factory=list)
-    """Addresses of others that Cluster API lists for it too, before its own."""
+    """Virtual addresses that Cluster API lists before the machine's own, and at which other machines respond."""
     booted_at: datetime | None = None
-    """The last start of its kernel; None until its Talos is installed and after it is shut down."""
+    """Time of the last kernel start. None before Talos is installed and after shutdown."""
     boots: int = 0
     """Reboots so far."""
     lag_until: float = -math.inf
-    """Simulated second before which the Machine controller does not come to it."""
+    """The simulated second until which the Machine controller does not update this machine."""
     away: bool = False
-    """In the middle of a reboot."""
+    """True while the machine is offline for a reboot."""
     etcd_stopped: bool = False
     delete_fails: bool = False
     """The control-plane provider's DELETE fails, after the etcd member has left."""
@@ -181,13 +181,13 @@ class MachineRecord(Record):
     bootstrap_ready: bool = False
     infrastructure_ready: bool = False
     infrastructure_fault: str = ""
-    """Why its provider calls it not ready again; "" = it does not."""
+    """The provider's message for infrastructure that is no longer ready. Empty if there is no fault."""
     infrastructure_gone: bool = False
     node: Node | None = None
     node_seen: str = ""
-    """status.nodeRef: what Cluster API knows of the Node."""
+    """The Node name in status.nodeRef. Empty until Cluster API has seen the Node."""
     booted: bool = False
-    """Talos' boot sequence is over; on the control plane the etcd member has joined."""
+    """True once the Talos boot sequence has finished and, on the control plane, the etcd member has joined."""
     deleting: str = ""
     """Reason of the condition Deleting, once the Machine controller has noticed."""
     drain_started: datetime | None = None
@@ -196,17 +196,17 @@ class MachineRecord(Record):
     """Reason of the condition Updating while it is True."""
     update_fails: bool = False
     kubelet: str = ""
-    """The version that still runs during an in-place update."""
+    """The old Kubernetes version that the kubelet still runs during an in-place update."""
     conditions: dict[str, Condition] = field(default_factory=dict)
 
     @property
     def serving(self) -> bool:
-        """Really doing its work: its Node is Ready and nobody is taking it away."""
+        """True if the machine's Node is actually Ready and the Machine is not being deleted."""
         return self.deleted is None and self.node is not None and self.node.serving
 
     @property
     def powered(self) -> bool:
-        """Its Talos runs, whatever the Node does."""
+        """True if Talos is running on the machine, whether or not its Node is Ready."""
         return self.booted_at is not None and not self.away and (self.node is None or not self.node.off)
 
     @property
@@ -214,10 +214,10 @@ class MachineRecord(Record):
         return self.template == self.pool.template
 
     def ready(self) -> bool:
-        """What the API says, right or wrong."""
+        """Return whether the API reports the Machine as Ready, which may differ from its true state."""
         condition = self.conditions.get("Ready")
         return condition is not None and condition.status == "True"
 
     def available(self) -> bool:
-        """Whether the API reports it Ready for minReadySeconds."""
+        """Return whether the API reports the Machine as Ready for at least minReadySeconds."""
         return self.ready() and self.conditions["Available"].status == "True"

@@ -1,4 +1,4 @@
-"""Faults of a machine that hangs: what a run may do about it, and all that forbids it (the R-rules)."""
+"""Simulated faults with a hung machine, which trigger remediation or the R rules that block it."""
 
 from collections.abc import Callable
 from functools import partial
@@ -11,10 +11,10 @@ from guards.simulator.fault import Fault, Stage, hang_at_birth
 from guards.simulator.records import RebootFault
 
 TWO = {"maxConcurrentUnavailable": "2"}
-"""So that the run goes on although two machines are down."""
+"""Run parameters that let the run continue with two machines down."""
 
 Twist = Callable[[Stage], Callable[[], object]]
-"""What happens when the newcomer hangs; the names in it are looked up before."""
+"""A secondary fault: it resolves machine names first, and returns the action to run once the replacement hangs."""
 
 
 def heals(stage: Stage) -> None:
@@ -26,7 +26,7 @@ def broken(stage: Stage) -> None:
 
 
 def hung(twist: Twist, minutes: float = 1) -> Callable[[Stage], None]:
-    """The newcomer hangs, and so long after its Node has come something forbids to touch it."""
+    """Return a fault that hangs the replacement machine and applies `twist` `minutes` after its Node registers."""
 
     def strike(stage: Stage) -> None:
         heals(stage)
@@ -50,13 +50,13 @@ def _orphan(stage: Stage) -> Callable[[], None]:
 
 
 def _down_before(stage: Stage) -> None:
-    """The run begins when the newcomer has been hanging for longer than the run would wait."""
+    """Hang the replacement machine, and let more than `stuckAfter` pass before the run starts."""
     heals(stage)
     stage.world.advance(stage.stuck_after + 45 * 60)
 
 
 def _unreachable(stage: Stage) -> None:
-    """The management API is back half a minute after the newcomer has begun to count as stuck."""
+    """Hang the replacement machine, and cut off the management API until 30 s after it counts as stuck."""
     heals(stage)
     away = min(stage.stuck_after, 8 * 60)
     stage.meanwhile((stage.stuck_after - away) / 60, partial(faults.cut_management, stage.world, away + 30))
@@ -92,7 +92,7 @@ def _lease_taken(stage: Stage) -> Callable[[], None]:
 def _fault(
     name: str, rule: str, summary: str, strike: Callable[[Stage], object], expected: Exit = Exit.TIMED_OUT
 ) -> Fault:
-    """The newcomer hangs. Where it may not be touched, the run ends when it has waited long enough."""
+    """Build a fault with a hung replacement machine. By default remediation is blocked and the run times out."""
     return Fault(name, summary, expected, strike, rule, remediates=True, hung=True)
 
 

@@ -1,4 +1,4 @@
-"""Which record becomes which object."""
+"""Conversion of simulator records to API objects, by kind."""
 
 from guards.simulator import wire_machines, wire_pools
 from guards.simulator.records import ClusterRecord, MachineRecord, Pool, Record, SetRecord
@@ -6,7 +6,7 @@ from guards.simulator.wire import Object, envelope
 
 
 def render(record: Record, capi: str, namespace: str) -> Object:
-    """One record as the API object of Cluster API version `capi` (v1beta2 or v1beta1)."""
+    """Return the record as an API object of Cluster API version `capi` (v1beta2 or v1beta1)."""
     match record:
         case MachineRecord():
             return wire_machines.machine(record, capi, namespace)

@@ -1,4 +1,4 @@
-"""Faults of a roll: what goes wrong with machines, links and controllers while a run only watches."""
+"""Simulated rollout faults without remediation: failing machines, slow Nodes and API outages."""
 
 from functools import partial
 
@@ -9,7 +9,7 @@ from guards.simulator.timing import NEVER
 
 
 def second_failure(stage: Stage) -> None:
-    """Two minutes after the newcomer was created."""
+    """Cut a peer's power two minutes after the first replacement machine is created."""
     fail = partial(faults.power_loss, stage.world, stage.neighbour)
     there = partial(stage.world.machine, stage.newcomer)
     stage.world.once(lambda: there() is not None, lambda: stage.world.engine.after(2 * MINUTE, fail))
@@ -24,7 +24,7 @@ def never_drains(stage: Stage) -> None:
 
 
 def ready_after(seconds: float, stage: Stage) -> None:
-    """Every new machine becomes Ready so long after its Node is there."""
+    """Make every new machine become Ready `seconds` after its Node registers."""
     replicas = stage.pool.replicas
     for number in range(replicas + 1, 2 * replicas + 1):
         stage.world.plan(f"{stage.pool.name}-{number}", ready=seconds)

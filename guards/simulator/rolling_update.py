@@ -53,7 +53,10 @@ def _scale_down(old: list[Size], allowance: int, spare: int) -> list[int]:
 
 
 def fenceposts(pool: Pool) -> tuple[int, int]:
-    """maxSurge and maxUnavailable in machines: surge rounds up, unavailable down, both zero makes unavailable 1."""
+    """Return maxSurge (rounded up) and maxUnavailable (rounded down) in machines.
+
+    If both are 0, maxUnavailable becomes 1.
+    """
     surge = _share(1 if pool.max_surge is None else pool.max_surge, pool.replicas, up=True)
     unavailable = _share(0 if pool.max_unavailable is None else pool.max_unavailable, pool.replicas, up=False)
     return surge, unavailable if surge or unavailable else 1

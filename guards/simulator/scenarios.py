@@ -1,4 +1,4 @@
-"""Named worlds that teach: what happens in them, and the exit code a run must end with."""
+"""Named `rehearse` scenarios, each with its setup and the exit code expected of the run."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -20,7 +20,9 @@ MINUTE = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """`prepare` sets the world up before the first look; `parameters` by their names in the workflow."""
+    """A named simulation. `prepare` sets it up before the first poll; `parameters` are keyed by workflow parameter
+    name.
+    """
 
     name: str
     summary: str
@@ -32,7 +34,7 @@ class Scenario:
     def simulation(
         self, seed: int = 0, api: str = "v1beta2", *, remediator: bool = False, enforce: bool = False
     ) -> Simulation:
-        """The world of this scenario at its first instant."""
+        """Return a new simulation in this scenario's initial state."""
         simulation = Simulation(
             seed=seed, api=api, remediator=remediator, workers={WORKERS: self.workers}, cluster=CLUSTER,
             enforce=enforce, provider=self.parameters.get("controlPlaneProvider", SIDEROLABS),
@@ -42,13 +44,13 @@ class Scenario:
 
 
 def commit(world: World) -> None:
-    """One commit bumps the control plane and the workers, as the runbook's combined commit does."""
+    """Upgrade the control plane and the workers in one change, like the runbook's combined commit."""
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     world.change(WORKERS, version=NEW_VERSION)
 
 
 def _one_by_one(world: World) -> None:
-    """A commit for each pool, and Nodes that are Ready at once, so that nothing is handed over (G3)."""
+    """Upgrade the control plane, then the workers. Control-plane Nodes are Ready at once, to avoid a handover (G3)."""
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     for number in range(4, 7):
         world.plan(f"{CONTROL_PLANE}-{number}", ready=4.0)
@@ -65,7 +67,7 @@ def _nothing(world: World) -> None:
 
 
 def _workers(strike: Callable[[Stage], None]) -> Callable[[Simulation], None]:
-    """A commit for the workers, and something goes wrong with them."""
+    """Return a setup function that upgrades the workers and injects the fault `strike`."""
 
     def prepare(world: Simulation) -> None:
         world.change(WORKERS, version=NEW_VERSION)
@@ -75,7 +77,7 @@ def _workers(strike: Callable[[Stage], None]) -> Callable[[Simulation], None]:
 
 
 def _community(name: str, summary: str, expected: Exit, strike: Callable[[Stage], None] | None = None) -> Scenario:
-    """A commit changes the control plane's `imageFactory`."""
+    """Build a community-provider scenario in which a commit changes the control plane's `imageFactory`."""
 
     def prepare(world: Simulation) -> None:
         world.change(CONTROL_PLANE, extension="siderolabs/nvme-cli")
@@ -161,4 +163,4 @@ ALL = (
 )  # fmt: skip
 
 SCENARIOS = {scenario.name: scenario for scenario in ALL}
-"""By name, in the order to list them."""
+"""All scenarios by name, in display order."""

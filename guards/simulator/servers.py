@@ -1,4 +1,4 @@
-"""The metal: as many servers as slots and no spare, so a new machine waits until an old one is wiped."""
+"""Simulated bare-metal servers: one per replica and no spare, so a new machine waits until an old one is wiped."""
 
 from collections.abc import Callable
 
@@ -6,7 +6,7 @@ from guards.simulator.records import MachineRecord
 
 
 class Servers:
-    """Free servers and waiting machines of each pool, first come first served. A server is known by its address."""
+    """Each pool's free servers, identified by address, and the machines waiting for one in arrival order."""
 
     def __init__(self, power_on: Callable[[MachineRecord], None]) -> None:
         self._power_on = power_on
@@ -15,7 +15,7 @@ class Servers:
         self._waiting: dict[str, list[MachineRecord]] = {}
         self._names: dict[str, str] = {}
         self.named = False
-        """Servers keep their host names and not their addresses: the next machine in one is called as the last."""
+        """True if a server keeps its hostname instead of its address, so the next machine on it inherits that name."""
 
     def claim(self, machine: MachineRecord) -> None:
         """Power the machine on as soon as there is a server for it."""
@@ -23,7 +23,7 @@ class Servers:
         self._assign(machine.pool.name)
 
     def release(self, machine: MachineRecord) -> None:
-        """The machine's server is wiped and free; nothing happens when it never had one."""
+        """Return the machine's wiped server to its pool. Do nothing if it has no server."""
         if machine.server:
             address, machine.server = machine.server, ""
             if self.named:
@@ -32,11 +32,11 @@ class Servers:
             self._shelve(machine.pool.name, address)
 
     def add(self, pool: str) -> None:
-        """Put one more server on the shelf: what a larger number of replicas needs."""
+        """Add a free server to the pool, as needed for a scale-up."""
         self._shelve(pool, self.new())
 
     def new(self) -> str:
-        """The address of one more server."""
+        """Allocate and return the address of a new server."""
         block, number = divmod(self._bought, 250)
         self._bought += 1
         return f"10.90.{block + 1}.{number + 1}"

@@ -1,4 +1,4 @@
-"""The simulated world behind the two ports of guards.kube.ports."""
+"""The simulator's implementation of the ManagementCluster and Clock interfaces of guards.kube.ports."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
@@ -27,22 +27,24 @@ OTHER_VERSIONS = {
     "Event": ("events.k8s.io", "v1"),
     "RolloutPermit": ("capi-rollout.github.io", "v1alpha1"),
 }
-"""Group and version of the kinds that no simulated controller knows."""
+"""API group and version of the kinds that no simulated controller manages."""
 CAPI_KINDS = frozenset(("Cluster", "Machine", "MachineSet", "MachineDeployment", "MachineHealthCheck"))
 TALOS_KINDS = frozenset(("TalosControlPlane", "TalosConfig", "TalosConfigTemplate"))
 PROVIDER_KINDS = TALOS_KINDS | {"MetalMachine", "MetalMachineTemplate"}
 
 
 class Simulation(World):
-    """ManagementCluster and Clock in one: waiting makes the simulated controllers work.
+    """A simulated ManagementCluster and Clock in one object. The controllers run while the caller waits.
 
-    It refuses whatever guards.kube.access does not list, so a green rehearsal also speaks for the exported Role.
+    It rejects any request that guards.kube.access does not list, so a successful rehearsal also validates the exported
+    Role.
     """
 
     def __init__(self, *, api: str = "v1beta2", remediator: bool = False, **world: Any) -> None:
-        """`api`: the served version of Cluster API's own kinds, v1beta2 or v1beta1. The rest: see World.
+        """Create a simulation that serves Cluster API's own kinds at `api`, v1beta2 or v1beta1.
 
-        `remediator`: the account of the caller is capi-rollout-remediator, not capi-rollout-runner.
+        With `remediator`, the caller's ServiceAccount is capi-rollout-remediator instead of capi-rollout-runner. The
+        other arguments are passed to World.
         """
         if api not in ("v1beta2", "v1beta1"):
             raise ValueError(f"api={api!r}: expected v1beta2 or v1beta1")
@@ -50,11 +52,11 @@ class Simulation(World):
         self.remediator = remediator
         self.reachable = True
         self.revoked: set[tuple[str, str]] = set()
-        """(verb, plural) that somebody took out of the Role."""
+        """The (verb, plural) permissions that have been removed from the Role."""
         self.restored = ""
-        """What a reader would have seen of a restore of the management cluster from a backup."""
+        """The evidence that `went_back` reports of a management cluster restored from backup. Empty if none."""
         self.requests = 0
-        """Questions asked so far; discovery is not counted, the real client caches it."""
+        """Number of API requests so far, excluding discovery, which the real client caches."""
         self._watched: dict[str, Kind] = {}
         self._wire: dict[str, tuple[int, Object]] = {}
         super().__init__(**world)
@@ -69,7 +71,7 @@ class Simulation(World):
         return self.ahead
 
     def wait(self, seconds: float) -> frozenset[Kind]:
-        """Let the world work for at most `seconds`; return early with the watched kinds that changed."""
+        """Advance the simulation by up to `seconds`. Return early with the watched kinds that changed."""
         self.advance(seconds, lambda: self.reachable and not self.changed.isdisjoint(self._watched))
         if not self.reachable:
             return frozenset()
@@ -78,11 +80,11 @@ class Simulation(World):
         return woken
 
     def resync(self) -> None:
-        """A broken watch is back: the gap may hide a change of anything."""
+        """Mark every watched kind as changed, because a reconnected watch may have missed events."""
         self.changed |= self._watched.keys()
 
     def serve(self, api: str) -> None:
-        """Cluster API's own kinds are served at another version from now on (v1beta2, v1beta1)."""
+        """Switch the version at which Cluster API's own kinds are served (v1beta2 or v1beta1)."""
         self.api = api
         self._wire.clear()
         self.resync()
@@ -160,7 +162,7 @@ class Simulation(World):
     # Argo
 
     def put_workflow(self, name: str, uid: str, phase: str = "Running", nodes: Mapping[str, Any] | None = None) -> None:
-        """Argo runs or has run a Workflow of this name; a second call changes it, another UID is another Workflow."""
+        """Create or update an Argo Workflow. A different UID replaces the existing Workflow of that name."""
         record = self.find("Workflow", name)
         if not isinstance(record, Stored) or record.uid != uid:
             record = Stored(
@@ -169,15 +171,15 @@ class Simulation(World):
         stored.store(self, record, {"metadata": {}, "spec": {}, "status": {"phase": phase, "nodes": dict(nodes or {})}})
 
     def drop_workflow(self, name: str) -> None:
-        """Somebody, or its time to live, deletes a Workflow."""
+        """Delete a Workflow, as a user or its TTL would."""
         record = self.find("Workflow", name)
         assert record is not None, f"there is no Workflow {name}"
         self.remove(record)
 
-    # One request
+    # Request handling
 
     def _enter(self, verb: str, kind: Kind, namespace: str, name: str = "") -> str:
-        """The version the kind is served at, once the request has passed the API server's first checks."""
+        """Check the request's connectivity, API version and RBAC, and return the kind's served version."""
         self._call()
         version = self._served(kind)
         if not self._permitted(verb, kind.group, kind.plural, namespace, name):
@@ -240,7 +242,7 @@ class Simulation(World):
         return wire_community.at_v1beta1(record, item, self.namespace) if newer else item
 
     def _object(self, record: Record) -> Object:
-        """The object on the wire, built once per resourceVersion; a fresh dict down to spec and status."""
+        """Return the record's API object, cached per resourceVersion and copied down to spec and status."""
         if isinstance(record, Stored):
             return render_stored(record, "/".join(filter(None, OTHER_VERSIONS[record.kind])))
         version, wire = self._wire.get(record.uid, (0, {}))

@@ -1,4 +1,4 @@
-"""What stands in the simulated cluster: records, servers, etcd, time. Controllers read and write it; it knows none."""
+"""The simulated cluster's state: records, servers, etcd and time. It does not depend on the controllers that use it."""
 
 import hashlib
 import uuid
@@ -20,7 +20,7 @@ SIDEROLABS, COMMUNITY = "talos", "talos-community"
 
 
 class State(ABC):
-    """Of one Cluster. Whoever connects the controllers says what happens when something has changed."""
+    """The state of one simulated Cluster. A subclass connects the controllers that react to changes."""
 
     cluster: ClusterRecord
     control_plane: Pool
@@ -40,17 +40,17 @@ class State(ABC):
         self.admission = Admission(lambda: self.engine.seconds)
         self.provider = SIDEROLABS
         self.provider_down = False
-        """The community provider does not reconcile."""
+        """True while the community provider is stopped and does not reconcile."""
         self.broken: set[str] = set()
-        """Names of Machines, existing or to come, that no reboot heals."""
+        """Names of existing or future Machines that a reboot does not fix."""
         self.virtual: dict[str, str] = {}
-        """Virtual addresses, and the Machine that answers there."""
+        """Virtual address -> name of the Machine that responds there."""
         self.reboots: dict[str, list[datetime]] = {}
         """When each machine really rebooted, by Machine UID."""
         self.deletes_by_api: list[str] = []
         """UIDs of the Machines that were deleted through the API, once for every accepted request."""
         self.version = 1000
-        """The newest resourceVersion of anything."""
+        """The highest resourceVersion of any object."""
         self.servers = Servers(self.power_on)
         self._records: dict[str, dict[str, Record]] = {}
         self._random = Random(f"{seed}/controllers")  # noqa: S311 - a rehearsal, not a secret
@@ -59,14 +59,14 @@ class State(ABC):
 
     @abstractmethod
     def power_on(self, machine: MachineRecord) -> None:
-        """The machine has got a server."""
+        """Start a machine that has been assigned a server."""
 
     @abstractmethod
     def reconcile(self, pool: Pool) -> None:
-        """One look of the pool's controller."""
+        """Run the pool's controller once."""
 
     def poke(self, pool: Pool) -> None:
-        """Something that the pool's controller watches has changed."""
+        """Schedule a reconcile of the pool, because an object that its controller watches has changed."""
         if pool.name not in self._poked:
             self._poked.add(pool.name)
             self.engine.after(self._random.uniform(*self.timings.latency), lambda: self._reconcile(pool))
@@ -90,11 +90,11 @@ class State(ABC):
     # Records
 
     def now(self) -> datetime:
-        """The simulated instant, UTC: true time, which no clock that is set can change."""
+        """Return the true simulated time in UTC, which clock jumps do not affect."""
         return self.engine.now()
 
     def wall(self) -> datetime:
-        """What the clocks of the management cluster say: every time stamp in an object is theirs."""
+        """Return the management cluster's wall-clock time, which is used for all object timestamps."""
         return self.engine.now() + self.ahead
 
     def uid(self, kind: str, name: str) -> str:
@@ -104,12 +104,15 @@ class State(ABC):
         return Record(kind=kind, name=name, uid=self.uid(kind, name), created=self.wall(), labels=dict(labels))
 
     def next_name(self, pool: Pool) -> str:
-        """homelab-workers-4: numbered, so that a timeline reads well; real names end in five random characters."""
+        """Return the pool's next machine name, such as homelab-workers-4.
+
+        Real names end in five random characters, but numbers make a timeline easier to read.
+        """
         self._numbers[pool.name] = self._numbers.get(pool.name, 0) + 1
         return f"{pool.name}-{self._numbers[pool.name]}"
 
     def usual_plan(self, machine: str) -> Plan:
-        """How long a machine of this name takes, existing or to come: at the pace of its pool, where that has one."""
+        """Return the default durations of an existing or future machine, using its pool's own timings if it has any."""
         return plan_for(self._paces.get(machine.rpartition("-")[0], self.timings), self.seed, machine)
 
     def add(self, record: Record) -> None:
@@ -125,7 +128,7 @@ class State(ABC):
                 self.add(self.record(kind, name, {}))
 
     def touch(self, record: Record) -> None:
-        """The object changed: a new resourceVersion, and a watch event for its kind."""
+        """Mark the object as changed: assign a new resourceVersion and queue a watch event for its kind."""
         self.version += 1
         record.version = self.version
         self.changed.add(record.kind)

@@ -1,4 +1,4 @@
-"""Objects that clients write themselves (Lease, Event): admitted as the API server does, then kept as they are."""
+"""Simulated validation and storage of client-written objects, such as Leases and Events."""
 
 import re
 from collections.abc import Callable
@@ -16,7 +16,7 @@ from guards.simulator.wire import instant
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 _MICRO_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}(Z|[+-]\d\d:\d\d)")
 _ANNOTATIONS = 256 * 1024
-"""Bytes that all annotations of one object may have together."""
+"""Maximum total size of one object's annotations, in bytes."""
 
 _LEASE: dict[str, Callable[[Any], object]] = {
     "holderIdentity": lambda value: isinstance(value, str),
@@ -31,14 +31,14 @@ _LEASE: dict[str, Callable[[Any], object]] = {
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Stored(Record):
-    """An object whose content is only the client's. `body` has no metadata; labels and annotations are the record's."""
+    """A client-written object. `body` excludes the metadata; labels and annotations are fields of the record."""
 
     namespace: str
     body: Object
 
 
 def admit(kind: Kind, version: str, namespace: str, body: Object) -> Object:
-    """The metadata of an object that may be stored. Invalid names what is wrong with it."""
+    """Validate an object as the API server does and return its metadata. Raise Invalid with the reason otherwise."""
     metadata = body.get("metadata")
     if not isinstance(metadata, dict):
         raise Invalid(f"{kind}: metadata is {metadata!r}, expected an object")
@@ -57,7 +57,7 @@ def admit(kind: Kind, version: str, namespace: str, body: Object) -> Object:
 
 
 def check_name(kind: Kind, name: object) -> str:
-    """A name that an object may have."""
+    """Return `name` if it is a valid object name, and raise Invalid otherwise."""
     if not isinstance(name, str) or not _NAME.fullmatch(name):
         raise Invalid(f"{kind}: metadata.name is {name!r}, expected a lowercase RFC 1123 subdomain")
     return name
@@ -82,12 +82,12 @@ def _check_lease(what: str, body: Object) -> None:
 
 
 def content(body: Object) -> Object:
-    """What of a body is the client's own."""
+    """Return a deep copy of the body without apiVersion, kind and metadata."""
     return deepcopy({key: value for key, value in body.items() if key not in ("apiVersion", "kind", "metadata")})
 
 
 def render_stored(record: Stored, api_version: str) -> Object:
-    """The object on the wire: nothing of it is shared with the record."""
+    """Return the record as an API object that shares no mutable data with it."""
     metadata: Object = {
         "name": record.name,
         "namespace": record.namespace,
@@ -122,7 +122,7 @@ def _generated(world: State, metadata: Object) -> object:
 
 
 def update(world: State, kind: Kind, version: str, record: Stored, body: Object) -> Stored:
-    """Replace the object if nobody changed it since it was read. Conflict when somebody did."""
+    """Replace the object. Raise Conflict if it has changed since the client read it."""
     check_update(kind, version, record, body)
     return store(world, record, body)
 
@@ -140,7 +140,7 @@ def check_update(kind: Kind, version: str, record: Stored, body: Object) -> None
 
 
 def store(world: State, record: Stored, body: Object) -> Stored:
-    """Take over what is the client's; a write that changes nothing makes no new resourceVersion."""
+    """Store the body, labels and annotations. A write that changes nothing keeps the resourceVersion."""
     metadata = body["metadata"]
     fresh = content(body), dict(metadata.get("labels", {})), dict(metadata.get("annotations", {}))
     if not world.exists(record) or fresh != (record.body, record.labels, record.annotations):

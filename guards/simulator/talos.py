@@ -1,4 +1,4 @@
-"""The machines of a simulated cluster through their Talos API: guards.talos.ports over the world's truth."""
+"""A simulated Talos API that implements guards.talos.ports from the simulator's state."""
 
 from collections.abc import Iterable
 from datetime import timedelta
@@ -13,7 +13,10 @@ from guards.simulator.world import World
 from guards.talos.ports import BadCredential, NotConnected, Refused, TalosError, Unproven
 
 REBOOTABLE = ("booting", "running")
-"""Stages whose sequence gives way to a reboot; the others hold the lock: OK, and nothing happens."""
+"""Talos stages that a reboot can interrupt.
+
+In other stages the sequence lock is held, so the request succeeds without effect.
+"""
 
 _SEEN = {
     NoAnswer.UNREACHABLE: "connection refused",
@@ -26,13 +29,16 @@ _SEEN = {
 
 
 class SimulatedTalos:
-    """TalosMachines. Levers: `roles`, `not_after`, `unusable` here; what single machines answer is in faults."""
+    """A simulated TalosMachines.
+
+    Set `roles`, `not_after` or `unusable` for credential faults; per-machine faults are in `MachineRecord.apid`.
+    """
 
     def __init__(self, world: World) -> None:
         self.roles: tuple[str, ...] = ("os:operator",)
         self.not_after = world.now() + timedelta(days=365)
         self.unusable: TalosError | None = None
-        """NoCredential or BadCredential: raised instead of a credential."""
+        """A NoCredential or BadCredential error for `credential` to raise. None if there is no such fault."""
         self._world = world
 
     def credential(self) -> Credential:
@@ -64,7 +70,7 @@ class SimulatedTalos:
         return SimulatedChannel(self, address, found)
 
     def reboot(self, address: str, machine: MachineRecord) -> None:
-        """What arrives over a channel."""
+        """Handle a reboot request received over a channel, applying any injected reboot fault."""
         if not machine.powered:
             raise Unproven(f"{address}: Reboot: connection reset")
         match machine.apid.reboot:
@@ -84,7 +90,9 @@ class SimulatedTalos:
     # One machine
 
     def _first(self, target: Target) -> tuple[str, MachineRecord | Unanswered]:
-        """The first address of the target that answers, and who answers there; else the last silence."""
+        """Return the target's first responding address and the machine there, or else the last
+        address and its failure.
+        """
         address, found = "", _silent("", NoAnswer.NOT_ASKED, "there is no address to ask")
         for address in target.addresses:
             answered = self._usable(address)
@@ -94,7 +102,7 @@ class SimulatedTalos:
         return address, found
 
     def _usable(self, address: str) -> MachineRecord | Unanswered:
-        """The machine that talks to us at this address."""
+        """Return the machine that responds at this address, or the reason why none does."""
         try:
             self.credential()
         except TalosError as error:
@@ -104,12 +112,12 @@ class SimulatedTalos:
             return _silent(address, NoAnswer.UNREACHABLE)
         if machine.apid.silence is not None:
             return _silent(address, machine.apid.silence)
-        if machine.booted_at is None:  # being wiped or installed: not yet, or no longer, of this cluster
+        if machine.booted_at is None:  # being wiped or installed, so it is not part of this cluster
             return _silent(address, NoAnswer.UNREACHABLE if machine.deleted else NoAnswer.UNKNOWN_AUTHORITY)
         return machine
 
     def _at(self, address: str) -> MachineRecord | None:
-        """Who is at this address now, whoever was there before."""
+        """Return the machine that currently has this address, or None."""
         name = self._world.virtual.get(address)
         return next((m for m in self._world.machines() if m.name == name or m.server == address), None)
 

@@ -1,11 +1,11 @@
-"""How long things take: ranges per world, drawn once per machine from the seed."""
+"""Simulated durations: ranges for each lifecycle step, sampled once per machine from the seed."""
 
 import math
 from dataclasses import dataclass, fields, replace
 from random import Random
 
 NEVER = math.inf
-"""As a duration in a Plan: this step is never reached."""
+"""The duration of a Plan step that never completes."""
 
 Range = tuple[float, float]
 
@@ -29,18 +29,19 @@ class Timings:
     drain: Range
     """From the deletion's first write to a drained Node; skipped where the Node object is gone."""
     shutdown: Range
-    """From there to a wiped and free server."""
+    """Time from a drained Node to a wiped, free server."""
     finalize: Range
-    """From the free server to the end of the Machine object."""
+    """Time from the server's release to the removal of the Machine object."""
     reboot: Range
     """From the reboot of a running machine to the next start of its kernel."""
     latency: Range
     """From a change to a controller's next reconcile."""
 
     def scaled(self, starting: float | None, deleting: float | None) -> "Timings":
-        """As slow as a pool that needs so many seconds until a new machine is Ready, and to take an old one away.
+        """Return timings scaled so that a machine takes about `starting` seconds to be Ready and `deleting` to be
+        removed.
 
-        Hardware makes the difference: from its Node on no machine takes longer here than it did before.
+        Slowness is attributed to hardware, so the steps after Node registration are never lengthened.
         """
         up = starting / sum(_middle(getattr(self, step)) for step in STARTING) if starting else 1.0
         down = deleting / sum(_middle(getattr(self, step)) for step in DELETING) if deleting else 1.0
@@ -66,21 +67,22 @@ METAL = Timings(
     notice=(0.4, 1.5), bootstrap=(1, 4), provision=(180, 270), boot=(120, 200), settle=(5, 12), ready=(10, 40),
     drain=(10, 40), shutdown=(60, 90), finalize=(0.5, 2), reboot=(90, 150), latency=(0.4, 2),
 )  # fmt: skip
-"""Bare metal: one to two minutes to drain and shut down, five to eight to wipe, install and boot.
+"""Bare-metal timings: one to two minutes to drain and shut down, five to eight to wipe, install and boot.
 
-A Node is Ready (40 s) before the next control-plane machine is gone (60 s): where it is not, two slots are empty.
+A Node is Ready (40 s) before the next control-plane machine is gone (60 s). Otherwise two replicas would be
+unavailable.
 """
 
 LAB = Timings(
     notice=(0.5, 1), bootstrap=(0.2, 0.5), provision=(3.2, 4.8), boot=(3, 4), settle=(1, 2), ready=(3, 4),
     drain=(0.2, 0.5), shutdown=(1, 2), finalize=(0.2, 0.5), reboot=(3, 5), latency=(0.5, 1),
 )  # fmt: skip
-"""The in-memory infrastructure of a test cluster: a whole replacement in about 15 seconds."""
+"""Timings of the test cluster's in-memory infrastructure, where a replacement takes about 15 seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """One machine's durations, in seconds; the steps of Timings without `latency`. NEVER = not at all."""
+    """One machine's durations in seconds, for each step of Timings except `latency`. A NEVER step does not complete."""
 
     notice: float
     bootstrap: float
@@ -94,12 +96,12 @@ class Plan:
     reboot: float
 
     def healed(self, fresh: "Plan") -> "Plan":
-        """The same with an end to the steps of a boot that were never to end."""
+        """Return a copy in which boot steps set to NEVER take their duration from `fresh`."""
         steps = ("boot", "settle", "ready")
         return replace(self, **{step: getattr(fresh, step) for step in steps if getattr(self, step) == NEVER})
 
 
 def plan_for(timings: Timings, seed: int, machine: str) -> Plan:
-    """The durations of one machine: the same for the same seed and name, whatever else happens in the world."""
+    """Return one machine's durations, which depend only on the timings, the seed and its name."""
     random = Random(f"{seed}/{machine}")  # noqa: S311 - a rehearsal, not a secret; a str seed ignores PYTHONHASHSEED
     return Plan(**{field.name: round(random.uniform(*getattr(timings, field.name)), 3) for field in fields(Plan)})

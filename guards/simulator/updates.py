@@ -14,7 +14,10 @@ UNTIL_REBOOT = 5.0
 
 
 def start_update(world: State, machine: MachineRecord, template: Template) -> None:
-    """The owner marks the Machine and writes the new specs. It counts as up to date from here on."""
+    """Start an in-place update as the Machine's owner does: annotate it and write the new spec.
+
+    It then counts as up to date.
+    """
     machine.annotations |= {UPDATE_IN_PROGRESS: "", PENDING_HOOKS: UPDATE_MACHINE}
     machine.kubelet = machine.kubelet or machine.template.version
     machine.template = template

@@ -1,4 +1,4 @@
-"""Records as API objects: exactly what the API server would send, in either version of Cluster API."""
+"""Helpers that render simulator records as the API server would send them, in either Cluster API version."""
 
 from datetime import datetime
 from typing import Any
@@ -16,7 +16,7 @@ FINALIZERS = {"Machine": "machine.cluster.x-k8s.io", "MachineSet": "cluster.x-k8
 
 
 def instant(value: datetime) -> str:
-    """As the API server writes it: whole seconds, UTC."""
+    """Format a UTC time as the API server does, in whole seconds."""
     return value.strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
@@ -32,7 +32,7 @@ def api_version(kind: str, capi: str) -> str:
 
 
 def envelope(record: Record, capi: str, namespace: str, spec: Object, status: Object) -> Object:
-    """apiVersion, kind, metadata, spec and, where a controller has written one, status of one object."""
+    """Build an API object from the record's type and metadata, `spec` and, if it is not empty, `status`."""
     item: Object = {
         "apiVersion": api_version(record.kind, capi),
         "kind": record.kind,
@@ -92,7 +92,7 @@ def conditions(found: dict[str, Condition], generation: int) -> list[Object]:
 
 
 def old_condition(type_: str, status: str, since: datetime, reason: str = "", message: str = "") -> Object:
-    """A condition of Cluster API's v1beta1: severity and reason only where it is not True."""
+    """Build a Cluster API v1beta1 condition, which has a severity and reason only if it is not True."""
     condition: Object = {"type": type_, "status": status, "lastTransitionTime": instant(since)}
     if status != "True":
         condition |= {"severity": "Info", "reason": reason}
@@ -100,7 +100,7 @@ def old_condition(type_: str, status: str, since: datetime, reason: str = "", me
 
 
 def reference(kind: str, name: str, capi: str, namespace: str) -> Object:
-    """A reference between objects: by group at v1beta2, an ObjectReference with version before."""
+    """Build an object reference: with apiGroup at v1beta2, or as a versioned ObjectReference at v1beta1."""
     version = api_version(kind, capi)
     if capi == "v1beta2":
         return {"apiGroup": version.split("/")[0], "kind": kind, "name": name}

@@ -1,4 +1,4 @@
-"""Machine, TalosConfig and MetalMachine on the wire."""
+"""Rendering of simulated Machines, TalosConfigs and MetalMachines as API objects."""
 
 from guards.simulator.conditions import provider_id
 from guards.simulator.records import MachineRecord, Pool, Record, Template
@@ -13,9 +13,9 @@ from guards.simulator.wire import (
 )
 
 TALOS = "v1.12.0"
-"""Version of every machine's Talos."""
+"""The Talos version of every simulated machine."""
 CANARY = "SIMULATED-ADMIN-CREDENTIAL"
-"""Stands where CABPT writes an admin talosconfig into a status: must never be printed or kept by a reader."""
+"""Placeholder for the admin talosconfig that CABPT writes into a status. Readers must never print or store it."""
 
 
 def machine(record: MachineRecord, capi: str, namespace: str) -> Object:
@@ -78,7 +78,7 @@ def _phase(record: MachineRecord) -> str:
 
 
 def _old_conditions(record: MachineRecord) -> list[Object]:
-    """The v1beta1 conditions: their Ready looks neither at the Node nor at the deletion. Reading it is a mistake."""
+    """Return the v1beta1 conditions. Their Ready ignores the Node and deletion, so parsers must not rely on it."""
     bootstrap, infrastructure = record.conditions["BootstrapConfigReady"], record.conditions["InfrastructureReady"]
     node = record.conditions["NodeHealthy"]
     up = record.bootstrap_ready and record.infrastructure_ready
@@ -115,7 +115,7 @@ def _node_status(record: MachineRecord, capi: str) -> Object:
 
 
 def _addresses(record: MachineRecord) -> Object:
-    """Known from the infrastructure: long before there is a Node."""
+    """Return status.addresses, which the infrastructure provides long before there is a Node."""
     if not record.infrastructure_ready:
         return {}
     found = [{"type": "InternalIP", "address": address} for address in (*record.virtual, record.address)]

@@ -1,4 +1,4 @@
-"""Cluster, TalosControlPlane, MachineDeployment and MachineSet on the wire."""
+"""Rendering of simulated Clusters, TalosControlPlanes, MachineDeployments and MachineSets as API objects."""
 
 import math
 

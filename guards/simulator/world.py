@@ -1,4 +1,4 @@
-"""The simulated cluster at work: its state, the controllers on it, and the levers that tests and scenarios pull."""
+"""The running simulated cluster: its state, its controllers, and the controls that tests and scenarios use."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -17,7 +17,7 @@ from guards.simulator.state import COMMUNITY, SIDEROLABS, State
 from guards.simulator.timing import METAL, Timings
 
 START = datetime(2026, 1, 5, tzinfo=UTC)
-"""Midnight, so that the time of day in a timeline is the time since the start."""
+"""The simulation's start time. It is midnight, so the time of day in a timeline equals the elapsed time."""
 HISTORY = 86_400.0
 """Seconds the cluster has existed at the start."""
 
@@ -41,15 +41,17 @@ class World(State):
         enforce: bool = False,
         provider: str = SIDEROLABS,
     ) -> None:
-        """`workers`: sizes by MachineDeployment. `paces`: timings of single pools, by their names.
+        """Create a settled cluster.
 
-        `control_plane`: name of the TalosControlPlane; "" = after the cluster. `version`: Kubernetes, of all machines.
-        `enforce`: install the admission gate and the RolloutPermit. `provider`: talos or talos-community.
+        `workers` maps MachineDeployment names to replicas, and `paces` maps pool names to their own timings.
+        `control_plane` names the TalosControlPlane (default: the cluster's name plus `-cp`). `version` is the
+        Kubernetes version of all machines. `enforce` installs the admission gate and the RolloutPermit. `provider` is
+        talos or talos-community.
         """
         super().__init__(seed, timings, paces or {}, namespace, start)
         self.engine.seconds = -HISTORY
         self.each_event: list[Action] = []
-        """Called after every event: where tests and rehearsals measure the truth."""
+        """Callbacks that run after every event, with which tests and rehearsals measure the true state."""
         self._triggers: list[tuple[Callable[[], bool], Action]] = []
         self.cluster = found_cluster(self, cluster, control_plane or f"{cluster}-cp")
         self.control_plane = found_control_plane(self, control_planes, version)
@@ -66,7 +68,7 @@ class World(State):
     # Time and controllers
 
     def advance(self, seconds: float, wakes: Callable[[], bool] = lambda: False) -> None:
-        """Let the world work for `seconds`, or until shortly after `wakes` is true."""
+        """Advance the simulation by `seconds`, or until shortly after `wakes` returns true."""
         self.engine.advance(seconds, lambda: self._fire() or wakes())
 
     def _fire(self) -> bool:
@@ -80,11 +82,11 @@ class World(State):
         return False
 
     def at(self, seconds: float, action: Action) -> None:
-        """Do something this long after the start."""
+        """Schedule `action` for `seconds` after the simulation's start."""
         self.engine.after(seconds - self.engine.seconds, action)
 
     def once(self, condition: Callable[[], bool], action: Action) -> None:
-        """Do something as soon as `condition` holds."""
+        """Run `action` once, as soon as `condition` is true."""
         self._triggers.append((condition, action))
 
     def power_on(self, machine: MachineRecord) -> None:
@@ -97,17 +99,20 @@ class World(State):
             reconcile_deployment(self, pool)
 
     def look_again(self) -> None:
-        """Every controller looks at everything."""
+        """Refresh every Machine's status and schedule a reconcile of every pool."""
         for machine in self.machines():
             lifecycle.observe(self, machine)
         for pool in self.pools():
             self.poke(pool)
 
-    # Levers
+    # Controls for tests and scenarios
 
     def change(self, name: str, **spec: Any) -> None:
-        """A commit reaches a pool: version, config, infrastructure, replicas, max_surge, max_unavailable, strategy,
-        paused, deletion_order, min_ready, extension."""
+        """Change a pool's spec, as a commit would.
+
+        Keys: version, config, infrastructure, replicas, max_surge, max_unavailable, strategy, paused, deletion_order,
+        min_ready, extension.
+        """
         pool = self.pool(name)
         template = {key: spec.pop(key) for key in ("version", "config", "infrastructure", "extension") if key in spec}
         pool.template = replace(pool.template, **template)
@@ -130,27 +135,32 @@ class World(State):
         self.poke(pool)
 
     def plan(self, name: str, **durations: float) -> None:
-        """Give one machine, existing or to come, other durations (seconds; timing.NEVER = stuck there)."""
+        """Override the step durations, in seconds, of an existing or future machine.
+
+        NEVER makes it hang at that step.
+        """
         machine = self.machine(name)
         plan = machine.plan if machine else self.plans.get(name) or self.usual_plan(name)
         self.plans[name] = replace(plan, **durations)
         if machine is not None:
             machine.plan = self.plans[name]
 
-    # The truth
+    # True state, regardless of what the API reports
 
     @property
     def etcd_quorum_lost(self) -> bool:
-        """Whether the true etcd has been without a quorum at any instant."""
+        """True if the simulated etcd has lost quorum at any time."""
         self.etcd.look()
         return self.etcd.loss is not None
 
     def etcd_lost_by(self, *uids: str) -> bool:
-        """Whether it lost it because of reboots and deletes through the ports (of these Machines, if any are named)."""
+        """Return whether a client's reboots and deletes (of the Machines `uids`, if given) cost etcd its quorum."""
         self.etcd.look()
         return self.etcd.lost_by(uids)
 
     def down_now(self, scope: str) -> int:
-        """Slots of `scope` (control-plane, workers) without a machine that really serves, whatever the API says."""
+        """Return how many replicas of `scope` (control-plane or workers) are actually down,
+        whatever the API reports.
+        """
         slots = sum(pool.replicas for pool in self.pools() if pool.scope == scope)
         return slots - sum(m.serving for m in self.machines() if m.pool.scope == scope)

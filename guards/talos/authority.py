@@ -1,7 +1,7 @@
-"""A machine whose certificate our authority did not issue: whether it is in maintenance mode, or foreign.
+"""Classification of a Talos machine whose certificate has an unknown CA: in maintenance mode, or not in this cluster.
 
-It is looked at by one more handshake, which verifies nothing, sends neither a request nor our certificate, and is
-believed nothing but this.
+This takes a second, unverified TLS handshake. It sends neither a request nor the client certificate, and its result is
+used for nothing else.
 """
 
 import ssl
@@ -14,11 +14,14 @@ from guards.talos.no_answer import asks_for_a_certificate, unanswered
 MAINTENANCE = "maintenance-service.talos.dev"
 """Common name in a Talos machine's certificate in maintenance mode (constants.MaintenanceServiceCommonName)."""
 TALOS = "talos"
-"""Organization of every cluster's Talos authority (secrets.NewTalosCA)."""
+"""The Organization in every Talos cluster's CA certificate (secrets.NewTalosCA)."""
 
 
 async def looked_at(connection: Connection, first: Unanswered) -> Unanswered:
-    """The silence `first` of unknown authority, told for what it is; unchanged where that cannot be seen."""
+    """Refine the unknown-CA failure `first` with an unverified handshake.
+
+    Return it unchanged if that is inconclusive.
+    """
     async with Connection(connection.address, connection.port, _unverified(), connection.limits) as look:
         try:
             await look.open()
@@ -38,7 +41,10 @@ def _unverified() -> ssl.SSLContext:
 
 
 def _judge(certificate: bytes | None, wants: bool | None) -> tuple[NoAnswer, str] | None:
-    """`wants`: whether it wants a client certificate; None = that could not be seen."""
+    """Classify a server by its certificate, or return None if that is inconclusive.
+
+    `wants` is whether it requested a client certificate, or None if unknown.
+    """
     if certificate is None:
         return None
     try:

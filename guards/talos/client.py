@@ -1,7 +1,8 @@
-"""The machines of one cluster over the Talos API: `guards.talos.ports.TalosMachines` for real machines.
+"""The Talos API client for one cluster's real machines, which implements `guards.talos.ports.TalosMachines`.
 
-Every machine is asked at its own address; nothing is forwarded, so an answer is about the machine that gave it. A
-question may be lost, then the machine is silent. A reboot is sent exactly once. asyncio does not leave this package.
+Each machine is queried at its own address without forwarding, so a response always describes the machine that sent it.
+If a query is lost, the machine counts as unresponsive. A reboot request is sent exactly once. asyncio is confined to
+this package.
 """
 
 import asyncio
@@ -27,21 +28,21 @@ from guards.talos.talosconfig import Login, load
 T = TypeVar("T")
 
 PORT = 50000
-"""Of apid, on every Talos machine."""
+"""The port of apid on every Talos machine."""
 MODES = {
     RebootMode.DEFAULT: RebootRequest.DEFAULT,
     RebootMode.POWERCYCLE: RebootRequest.POWERCYCLE,
     RebootMode.FORCE: RebootRequest.FORCE,
 }
 FORCE_SINCE = (1, 12)
-"""Older Talos treats this mode as the default one, which uses kexec."""
+"""The first Talos version with forced reboots. Older ones treat that mode as the default, which uses kexec."""
 
 
 class TalosClient:
-    """The machines of one cluster, reached with the credential in the file `talosconfig`.
+    """A client for one cluster's machines that uses the credential in the file `talosconfig`.
 
-    `now` tells the present instant (`guards.kube.ports.Clock.now`), for certificates and for the stamp of a round.
-    `stop`: once set, nothing is rebooted any more.
+    `now` returns the current time (`guards.kube.ports.Clock.now`), for checking certificates and timestamping query
+    rounds. Once `stop` is set, no more reboots are sent.
     """
 
     def __init__(
@@ -77,16 +78,16 @@ class TalosClient:
             login = self._login()
         except (NoCredential, BadCredential) as error:
             raise NotConnected(f"{machine.address}: {error}") from error
-        limits = replace(self._limits, call=self._limits.machine)  # an answer that does not come leaves doubt
+        limits = replace(self._limits, call=self._limits.machine)  # longer: a timeout leaves the outcome unknown
         return OpenChannel(machine, lambda: Connection(machine.address, self._port, login.tls, limits), self._stop)
 
     def _login(self) -> Login:
-        """Afresh every time: the kubelet renews the file."""
+        """Load the credential. It is reread each time, because the kubelet renews the file."""
         return load(self._file, self._now())
 
 
 class OpenChannel:
-    """`guards.talos.ports.Channel` of a real machine. Its loop stands still between the calls."""
+    """The `guards.talos.ports.Channel` to a real machine. Its event loop does not run between calls."""
 
     def __init__(self, machine: Answer, made: Callable[[], Connection], stop: threading.Event) -> None:
         self._stop, self._version = stop, machine.version
@@ -117,14 +118,14 @@ class OpenChannel:
 
 
 def _supported(mode: RebootMode, version: str) -> RebootMode:
-    """Where Talos has no forced reboot, a power cycle is the most thorough one."""
+    """Return `mode`, or a power cycle, the most thorough fallback, if this Talos version has no forced reboot."""
     found = re.match(r"v?(\d+)\.(\d+)", version)
     too_old = found is not None and (int(found[1]), int(found[2])) < FORCE_SINCE
     return RebootMode.POWERCYCLE if mode is RebootMode.FORCE and too_old else mode
 
 
 async def _opened(machine: Answer, made: Callable[[], Connection]) -> Connection:
-    """Made in the loop that it belongs to, and identified."""
+    """Open a connection in the running event loop, and verify the machine's hostname and boot time."""
     connection = made()
     try:
         found = await within(connection.limits.machine, _who(connection))
@@ -157,7 +158,7 @@ def _run(work: Coroutine[Any, Any, T]) -> T:
 
 def _runner() -> asyncio.Runner:
     runner = asyncio.Runner()
-    # What breaks a connection is in the answer that does not come; asyncio would also print it, with a traceback.
+    # Connection errors already surface as failed calls; asyncio would also print them with a traceback.
     runner.get_loop().set_exception_handler(_say_nothing)
     return runner
 

@@ -1,9 +1,11 @@
-"""One connection to one machine: grpclib's channel, made once, and open only when the machine has greeted.
+"""A grpclib channel to one Talos machine that never reconnects and is open only after the server's HTTP/2 greeting.
 
-Made once: all answers over it come from the same machine, also behind a virtual address that moves meanwhile, and no
-request is ever sent a second time. Open only when greeted: in TLS 1.3 the handshake is over for us before the machine
-has looked at our certificate. Its HTTP/2 greeting is the first proof that a machine of this cluster lives there and
-accepts us; until then we say nothing, for an unread byte of ours would turn its refusal into a mere reset.
+Without reconnects, all responses come from the same machine, even behind a virtual address that moves, and no request
+is sent twice.
+
+In TLS 1.3 the client finishes the handshake before the server has checked the client certificate. The HTTP/2 greeting
+is therefore the first proof that the machine belongs to this cluster and accepts the client. Nothing is sent before it,
+because an unread byte would turn the server's rejection into a plain connection reset.
 """
 
 import asyncio
@@ -21,62 +23,65 @@ from h2.exceptions import ProtocolError
 T = TypeVar("T")
 
 CONNECT, HANDSHAKE, GREETING = "connect", "TLS handshake", "HTTP/2 greeting"
-"""What is under way until the connection is open, for messages."""
+"""Names of the phases of opening a connection, for error messages."""
 
 _HEADER = 9
 """Length of the header of an HTTP/2 frame, in bytes (RFC 9113, 4.1)."""
 _SETTINGS, _ACK = 4, 1
 _LONGEST = 16_384
-"""A longer frame needs our permission first (RFC 9113, 4.2)."""
+"""The default maximum HTTP/2 frame size, which only the receiver can raise (RFC 9113, 4.2)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Longest times, in seconds."""
+    """Timeouts for the Talos API, in seconds."""
 
     connect: float = 3
-    """TCP, to one address."""
+    """Timeout for the TCP connection to one address."""
     handshake: float = 3
-    """TLS and the HTTP/2 greeting after it."""
+    """Timeout for the TLS handshake and the HTTP/2 greeting after it."""
     call: float = 4
-    """One question."""
+    """Timeout for one API call."""
     machine: float = 8
-    """All of that at all addresses of one machine, side by side. Also one reboot."""
+    """Timeout for querying one machine at all its addresses in parallel, and for one reboot request."""
     round: float = 10
-    """All questions to all machines."""
+    """Timeout for querying all machines."""
 
 
 class NotSent(ConnectionResetError):
-    """The connection was lost before this request: it never left."""
+    """The connection was lost before this request could be sent."""
 
 
 class NotHttp2(Exception):
-    """What came after TLS is not a greeting of an HTTP/2 server. The message says what was seen."""
+    """The data after the TLS handshake is not an HTTP/2 server greeting. The message shows what was received."""
 
 
 class Connection(Channel):
-    """`async with Connection(…) as connection: await connection.open()`, then requests."""
+    """A single-use connection to one machine. Enter it with `async with`, and await `open()` before any request."""
 
     def __init__(self, address: str, port: int, tls: ssl.SSLContext, limits: Limits) -> None:
         super().__init__(address, port, ssl=tls)
         self.address, self.port, self.limits = address, port, limits
         self.doing = CONNECT
-        """What is under way, for messages."""
+        """The current connection phase or API call, for error messages."""
         self._line = _Line(Handler(), self._config, self._h2_config)
         self._opened = False
 
     @property
     def lost(self) -> BaseException | None:
-        """What ended the connection, where the machine or its network did."""
+        """The error with which the machine or the network ended the connection, or None."""
         return self._line.lost
 
     @property
     def certificate(self) -> bytes | None:
-        """The other side's, as DER, whether it was verified or not; None before the handshake is over."""
+        """The server's certificate in DER form, verified or not. None until the handshake has finished."""
         return self._line.certificate
 
     async def open(self) -> None:
-        """TCP, TLS, the other side's greeting. Raises what sockets and TLS raise, TimeoutError, NotHttp2."""
+        """Connect, complete the TLS handshake and await the server's greeting.
+
+        Raises socket and TLS errors, TimeoutError or NotHttp2.
+        """
         await self.__connect__()
 
     async def _create_connection(self) -> H2Protocol:
@@ -117,7 +122,7 @@ async def _connected(address: str, port: int) -> socket.socket:
 
 
 class _Line(H2Protocol):
-    """The HTTP/2 side of the connection: grpclib's, from the other side's greeting on."""
+    """grpclib's HTTP/2 protocol, started only after the server's greeting has arrived."""
 
     lost: BaseException | None = None
     certificate: bytes | None = None
@@ -149,7 +154,7 @@ class _Line(H2Protocol):
             self.greeted.set_result(None)
 
     def _take(self, data: bytes) -> None:
-        """What grpclib does with data, except that it would swallow ProtocolError."""
+        """Process received data as grpclib does, but without swallowing ProtocolError."""
         events = self.connection.feed(data)
         self.connection.flush()
         for event in events:
@@ -170,7 +175,10 @@ class _Line(H2Protocol):
 
 
 def greets(data: bytes) -> bool:
-    """Whether an HTTP/2 server's greeting is there in whole: a SETTINGS frame of the connection. NotHttp2."""
+    """Return whether `data` starts with a complete HTTP/2 server greeting (a SETTINGS frame).
+
+    Raise NotHttp2 if it starts with anything else.
+    """
     if len(data) < _HEADER:
         return False
     length, kind, flags, stream = int.from_bytes(data[:3]), data[3], data[4], int.from_bytes(data[5:9])
@@ -180,9 +188,9 @@ def greets(data: bytes) -> bool:
 
 
 async def within(seconds: float, work: Coroutine[Any, Any, T]) -> T:
-    """The work's result, or TimeoutError after `seconds` whatever the work does with being cancelled.
+    """Return the coroutine's result, or raise TimeoutError after `seconds` even if it ignores cancellation.
 
-    Not asyncio.timeout: grpclib cancels the task it runs in, and swallows that; a timeout around it would lose count.
+    asyncio.timeout is unsuitable: grpclib cancels its own task and swallows that, which breaks the cancellation count.
     """
     task = asyncio.ensure_future(work)
     try:

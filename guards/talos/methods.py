@@ -1,4 +1,4 @@
-"""The methods of the Talos API that are called: what talos.proto and cosi.proto say, as calls over one connection."""
+"""The Talos API methods in use, as defined in talos.proto and cosi.proto, callable over one connection."""
 
 from dataclasses import dataclass
 from typing import Generic, TypeVar
@@ -16,12 +16,12 @@ R = TypeVar("R", bound=Message)
 
 
 class Nonsense(Exception):
-    """An answer that can be read, but is not what the API promises. The message says what was seen."""
+    """A response that can be parsed but violates the API contract. The message shows what was received."""
 
 
 @dataclass(frozen=True, slots=True)
 class Method(Generic[Q, R]):
-    """A unary call. Sent once, bounded; raises Nonsense, TimeoutError, and what sockets, TLS and grpclib raise."""
+    """A unary gRPC call, sent once with a timeout. Raises Nonsense, TimeoutError, or socket, TLS and grpclib errors."""
 
     path: str
     request: type[Q]
@@ -33,7 +33,7 @@ class Method(Generic[Q, R]):
 
     async def _answer(self, connection: Connection, request: Q) -> R:
         async with connection.request(self.path, Cardinality.UNARY_UNARY, self.request, self.reply) as stream:
-            await stream.send_message(request)  # the only one of a unary call, so it ends it
+            await stream.send_message(request)  # a unary call has one message, so this ends the request
             reply = await stream.recv_message()
         if reply is None:
             raise Nonsense("OK without a message")

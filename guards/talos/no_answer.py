@@ -1,4 +1,4 @@
-"""What it means that a machine gave no usable answer: every error of sockets, TLS, HTTP/2, gRPC as an `Unanswered`."""
+"""Classification of socket, TLS, HTTP/2 and gRPC errors from a Talos machine as `Unanswered` results."""
 
 import errno
 import os
@@ -16,11 +16,11 @@ _NOT_FOR_US = frozenset({Status.PERMISSION_DENIED, Status.UNAUTHENTICATED})
 _NOT_DONE = _NOT_FOR_US | {Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}
 _NOT_THERE = frozenset({Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED, Status.CANCELLED})
 _NOBODY_THERE = frozenset({errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ETIMEDOUT, errno.ECONNABORTED, errno.EPIPE})
-"""What else than a ConnectionError says that the machine, or the way to it, is not there."""
+"""Error numbers, besides those of ConnectionError, that mean the machine or the route to it is down."""
 _WRONG_NAME = frozenset({62, 64})
 """OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and _IP_ADDRESS_MISMATCH."""
 _WRONG_TIME = frozenset({9, 10})
-"""X509_V_ERR_CERT_NOT_YET_VALID and _HAS_EXPIRED."""
+"""OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
 _REFUSALS = {
     "CERTIFICATE_EXPIRED": "by the machine's clock it is not valid now",
     "UNKNOWN_CA": "it was not issued by this cluster's Talos authority",
@@ -32,9 +32,9 @@ _REFUSALS = {
     "ACCESS_DENIED": "access denied",
     "DECRYPT_ERROR": "its signature is wrong",
 }
-"""What a TLS alert of the machine says about our certificate (RFC 8446, 6.2), by the end of OpenSSL's name for it."""
+"""Suffix of OpenSSL's name for a TLS alert -> why the machine rejected the client certificate (RFC 8446, 6.2)."""
 _OTHER_TLS = ("PROTOCOL_VERSION", "HANDSHAKE_FAILURE", "NO_APPLICATION_PROTOCOL")
-"""Alerts of a server that speaks an older TLS, or no HTTP/2: no Talos machine does."""
+"""TLS alerts from a server with an older TLS version or without HTTP/2, which cannot be a Talos machine."""
 
 _EXPECTED = {
     NoAnswer.UNREACHABLE: "an answer of the Talos API",
@@ -47,28 +47,31 @@ _EXPECTED = {
 
 
 def silent(error: Exception, connection: Connection) -> Unanswered:
-    """The error as what it says about the machine. The unforeseen is BROKEN: unreachable machines are acted on."""
+    """Classify a failed call as an `Unanswered`.
+
+    Unexpected errors count as BROKEN, because UNREACHABLE can lead to remediation.
+    """
     return unanswered(connection, *_judge(_cause(error, connection.lost), connection.doing))
 
 
 def unanswered(connection: Connection, why: NoAnswer, seen: str) -> Unanswered:
-    """Address, what was under way, what was seen, what was expected."""
+    """Build an `Unanswered` whose message has the address, the operation, and what was seen and expected."""
     text = f"{connection.address}: {connection.doing}: {printable(seen, 300)}, expected {_EXPECTED[why]}"
     return Unanswered(why, text)
 
 
 def refused(error: Exception) -> bool:
-    """Whether the machine has said that it does not do what it was told. A lost request is no such word."""
+    """Return whether the machine explicitly rejected the request. A lost request does not count."""
     return isinstance(error, GRPCError) and error.status in _NOT_DONE
 
 
 def asks_for_a_certificate(error: Exception) -> bool:
-    """Whether the other side ended the connection because no client certificate came."""
+    """Return whether the server closed the connection because it got no client certificate."""
     return isinstance(error, ssl.SSLError) and "ALERT" in (reason := _reason(error)) and "CERTIFICATE" in reason
 
 
 def _cause(error: Exception, lost: BaseException | None) -> BaseException:
-    """grpclib tells that the connection is gone, not why."""
+    """Return the error that ended the connection, if known. grpclib reports only that the connection is gone."""
     return lost if lost is not None and isinstance(error, StreamTerminatedError | NotSent) else error
 
 
@@ -83,7 +86,7 @@ def _judge(error: BaseException, doing: str) -> tuple[NoAnswer, str]:
         case GRPCError():
             return _status(error.status), f"{error.message} ({error.status.name})"
         case OSError() | TimeoutError():
-            # asyncio puts its own text in place of the system's
+            # asyncio replaces the system's error message with its own
             seen = os.strerror(error.errno) if error.errno else str(error) or type(error).__name__
             return NoAnswer.UNREACHABLE if _is_of_the_network(error) else NoAnswer.NOT_ASKED, seen
         case StreamTerminatedError():
@@ -95,7 +98,10 @@ def _judge(error: BaseException, doing: str) -> tuple[NoAnswer, str]:
 
 
 def _is_of_the_network(error: OSError) -> bool:
-    """Not of our own side: no route of this family, no file descriptor left. Then the question never left us."""
+    """Return whether the error comes from the network or the machine.
+
+    After a local error, such as no route for the address family or no free file descriptor, the request was never sent.
+    """
     return isinstance(error, TimeoutError | ConnectionError) or error.errno in _NOBODY_THERE
 
 
@@ -107,7 +113,7 @@ def _server_certificate(error: ssl.SSLCertVerificationError) -> tuple[NoAnswer, 
 
 
 def _no_tls(reason: str) -> tuple[NoAnswer, str]:
-    """Before its certificate was verified nothing says that it is a machine of this cluster."""
+    """Classify a TLS error during the handshake, before the server is verified as a machine of this cluster."""
     if "ALERT" not in reason:
         return NoAnswer.FOREIGN, f"a server that does not speak TLS ({reason})"
     if reason.endswith(_OTHER_TLS):
@@ -116,7 +122,7 @@ def _no_tls(reason: str) -> tuple[NoAnswer, str]:
 
 
 def _alert(reason: str) -> tuple[NoAnswer, str]:
-    """A machine of this cluster, by its verified certificate, ends the connection and says why."""
+    """Classify a TLS error after the handshake, once the server is verified as a machine of this cluster."""
     for name, meaning in _REFUSALS.items():
         if "ALERT" in reason and reason.endswith(name):
             return NoAnswer.DENIED, f"our client certificate is refused: {meaning} ({reason})"

@@ -1,4 +1,4 @@
-"""The port to the machines. The real client and the simulator implement it; used only where remediation is enabled."""
+"""The interface to the Talos API, implemented by the real client and the simulator. Only remediation uses it."""
 
 from collections.abc import Iterable
 from typing import Protocol
@@ -9,15 +9,15 @@ from guards.parameters import RebootMode
 
 
 class TalosError(Exception):
-    """Base of all. The message names file or machine, what was seen and what was expected."""
+    """Base class of Talos errors. The message names the file or machine, what was seen and what was expected."""
 
 
 class NoCredential(TalosError):
-    """There is no talosconfig for this cluster: it is only watched."""
+    """There is no talosconfig for this cluster, so remediation is disabled."""
 
 
 class BadCredential(TalosError):
-    """There is one, but it cannot be read, has no client certificate, or is not valid now."""
+    """The talosconfig is unreadable, has no client certificate, or is not currently valid."""
 
     exit = Exit.REFUSED
 
@@ -27,38 +27,47 @@ class BadCredential(TalosError):
 
 
 class NotConnected(TalosError):
-    """The machine was not reached, or it is another one by now: nothing was asked of it."""
+    """The machine was unreachable, or is no longer the expected one. No reboot request was sent."""
 
 
 class Refused(TalosError):
-    """The machine said no, by a status that means it: nothing was done."""
+    """The machine explicitly rejected the request, so nothing was done."""
 
 
 class Unproven(TalosError):
-    """The request was sent, and no answer came: nobody knows whether it was done."""
+    """The request got no definite response, so it is unknown whether it was carried out."""
 
 
 class Channel(Protocol):
-    """An open connection to one machine that has said who it is. Use it soon, and close it."""
+    """An open connection to one machine whose identity has been verified. Use it promptly and close it."""
 
     def reboot(self, mode: RebootMode) -> None:
-        """Send one reboot, once, whatever comes of it. Refused or Unproven; an OK proves nothing either."""
+        """Send one reboot request and never retry it.
+
+        Raises Refused or Unproven; success does not prove a reboot either.
+        """
         ...
 
     def close(self) -> None: ...
 
 
 class TalosMachines(Protocol):
-    """All machines of one cluster. The credential is read afresh for every call."""
+    """The Talos API of all machines in one cluster. The credential is reread for every call."""
 
     def credential(self) -> Credential:
-        """NoCredential, BadCredential."""
+        """Return the client certificate's roles and expiry. Raises NoCredential or BadCredential."""
         ...
 
     def ask(self, targets: Iterable[Target]) -> Round:
-        """Ask all of them at once, bounded to a few seconds. Never raises for a machine: silence is an answer."""
+        """Query all targets in parallel, within a few seconds.
+
+        An unresponsive machine is a result, not an exception.
+        """
         ...
 
     def connect(self, machine: Answer) -> Channel:
-        """To the machine that gave this answer, in that very boot: its address may be another's now. NotConnected."""
+        """Connect to the machine that gave this answer.
+
+        Raise NotConnected if it is unreachable, has rebooted since, or another machine now has its address.
+        """
         ...

@@ -1,4 +1,7 @@
-"""What one machine is asked, and how its answers read. Facts are taken as they are; only what is none is refused."""
+"""The Talos API queries sent to one machine, and the parsing of its responses.
+
+Only missing or impossible values are rejected.
+"""
 
 from collections.abc import Sequence
 from datetime import timedelta
@@ -25,13 +28,16 @@ from guards.text import printable
 T = TypeVar("T")
 
 LATEST_BOOT = 2**33
-"""Unix seconds, in the year 2242: what is later is not an instant that a machine's clock shows."""
+"""Upper bound for a plausible boot time, in Unix seconds (the year 2242)."""
 
 MACHINE_STATUS = GetRequest(namespace="runtime", type="MachineStatuses.runtime.talos.dev", id="machine")
 
 
 async def about_itself(connection: Connection) -> Answer:
-    """Raises Nonsense, and what sockets, TLS and grpclib raise."""
+    """Query the machine's hostname, version, boot time and status.
+
+    Raises Nonsense, or socket, TLS and grpclib errors.
+    """
     hostname = await _hostname(connection)
     version = _given("version", _one((await VERSION(connection, Empty())).messages).version.tag)
     boot_time, up_for = await _boot(connection)
@@ -40,18 +46,18 @@ async def about_itself(connection: Connection) -> Answer:
 
 
 async def who(connection: Connection) -> tuple[str, int]:
-    """Host name and boot time: what tells a machine, and a boot of it, from all others. Raises the same."""
+    """Return the hostname and boot time, which identify one boot of one machine. Raises like `about_itself`."""
     hostname = await _hostname(connection)
     boot_time, _ = await _boot(connection)
     return hostname, boot_time
 
 
 async def about_etcd(connection: Connection) -> EtcdView:
-    """The same of etcd's member on this machine: its own status, alarms and list of members."""
+    """Query the status, alarms and member list of this machine's etcd member. Raises like `about_itself`."""
     status = _one((await ETCD_STATUS(connection, Empty())).messages).member_status
     _given("member id", status.member_id)
     alarms = _one((await ETCD_ALARM_LIST(connection, Empty())).messages).member_alarms
-    # Without query_local Talos asks whichever member answers first, and the views of all members would agree by nature.
+    # Without query_local, Talos asks whichever member responds first, so all members would seem to agree.
     members = _one((await ETCD_MEMBER_LIST(connection, EtcdMemberListRequest(query_local=True))).messages).members
     return EtcdView(
         member_id=status.member_id,
@@ -68,9 +74,9 @@ async def _hostname(connection: Connection) -> str:
 
 
 async def _boot(connection: Connection) -> tuple[int, timedelta]:
-    """When the kernel started, by the machine's clock; and how long ago that is, by the time its processors have spent.
+    """Return the boot time by the machine's clock, and the uptime derived from its CPU time counters.
 
-    Every processor spends each of its seconds on something. So their sum tells what no set clock can change.
+    Every CPU second is accounted for in some counter, so this uptime is immune to clock changes.
     """
     stat = _one((await SYSTEM_STAT(connection, Empty())).messages)
     if stat.boot_time >= LATEST_BOOT:
@@ -86,7 +92,10 @@ def _count(processors: Sequence[CPUStat]) -> int:
 
 
 async def _status(connection: Connection) -> tuple[str, bool]:
-    """Stage, and whether all is well with it. Outside of booting and running Talos checks nothing, and says ready."""
+    """Return the Talos stage, and whether the machine is running and ready.
+
+    In stages other than booting and running, Talos checks nothing and always reports ready.
+    """
     resource = (await GET(connection, MACHINE_STATUS)).resource
     if resource.metadata.type != MACHINE_STATUS.type or not resource.HasField("spec"):
         raise Nonsense(f"resource of type {printable(resource.metadata.type, 60)!r}")
@@ -120,7 +129,7 @@ def _one(messages: Sequence[T]) -> T:
 
 
 def _given(what: str, value: T) -> T:
-    """A zero or an empty text is not a value that was sent."""
+    """Return `value`, or raise Nonsense if it is zero or empty, which means that the field was not sent."""
     if not value:
         raise Nonsense(f"no {what}")
     return value

@@ -1,4 +1,7 @@
-"""One round of questions: all machines at once, each at its addresses in order, until one of them is its own."""
+"""One round of Talos queries to all machines in parallel.
+
+For each, the first address that proves to be its own is used.
+"""
 
 import asyncio
 from collections.abc import Coroutine, Sequence
@@ -14,7 +17,7 @@ from guards.talos.questions import about_etcd, about_itself
 
 T = TypeVar("T")
 Found = tuple[Answer | Unanswered, EtcdView | Unanswered]
-"""A machine about itself and about its etcd member."""
+"""A machine's responses about itself and about its etcd member."""
 
 _TELLING = (
     NoAnswer.DENIED,
@@ -24,15 +27,21 @@ _TELLING = (
     NoAnswer.NOT_ASKED,
     NoAnswer.FOREIGN,
 )
-"""Of several silent addresses the first of these counts. Unreachable is only who was asked and gives no sign of life
-anywhere: a foreign one is none, and an address that we have no route to (IPv6) tells nothing."""
+"""Failure reasons by precedence, for a machine that fails at several addresses.
+
+UNREACHABLE wins only if the machine was queried and showed no sign of life at any address. A response from an unrelated
+host is no sign of life, and an address without a route (IPv6) is no evidence.
+"""
 
 
 async def ask_all(targets: Sequence[Target], tls: SSLContext, port: int, limits: Limits) -> dict[str, Found]:
-    """By Machine UID. The second of each pair means something for control-plane machines only."""
+    """Query all targets and return the results by Machine UID.
+
+    The etcd result applies only to control-plane machines.
+    """
     tasks = {t.uid: asyncio.create_task(_Asked(t, targets, tls, port, limits).found()) for t in targets}
     if tasks:
-        await asyncio.wait(tasks.values(), timeout=limits.round)  # does not wait for those that it gives up
+        await asyncio.wait(tasks.values(), timeout=limits.round)  # does not wait for tasks that time out
     late = Unanswered(
         NoAnswer.UNREACHABLE, f"no complete response within {limits.round:.3g} s, expected one from each machine"
     )
@@ -41,7 +50,7 @@ async def ask_all(targets: Sequence[Target], tls: SSLContext, port: int, limits:
 
 @dataclass(frozen=True, slots=True)
 class _Asked:
-    """One machine of the round."""
+    """The queries for one machine in a round."""
 
     target: Target
     targets: Sequence[Target]
@@ -50,10 +59,10 @@ class _Asked:
     limits: Limits
 
     async def found(self) -> Found:
-        """The machine itself; else its silence; else, where every address belongs to a foreign one, the first of those.
+        """Return the machine's own response, else its failure, else the first response from another machine.
 
-        A foreign one never hides a silence: a virtual address is answered by another machine just when its own
-        machine hangs. Nor does it use up the machine's time: all addresses are asked side by side.
+        Another machine's response never hides a failure, because a virtual address moves to a peer exactly when its
+        owner hangs. All addresses are queried in parallel, so such a response does not use up the timeout either.
         """
         until = _clock() + self.limits.machine
         tasks = [asyncio.create_task(self._at(each, until)) for each in filter(is_ip, self.target.addresses)]
@@ -96,14 +105,20 @@ class _Asked:
         return await about_itself(connection)
 
     def _is_itself(self, machine: Answer) -> bool:
-        """By its Node's name; a machine without Node can only be told from those that have one."""
+        """Return whether the hostname matches the target's Node.
+
+        If it has no Node, any name but another target's Node matches.
+        """
         if self.target.node:
             return same_host(machine.hostname, self.target.node)
         return not any(same_host(machine.hostname, other.node) for other in self.targets if other.node)
 
 
 async def _heard(connection: Connection, until: float, work: Coroutine[Any, Any, T]) -> T | Unanswered:
-    """The answer, or why there is none. Whatever a machine does to us is its answer, never our failure."""
+    """Return the coroutine's result, or an `Unanswered` if it fails or times out.
+
+    A machine's failure is never raised.
+    """
     try:
         return await within(until - _clock(), work)
     except Exception as error:
@@ -115,12 +130,12 @@ async def _looked_at(connection: Connection, until: float, found: Unanswered) ->
         return found
     try:
         return await within(until - _clock(), looked_at(connection, found))
-    except Exception:  # whatever there is to see cannot be seen
+    except Exception:  # inconclusive: keep the original failure
         return found
 
 
 def _together(silences: Sequence[Unanswered]) -> Unanswered:
-    """The most telling one, with what was seen at the other addresses."""
+    """Merge the failures at several addresses into one, with the highest-precedence reason and all messages."""
     ordered = sorted(silences, key=lambda each: _TELLING.index(each.why))
     return Unanswered(ordered[0].why, "; ".join(each.text for each in ordered))
 

@@ -1,7 +1,7 @@
-"""The credential of one cluster: a talosconfig in a file, judged, and turned into what TLS needs.
+"""Loading and validation of one cluster's talosconfig, and the TLS context built from it.
 
-The file holds a private key, so errors quote nothing of it. Those about its text are raised outside of `except`: an
-error of YAML or Unicode that came along as their cause would quote the lines around the fault.
+The file holds a private key, so errors never quote it. Parse errors are raised outside `except`, because a chained YAML
+or Unicode error would quote the lines around the fault.
 """
 
 import base64
@@ -27,16 +27,18 @@ class Login:
 
     credential: Credential
     tls: ssl.SSLContext
-    """Presents the client certificate; accepts only certificates of this cluster's Talos authority for the address."""
+    """TLS context that presents the client certificate, and requires a server certificate from this cluster's Talos CA
+    for the address.
+    """
 
 
 def load(path: Path, now: datetime) -> Login:
-    """Read and judge the file. NoCredential, BadCredential."""
+    """Read and validate a talosconfig file. Raises NoCredential or BadCredential."""
     return judged(path, _text(path), now)
 
 
 def judged(path: Path, content: bytes, now: datetime) -> Login:
-    """The same of content that somebody else has read; `path` is for the message. BadCredential."""
+    """Validate the content of a talosconfig. `path` is used only in messages. Raises BadCredential."""
     context = _context(path, content)
     ca, crt, key = (_pem(path, context, name) for name in ("ca", "crt", "key"))
     return Login(_judge(path, crt, now), _tls(path, ca, crt, key))
@@ -65,7 +67,7 @@ def _text(path: Path) -> bytes:
 
 
 def _context(path: Path, text: bytes) -> Mapping[str, object]:
-    """The current context."""
+    """Parse the talosconfig and return its current context."""
     document = _yaml(text)
     if not isinstance(document, dict):
         raise _bad(path, "not a YAML mapping", "a talosconfig")
@@ -84,7 +86,7 @@ def _yaml(text: bytes) -> object:
 
 
 def _pem(path: Path, context: Mapping[str, object], name: str) -> bytes:
-    """One of the base64 values of the context."""
+    """Return the context's base64 field `name`, decoded to PEM text."""
     value = context.get(name)
     if not value:
         raise _bad(path, f"its context has no `{name}`", "`ca`, `crt` and `key`")
@@ -96,7 +98,7 @@ def _pem(path: Path, context: Mapping[str, object], name: str) -> bytes:
 
 
 def _judge(path: Path, crt: bytes, now: datetime) -> Credential:
-    """What the client certificate grants, and until when."""
+    """Validate the client certificate, and return its roles and expiry."""
     try:
         certificate = from_pem(crt)
     except ValueError as error:
@@ -112,7 +114,7 @@ def _judge(path: Path, crt: bytes, now: datetime) -> Credential:
 
 def _tls(path: Path, ca: bytes, crt: bytes, key: bytes) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.minimum_version = ssl.TLSVersion.TLSv1_3  # Talos speaks no older one
+    context.minimum_version = ssl.TLSVersion.TLSv1_3  # Talos supports no older version
     context.set_alpn_protocols(["h2"])
     if not _trusts(context, ca):
         raise _bad(path, "`ca` of its context is not a certificate", "the Talos authority of the cluster")
@@ -134,11 +136,11 @@ def _presents(context: ssl.SSLContext, crt: bytes, key: bytes) -> bool:
     pair = crt + b"\n" + key.replace(b" ED25519 PRIVATE KEY-", b" PRIVATE KEY-")
     with (
         tempfile.NamedTemporaryFile() as file
-    ):  # ssl reads keys from files only; this one has mode 0600 and is gone at once
+    ):  # ssl loads keys only from files; this one has mode 0600 and is deleted at once
         file.write(pair)
         file.flush()
         try:
-            context.load_cert_chain(file.name, password="")  # without one OpenSSL would ask the terminal
+            context.load_cert_chain(file.name, password="")  # otherwise OpenSSL would prompt for one
         except (ssl.SSLError, ValueError):
             return False
     return True

@@ -1,4 +1,4 @@
-"""The example site, its exported files as objects, and the third-party programs that check them."""
+"""Fixtures for the example config file, its parsed export, and the third-party programs that check it."""
 
 import os
 import shutil
@@ -16,7 +16,7 @@ REPOSITORY = Path(__file__).parents[2]
 TOOLS = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "capi-rollout" / "bin"
 
 Documents = dict[str, list[dict[str, Any]]]
-"""File name below overlay/management -> its documents."""
+"""The YAML documents of each exported file, by path below overlay/management."""
 
 
 @pytest.fixture(scope="session")
@@ -31,13 +31,15 @@ def site() -> Site:
 
 @pytest.fixture(scope="session")
 def watch_site(site: Site) -> Site:
-    """The example without its `enforce` key."""
+    """Return the example config without its `enforce` key, which means watch mode."""
     return Site.model_validate(site.model_dump(by_alias=True, exclude={"enforce"}))
 
 
 @pytest.fixture(scope="session")
 def rich_site(site: Site) -> Site:
-    """A site that uses every switch: remediation, two namespaces, a digest, secrets, an own EventBus, the backstop."""
+    """Return a config with every option: remediation, two namespaces, a digest, secrets, an
+    EventBus and the backstop.
+    """
     document = site.model_dump(by_alias=True)
     other = document["clusters"][0] | {"name": "lab", "namespace": "lab", "overlay": None, "enforce": False}
     metal = other["infrastructure"][0]
@@ -57,7 +59,7 @@ def rich_site(site: Site) -> Site:
 
 @pytest.fixture(scope="session")
 def parsed() -> Callable[[Site], Documents]:
-    """The exported files of a site, read back with an ordinary YAML parser."""
+    """Return a function that renders a config's exported files and parses them with a standard YAML parser."""
 
     def read(site: Site) -> Documents:
         return {
@@ -85,7 +87,7 @@ def template(files: Documents) -> dict[str, Any]:
 
 @pytest.fixture(scope="session")
 def tool(must_have: Callable[[str], Any]) -> Callable[[str], str]:
-    """Path of a program that the test cluster brings along, or that is on PATH."""
+    """Return a function that finds a program among the test cluster's binaries or on PATH."""
 
     def path(name: str) -> str:
         found = shutil.which(name, path=f"{TOOLS}{os.pathsep}{os.environ['PATH']}")

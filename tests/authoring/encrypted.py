@@ -1,4 +1,4 @@
-"""A site with secrets in a folder of its own: exported, its Secret encrypted by the real sops for a fresh age key."""
+"""Test helper that exports a config with secrets and encrypts its Secret with the real sops and a new age key."""
 
 import os
 import subprocess
@@ -24,12 +24,12 @@ SECRET = {
 
 @dataclass(frozen=True)
 class Encrypted:
-    """A GitOps repository, and the only key that opens its secrets."""
+    """A GitOps repository with encrypted secrets, and the age key that decrypts them."""
 
     root: Path
     key: Path
     tools: Path
-    """Folder with sops, age-keygen and the stand-in under the name of ksops: first on PATH."""
+    """The folder with sops, age-keygen and the fake ksops. It comes first on PATH."""
 
     @property
     def overlay(self) -> Path:
@@ -49,7 +49,7 @@ def encrypted(site: Site, folder: Path, tool: Callable[[str], str]) -> Encrypted
     tools.mkdir(parents=True)
     for name in ("sops", "age-keygen"):
         (tools / name).symlink_to(tool(name))
-    # Called by the interpreter that has PyYAML; kustomize finds it under the name that the generator tells.
+    # Runs with this interpreter, which has PyYAML; kustomize finds it by the name in the generator.
     (tools / "ksops").write_text(f'#!/bin/sh\nexec "{sys.executable}" "{STAND_IN}"\n')
     (tools / "ksops").chmod(0o755)
     made = Encrypted(folder / "gitops", folder / "key.txt", tools)

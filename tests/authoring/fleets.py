@@ -8,7 +8,10 @@ PROVIDERS = ("talos", "kubeadm", "talos-community")
 
 
 def fleet(count: int, *, spread: bool, width: int = 12, pools: bool = False) -> dict[str, Any]:
-    """`spread`: a namespace per cluster. `width`: of the names. `pools`: Talos overlays instead of mixed providers."""
+    """Return a config with `count` clusters whose names have `width` characters.
+
+    `spread` gives each cluster its own namespace. `pools` gives each a Talos overlay instead of mixing providers.
+    """
     clusters = [_cluster(number, spread, width, pools) for number in range(count)]
     defaults = {"version": "v1.36.1", "talosVersion": "v1.13", "strategicPatches": [{"machine": {"env": {"A": "b"}}}]}
     return {

@@ -1,4 +1,4 @@
-"""The example site with hooks, in a folder of its own."""
+"""Test helpers that write the example config file with hooks to a separate folder."""
 
 import textwrap
 from pathlib import Path

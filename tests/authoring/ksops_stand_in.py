@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""A stand-in for ksops, which cannot be had as a Go module: kustomize calls it like ksops, and it calls the real sops.
+"""A fake ksops, since the real one is not available as a Go module. kustomize calls it, and it calls the real sops.
 
-An exec function of kustomize: a ResourceList on stdin with the generator as functionConfig, a ResourceList on stdout.
-It shows the export's side: that kustomize finds the generator, that the generator's files are there and are decrypted,
-that a failure of sops fails the build. It is not ksops: that one's options and error texts are not shown.
+It is a kustomize exec function: it reads a ResourceList with the generator as functionConfig from stdin, and writes one
+to stdout. It tests that kustomize finds the exported generator, that its files exist and are decrypted, and that a sops
+failure fails the build. It does not reproduce the options or error messages of ksops.
 """
 
 import subprocess

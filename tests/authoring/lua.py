@@ -1,7 +1,7 @@
-"""Argo CD's health checks, run as Argo CD runs them: Lua 5.1, only the base, table and os libraries, `obj` as a global.
+"""Run health checks as Argo CD does: Lua 5.1 with only the base, table and os libraries, and `obj` as a global.
 
-Argo CD uses gopher-lua; this is the C one of the same language version. What it takes away is Argo CD's own list
-(util/lua/lua.go), so that a check that needs `string` fails here as it would there.
+Argo CD uses gopher-lua; this is the C implementation of the same language version. The removed libraries follow Argo
+CD's list (util/lua/lua.go), so a check that needs `string` fails here as it would there.
 """
 
 from typing import Any
@@ -13,7 +13,7 @@ ABSENT = ("string", "math", "io", "debug", "coroutine", "package", "require")
 
 
 def health(script: str, obj: Object) -> tuple[str, str]:
-    """(status, message) of this object, as Argo CD would show them."""
+    """Run a Lua health check on an object and return (status, message) as Argo CD would show them."""
     lua = LuaRuntime(register_eval=False, register_builtins=False)
     lua.execute("getmetatable('').__index = nil")
     for name in ABSENT:

@@ -1,4 +1,4 @@
-"""Finding things in an exported WorkflowTemplate."""
+"""Test helpers for looking up parts of an exported WorkflowTemplate."""
 
 import re
 from collections.abc import Iterator
@@ -10,7 +10,7 @@ VERBS = ("preflight", "control-plane", "workers", "report")
 STEPS = VERBS[:3]
 TAG = re.compile(r"\{\{(.*?)\}\}")
 DECISION = "=steps.preflight.outputs?.parameters?.decision ?? 'unknown'"
-"""How a `when` asks for preflight's decision: unknown where the pod was lost."""
+"""The `when` expression for preflight's decision. It gives 'unknown' if the pod was lost."""
 
 
 def part(template: Template, name: str) -> dict[str, Any]:
@@ -19,7 +19,7 @@ def part(template: Template, name: str) -> dict[str, Any]:
 
 
 def steps(template: Template) -> list[dict[str, Any]]:
-    """The list of steps; never two at a time."""
+    """Return the entrypoint's steps, asserting that none run in parallel."""
     groups = part(template, template["spec"]["entrypoint"])["steps"]
     assert all(len(group) == 1 for group in groups)
     return [group[0] for group in groups]
@@ -35,7 +35,7 @@ def names(parameters: list[dict[str, Any]]) -> list[str]:
 
 
 def texts(node: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], str]]:
-    """Every string with the keys that lead to it."""
+    """Yield (key path, string) for every string nested in the node."""
     if isinstance(node, str):
         yield path, node
     for key, value in node.items() if isinstance(node, dict) else ():

@@ -1,9 +1,9 @@
-"""What Renovate's kustomize manager does with a file, as its documentation and its messages tell it. NOT Renovate.
+"""A test model of Renovate's kustomize manager. It is not Renovate itself.
 
-Rebuilt here, from docs.renovatebot.com/modules/manager/kustomize and its debug message "Pick one, or use `newTag:
-tag@digest`": which files it reads without any configuration, what it takes from an entry of `images:`, that it skips
-an entry with both fields, and that an update replaces exactly the text it took. Not shown: registries, pull requests.
-Compared by hand with the extraction of Renovate 39.264.1: the same version, digest and replaced text, the same skip.
+It is based on docs.renovatebot.com/modules/manager/kustomize and the debug message "Pick one, or use `newTag:
+tag@digest`". It models which files Renovate reads by default, what it extracts from an `images:` entry, that it skips
+an entry with both fields, and that an update replaces exactly the extracted text. Registries and pull requests are not
+modelled. In a one-off comparison, Renovate 39.264.1 gave the same version, digest, replaced text and skip.
 """
 
 import re
@@ -25,7 +25,7 @@ class Dependency:
 
 
 def found(path: str, text: str) -> list[Dependency]:
-    """The images that Renovate would look up, skipped ones left out."""
+    """Return the images that Renovate would look up in a file, excluding skipped entries."""
     if not MATCHED.search(path):
         return []
     entries = yaml.safe_load(text).get("images", [])
@@ -43,6 +43,6 @@ def _image(entry: dict[str, str]) -> Dependency | None:
 
 
 def bumped(text: str, dependency: Dependency, version: str, digest: str | None) -> str:
-    """The file after an update: the text that was taken, and nothing else, is replaced."""
+    """Return the file's text after an update, which replaces only the extracted text."""
     assert text.count(dependency.replaced) == 1, "Renovate would have to guess which one"
     return text.replace(dependency.replaced, version + (f"@{digest}" if digest else ""))

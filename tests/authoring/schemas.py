@@ -9,7 +9,7 @@ Schema = dict[str, Any]
 
 
 def strict(node: Any) -> Any:
-    """The schema with `additionalProperties: false` wherever properties are listed."""
+    """Return the schema with `additionalProperties: false` wherever it lists properties."""
     if isinstance(node, list):
         return [strict(value) for value in node]
     if not isinstance(node, dict):
@@ -26,7 +26,7 @@ def problems(document: Any, schema: Schema) -> list[str]:
 
 
 def versions(crd: dict[str, Any]) -> Iterator[tuple[str, Schema]]:
-    """apiVersion -> strict schema; what every object has is left out of CRDs."""
+    """Yield (apiVersion, strict schema) for each version of a CRD, adding the `metadata` that CRDs leave out."""
     for version in crd["spec"]["versions"]:
         schema = version["schema"]["openAPIV3Schema"]
         schema["properties"]["metadata"] = {"type": "object"}

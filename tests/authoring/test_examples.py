@@ -1,4 +1,4 @@
-"""The examples run as their first lines say, and give what they gave before."""
+"""The examples run as their docstrings describe, and their output matches the golden files."""
 
 import os
 import subprocess
@@ -28,12 +28,12 @@ def own_steps(repository: Path) -> str:
 
 @pytest.fixture(scope="module")
 def inserted_steps(site: Site) -> str:
-    """The example of earlier releases, which edits the entrypoint."""
+    """Return the YAML from the example of earlier releases, which inserts steps into the entrypoint."""
     return yaml.safe_dump(earlier.build(site))
 
 
 @pytest.mark.thorough
-def test_own_steps_are_hooks_of_the_original_template(own_steps: str, template: dict[str, Any]) -> None:
+def test_own_steps_example_adds_hooks_to_the_original_template(own_steps: str, template: dict[str, Any]) -> None:
     built = yaml.safe_load(own_steps)
     hooks = [each["name"] for each in built["spec"]["templates"] if each["name"].startswith("hook-")]
     assert hooks == ["hook-before-rollout-own-etcd-snapshot", "hook-after-machine-own-storage"]
@@ -41,7 +41,7 @@ def test_own_steps_are_hooks_of_the_original_template(own_steps: str, template: 
 
 
 @pytest.mark.thorough
-def test_own_steps_need_enforce_mode(repository: Path, tmp_path: Path) -> None:
+def test_own_steps_example_warns_and_adds_no_hooks_in_watch_mode(repository: Path, tmp_path: Path) -> None:
     site = yaml.safe_load((repository / "rollout.yaml").read_text()) | {"enforce": False}
     (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(site))
     command = [sys.executable, str(repository / "examples/own_steps.py")]
@@ -52,7 +52,9 @@ def test_own_steps_need_enforce_mode(repository: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_own_steps_are_put_in_and_nothing_of_ours_is_lost(inserted_steps: str, template: dict[str, Any]) -> None:
+def test_legacy_example_inserts_steps_without_changing_rest_of_template(
+    inserted_steps: str, template: dict[str, Any]
+) -> None:
     built, added = yaml.safe_load(inserted_steps), yaml.safe_load((GOLDEN / "own_steps.yaml").read_text())
     own = {each["name"] for each in added["templates"]}
     templates = built["spec"]["templates"]
@@ -73,13 +75,13 @@ def one_after_another(repository: Path) -> str:
 
 
 @pytest.mark.thorough
-def test_one_run_follows_another(one_after_another: str) -> None:
+def test_one_after_another_example_matches_golden_file(one_after_another: str) -> None:
     assert one_after_another == (GOLDEN / "one_after_another.yaml").read_text()
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("example", ["own_steps", "inserted_steps", "one_after_another"])
-def test_argo_finds_nothing_to_complain_about(
+def test_argo_lint_accepts_example_output(
     example: str, request: pytest.FixtureRequest, tool: Callable[[str], str], tmp_path: Path
 ) -> None:
     file = tmp_path / "example.yaml"
@@ -90,5 +92,5 @@ def test_argo_finds_nothing_to_complain_about(
 
 
 @pytest.mark.thorough
-def test_the_guards_judge_a_recorded_cluster(repository: Path) -> None:
+def test_recorded_cluster_example_matches_golden_file(repository: Path) -> None:
     assert said(repository, "recorded") == (GOLDEN / "recorded.txt").read_text()

@@ -21,7 +21,7 @@ EXAMPLES: dict[str, str] = {
 
 @pytest.fixture
 def tree(repository: Path, tmp_path: Path) -> Callable[[str], Tree]:
-    """A GitOps repository: the exported overlay, and an example beside it."""
+    """Return a function that builds a GitOps tree from the exported overlay and one documented example."""
 
     def write(example: str) -> Tree:
         shutil.copytree(repository / "overlay", tmp_path / "overlay")
@@ -33,14 +33,14 @@ def tree(repository: Path, tmp_path: Path) -> Callable[[str], Tree]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("example", EXAMPLES)
-def test_it_applies_every_folder_and_verify_finds_nothing(example: str, tree: Callable[[str], Tree]) -> None:
+def test_install_example_applies_every_folder_and_passes_verify(example: str, tree: Callable[[str], Tree]) -> None:
     built = tree(example)
     assert report(Path(built.folder)).findings == ()
     applied = {item.kind for _, item in built.applied}
     assert {"WorkflowTemplate", "Sensor", "EventSource", "Role", "MachineDeployment", "TalosControlPlane"} <= applied
 
 
-def test_flux_leaves_the_brake_alone(tree: Callable[[str], Tree]) -> None:
+def test_flux_example_uses_ssa_merge_so_pause_annotation_survives(tree: Callable[[str], Tree]) -> None:
     policy = {
         item.kind: item.root.text("metadata", "annotations", "kustomize.toolkit.fluxcd.io/ssa")
         for _, item in tree("Flux").applied

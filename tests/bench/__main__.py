@@ -1,6 +1,6 @@
-"""What the design promises in figures, measured here and now: `scripts/bench`. Prints, judges nothing.
+"""`scripts/bench`: measure the design's performance targets and print the figures, without passing or failing.
 
-Where a machine's speed matters, a ratio to something everybody knows is printed too.
+Where host speed matters, a ratio to a well-known baseline is printed too.
 """
 
 from collections.abc import Callable
@@ -15,7 +15,7 @@ from tests.bench.watching import watching
 
 
 def bench(sizes: Sizes, show: Callable[[Row], object]) -> None:
-    """Every row, as soon as it is known."""
+    """Run all benchmarks, and pass each row to `show` as soon as it is measured."""
 
     def compute() -> None:
         for part in (programs, rehearsals, fleet, checks, manifests):

@@ -24,7 +24,7 @@ from tests.cluster.gate.provision import provisioned
 from tests.cluster.management import Management, wait_for
 
 HOLDS = {f"held-{hold}": hold for hold in range(240, 500, 50)}
-"""MachineDeployment -> seconds from the commit to its permit. The step spreads the permits over a 1m period."""
+"""Seconds from the commit to the permit, by MachineDeployment. The spacing spreads the permits over a 1m period."""
 DEFAULT = "default"
 
 

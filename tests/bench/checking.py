@@ -16,7 +16,7 @@ from guards.parameters import Parameters
 from tests.bench.look import peak
 
 PATIENCE = 300
-"""Seconds: a busy machine must not turn a measurement of memory into a timeout."""
+"""The timeout in seconds. It is generous, so that a busy host does not fail the memory measurement."""
 
 
 def main(url: str, checks: str, times: str, *modules: str) -> None:

@@ -17,7 +17,7 @@ HEALTHY = "object.status.robustness == 'healthy' && object.status.conditions.all
 
 
 def volume(number: int) -> dict:
-    """About 6 kB of small fields, which is the expensive kind."""
+    """Return a Volume object with about 6 kB of small fields, which is the most expensive shape for memory."""
     fields = {f"f:someField{key}": {} for key in range(150)}
     head = {"name": f"pvc-{number}", "namespace": "default", "managedFields": [{"fieldsV1": fields}]}
     status = {"robustness": "healthy", "conditions": [{"type": f"Type{key}", "status": "True"} for key in range(10)]}

@@ -1,4 +1,4 @@
-"""Thousands of machines: a look through the real client, its judgement, and what they take of memory."""
+"""Benchmark with thousands of machines: the time and memory of a poll through the real client and of its evaluation."""
 
 import json
 import subprocess
@@ -23,7 +23,7 @@ def fleet(sizes: Sizes) -> Iterator[Row]:
 
 
 def looked(*clusters: Objects) -> list[dict[str, float]]:
-    """What tests.bench.look has found, in a process of its own, of one after the other."""
+    """Poll each cluster in turn in one separate process, and return the measurements for each."""
     with ExitStack() as stack:
         urls = [stack.enter_context(closing(Management(objects))).url for objects in clusters]
         command = [sys.executable, "-m", "tests.bench.look", *urls]

@@ -1,4 +1,4 @@
-"""The cost of enforce mode on the real controllers: `scripts/bench --cluster`. Prints figures and judges nothing."""
+"""`scripts/bench --cluster`: measure the cost of enforce mode on the real controllers. It only prints figures."""
 
 import os
 import time
@@ -34,7 +34,7 @@ def cycles(seen: Verdict, *pools: str) -> list[float]:
 
 
 def latencies(gated: Verdict, ungated: Verdict) -> Iterator[Row]:
-    """A permit that is granted again after a revocation is no new sample."""
+    """Yield the latencies that the gate adds. A permit granted again after a revocation is not a new sample."""
     waits = [(last.pool, grant) for last, grant in pairwise(gated.grants) if last.recovered_at != grant.recovered_at]
     within = [grant.at - grant.recovered_at for pool, grant in waits if pool == grant.pool]
     yield Row("replacement stable to next permit", seconds([each - STABLE for each in within]), "2 s")
@@ -52,7 +52,10 @@ def latencies(gated: Verdict, ungated: Verdict) -> Iterator[Row]:
 
 
 def rollouts(gated: Lab, ungated: Lab) -> Iterator[Row]:
-    """The ungated pools are committed one after another, so that their machines do not wait for each other."""
+    """Roll out a gated and an ungated lab and yield their timings.
+
+    The ungated pools are committed one after another, so that their machines do not wait for each other.
+    """
     gated.nudges = False
     began = time.monotonic()
     gated.commit(1, *POOLS)

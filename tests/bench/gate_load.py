@@ -14,11 +14,14 @@ from tests.cluster.management import Object
 
 WRITES, MINUTES = 300, 2
 RESOURCES = {"lease": "leases", "sidecar": "workflowtaskresults", "step": "*"}
-"""How requests are counted, by resource; the first match wins."""
+"""The API resource for each category of counted requests. The first match wins."""
 
 
 def admission(gated: Lab, ungated: Lab) -> Iterator[Row]:
-    """Dry-run patches pass admission and wake no controller. They alternate, so both labs see the same load."""
+    """Yield the admission time that the gate adds per write.
+
+    Dry-run patches pass admission and wake no controller. They alternate, so both labs see the same load.
+    """
     for kind in ("machines", "machinesets"):
         targets = [(lab, lab.management.list(kind, lab.namespace)[0]["metadata"]["name"]) for lab in (gated, ungated)]
         pairs = [[_write(lab, kind, name) for lab, name in targets] for _ in range(WRITES)]
@@ -33,7 +36,7 @@ def _write(lab: Lab, kind: str, name: str) -> float:
 
 
 def requests_per_minute(lab: Lab) -> Iterator[Row]:
-    """FlowSchemas for the lab's ServiceAccounts make the API server count their requests."""
+    """Yield the API request rates of a waiting step, counted by FlowSchemas for the lab's ServiceAccounts."""
     for name in RESOURCES:
         lab.management.apply(json.dumps(_flow_schema(lab.namespace, name)))
     try:

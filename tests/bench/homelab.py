@@ -1,4 +1,4 @@
-"""A Cluster of any size as API objects: 3 control-plane machines, the rest workers in so many MachineDeployments."""
+"""Generate the API objects of a Cluster of any size: 3 control-plane machines, and workers in MachineDeployments."""
 
 from typing import Any
 
@@ -10,11 +10,11 @@ MACHINES, SETS, DEPLOYMENTS = (
     f"{CAPI}/v1beta2/{plural}" for plural in ("machines", "machinesets", "machinedeployments")
 )
 BULK = [{"manager": name, "operation": "Update", "fieldsV1": {f"f:{key}": {} for key in range(60)}} for name in "ab"]
-"""managedFields: what real objects carry and nobody here reads."""
+"""Filler managedFields, which real objects carry and the guards never read."""
 
 
 def homelab(machines: int, deployments: int = 1) -> Objects:
-    """Nothing to do in it."""
+    """Return the API objects of a healthy cluster with no pending rollout."""
     planes = [wire.control_plane_machine(name=f"cp-{number}") for number in range(CONTROL_PLANES)]
     workers = [worker(number, number % deployments) for number in range(machines - CONTROL_PLANES)]
     replicas = [len(workers[pool::deployments]) for pool in range(deployments)]
@@ -35,7 +35,9 @@ def homelab(machines: int, deployments: int = 1) -> Objects:
 
 
 def rolling(machines: int) -> Objects:
-    """The last worker is of an older MachineSet, and nobody has begun to replace it."""
+    """Return a cluster with a pending rollout: the last worker is in an old MachineSet and is not
+    being replaced yet.
+    """
     objects = homelab(machines)
     old = owned(wire.machine_set(replicas=1, template=wire.template("v1.34.0")), "set-old", "md-0")
     objects[SETS][0]["spec"]["replicas"] -= 1
@@ -49,7 +51,7 @@ def worker(number: int, pool: int) -> dict[str, Any]:
 
 
 def owned(item: dict[str, Any], name: str, owner: str = "") -> dict[str, Any]:
-    """`item` under another name, and owned by another one of the same kind as before."""
+    """Rename `item` in place, point its owner references to `owner`, and return it."""
     item["metadata"] |= {"name": name, "uid": f"uid-{name}"}
     for reference in item["metadata"].get("ownerReferences", []):
         reference |= {"name": owner, "uid": f"uid-{owner}"}

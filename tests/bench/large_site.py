@@ -1,4 +1,4 @@
-"""A site of 1,000 clusters: `scripts/bench --fleet`. Time to export it, and the cost of its gate on an API server."""
+"""`scripts/bench --fleet`: measure the export time and the gate's API server cost for 1,000 clusters."""
 
 import re
 import time
@@ -35,7 +35,9 @@ def export_time(spread: bool) -> Row:
 
 
 def admission(spread: bool) -> Iterator[Row]:
-    """The site grows on one server. The writes are dry runs that the policy evaluates and admits."""
+    """Yield the gate's cost on one API server as the cluster count grows, using dry-run writes that
+    the policy admits.
+    """
     with TemporaryDirectory() as folder, private_api(Path(folder)) as kubeconfig:
         server = Server(kubeconfig)
         for count in COUNTS:
@@ -61,7 +63,7 @@ def _writes(server: Server, path: str) -> Iterator[Row]:
 
 
 def _value(metrics: str, series: str) -> float:
-    """A series that has not been observed yet is absent."""
+    """Return a series' value from Prometheus metrics text, or 0 if it has not been observed yet."""
     found = re.search(rf"^{re.escape(series)} (\S+)$", metrics, re.MULTILINE)
     return float(found[1]) if found else 0
 

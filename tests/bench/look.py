@@ -1,4 +1,4 @@
-"""`python -m tests.bench.look URL…`: look at each Cluster and judge it, as a step does. Prints s and MiB as JSON."""
+"""Poll and evaluate the Cluster at each URL argument as a step does, and print the seconds and MiB as JSON."""
 
 import json
 import sys
@@ -17,7 +17,7 @@ from tests.bench.table import computed
 
 
 def peak() -> float:
-    """MiB this process ever held. Not getrusage: that one inherits the peak of the parent."""
+    """Return this process's peak memory in MiB. getrusage is not used, because it inherits the parent's peak."""
     status = Path("/proc/self/status").read_text().split("VmHWM:")[1]
     return int(status.split()[0]) / 1024
 
@@ -33,7 +33,7 @@ def main(url: str) -> None:
     memory = advance(Memory(started_at=snapshot.taken_at), snapshot, parameters).memory
 
     def judge() -> None:
-        again = replace(snapshot)  # a new look: nothing is worked out yet
+        again = replace(snapshot)  # a fresh copy, with nothing cached
         look = advance(memory, again, parameters)
         lines(decide(look, Scope.WORKERS))
         progress(look)

@@ -1,4 +1,4 @@
-"""A loopback API server with a Cluster on it: lists, watches, what kubectl wants to know; it counts who asks."""
+"""A fake API server on loopback that serves a Cluster: lists, watches and kubectl's discovery. It counts requests."""
 
 import json
 import socket
@@ -17,7 +17,7 @@ STREAM = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n\r\n"
 class Management(Served):
     def __init__(self, objects: Objects) -> None:
         self._events: list[tuple[str, int, bytes]] = []
-        """Path of the resource, resourceVersion, line."""
+        """Watch events, each as (resource path, resourceVersion, JSON line)."""
         self._news = threading.Condition()
         self._open = True
         super().__init__(objects | {"coordination.k8s.io/v1/leases": []}, "v1beta2")
@@ -29,11 +29,11 @@ class Management(Served):
         super().close()
 
     def requests(self, program: str) -> int:
-        """How often a program (the beginning of its User-Agent) has asked for objects."""
+        """Return the number of object requests whose User-Agent starts with `program`."""
         return sum(request.headers["user-agent"].startswith(program) for request in self.seen)
 
     def changed(self, path: str, item: dict[str, Any]) -> None:
-        """Somebody has changed this object of the resource at `path`: whoever watches is told."""
+        """Bump the object's resourceVersion and send a MODIFIED event to the watchers of `path`."""
         with self._news:
             self.version += 1
             item["metadata"]["resourceVersion"] = str(self.version)
@@ -43,7 +43,7 @@ class Management(Served):
 
     def _answer(self, request: Request) -> Reply:
         path = urlsplit(request.path).path
-        if path == "/version":  # some builds of kubectl choose themselves by it
+        if path == "/version":  # some kubectl builds pick their version from this
             return reply(200, {"major": "1", "minor": "35", "gitVersion": "v1.35.0"})
         if path == "/api":
             return reply(200, {"kind": "APIVersions", "versions": ["v1"]})
@@ -62,7 +62,7 @@ class Management(Served):
         return lambda connection: self._tell(connection, f"{version}/{plural}", int(query["resourceVersion"][0]))
 
     def _tell(self, connection: socket.socket, path: str, since: int) -> None:
-        """A watch, until one of the two ends."""
+        """Stream watch events to the connection until the client or the server closes."""
         told = 0
         with suppress(OSError):
             connection.sendall(STREAM)

@@ -22,7 +22,7 @@ def one_folder(count: int) -> Files:
 
 
 def bases(count: int) -> Files:
-    """One kustomization that lists all others, each with a generator."""
+    """Return a tree with one kustomization that includes `count` bases, each with a generator."""
     files = {"apps/kustomization.yaml": f"resources: {[f'a{i}' for i in range(count)]}\n"}
     for i in range(count):
         files[f"apps/a{i}/c.yaml"] = manifest(f"c{i}")
@@ -32,7 +32,7 @@ def bases(count: int) -> Files:
 
 
 def kustomizations(count: int) -> Files:
-    """A Flux Kustomization for each folder, with variables and an encrypted Secret."""
+    """Return a tree with a Flux Kustomization for each folder, with variables and an encrypted Secret."""
     more = ", decryption: {provider: sops}, postBuild: {substituteFrom: [{kind: ConfigMap, name: values}]}"
     files = {"flux/values.yaml": manifest("values").replace("apps", "flux-system")}
     for i in range(count):
@@ -42,7 +42,7 @@ def kustomizations(count: int) -> Files:
 
 
 def applications(count: int) -> Files:
-    """An Argo CD Application for each folder; every second folder is a chart."""
+    """Return a tree with an Argo CD Application for each folder. Every second folder is a chart."""
     files = dict(MACHINES)
     for i in range(count):
         files[f"argocd/a{i}.yaml"] = application(f"a{i}", f"path: apps/a{i}")
@@ -51,7 +51,7 @@ def applications(count: int) -> Files:
 
 
 def clusters(count: int) -> Files:
-    """A cluster for every four of `count`. Only its Cluster says whose control plane it is."""
+    """Return a tree with `count // 4` clusters whose control planes have no cluster label, only a controlPlaneRef."""
     unlabelled = CLUSTER.replace("cluster.x-k8s.io/cluster-name", "example.org/name")
     files: Files = {}
     for i in range(count // 4):

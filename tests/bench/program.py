@@ -1,4 +1,4 @@
-"""A program that watches: what it says and when, and what it uses."""
+"""Run a monitoring program for a benchmark, and record its timestamped output and CPU time."""
 
 import os
 import signal
@@ -10,16 +10,16 @@ from pathlib import Path
 from tests.bench.table import ROOT
 
 PATIENCE = 60
-"""Seconds until something must have been said."""
+"""Seconds to wait for an expected line of output."""
 
 
 class Program:
-    """Runs until it is closed. `name`: the beginning of the User-Agent with which it asks."""
+    """A subprocess that runs until it is closed. `name` is the prefix of its User-Agent."""
 
     def __init__(self, name: str, *command: str, **environment: str) -> None:
         self.name = name
         self._lines: list[tuple[float, str]] = []
-        """Each with the instant at which it came."""
+        """The output lines, each with its monotonic arrival time."""
         self._news = threading.Condition()
         self._process = subprocess.Popen(
             command,
@@ -34,7 +34,7 @@ class Program:
         self._reader.start()
 
     def close(self) -> None:
-        """With everything it has started."""
+        """Kill the process and its whole process group."""
         os.killpg(self._process.pid, signal.SIGKILL)
         self._process.wait()
         self._reader.join()
@@ -42,7 +42,9 @@ class Program:
         self._process.stdout.close()
 
     def says(self, what: str, since: float) -> float:
-        """Seconds from `since` (time.monotonic) until a line with `what`. Waits for it."""
+        """Wait for an output line that contains `what`, and return its delay in seconds after
+        `since` (time.monotonic).
+        """
         with self._news:
             if not self._news.wait_for(lambda: self._found(what, since), PATIENCE):
                 said = "\n".join(line for _, line in self._lines[-10:])
@@ -50,7 +52,7 @@ class Program:
             return self._found(what, since)[0] - since
 
     def used(self) -> float:
-        """Seconds of processor time, with the threads and children that have ended."""
+        """Return the process's CPU seconds, including finished threads and children."""
         pid = self._process.pid
         own = time.clock_gettime(~pid << 3 | 2)  # clock_getcpuclockid(3) on Linux, which Python does not have
         ended = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[13:15]

@@ -1,4 +1,4 @@
-"""What it costs to start: a step, the export; and what the image carries."""
+"""Benchmark the startup time of a step and of export, and the size of the image's dependencies."""
 
 import re
 from collections.abc import Iterator
@@ -10,7 +10,7 @@ from tests.bench.table import ROOT, Row, Sizes, python
 
 BARE = ("-c", "pass")
 STEP = ("-m", "guards", "--help")
-"""It loads all that a step which watches needs before it reads its command line."""
+"""The command for timing a step's startup. `--help` imports everything that a monitoring step needs."""
 HERA = ("-c", "import hera.workflows")
 EXPORT = ("-m", "workflows", "export", "--check")
 
@@ -23,7 +23,7 @@ def programs(sizes: Sizes) -> Iterator[Row]:
 
 
 def megabytes() -> float:
-    """Of the locked packages, as they are installed here."""
+    """Return the installed size of the image's locked packages in MB, without bytecode."""
     lock = (ROOT / "ci/image/requirements.lock").read_text()
     names = re.findall(r"^([a-z0-9_.-]+)==", lock, re.MULTILINE | re.IGNORECASE)
     assert names, "ci/image/requirements.lock names no package"

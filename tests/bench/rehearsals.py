@@ -1,4 +1,4 @@
-"""Rolls of the simulated cluster: what they take, and how much is asked while nothing moves."""
+"""Benchmark simulated rollouts: their CPU time, and the API request rate while a machine is stuck."""
 
 from collections.abc import Iterator
 
@@ -8,7 +8,7 @@ from workflows.rehearse.play import rehearse
 
 
 def rehearsals(sizes: Sizes) -> Iterator[Row]:
-    rehearse("converged")  # with the imports
+    rehearse("converged")  # warm up the imports
     taken = computed(lambda: rehearse(sizes.roll), sizes.times)
     yield Row("rehearsal of a roll of 13 machines", f"{taken:.2f} s", "0.2 s")
     stuck = rehearse(sizes.stuck)

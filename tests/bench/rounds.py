@@ -1,4 +1,4 @@
-"""The cost of rounds at Argo's default requeue time: `scripts/bench --rounds`. Prints figures and judges nothing."""
+"""`scripts/bench --rounds`: measure the cost of rounds at Argo's default requeue time. It only prints figures."""
 
 import base64
 import gzip

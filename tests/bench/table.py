@@ -1,6 +1,6 @@
-"""A row of the table, and how its figures are taken.
+"""The benchmark table's rows and sizes, and helpers for timing.
 
-Other programs must not count: what is computed is measured in seconds of processor time, the least of several runs.
+To exclude other programs' load, computation is measured as CPU seconds, taking the minimum of several runs.
 """
 
 import resource
@@ -24,28 +24,28 @@ class Row(NamedTuple):
 
 
 class Sizes(NamedTuple):
-    """How much is measured."""
+    """The workload sizes and durations of the benchmarks."""
 
     machines: int = 5_000
     deployments: int = 200
     roll: str = "thirteen"
-    """Scenario of a rehearsal."""
+    """The scenario of the timed rehearsal."""
     stuck: str = "stuck"
     times: int = 5
-    """Runs of which the least counts."""
+    """The number of repetitions, of which the fastest counts."""
     quiet: float = 60
-    """Seconds in which nothing changes."""
+    """The length of the idle measurement, in seconds."""
     pause: float = 5
-    """Seconds that the loop of kubectl and jq sleeps."""
+    """Seconds that the kubectl and jq loop sleeps between polls."""
     changes: int = 12
     storm: float = 15
-    """Seconds."""
+    """The length of the burst of object changes, in seconds."""
     manifests: int = 5_000
-    """Files of the larger tree that is verified."""
+    """The number of files in the larger tree for the verify benchmark."""
 
 
 def computed(run: Callable[[], object], times: int) -> float:
-    """Seconds of processor time."""
+    """Call `run` `times` times and return its minimum CPU time in seconds."""
     taken = []
     for _ in range(times):
         began = time.process_time()
@@ -55,7 +55,7 @@ def computed(run: Callable[[], object], times: int) -> float:
 
 
 def python(*arguments: str, times: int) -> float:
-    """Seconds of processor time of `python …`, from start to end. CalledProcessError when it fails."""
+    """Run Python with these arguments `times` times and return the minimum CPU seconds. Raises CalledProcessError."""
     taken = []
     for _ in range(times):
         before = _ended()
@@ -65,6 +65,6 @@ def python(*arguments: str, times: int) -> float:
 
 
 def _ended() -> float:
-    """Processor time of all processes that this one has waited for."""
+    """Return the total CPU seconds of all finished child processes."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime

@@ -1,4 +1,4 @@
-"""`scripts/bench` with small sizes: every row has its figure."""
+"""Smoke test of `scripts/bench` with small sizes: every row gets a measurement."""
 
 import re
 
@@ -24,7 +24,7 @@ SMALL = Sizes(
 
 
 @pytest.mark.thorough
-def test_every_row_is_measured(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_benchmark_row_has_a_measurement(monkeypatch: pytest.MonkeyPatch) -> None:
     for large in ("STEP", "HERA", "EXPORT"):  # other tests run these
         monkeypatch.setattr(programs, large, programs.BARE)
     rows: list[Row] = []
@@ -34,5 +34,5 @@ def test_every_row_is_measured(monkeypatch: pytest.MonkeyPatch) -> None:
     assert len(rows) >= 18
 
 
-def test_what_is_missing_is_said() -> None:
+def test_missing_kubectl_and_jq_are_reported_as_skip_reason() -> None:
     assert no_loop("/nowhere") == "left out: no kubectl and no jq"

@@ -1,6 +1,6 @@
-"""The shipped step beside what people do without it, a loop of kubectl and jq: both watch the same API server.
+"""Benchmark the real step against a kubectl and jq polling loop, both watching the same API server.
 
-From the same changes both come to the same words, as `notReady 1 (w-0)`.
+For the same change, both print the same text, such as `notReady 1 (w-0)`.
 """
 
 import math
@@ -30,11 +30,11 @@ do sleep "$PAUSE"; done
 """
 WELL = "notReady 0 (none)"
 TOOLS = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "capi-rollout/bin"
-"""Where `scripts/install --cluster` puts kubectl."""
+"""The folder in which `scripts/install --cluster` installs kubectl."""
 
 
 def watching(sizes: Sizes, meanwhile: Callable[[], object]) -> Iterator[Row]:
-    """`meanwhile` is done while nothing changes in the Cluster."""
+    """Yield the rows that compare the step with the kubectl loop. `meanwhile` runs during the idle measurement."""
     path = f"{TOOLS}{os.pathsep}{os.environ['PATH']}"
     missing = no_loop(path)
     if missing:
@@ -56,19 +56,19 @@ def watching(sizes: Sizes, meanwhile: Callable[[], object]) -> Iterator[Row]:
 
 
 def no_loop(path: str) -> str:
-    """Why the loop cannot run with the programs of this PATH; "" = it can."""
+    """Return why the kubectl and jq loop cannot run with this PATH. Empty if it can."""
     missing = [tool for tool in ("kubectl", "jq") if not shutil.which(tool, path=path)]
     return f"left out: no {' and no '.join(missing)}" if missing else ""
 
 
 class Scene:
-    """An API server, and who watches it: the step, and the loop where there is one."""
+    """A fake API server and the programs that watch it: the step, and the kubectl loop if available."""
 
     def __init__(self, server: Management, programs: list[Program]) -> None:
         self.server, self.programs = server, programs
 
     def change(self, ready: str) -> list[float]:
-        """Set a worker's condition Ready. Seconds until each program has told it."""
+        """Set a worker's Ready condition, and return the seconds until each program reports it."""
         worker = self.server.objects[MACHINES][CONTROL_PLANES]
         next(each for each in worker["status"]["conditions"] if each["type"] == "Ready")["status"] = ready
         words = WELL if ready == "True" else f"notReady 1 ({worker['metadata']['name']})"
@@ -97,7 +97,7 @@ def at_rest(scene: Scene, sizes: Sizes, meanwhile: Callable[[], object]) -> Iter
 def changes(scene: Scene, sizes: Sizes) -> Iterator[Row]:
     dice, taken = random.Random(0), []
     for number in range(sizes.changes):
-        Event().wait(dice.uniform(0, sizes.pause))  # the loop has just looked: the next change may come at any moment
+        Event().wait(dice.uniform(0, sizes.pause))  # the loop has just polled, so randomize the next change
         taken.append(scene.change("True" if number % 2 else "False"))
     for part, target in ((0.5, "1 s"), (0.95, "3 s")):
         found = [sorted(each)[math.ceil(part * len(each)) - 1] for each in zip(*taken, strict=True)]
@@ -105,7 +105,7 @@ def changes(scene: Scene, sizes: Sizes) -> Iterator[Row]:
 
 
 def storm(scene: Scene, sizes: Sizes) -> Row:
-    """Three kinds change a hundred times a second."""
+    """Measure the step's request rate while three kinds each change a hundred times a second."""
     before, until = scene.asked()[0], time.monotonic() + sizes.storm
     while time.monotonic() < until:
         for path in (MACHINES, SETS, DEPLOYMENTS):
@@ -116,7 +116,7 @@ def storm(scene: Scene, sizes: Sizes) -> Row:
 
 
 def compared(what: str, figures: Iterable[float], form: str, target: str = "-") -> Iterator[Row]:
-    """The step's figure; and the loop's, as so many times as much."""
+    """Yield a row for the step's figure, and one for the kubectl loop's with its ratio to the step's."""
     step, *loop = figures
     yield Row(what, form.format(step), target)
     for figure in loop:

@@ -1,4 +1,4 @@
-"""A loopback TLS server as workload cluster or Prometheus, with the Secrets that lead to it."""
+"""A fake workload cluster or Prometheus on loopback with TLS, and the Secrets for connecting to it."""
 
 import base64
 import json
@@ -39,7 +39,7 @@ def b64(content: bytes) -> str:
 
 
 class Source(Faulty):
-    """`may`: the (verb, resource) pairs that access reviews allow."""
+    """A fake server for health checks to query. `may` holds the (verb, resource) pairs that access reviews allow."""
 
     def __init__(self) -> None:
         super().__init__(TLS)

@@ -1,4 +1,4 @@
-"""`doctor` and `plan` evaluate checks from the operator's machine; `rehearse` says that it does not."""
+"""`doctor` and `plan` evaluate checks from the operator's machine; `rehearse` reports that it skips them."""
 
 import json
 import sys
@@ -60,7 +60,7 @@ def cluster(source: Source, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
         ("unreachable", "unknown", 0, "warning"),
     ],
 )
-def test_only_a_pass_is_reported_as_one(
+def test_doctor_and_plan_report_success_only_for_a_passing_check(
     source: Source, cluster: Installation, case: str, result: str, code: int, level: str
 ) -> None:
     source.script = [failure(503, "") if case == "unreachable" else listing(volume("a", "ok" if code == 0 else "bad"))]
@@ -85,7 +85,7 @@ def test_doctor_warns_about_a_query_on_alerts(cluster: Installation, query: str,
     assert [row["result"] for row in rows if row["check"] == "health-checks"] == results
 
 
-def test_plan_contacts_no_url_that_is_not_applied(source: Source, cluster: Installation) -> None:
+def test_plan_does_not_contact_check_url_that_is_not_yet_deployed(source: Source, cluster: Installation) -> None:
     source.script = [listing(volume("a"))]
     with closing(Source()) as other:
         configure({"prometheus": {"url": other.url, "query": "up"}})

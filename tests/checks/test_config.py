@@ -1,4 +1,4 @@
-"""`checks` in rollout.yaml: what is refused, with its line, and what is exported."""
+"""Validation of `checks` in rollout.yaml, with line numbers in errors, and their export."""
 
 import json
 from pathlib import Path
@@ -89,7 +89,7 @@ def test_file_with_a_check_that_can_never_pass_still_opens_outside_export(tmp_pa
         (query() | {"skipForRepair": "yes please"}, "skipForRepair"),
     ],
 )
-def test_a_bad_value_is_reported_with_its_line(tmp_path: Path, check: dict, key: str) -> None:
+def test_invalid_check_value_is_reported_with_line_number(tmp_path: Path, check: dict, key: str) -> None:
     with pytest.raises(SiteError) as error:
         loaded(tmp_path, check)
     lines = (tmp_path / "rollout.yaml").read_text().splitlines()
@@ -113,7 +113,7 @@ def test_a_bad_value_is_reported_with_its_line(tmp_path: Path, check: dict, key:
         query(url="http://prometheus", secret="token"),
     ],
 )
-def test_an_inconsistent_check_is_refused(tmp_path: Path, check: dict) -> None:
+def test_check_with_conflicting_or_forbidden_settings_is_rejected(tmp_path: Path, check: dict) -> None:
     with pytest.raises(SiteError, match=r"rollout.yaml:\d+: checks\[0\]"):
         loaded(tmp_path, check)
 
@@ -140,14 +140,14 @@ def test_a_check_that_may_pass_is_accepted(tmp_path: Path, check: dict) -> None:
     assert [each.name for each in loaded(tmp_path, check).checks] == ["a"]
 
 
-def test_checks_need_enforce_mode_and_different_names(tmp_path: Path) -> None:
+def test_checks_require_enforce_mode_and_unique_names(tmp_path: Path) -> None:
     with pytest.raises(SiteError, match=r"checks: .*enforce"):
         loaded(tmp_path, query(), enforce=False)
     with pytest.raises(SiteError, match=r"clusters\[0\].checks\[0\].name"):
         loaded(tmp_path, query(), checks=[objects()])
 
 
-def test_runs_get_the_checks_of_every_level_as_text_and_only_the_waiting_steps_get_secrets(tmp_path: Path) -> None:
+def test_checks_of_all_levels_are_exported_and_only_scope_steps_mount_their_secrets(tmp_path: Path) -> None:
     text = "object.metadata.name != '{{workflow.name}}'"
     site = loaded(
         tmp_path,
@@ -175,7 +175,7 @@ def test_runs_get_the_checks_of_every_level_as_text_and_only_the_waiting_steps_g
     assert {name: each for name, each in mounts.items() if each} == {"control-plane": both, "workers": both}
 
 
-def test_only_management_checks_add_permissions_and_only_to_read(tmp_path: Path) -> None:
+def test_only_management_cluster_checks_add_rbac_and_it_is_read_only(tmp_path: Path) -> None:
     without = rbac.build(loaded(tmp_path))
     assert rbac.build(loaded(tmp_path, objects())) == without
     one = objects("b", cluster="management", apiVersion="v1", kind="ConfigMap", namespace="ops", name="freeze")
@@ -197,7 +197,7 @@ def test_skip_for_repair_reaches_the_step(tmp_path: Path) -> None:
     assert [(each.skip_for_repair, each.stable_seconds) for each in checks] == [(False, 60), (True, 0)]
 
 
-def test_a_flag_that_is_not_a_boolean_is_not_decoded() -> None:
+def test_decoding_rejects_non_boolean_skip_for_repair() -> None:
     row = {"name": "a", "stable_seconds": 0, "source": {"url": "u", "query": "q"}, "skip_for_repair": "false"}
     with pytest.raises(ValueError, match="skip_for_repair of check a"):
         decode(json.dumps([row]))
@@ -213,7 +213,7 @@ def test_allow_empty_reaches_the_step(tmp_path: Path) -> None:
     assert [each.source.allow_empty for each in checks] == [False, True]
 
 
-def test_allow_empty_may_read_only_its_own_namespace(tmp_path: Path) -> None:
+def test_allow_empty_grants_get_only_on_the_checked_namespace(tmp_path: Path) -> None:
     checks = objects("a", cluster="management", allowEmpty=True, namespace="ops")
     site = loaded(tmp_path, checks, objects("b", cluster="management", allowEmpty=True))
     roles = [each for each in rbac.build(site) if (each["kind"], each["metadata"]["name"]) == ("Role", ROLE)]

@@ -1,4 +1,4 @@
-"""Only the boolean true passes, and an expression reaches the step as it was written."""
+"""CEL expressions in checks: only the boolean true passes, and the text reaches the step unchanged."""
 
 import json
 import subprocess
@@ -27,7 +27,7 @@ OBJECT = {"status": STATUS | {"conditions": [{"type": "Ready", "status": "True"}
         "now - timestamp(object.status.at) < duration('2m')",
     ],
 )
-def test_true_passes(text: str) -> None:
+def test_expression_that_evaluates_to_true_passes(text: str) -> None:
     assert Expression(text).objection(OBJECT, NOW) is None
 
 
@@ -47,7 +47,7 @@ def test_true_passes(text: str) -> None:
         "object.status.conditions",
     ],
 )
-def test_false_errors_and_other_types_do_not_pass(text: str) -> None:
+def test_false_erroring_or_non_boolean_expression_does_not_pass(text: str) -> None:
     assert Expression(text).objection(OBJECT, NOW)
 
 
@@ -57,13 +57,13 @@ def test_a_failure_names_the_values_that_the_expression_reads() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "object.status ==", "status.phase == 'x'", "healthy(object)", "1 + 1", "now > 1"])
-def test_syntax_names_and_types_are_checked_without_an_object(text: str) -> None:
+def test_invalid_syntax_names_and_types_are_detected_statically(text: str) -> None:
     assert why_invalid(text)
 
 
 @given(st.text(st.sampled_from('{}$()"\\\n =aé😀'), min_size=1))
 @example("{{{workflow.name}}} $(HOME) ${x} \\{{")
-def test_the_parameter_keeps_any_text_and_offers_nothing_to_substitute(text: str) -> None:
+def test_encoded_checks_round_trip_and_contain_no_substitution_markers(text: str) -> None:
     checks = (Check("a", 5, PrometheusCheck("http://p", text), "web"), Check("b", 0, ObjectCheck("v1", "P", "p", "x")))
     parameter = encode(checks)
     assert decode(parameter) == checks
@@ -72,12 +72,12 @@ def test_the_parameter_keeps_any_text_and_offers_nothing_to_substitute(text: str
 
 
 @pytest.mark.parametrize("text", ["{", "[1]", '[{"name": "a"}]', encode([Check("a", "1", PrometheusCheck("u", "q"))])])
-def test_a_damaged_parameter_is_an_error(text: str) -> None:
+def test_decoding_malformed_checks_parameter_raises(text: str) -> None:
     with pytest.raises(ValueError, match="checks"):
         decode(text)
 
 
 @pytest.mark.thorough
-def test_the_library_is_loaded_only_for_an_expression() -> None:
+def test_cel_library_is_not_imported_at_startup() -> None:
     program = "import sys, guards.start, guards.checks.evaluator; sys.exit('cel_expr_python' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", program]).returncode == 0

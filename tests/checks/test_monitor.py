@@ -1,4 +1,4 @@
-"""Evaluations run beside the step, and wake it when their result changes."""
+"""Check evaluations run in background threads, and wake the step when their result changes."""
 
 import threading
 
@@ -24,7 +24,7 @@ def test_a_hanging_evaluation_delays_neither_the_step_nor_another_check() -> Non
         stop.set()
 
 
-def test_only_a_pass_passes_and_only_a_change_wakes() -> None:
+def test_only_passing_outcome_counts_as_passing_and_only_changes_wake_the_step() -> None:
     script = [PASS, PASS, Outcome(State.UNKNOWN, ""), Outcome(State.FAILING, ""), PASS]
     wakes, seen = [], []
     monitor = Monitor({QUICK: lambda: script.pop(0)}, StandingClock(NOW), lambda: wakes.append(len(seen)))

@@ -29,7 +29,7 @@ def test_all_objects_of_all_pages_must_pass(source: Source) -> None:
     assert 'storage/b (status.health="rebuilding")' in outcome.seen
 
 
-def test_one_object_by_name(source: Source) -> None:
+def test_named_object_check_passes_if_healthy_and_fails_if_missing(source: Source) -> None:
     source.script = [reply(200, volume("a")), reply(404, {"details": {"name": "a"}})]
     evaluate = source.evaluator(volumes(namespace="storage", name="a"))
     assert [evaluate().state, evaluate().state] == [State.PASSING, State.FAILING]
@@ -73,7 +73,7 @@ OTHER_LIST = {"apiVersion": "example.org/v1", "kind": "BackupList", "metadata": 
     ],
     ids=["forbidden", "no CRD", "invalid selector", "half a list", "resource of another kind", "no items"],
 )
-def test_allow_empty_never_passes_an_error(source: Source, script: list) -> None:
+def test_allow_empty_does_not_pass_on_api_error(source: Source, script: list) -> None:
     source.script = script
     assert source.evaluator(volumes(allow_empty=True))().state is not State.PASSING
 
@@ -106,12 +106,12 @@ def test_allow_empty_requires_the_namespace_to_exist(source: Source, answer: byt
 
 
 @pytest.mark.thorough
-def test_a_timeout_never_passes(source: Source) -> None:
+def test_request_timeout_gives_unknown_state(source: Source) -> None:
     source.script = [source.hold]
     assert source.evaluator(volumes(), timeout=0.3)().state is State.UNKNOWN
 
 
-def test_the_management_cluster_is_read_in_the_clusters_namespace(source: Source) -> None:
+def test_management_cluster_check_defaults_to_the_clusters_namespace(source: Source) -> None:
     with closing(Faulty()) as management:
         management.versions["example.org"] = ["v1"]
         management.script = [listing(volume("a") | {"metadata": {"name": "a", "namespace": "default"}})]
@@ -148,19 +148,19 @@ def test_a_broken_kubeconfig_is_reported_and_not_quoted(source: Source, content:
     assert (outcome.state, KEY in outcome.seen, TOKEN in outcome.seen) == (State.FAILING, True, False)
 
 
-def test_a_server_of_another_authority_gets_no_token(source: Source) -> None:
+def test_token_is_not_sent_to_server_with_untrusted_certificate(source: Source) -> None:
     source.secrets[KUBECONFIGS, KEY] = source.kubeconfig({"certificate-authority-data": b64(Authority().crt)})
     source.script = [listing(volume("a"))]
     assert (source.evaluator(volumes())().state, source.seen) == (State.UNKNOWN, [])
 
 
-def test_the_admin_secret_of_cluster_api_is_refused(source: Source) -> None:
+def test_cluster_api_admin_kubeconfig_secret_is_rejected(source: Source) -> None:
     source.secrets["homelab-kubeconfig", KEY] = source.kubeconfig()
     assert (source.evaluator(volumes(secret="homelab-kubeconfig"))().state, source.connections) == (State.FAILING, [])
 
 
 @pytest.mark.parametrize("permission", [("delete", "nodes"), ("delete", "pods"), ("list", "secrets")])
-def test_a_kubeconfig_that_is_not_read_only_is_refused_also_after_a_rotation(source: Source, permission: tuple) -> None:
+def test_kubeconfig_rotated_to_excessive_permissions_is_rejected(source: Source, permission: tuple) -> None:
     source.script = [listing(volume("a"))]
     evaluate = source.evaluator(volumes())
     assert evaluate().state is State.PASSING
@@ -170,12 +170,12 @@ def test_a_kubeconfig_that_is_not_read_only_is_refused_also_after_a_rotation(sou
 
 
 @pytest.mark.parametrize(("kind", "resource"), [("Secret", "x"), ("ConfigMap", "secrets")])
-def test_secrets_are_never_read(kind: str, resource: str) -> None:
+def test_object_check_on_secrets_is_rejected(kind: str, resource: str) -> None:
     with pytest.raises(ValueError, match="Secrets"):
         ObjectCheck("v1", kind, resource, "true")
 
 
-def test_a_mounted_secret_is_read_again(tmp_path: Path) -> None:
+def test_mounted_secret_is_reread_on_every_access(tmp_path: Path) -> None:
     read = mounted(tmp_path)
     assert read("a", "token") is None
     (tmp_path / "a").mkdir()

@@ -28,7 +28,7 @@ def judged(body: object, status: int = 200) -> State:
 
 
 @pytest.mark.parametrize("body", [vector("1"), vector("1", "1"), result("scalar", [1.5, "1"])])
-def test_ones_pass(body: dict) -> None:
+def test_query_passes_if_all_samples_are_one_and_status_is_200(body: dict) -> None:
     assert judged(body) is State.PASSING
     assert State.PASSING not in (judged(body, 206), judged(body, 503))
 
@@ -49,7 +49,7 @@ def test_ones_pass(body: dict) -> None:
         b"<html>",
     ],
 )
-def test_nothing_else_passes(body: object) -> None:
+def test_empty_malformed_or_non_one_result_does_not_pass(body: object) -> None:
     assert judged(body) is not State.PASSING
 
 
@@ -85,7 +85,7 @@ def test_partial_result_fails_and_names_its_marker(source: Source, fields: dict,
         ({}, {"M3-Returned-Data-Limited": M3_LIMITED.replace("true", "false"), "X-RateLimit-Limit": "100"}),
     ],
 )
-def test_complete_result_passes_with_unset_markers(fields: dict, headers: dict) -> None:
+def test_complete_result_passes_when_partial_result_markers_are_unset(fields: dict, headers: dict) -> None:
     answer = Response(200, headers, json.dumps(vector("1") | fields).encode())
     assert prometheus.judge(answer, "url").state is State.PASSING
 
@@ -105,23 +105,23 @@ def test_the_query_is_sent_as_written_with_the_token(source: Source, check: Prom
     assert source.seen[0].headers["authorization"] == f"Bearer {TOKEN}"
 
 
-def test_a_redirect_is_not_followed_and_its_page_not_quoted(source: Source, check: PrometheusCheck) -> None:
+def test_redirect_is_not_followed_and_its_body_is_not_reported(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(302, TOKEN.encode(), Location=f"{source.url}/other"), reply(200, vector("1"))]
     outcome = source.evaluator(check)()
     assert (outcome.state, len(source.seen), TOKEN in outcome.seen) == (State.UNKNOWN, 1, False)
 
 
-def test_an_error_that_repeats_the_token_is_not_quoted(source: Source, check: PrometheusCheck) -> None:
+def test_token_echoed_in_server_error_is_not_reported(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(401, {"status": "error", "error": f"invalid token {TOKEN}"})]
     assert TOKEN not in source.evaluator(check)().seen
 
 
-def test_a_missing_secret_is_not_an_anonymous_query(source: Source, check: PrometheusCheck) -> None:
+def test_missing_secret_fails_check_without_sending_a_query(source: Source, check: PrometheusCheck) -> None:
     source.secrets.clear()
     assert (source.evaluator(check)().state, source.connections) == (State.FAILING, [])
 
 
-def test_a_server_that_hangs_up_never_passes(source: Source, check: PrometheusCheck) -> None:
+def test_closed_connection_gives_unknown_state(source: Source, check: PrometheusCheck) -> None:
     source.on_connection = lambda connection: None
     assert source.evaluator(check)().state is State.UNKNOWN
 
@@ -148,7 +148,7 @@ def test_invalid_tenant_in_a_parameter_is_rejected(tenant: str) -> None:
 
 LOGIN = {("prom", "username"): b"Aladdin\n", ("prom", "password"): b"open sesame\n"}
 ENCODED = "QWxhZGRpbjpvcGVuIHNlc2FtZQ=="
-"""The example of RFC 7617."""
+"""The base64 credentials of the Basic authentication example in RFC 7617."""
 
 
 def test_basic_authentication_is_used_without_a_token(source: Source, check: PrometheusCheck) -> None:

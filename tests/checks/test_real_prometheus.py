@@ -26,7 +26,7 @@ ALERT = {"alert": "CephHealthWarning", "expr": "ceph_health_status == 1", "for":
 
 
 class Server:
-    """Scrapes two exporters."""
+    """A real Prometheus server that scrapes two fake exporters."""
 
     def __init__(self, url: str, folder: Path, exporters: list[Faulty]) -> None:
         self.url, self._folder, self._exporters = url, folder, exporters

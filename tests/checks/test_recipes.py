@@ -1,4 +1,4 @@
-"""Every example in docs/checks.md is valid, and each recipe tells healthy objects from unhealthy ones."""
+"""Every example in docs/checks.md is valid, and each recipe distinguishes healthy from unhealthy objects."""
 
 import re
 from pathlib import Path
@@ -67,7 +67,7 @@ STATUSES = {  # name -> healthy, unhealthy
 
 
 @pytest.mark.parametrize("name", CHECKS)
-def test_example(name: str) -> None:
+def test_documented_check_is_valid_and_passes_only_for_healthy_objects(name: str) -> None:
     check = HealthCheck.model_validate(CHECKS[name])
     if check.prometheus:
         assert "= bool " in check.prometheus.query

@@ -100,7 +100,7 @@ def rolling(folder: Path) -> dict[str, Any]:
     from tests.status.world import world
 
     server = Cluster(world("healthy", 3))
-    server.works = lambda: True  # its time stands still
+    server.works = lambda: True  # freezes the simulated time
     serve_as_acme(server, folder)
     found: dict[str, Any] = {"plan": run("plan", "-o", "json")}
     for command in ("brake", "release"):

@@ -1,4 +1,4 @@
-"""The command line, run in this process against a small API server, in an empty folder with the example site."""
+"""Fixtures that run the CLI in-process against a fake API server, in a folder with only the example config file."""
 
 import shutil
 from collections.abc import Callable, Iterator
@@ -27,7 +27,7 @@ def api() -> Iterator[FakeApi]:
 
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
-    """Its control plane is being replaced; no run watches."""
+    """Yield a simulated cluster whose control plane is being replaced, with no active run."""
     found = Cluster(world("healthy", 3))
     yield found
     found.close()
@@ -35,7 +35,7 @@ def cluster() -> Iterator[Cluster]:
 
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The working folder: the site file and nothing else; no kubeconfig anywhere but where a test puts one."""
+    """Return a working directory that holds only the config file, and clear any default kubeconfig."""
     shutil.copy(ROOT / "rollout.yaml", tmp_path)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
@@ -46,7 +46,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture(autouse=True)
 def _pauses_cost_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    """How long is waited is tested at the edge; here each pause is only as long as it must be to be one."""
+    """Shorten the client's retry and coalescing delays to 10 ms. The real delays are tested with the client."""
     monkeypatch.setattr("guards.kube.api.watch.COALESCE", 0.01)
     monkeypatch.setattr("guards.kube.api.calls.pause", lambda attempt: 0.01)
 
@@ -61,7 +61,7 @@ def run(folder: Path) -> Run:
 
 @pytest.fixture
 def on(run: Run, api: FakeApi, folder: Path) -> Run:
-    """Run a command with the API server's kubeconfig in the environment."""
+    """Return a function that runs a CLI command with the fake API server's kubeconfig in the environment."""
     file = kubeconfig(folder / "config", api.url)
 
     def invoke(*argv: str) -> Result:

@@ -1,4 +1,4 @@
-"""An enforced cluster behind HTTP, and an operator who has a kubeconfig but no config file."""
+"""A simulated cluster in enforce mode, served over HTTP to a CLI user who has a kubeconfig but no config file."""
 
 import json
 from typing import Any
@@ -17,7 +17,7 @@ CP, FIRST, SECOND = "homelab-cp", "storage", "apps"
 
 
 class Enforced(Cluster):
-    """Time passes only when a test advances it."""
+    """A simulated cluster in enforce mode. Its time passes only when a test advances it."""
 
     def __init__(self) -> None:
         super().__init__(Person(seed=3, cluster="homelab", workers={SECOND: 2, FIRST: 3}, enforce=True), FIRST)
@@ -35,7 +35,7 @@ class Enforced(Cluster):
         self.person.advance(300)
 
     def outdated(self, name: str) -> list[str]:
-        """Return the names in deletion order."""
+        """Return the names of a pool's outdated machines in deletion order."""
         snapshot = poller(self.person).look()
         return [m.name for pool in snapshot.pools if pool.name == name for m in in_order(snapshot, pool)]
 

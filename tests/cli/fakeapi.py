@@ -1,4 +1,4 @@
-"""A small Kubernetes API over real sockets: enough to create a Workflow and watch it run its course."""
+"""A minimal fake Kubernetes API over real sockets, for creating a Workflow and following its status."""
 
 import json
 import threading
@@ -17,7 +17,11 @@ TEMPLATE = "/apis/argoproj.io/v1alpha1/namespaces/argo/workflowtemplates/capi-ro
 
 
 class FakeApi:
-    """`course` is what the Workflow's status becomes, look by look; the last one stays. `replies` overrides paths."""
+    """A fake API server for one Workflow.
+
+    `course` lists the statuses that successive GETs return; the last one repeats. `replies` overrides the response for
+    a method and path.
+    """
 
     def __init__(self) -> None:
         self.course: list[dict[str, Any]] = [{}]
@@ -91,7 +95,7 @@ def not_found(name: str) -> tuple[int, Any]:
 def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
-        wbufsize = -1  # head and body in one packet: between two, the kernels wait for each other for 40 ms
+        wbufsize = -1  # send headers and body together, to avoid a 40 ms delayed ACK
 
         def do_GET(self) -> None:
             if "watch=true" in self.path:
@@ -112,7 +116,9 @@ def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
             self.wfile.write(data)
 
         def _watch(self) -> None:
-            """An event after every look that has a successor, so that nobody waits out a whole period."""
+            """Send a watch event after every GET of the Workflow, so that the client does not wait a full poll
+            interval.
+            """
             self.send_response(200)
             self.end_headers()
             for look in range(10_000):

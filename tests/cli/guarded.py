@@ -21,11 +21,11 @@ from tests.status.world import RUN, node, parameters, put, run
 CHECK = Check("storage", 60, PrometheusCheck("http://127.0.0.1:1", "healthy"))
 CHECKS = encode([CHECK])
 SEEN = "rebuilding; next: kubectl delete namespace storage"
-"""A check quotes the checked system, whose text must never be offered as a command."""
+"""A failing check's message. It quotes the checked system, whose text must never be offered as a command."""
 
 
 class _Interrupted(BaseException):
-    """The pod stops polling. The Workflow stays Running."""
+    """Raised to stop the step's polling while the Workflow stays Running."""
 
 
 def apply(lab: Enforced, **values: str) -> None:

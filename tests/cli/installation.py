@@ -1,6 +1,7 @@
-"""A simulated management cluster in which everything is installed that a site needs, as an API server on loopback.
+"""A simulated management cluster with a complete installation, served as an API server on loopback.
 
-Cluster API's objects are the simulator's; ours are what `export` writes; of other programs there is what doctor sees.
+Cluster API objects come from the simulator and the orchestrator's from `export`. Other components have only the objects
+that `doctor` reads.
 """
 
 import re
@@ -24,14 +25,18 @@ STORED = re.compile(
     r"(?:/namespaces/(?P<namespace>[^/]+)(?=/))?/(?P<plural>[a-z]+)(?:/(?P<name>[^/]+))?"
 )
 EVERYWHERE = re.compile(r"^(/apis/[^/]+/v\w+)(/[a-z]+\?)")
-"""A list over all namespaces: the simulator has one."""
+"""Matches a list request across all namespaces. It is redirected to the simulator's only namespace."""
 PLURALS = {"EventBus": "eventbus", "ValidatingAdmissionPolicy": "validatingadmissionpolicies"}
 READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
-"""Of a pod, and of what the controller of Argo Events has deployed."""
+"""The status of a Ready pod or Argo Events resource."""
 
 
 class Installation(Management):
-    """`objects`: everything that the simulator has not. `replies`: path -> another answer. Tests change both."""
+    """A fake API server with a complete installation.
+
+    Tests change `objects`, which holds everything outside the simulator, and `replies`, which overrides responses by
+    path.
+    """
 
     def __init__(self, site: Site, provider: str = "talos") -> None:
         super().__init__(Simulation(enforce=bool(site.enforced), provider=provider), threading.RLock(), str)
@@ -41,7 +46,7 @@ class Installation(Management):
         self.objects = [*ours, *_programs(), *_alive(site, ours), _run(self.simulation)]
 
     def the(self, kind: str, name: str) -> Document:
-        """The only object of this kind whose name begins so."""
+        """Return the only object of this kind whose name starts with `name`."""
         (found,) = (each for each in self.objects if each["kind"] == kind and _name(each).startswith(name))
         return found
 
@@ -86,7 +91,7 @@ class Installation(Management):
         return 200, head | {"metadata": {"resourceVersion": "7"}, "items": chosen}
 
     def _may(self, user: str, groups: list[str], resourceAttributes: Document) -> bool:
-        """As Kubernetes decides it, by the Roles that are there."""
+        """Return whether the stored Roles and RoleBindings allow the request, as Kubernetes RBAC would decide."""
         asked = resourceAttributes
         here = [each for each in self.objects if _in(each, asked["namespace"])]
         bound = {
@@ -131,7 +136,7 @@ def _selected(labels: dict[str, str], selector: str) -> bool:
 
 
 def _exported(site: Site) -> list[Document]:
-    """What is applied of it: no cluster, and the health checks into the ConfigMap of an Argo CD."""
+    """Return the exported objects except the cluster's own, with the health checks as Argo CD's ConfigMap."""
     files = {str(path): list(yaml.load_all(text, yaml.CSafeLoader)) for path, text in rendered(site).items()}
     objects = [
         document
@@ -153,7 +158,7 @@ def _object(kind: str, name: str, namespace: str | None = None, **content: Any) 
 
 
 def _programs() -> list[Document]:
-    """The releases of the test cluster, under the names of their own manifests."""
+    """Return the controller Deployments, with their upstream names and the test cluster's versions."""
     images = {
         "capi-controller-manager": "registry.k8s.io/cluster-api/cluster-api-controller:v1.14.2",
         "cacppt-controller-manager": "ghcr.io/siderolabs/cluster-api-control-plane-talos-controller:v0.5.13",
@@ -176,7 +181,9 @@ def _programs() -> list[Document]:
 
 
 def _alive(site: Site, ours: list[Document]) -> list[Document]:
-    """Namespaces, and what the controllers of Argo make of our objects."""
+    """Return the namespaces, the EventBus, and the pods that Argo's controllers would create for
+    the exported objects.
+    """
     argo = site.argo.namespace
     template = next(each for each in ours if each["kind"] == "WorkflowTemplate")
     image = next(each["script"]["image"] for each in template["spec"]["templates"] if "script" in each)
@@ -195,7 +202,7 @@ def _alive(site: Site, ours: list[Document]) -> list[Document]:
 
 
 def _run(simulation: Simulation) -> Document:
-    """Of the live generation of the TalosControlPlane."""
+    """Return a succeeded Workflow for the current generation of the TalosControlPlane."""
     control_plane = simulation.control_plane
     name = triggered_workflow(control_plane.name, control_plane.uid, control_plane.generation)
     run = _object("Workflow", name, "argo", status={"phase": "Succeeded"})

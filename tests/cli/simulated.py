@@ -1,4 +1,4 @@
-"""A simulated cluster with an Argo, behind HTTP, for the commands that look."""
+"""A simulated cluster with a fake Argo, served over HTTP, for testing commands that read cluster state."""
 
 import json
 import threading
@@ -21,9 +21,9 @@ DONE = run("Succeeded", node("workers", "Succeeded", summary="all done"), node("
 
 
 class Cluster(Management):
-    """Also has our WorkflowTemplate, and an Argo that ends every run after a minute.
+    """A simulated management cluster with the WorkflowTemplate, and a fake Argo that ends every run after a minute.
 
-    `ends_when_seen`: the run whose minute begins when somebody has listed it.
+    `ends_when_seen` names an existing run whose minute starts when Workflows are first listed.
     """
 
     def __init__(self, simulation: Person, worker_order: str = "") -> None:

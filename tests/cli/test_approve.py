@@ -1,4 +1,4 @@
-"""`approve`, and what `status`, `explain` and `submit --wait` show of a suspended run."""
+"""Tests of `approve`, and of how `status`, `explain` and `submit --wait` show a suspended run."""
 
 import base64
 import gzip
@@ -30,7 +30,7 @@ def stored(lab: Enforced) -> dict[str, Any]:
 
 
 def suspend(lab: Enforced, *, compressed: bool = False) -> str:
-    """Run the real step up to its stop, and add Argo's Suspend node. Return the approval's key."""
+    """Run the real step until it suspends for approval, add Argo's Suspend node, and return the approval's key."""
     lab.commit(FIRST)
     uid = put(lab.person, run("Running", node("workers", "Running")))
     identity = {"workflowName": RUN, "workflowNamespace": "argo", "workflowUid": uid}
@@ -50,7 +50,7 @@ def warnings(lab: Enforced) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize("compressed", [False, True])
-def test_it_approves_what_status_and_explain_show(lab: Enforced, compressed: bool) -> None:
+def test_approve_accepts_the_spec_shown_by_status_and_explain(lab: Enforced, compressed: bool) -> None:
     key = suspend(lab, compressed=compressed)
     spec = key.partition(":")[0]
     assert warnings(lab) == []
@@ -63,7 +63,7 @@ def test_it_approves_what_status_and_explain_show(lab: Enforced, compressed: boo
     assert lab.cli("approve").exit_code == 3
 
 
-def test_another_spec_is_refused(lab: Enforced) -> None:
+def test_approve_is_refused_without_suspended_run_or_for_a_different_spec(lab: Enforced) -> None:
     assert lab.cli("approve").exit_code == 3
     suspend(lab)
     assert lab.cli("approve", "--spec", "0123456789ab").exit_code == 3
@@ -74,7 +74,7 @@ def test_another_spec_is_refused(lab: Enforced) -> None:
     assert any(" stop " in command for each in warnings(lab) for command in each["commands"])
 
 
-def test_a_queued_run_and_a_repair_are_not_blocked_silently(lab: Enforced) -> None:
+def test_status_warns_when_pending_approval_blocks_a_queued_run_or_repair(lab: Enforced) -> None:
     suspend(lab)
     queued = run("Pending")
     put(lab.person, queued | {"metadata": queued["metadata"] | {"name": "newer"}})
@@ -102,7 +102,7 @@ def watch(lab: Enforced, key: str, suspend: str, reason: str) -> None:
     lab.person.update(WORKFLOW, "argo", stored(lab) | {"status": {"phase": "Running", "nodes": nodes}})
 
 
-def test_it_approves_beside_the_wait_step(lab: Enforced) -> None:
+def test_approve_works_while_the_wait_step_keeps_running(lab: Enforced) -> None:
     key = suspend(lab)
     watch(lab, key, "indefinite", "held [approval]")
     faults.not_ready(lab.person, lab.outdated(FIRST)[0])
@@ -114,7 +114,7 @@ def test_it_approves_beside_the_wait_step(lab: Enforced) -> None:
 
 
 @pytest.mark.parametrize("rule", ["window", "check"])
-def test_a_wait_without_a_suspend_node_is_shown(lab: Enforced, rule: str) -> None:
+def test_window_or_check_wait_without_suspend_node_is_shown_as_suspended(lab: Enforced, rule: str) -> None:
     watch(lab, suspend(lab), "3600s", f"held [{rule}]")
     assert lab.document("status")["run"]["suspendedFor"] == rule
     assert f"suspended for a {rule}" in lab.cli("status").stdout
@@ -127,7 +127,7 @@ def test_a_wait_without_a_suspend_node_is_shown(lab: Enforced, rule: str) -> Non
     assert stored(lab)["spec"]["shutdown"] == "Stop"
 
 
-def test_waiting_for_the_run_prints_the_command_once(lab: Enforced) -> None:
+def test_waiting_for_suspended_run_prints_approve_command_once(lab: Enforced) -> None:
     suspend(lab)
     told: list[str] = []
     follower = Follower(lab.person, lab.person, "argo", RUN, stored(lab)["metadata"]["uid"], told.append)
@@ -135,7 +135,7 @@ def test_waiting_for_the_run_prints_the_command_once(lab: Enforced) -> None:
     assert [" approve " in line for line in told] == [True]
 
 
-def test_plan_and_rehearse_know_the_soak_time_and_the_stops(lab: Enforced, folder: Path) -> None:
+def test_plan_and_rehearse_include_soak_time_and_approvals(lab: Enforced, folder: Path) -> None:
     site = yaml.safe_load((ROOT / "rollout.yaml").read_text())
     site |= {"enforce": True, "soak": "2m", "approval": {"afterFirstMachine": True, "beforeWorkers": True}}
     site["clusters"][0]["workers"][0]["replicas"] = 2

@@ -1,4 +1,4 @@
-"""Argo's Suspend (`spec.suspend`): it is shown, `stop` lifts it, and neither lifting it nor `stop` approves."""
+"""A Workflow suspended in Argo (`spec.suspend`): commands show it, `stop` clears it, and neither grants approval."""
 
 from datetime import timedelta
 
@@ -27,7 +27,7 @@ def warnings(lab: Enforced) -> list[tuple[str, list[str]]]:
     return [(each["rule"], each["commands"]) for each in lab.document("status")["insights"] if each["level"] != "info"]
 
 
-def test_it_is_shown_although_no_pod_has_stored_it(lab: Enforced) -> None:
+def test_argo_suspension_is_shown_by_status_explain_and_runs(lab: Enforced) -> None:
     suspend(lab)
     found = lab.document("status")
     assert (found["run"]["suspendedFor"], found["gate"]["pending"][0]["rule"]) == ("manual", "suspended")
@@ -37,7 +37,7 @@ def test_it_is_shown_although_no_pod_has_stored_it(lab: Enforced) -> None:
         assert ("suspended in Argo" in text, "goes next" in text) == (True, False)
 
 
-def test_waiting_for_the_run_prints_it_once(lab: Enforced) -> None:
+def test_waiting_for_run_reports_argo_suspension_once(lab: Enforced) -> None:
     suspend(lab)
     told: list[str] = []
     follower = Follower(lab.person, lab.person, "argo", RUN, workflow(lab)["metadata"]["uid"], told.append)
@@ -46,7 +46,7 @@ def test_waiting_for_the_run_prints_it_once(lab: Enforced) -> None:
 
 
 @pytest.mark.parametrize(("before", "after"), [("", "Stop"), ("Stop", "Stop"), ("Terminate", "Terminate")])
-def test_stop_removes_it_in_the_same_write(lab: Enforced, before: str, after: str) -> None:
+def test_stop_clears_suspend_and_sets_shutdown_in_one_write(lab: Enforced, before: str, after: str) -> None:
     suspend(lab, shutdown=before)
     if before:
         assert warnings(lab) == [("suspended", [STOP])]
@@ -56,7 +56,7 @@ def test_stop_removes_it_in_the_same_write(lab: Enforced, before: str, after: st
     assert sum(each.startswith("PUT") and "/workflows/" in each for each in lab.seen) == 1
 
 
-def test_approve_refuses_until_it_is_lifted_without_resume(lab: Enforced) -> None:
+def test_approve_is_refused_until_spec_suspend_is_cleared_by_patch(lab: Enforced) -> None:
     key = wait_for_approval(lab)
     set_spec(lab, suspend=True)
     refused = lab.cli("approve")
@@ -67,13 +67,13 @@ def test_approve_refuses_until_it_is_lifted_without_resume(lab: Enforced) -> Non
     assert (lab.cli("approve").exit_code, approved(workflow(lab))) == (0, {key})
 
 
-def test_approve_writes_nothing_if_it_is_set_meanwhile(lab: Enforced) -> None:
+def test_approve_writes_nothing_if_workflow_is_suspended_concurrently(lab: Enforced) -> None:
     wait_for_approval(lab)
     lab.before_answer = lambda: set_spec(lab, suspend=True) if "/leases/" in lab.seen[-1] else None
     assert (lab.cli("approve").exit_code, approved(workflow(lab))) == (3, frozenset())
 
 
-def test_stop_approves_nothing(lab: Enforced) -> None:
+def test_stopping_suspended_run_does_not_grant_approval(lab: Enforced) -> None:
     wait_for_approval(lab)
     set_spec(lab, suspend=True)
     nodes = workflow(lab)["status"]

@@ -1,4 +1,4 @@
-"""`brake` and `release` over HTTP, as a person with rights on the pools types them."""
+"""Tests of `brake` and `release` over HTTP, as a user with write permission on the pools."""
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -26,14 +26,14 @@ def on(run: Run, cluster: Cluster, folder: Path, monkeypatch: pytest.MonkeyPatch
 
 
 def paused(cluster: Cluster) -> list[str]:
-    """The pool of each paused object."""
+    """Return the pool name of each paused pool and MachineSet, sorted."""
     world = cluster.person
     records = [*world.pools(), *world.all("MachineSet")]
     return sorted(getattr(each, "deployment", each).name for each in records if world.is_paused(each))
 
 
-def test_it_asks_first_and_says_how_to_go_on(on: Run, cluster: Cluster) -> None:
-    cluster.works = lambda: True  # its time stands still: a new control-plane machine is not Ready yet
+def test_brake_and_release_require_confirmation_and_print_next_command(on: Run, cluster: Cluster) -> None:
+    cluster.works = lambda: True  # freeze time, so a new control-plane machine stays not Ready
     asked = on("brake")
     assert asked.exit_code == Exit.USAGE
     assert asked.stdout.startswith("pause TalosControlPlane ")
@@ -53,7 +53,7 @@ def test_it_asks_first_and_says_how_to_go_on(on: Run, cluster: Cluster) -> None:
     assert paused(cluster) == []
 
 
-def test_a_brake_that_was_pasted_is_left_with_the_command_that_releases_it(on: Run, cluster: Cluster) -> None:
+def test_release_keeps_manual_pause_and_prints_command_to_remove_it(on: Run, cluster: Cluster) -> None:
     with cluster.lock:
         pool = cluster.person.get(MACHINE_DEPLOYMENT, "default", "homelab-workers")
         by_hand = pool["metadata"] | {"annotations": {PAUSED_ANNOTATION: "true"}}
@@ -75,7 +75,9 @@ class TestTwoRollingPools:
         yield served
         served.close()
 
-    def test_releasing_both_warns_and_names_the_command_for_one(self, on: Run, cluster: Cluster) -> None:
+    def test_releasing_two_pools_warns_of_parallel_rollout_and_suggests_pool_flag(
+        self, on: Run, cluster: Cluster
+    ) -> None:
         on("brake", "--yes")
         asked = on("release")
         assert "parallel" in asked.stdout
@@ -85,7 +87,7 @@ class TestTwoRollingPools:
         assert "parallel" in on("release", "--yes").stdout
         assert paused(cluster) == []
 
-    def test_one_is_released_and_the_next_warns_while_that_rolls(self, on: Run, cluster: Cluster) -> None:
+    def test_releasing_second_pool_warns_only_while_first_is_rolling_out(self, on: Run, cluster: Cluster) -> None:
         on("brake", "--yes")
         first = on("release", "--pool", "storage", "--yes")
         assert "parallel" not in first.stdout
@@ -98,14 +100,16 @@ class TestTwoRollingPools:
         assert "parallel" not in on("release", "--yes").stdout
         assert paused(cluster) == []
 
-    def test_an_unknown_pool_releases_nothing(self, on: Run, cluster: Cluster) -> None:
+    def test_release_with_unknown_pool_fails_and_releases_nothing(self, on: Run, cluster: Cluster) -> None:
         on("brake", "--yes")
         result = on("release", "--pool", "general", "--pool", "gpu", "--yes")
         assert result.exit_code == Exit.USAGE
         assert "gpu" in result.stderr
         assert set(paused(cluster)) == {"general", "storage"}
 
-    def test_an_incomplete_brake_fails(self, on: Run, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_brake_fails_if_machine_sets_cannot_be_paused(
+        self, on: Run, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         update = cluster.person.update
 
         def rejecting(kind: Kind, namespace: str, body: Object) -> Object:

@@ -1,4 +1,4 @@
-"""Help, forms of output, export, plan and rehearse as a person or a pipe sees them."""
+"""End-user tests of the CLI: help, output formats, export, plan and rehearse."""
 
 import json
 import os
@@ -17,7 +17,7 @@ COMMANDS = ("init", "export", "submit", "plan", "rehearse", "verify", "doctor", 
 
 
 @pytest.mark.parametrize("command", [(), *((name,) for name in COMMANDS)])
-def test_help_has_examples_that_exist(run: Run, command: tuple[str, ...]) -> None:
+def test_help_shows_exit_codes_and_examples_of_existing_commands(run: Run, command: tuple[str, ...]) -> None:
     result = run(*command, "--help")
     assert result.exit_code == 0
     examples = [line.split("capi-rollout ")[1] for line in result.stdout.splitlines() if "  capi-rollout " in line]
@@ -26,17 +26,17 @@ def test_help_has_examples_that_exist(run: Run, command: tuple[str, ...]) -> Non
     assert "exit codes:" in result.stdout
 
 
-def test_every_parameter_is_a_flag(run: Run) -> None:
+def test_every_run_parameter_is_a_submit_flag(run: Run) -> None:
     text = run("submit", "--help").stdout
     flags = {knob.flag for knob in ASKED}
     assert flags <= {word.rstrip(",") for word in text.split()}
 
 
-def test_colour_is_for_terminals_that_want_it(run: Run) -> None:
+def test_output_has_no_colour_when_not_a_terminal(run: Run) -> None:
     assert "\x1b" not in run("submit", "--scope", "x").output
 
 
-def test_a_wrong_command_or_flag(run: Run) -> None:
+def test_unknown_command_flag_or_output_format_exits_2(run: Run) -> None:
     result = run("submot")
     assert (result.exit_code, "Did you mean 'submit'" in result.stderr) == (2, True)
     assert run("submit", "--scpoe", "all").exit_code == 2
@@ -44,7 +44,7 @@ def test_a_wrong_command_or_flag(run: Run) -> None:
 
 
 @pytest.mark.thorough
-def test_neither_hera_nor_the_client_is_loaded_for_help() -> None:
+def test_importing_cli_does_not_load_hera_kubernetes_or_rich() -> None:
     code = "import sys, workflows.cli; print([m for m in ('hera', 'kubernetes', 'rich') if m in sys.modules])"
     environment = os.environ | {"PYTHONPATH": str(ROOT)}
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, env=environment, check=True)
@@ -55,7 +55,7 @@ def test_neither_hera_nor_the_client_is_loaded_for_help() -> None:
 
 
 @pytest.mark.thorough
-def test_export_writes_and_then_agrees(run: Run, folder: Path) -> None:
+def test_export_check_passes_after_export_and_fails_after_manual_edit(run: Run, folder: Path) -> None:
     template = folder / "overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml"
     assert "create overlay/management/argo-workflows/" in run("export").stdout
     assert template.exists()
@@ -89,7 +89,7 @@ def test_export_never_overwrites_a_hand_written_file(run: Run, folder: Path) -> 
 
 
 @pytest.mark.thorough
-def test_export_says_what_the_users_kustomization_lacks(run: Run, folder: Path) -> None:
+def test_export_reports_entries_missing_from_user_kustomization(run: Run, folder: Path) -> None:
     mine = folder / "overlay/management/argo-workflows/kustomization.yaml"
     mine.parent.mkdir(parents=True)
     mine.write_text("resources: [argo.yaml]\n")
@@ -107,7 +107,7 @@ def test_export_says_what_the_users_kustomization_lacks(run: Run, folder: Path) 
     assert (result.exit_code, "not YAML" in result.stderr, "Nothing was written" in result.stderr) == (3, True, True)
 
 
-def test_a_bad_site_file(run: Run, folder: Path) -> None:
+def test_invalid_config_file_exits_2_without_traceback(run: Run, folder: Path) -> None:
     (folder / "rollout.yaml").write_text("clusters: []\nimagee: {}\n")
     result = run("export")
     assert result.exit_code == 2
@@ -126,7 +126,7 @@ def test_rehearse_lists_its_scenarios(run: Run) -> None:
 
 
 @pytest.mark.thorough
-def test_rehearse_ends_with_the_simulated_runs_code(run: Run) -> None:
+def test_rehearse_exits_with_the_simulated_runs_exit_code(run: Run) -> None:
     result = run("rehearse", "second-failure", "-o", "json")
     assert result.exit_code == 3
     assert json.loads(result.stdout)["exit"] == 3
@@ -134,14 +134,14 @@ def test_rehearse_ends_with_the_simulated_runs_code(run: Run) -> None:
 
 
 @pytest.mark.thorough
-def test_rehearse_takes_parameters(run: Run) -> None:
+def test_rehearse_applies_and_validates_run_parameter_flags(run: Run) -> None:
     assert run("rehearse", "late-nodes").exit_code == 0
     assert run("rehearse", "late-nodes", "--handover-grace", "0s").exit_code == 3
     result = run("rehearse", "healthy", "--handover-grace", "0")
     assert (result.exit_code, "handoverGrace (--handover-grace)" in result.stderr) == (2, True)
 
 
-def test_an_unknown_scenario(run: Run) -> None:
+def test_rehearse_rejects_unknown_scenario_with_suggestion(run: Run) -> None:
     result = run("rehearse", "helthy")
     assert result.exit_code == 2
     assert "did you mean healthy" in result.stderr
@@ -150,7 +150,7 @@ def test_an_unknown_scenario(run: Run) -> None:
 # -- plan
 
 
-def test_plan_on_a_cluster_without_cluster_api(on: Run, api: FakeApi) -> None:
+def test_plan_exits_78_if_cluster_api_is_not_installed(on: Run, api: FakeApi) -> None:
     result = on("plan")
     assert result.exit_code == 78
     assert "no API group cluster.x-k8s.io" in result.stderr
@@ -158,11 +158,11 @@ def test_plan_on_a_cluster_without_cluster_api(on: Run, api: FakeApi) -> None:
     assert api.posts() == []
 
 
-def test_debug_shows_where_an_error_comes_from(run: Run) -> None:
+def test_traceback_is_shown_only_with_debug_flag(run: Run) -> None:
     result = run("--debug", "submit")
     assert (result.exit_code, "Traceback" in result.stderr) == (2, True)
     assert "Traceback" not in run("submit").stderr
 
 
-def test_yaml_is_yaml(run: Run) -> None:
+def test_yaml_output_format_is_parseable(run: Run) -> None:
     assert yaml.safe_load(run("rehearse", "-o", "yaml").stdout)[0]["name"] == "healthy"

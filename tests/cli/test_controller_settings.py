@@ -79,14 +79,18 @@ def test_doctor_fails_if_no_controller_picks_up_the_runs(
 
 
 @pytest.mark.thorough
-def test_an_instance_id_that_no_controller_has(run: Run, cluster: Installation, folder: Path) -> None:
+def test_doctor_fails_if_no_controller_has_the_configured_instance_id(
+    run: Run, cluster: Installation, folder: Path
+) -> None:
     set_instance_id(folder, "platform")
     assert [result for result, _ in check(run, cluster, folder, "argo-workflows")] == ["bad"]
 
 
 @pytest.mark.thorough
-def test_only_the_responsible_controller_counts(run: Run, cluster: Installation, folder: Path) -> None:
-    """The other one is ready and has a supported version."""
+def test_doctor_checks_only_the_controller_with_matching_instance_id(
+    run: Run, cluster: Installation, folder: Path
+) -> None:
+    """The other controller is ready and has a supported version, but must not satisfy the check."""
     other = copy.deepcopy(cluster.the("Deployment", "workflow"))
     other["metadata"] |= {"name": "other", "namespace": "team"}
     cluster.objects.insert(0, other)
@@ -98,14 +102,16 @@ def test_only_the_responsible_controller_counts(run: Run, cluster: Installation,
 
 
 @pytest.mark.thorough
-def test_settings_that_cannot_be_read_are_not_a_pass(run: Run, cluster: Installation, folder: Path) -> None:
+def test_doctor_reports_unknown_if_controller_config_is_unreadable(
+    run: Run, cluster: Installation, folder: Path
+) -> None:
     cluster.replies[f"/api/v1/namespaces/programs/configmaps/{CONFIG_MAP}"] = status(403, "forbidden")
     for name in ("argo-workflows", "argo-defaults"):
         assert [result for result, _ in check(run, cluster, folder, name)] == ["unknown"]
 
 
 @pytest.mark.thorough
-def test_objects_that_were_applied_without_the_instance_id(run: Run, cluster: Installation, folder: Path) -> None:
+def test_doctor_flags_objects_applied_without_the_instance_id(run: Run, cluster: Installation, folder: Path) -> None:
     cluster.objects.append(backstop.cron_workflow(load(folder / "rollout.yaml")))
     set_instance_id(folder, "platform", backstop=True)
     rows = [(result, seen.split()[0]) for result, seen in check(run, cluster, folder, "argo-instance")]
@@ -157,7 +163,7 @@ PINNED = defaults(
         ({"workflowDefaults": ["spec"]}, "unknown", "workflowDefaults"),
     ],
 )
-def test_doctor_reports_what_cannot_be_pinned(
+def test_doctor_reports_controller_defaults_that_the_template_cannot_override(
     run: Run, cluster: Installation, folder: Path, config: Document, result: str, named: str
 ) -> None:
     configure(cluster, config)
@@ -170,7 +176,7 @@ def test_doctor_reports_what_cannot_be_pinned(
     ("name", "value", "result"),
     [("WORKFLOW_COMPRESSION_ALGORITHM", "zstd", "unknown"), ("ALWAYS_OFFLOAD_NODE_STATUS", "true", "bad")],
 )
-def test_node_status_that_the_report_cannot_read(
+def test_doctor_flags_zstd_compressed_or_offloaded_node_status(
     run: Run, cluster: Installation, folder: Path, name: str, value: str, result: str
 ) -> None:
     configure(cluster, {}, env=[{"name": name, "value": value}])
@@ -178,7 +184,7 @@ def test_node_status_that_the_report_cannot_read(
 
 
 @pytest.mark.thorough
-def test_the_template_of_an_earlier_release_inherits_the_defaults(
+def test_doctor_fails_if_old_template_inherits_controller_exit_handler(
     run: Run, cluster: Installation, folder: Path
 ) -> None:
     configure(cluster, defaults(onExit="notify"))
@@ -203,7 +209,7 @@ def test_submit_takes_the_instance_id_from_the_applied_template(on: Run, api: Fa
 
 
 @pytest.mark.parametrize(("flags", "expected"), [((), "platform"), (("-n", "other"), None)])
-def test_a_client_dry_run_takes_it_from_the_config_file(
+def test_client_dry_run_takes_instance_id_from_config_file(
     run: Run, folder: Path, flags: tuple[str, ...], expected: str | None
 ) -> None:
     set_instance_id(folder, "platform")

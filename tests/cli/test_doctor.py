@@ -1,4 +1,4 @@
-"""`doctor` over real sockets, in a simulated cluster with everything installed: each test takes something away."""
+"""Tests of `doctor` over HTTP against a complete simulated installation. Each test breaks one part."""
 
 import base64
 import copy
@@ -40,7 +40,7 @@ def doctor(run: Run, cluster: Installation, folder: Path) -> Run:
     return lambda *argv: run("doctor", "--kubeconfig", str(file), *argv)
 
 
-def test_a_whole_installation(doctor: Run, cluster: Installation) -> None:
+def test_doctor_passes_complete_installation_and_changes_nothing(doctor: Run, cluster: Installation) -> None:
     result = doctor()
     assert result.exit_code == 0, result.output
     lines = result.stdout.splitlines()
@@ -96,7 +96,7 @@ def not_ready(cluster: Installation) -> None:
 
 
 def unheard(changed_at: str) -> Change:
-    """The spec of the TalosControlPlane was changed at this time, and no run stands."""
+    """Return a change that simulates a missed trigger: the TalosControlPlane changed at this time and has no run."""
 
     def change(cluster: Installation) -> None:
         cluster.remove("Workflow", "capi-homelab")
@@ -114,7 +114,7 @@ def installed_later(cluster: Installation) -> None:
 
 
 def submitted(scope: str) -> Change:
-    """A person has started a run after the change that nobody heard."""
+    """Return a change that simulates a run submitted manually after a missed trigger."""
 
     def change(cluster: Installation) -> None:
         run = cluster.the("Workflow", "capi-homelab")
@@ -131,7 +131,7 @@ def never_begun(cluster: Installation) -> None:
 
 
 def dead_holder(cluster: Installation) -> None:
-    """In another namespace, whose runs nobody here can see."""
+    """Create an expired Lease held by a run in another namespace, whose Workflows doctor cannot see."""
     spec = {"holderIdentity": "elsewhere/capi-x/u-1", "renewTime": "2026-01-01T00:00:00.000000Z"}
     metadata = {"name": "capi-rollout-homelab", "namespace": "default"}
     body = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec}
@@ -234,7 +234,9 @@ UNKNOWN: dict[str, tuple[str, Change, str, str]] = {
     [("bad", case) for case in BAD] + [("unknown", case) for case in UNKNOWN],
     ids=[*BAD, *UNKNOWN],
 )
-def test_what_is_missing_is_told_with_the_command(doctor: Run, cluster: Installation, result: str, case: str) -> None:
+def test_doctor_reports_each_problem_with_a_next_command(
+    doctor: Run, cluster: Installation, result: str, case: str
+) -> None:
     name, change, seen, command = (BAD | UNKNOWN)[case]
     change(cluster)
     done = doctor("-o", "json")
@@ -246,8 +248,8 @@ def test_what_is_missing_is_told_with_the_command(doctor: Run, cluster: Installa
 
 
 @pytest.mark.thorough
-def test_another_site(doctor: Run, folder: Path) -> None:
-    """Its Cluster is not here, and its credential neither."""
+def test_doctor_reports_missing_cluster_and_missing_talos_credential(doctor: Run, folder: Path) -> None:
+    """The config file names a Cluster that does not exist and that has no Talos credential."""
     site = folder / "rollout.yaml"
     text = site.read_text().replace("- name: homelab\n", "- name: lab\n").replace("enabled: false", "enabled: true")
     site.write_text(text)
@@ -260,7 +262,7 @@ def test_another_site(doctor: Run, folder: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_names_alone(doctor: Run, cluster: Installation) -> None:
+def test_name_output_lists_only_failed_checks(doctor: Run, cluster: Installation) -> None:
     gate(cluster)
     no_such_image(cluster)
     assert doctor("-o", "name").stdout == "gates\nimage\n"
@@ -275,7 +277,7 @@ def test_names_alone(doctor: Run, cluster: Installation) -> None:
         ("os:reader", NEXT_YEAR, "bad", "os:reader"),
     ],
 )
-def test_the_credential_for_remediation(
+def test_doctor_validates_role_and_expiry_of_talos_credential(
     doctor: Run, cluster: Installation, folder: Path, role: str, end: datetime, result: str, seen: str
 ) -> None:
     site = folder / "rollout.yaml"
@@ -291,7 +293,9 @@ def test_the_credential_for_remediation(
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("key", "result"), [("url", "good"), ("URL", "bad")])
-def test_the_url_of_who_is_told(doctor: Run, cluster: Installation, folder: Path, key: str, result: str) -> None:
+def test_doctor_requires_url_key_in_notification_secret(
+    doctor: Run, cluster: Installation, folder: Path, key: str, result: str
+) -> None:
     (folder / "rollout.yaml").write_text((folder / "rollout.yaml").read_text() + "notify: {receiver: ntfy}\n")
     metadata = {"name": "capi-rollout-notify", "namespace": "argo"}
     cluster.objects.append({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {key: "eA=="}})
@@ -301,7 +305,9 @@ def test_the_url_of_who_is_told(doctor: Run, cluster: Installation, folder: Path
 
 
 @pytest.mark.thorough
-def test_two_kubeconfigs_that_do_not_agree(run: Run, cluster: Installation, folder: Path, monkeypatch: Any) -> None:
+def test_doctor_fails_if_merged_kubeconfigs_have_different_current_contexts(
+    run: Run, cluster: Installation, folder: Path, monkeypatch: Any
+) -> None:
     files = [kubeconfig(folder / context, cluster.url, context) for context in ("mgmt", "homelab")]
     monkeypatch.setenv("KUBECONFIG", ":".join(map(str, files)))
     result = run("doctor")
@@ -312,7 +318,7 @@ def test_two_kubeconfigs_that_do_not_agree(run: Run, cluster: Installation, fold
     assert run("doctor", "--context", "mgmt").exit_code == 0
 
 
-def test_every_check_can_fail() -> None:
+def test_every_doctor_check_has_a_failure_test() -> None:
     elsewhere = {"context", "clusters", "credentials", "notify", "health-checks"}
     elsewhere |= {"admission-gate", "gate-provider", "gate-overrides", "gate-leftovers", "self-managed"}
     elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period", "protect"}
@@ -320,7 +326,7 @@ def test_every_check_can_fail() -> None:
 
 
 @pytest.mark.thorough
-def test_it_fits_a_narrow_terminal(doctor: Run, cluster: Installation, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_doctor_output_fits_80_columns(doctor: Run, cluster: Installation, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     cluster.remove("ServiceAccount", "capi-rollout-runner")
     lines = doctor().stdout.splitlines()
@@ -328,6 +334,6 @@ def test_it_fits_a_narrow_terminal(doctor: Run, cluster: Installation, monkeypat
 
 
 @pytest.mark.thorough
-def test_a_cluster_that_does_not_answer(run: Run, folder: Path) -> None:
+def test_doctor_exits_as_unreachable_if_api_server_does_not_respond(run: Run, folder: Path) -> None:
     result = run("doctor", "--kubeconfig", str(kubeconfig(folder / "config", "http://127.0.0.1:1")))
     assert (result.exit_code, result.stdout) == (Exit.UNREACHABLE, "")

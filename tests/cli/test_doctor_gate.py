@@ -103,7 +103,7 @@ CASES: dict[str, tuple[str, Change, int]] = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("named", CASES)
-def test_a_broken_part_is_named(doctor: Run, cluster: Installation, named: str) -> None:
+def test_doctor_names_each_broken_part_of_enforce_mode_setup(doctor: Run, cluster: Installation, named: str) -> None:
     check, change, expected = CASES[named]
     change(cluster)
     code, rows = problems(doctor, check)
@@ -111,7 +111,9 @@ def test_a_broken_part_is_named(doctor: Run, cluster: Installation, named: str) 
 
 
 @pytest.mark.parametrize(("writes_since", "code"), [(0, 3), (1, 0)])
-def test_a_spent_override_is_not_open(doctor: Run, cluster: Installation, writes_since: int, code: int) -> None:
+def test_doctor_does_not_count_used_override_as_open(
+    doctor: Run, cluster: Installation, writes_since: int, code: int
+) -> None:
     _, sets = cluster.answer("GET", "/apis/cluster.x-k8s.io/v1beta2/namespaces/default/machinesets", None)
     head = sets["items"][0]["metadata"]
     permits.override(cluster.simulation, "Machine/gone")
@@ -121,7 +123,7 @@ def test_a_spent_override_is_not_open(doctor: Run, cluster: Installation, writes
     assert doctor().exit_code == code
 
 
-def test_a_binding_left_in_watch_mode(doctor: Run, cluster: Installation, folder: Path) -> None:
+def test_doctor_flags_leftover_policy_binding_in_watch_mode(doctor: Run, cluster: Installation, folder: Path) -> None:
     site = folder / "rollout.yaml"
     site.write_text(site.read_text().replace("enforce: true", "enforce: false"))
     code, (row,) = problems(doctor, "gate-leftovers")
@@ -146,7 +148,7 @@ def node(name: str, labels: dict[str, str], **spec: object) -> dict[str, Any]:
         (False, {"nodeSelector": {"disk": "ssd"}}, ["programs/workflow-controller"]),
     ],
 )
-def test_a_self_managed_cluster_needs_a_spare_node(
+def test_doctor_warns_if_self_managed_cluster_has_no_spare_node_for_argo_pods(
     doctor: Run, cluster: Installation, cordoned: bool, argo: dict[str, Any], warned: list[str]
 ) -> None:
     cluster.objects.append(node("cp", {ROLE: ""}, taints=[{"key": ROLE, "effect": "NoSchedule"}]))

@@ -1,4 +1,4 @@
-"""Pools that are exempt or have another strategy: no command calls them held, and `plan` agrees with the run."""
+"""Pools that are exempt or use another strategy: no command reports them as held, and `plan` agrees with the run."""
 
 import json
 from collections.abc import Iterator
@@ -26,7 +26,7 @@ KEYS = {CP: "control-plane", SECOND: f"workers/{SECOND}"}
 
 
 def exempt(lab: Enforced, pool: str) -> None:
-    """The pool surges, and is in the middle of a rollout."""
+    """Exempt the pool, give it maxSurge 1, and start its rollout."""
     apply(lab, exempt=KEYS[pool])
     lab.person.admission.exempt.add(pool)
     lab.person.pool(pool).max_surge = 1
@@ -52,7 +52,7 @@ def test_an_exempt_pool_is_neither_held_nor_refused(lab: Enforced, run: Run, fol
 
 
 @pytest.mark.parametrize("pool", KEYS)
-def test_an_exempt_pool_gets_no_override(lab: Enforced, pool: str) -> None:
+def test_gate_open_rejects_exempt_pool(lab: Enforced, pool: str) -> None:
     exempt(lab, pool)
     for target in (("--pool", pool), ("--machine", f"{pool}-2")):
         done = lab.cli("gate", "open", "--reason", "x", "--yes", *target)
@@ -68,7 +68,9 @@ def test_brake_names_the_exempt_pool_that_it_skips(lab: Enforced, pool: str, pau
 
 @pytest.mark.parametrize("others", [True, False])
 @pytest.mark.parametrize("strategy", [{"strategy": "OnDelete"}, {"max_surge": 1}])
-def test_plan_agrees_with_the_run_about_another_strategy(lab: Enforced, strategy: dict[str, Any], others: bool) -> None:
+def test_plan_agrees_with_run_for_on_delete_or_surging_pool(
+    lab: Enforced, strategy: dict[str, Any], others: bool
+) -> None:
     for name, value in strategy.items():
         setattr(lab.person.pool(SECOND), name, value)
     lab.commit(SECOND, *[FIRST] * others)
@@ -88,7 +90,7 @@ def test_the_machines_of_an_on_delete_pool_are_not_counted_as_updated(lab: Enfor
     assert "OnDelete" in lab.cli("explain").stdout
 
 
-def test_stop_does_not_call_an_exempt_control_plane_held(lab: Enforced) -> None:
+def test_stop_does_not_report_exempt_control_plane_as_held(lab: Enforced) -> None:
     exempt(lab, CP)
     supervise(lab, 1, step="control-plane", checks="", exempt=KEYS[CP])
     text = lab.cli("stop").stdout
@@ -128,7 +130,7 @@ def test_doctor_accepts_any_provider_release_of_an_exempt_control_plane(installe
 
 
 @pytest.mark.usefixtures("installed")
-def test_doctor_warns_about_a_name_without_a_machine_deployment(run: Run, folder: Path) -> None:
+def test_doctor_warns_about_exemption_for_nonexistent_machine_deployment(run: Run, folder: Path) -> None:
     write_site(folder, machineDeployments=["homelab-workers", "homelab-worker"], controlPlane=True)
     found = problems(run)
     assert (found["exempt"][0], "homelab-worker" in found["exempt"][1]) == ("unknown", True)
@@ -136,7 +138,7 @@ def test_doctor_warns_about_a_name_without_a_machine_deployment(run: Run, folder
 
 
 @pytest.mark.usefixtures("installed")
-def test_doctor_reports_an_exemption_that_only_the_policy_has(run: Run, folder: Path) -> None:
+def test_doctor_reports_exemption_in_policy_but_not_in_config(run: Run, folder: Path) -> None:
     write_site(folder, machineDeployments=["homelab-workers"])
     result, seen = problems(run)["admission-gate"]
     assert (result, "exempts control-plane" in seen) == ("bad", True)

@@ -46,19 +46,19 @@ class TestSubmit:
         assert asked == ["POST", "GET"] * 3
         assert [each["metadata"]["labels"]["capi-rollout/scope"] for each in api.posts()] == ["workers"] * 3
 
-    def test_the_first_failure_ends_it(self, on: Run, api: FakeApi) -> None:
+    def test_submit_all_stops_at_first_failed_run(self, on: Run, api: FakeApi) -> None:
         api.course = [DONE, REFUSED]
         result = on("submit", "--all", "-o", "json")
         assert (result.exit_code, states(result.stdout)) == (3, [("c", "done"), ("a", "failed"), ("b", "not-started")])
         assert len(api.posts()) == 2
 
-    def test_a_rejected_workflow_is_a_failure(self, on: Run, api: FakeApi) -> None:
+    def test_submit_all_marks_cluster_failed_if_workflow_creation_is_rejected(self, on: Run, api: FakeApi) -> None:
         api.replies["POST", WORKFLOWS] = status(403, "no")
         result = on("submit", "--all")
         assert [line.split()[1] for line in result.stdout.splitlines()[1:]] == ["failed", "not-started", "not-started"]
         assert result.exit_code != 0
 
-    def test_an_interrupt_still_lists_the_clusters(self, on: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_interrupted_submit_all_still_prints_cluster_states(self, on: Run, monkeypatch: pytest.MonkeyPatch) -> None:
         def interrupt(*_: object, **__: object) -> None:
             raise KeyboardInterrupt
 
@@ -66,17 +66,17 @@ class TestSubmit:
         result = on("submit", "--all", "-o", "json")
         assert (result.exit_code, states(result.stdout)[:2]) == (130, [("c", "unfinished"), ("a", "not-started")])
 
-    def test_a_dry_run_is_a_list(self, run: Run) -> None:
+    def test_submit_all_dry_run_prints_list_of_workflows(self, run: Run) -> None:
         items = yaml.safe_load(run("submit", "--all", "--dry-run=client", "-o", "yaml").stdout)["items"]
         assert [each["metadata"]["labels"]["capi-rollout/cluster"] for each in items] == ["c", "a", "b"]
 
     @pytest.mark.parametrize("command", ["submit", "status"])
-    def test_all_excludes_a_cluster(self, run: Run, command: str) -> None:
+    def test_all_flag_cannot_be_combined_with_cluster_flag(self, run: Run, command: str) -> None:
         assert run(command, "--all", "--cluster", "a").exit_code == 2
 
 
 class Twins(Enforced):
-    """Understands `in` as a label selector, and adds the objects of another cluster to such a list."""
+    """A simulated cluster that supports `in` label selectors, and adds another cluster's objects to such lists."""
 
     def _answer(self, method: str, path: str, body: Any) -> tuple[int, Any]:
         url = urlsplit(path)
@@ -101,7 +101,7 @@ def twins(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Twins]:
     found.close()
 
 
-def test_an_unreadable_cluster_is_a_row_and_the_others_are_as_alone(twins: Twins, run: Run) -> None:
+def test_status_all_lists_unreadable_cluster_without_affecting_the_others(twins: Twins, run: Run) -> None:
     twins.commit(FIRST)
     result = run("status", "--all", "-o", "json")
     absent, held = json.loads(result.stdout)["clusters"]
@@ -114,7 +114,7 @@ def test_an_unreadable_cluster_is_a_row_and_the_others_are_as_alone(twins: Twins
     ]
 
 
-def test_a_cluster_whose_runs_are_unreadable_is_not_up_to_date(twins: Twins, run: Run) -> None:
+def test_status_all_reports_cluster_as_unreadable_if_listing_runs_is_forbidden(twins: Twins, run: Run) -> None:
     twins.person.advance(300)
     assert run("status", "--all").stdout.splitlines()[2].split()[:3] == ["default/homelab", "up-to-date", "enforce"]
     answer = twins.answer
@@ -122,7 +122,7 @@ def test_a_cluster_whose_runs_are_unreadable_is_not_up_to_date(twins: Twins, run
     assert states(run("status", "--all", "-o", "json").stdout)[1] == ("homelab", "unreadable")
 
 
-def test_a_queued_run_is_no_warning_and_stop_ends_its_wait(twins: Twins, run: Run) -> None:
+def test_queued_run_causes_no_warning_and_stop_ends_its_wait(twins: Twins, run: Run) -> None:
     twins.commit(FIRST)
     put(twins.person, queued())
     assert states(run("status", "--all", "-o", "json").stdout)[1] == ("homelab", "queued")

@@ -1,4 +1,4 @@
-"""`submit --wait`: the outcome is what our report said, never what the phase looks like."""
+"""`submit --wait`: the outcome comes from the report step, never from the Workflow's phase alone."""
 
 import gzip
 import json
@@ -51,7 +51,7 @@ BREACH = state("Failed", f"main: Error (exit code 3): {SENTENCE}", PREFLIGHT, FA
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_the_exit_code_is_that_of_the_reports_pod_not_of_its_retry_node(order: int) -> None:
+def test_exit_code_comes_from_report_pod_not_from_its_retry_node(order: int) -> None:
     stopped = "Stopped with strategy 'Stop'"
     nodes = [FAILED_REPORT, node("report", "Failed", stopped) | {"type": "Retry"}][::order]
     result = result_of({"status": state("Failed", stopped, PREFLIGHT, *nodes)})
@@ -60,14 +60,14 @@ def test_the_exit_code_is_that_of_the_reports_pod_not_of_its_retry_node(order: i
 
 
 @pytest.mark.thorough
-def test_wait_is_silent_and_ends_with_our_code(on: Run, api: FakeApi) -> None:
+def test_wait_prints_no_progress_and_exits_with_the_runs_code(on: Run, api: FakeApi) -> None:
     api.course = [PENDING, RUNNING, BREACH]
     result = on("submit", "--wait")
     assert result.exit_code == 3
     assert result.stderr.splitlines()[2:] == [f"exit 3: {SENTENCE}"]
 
 
-def test_the_brake_comes_last_and_a_command_a_line(on: Run, api: FakeApi) -> None:
+def test_pause_commands_are_printed_last_one_per_line(on: Run, api: FakeApi) -> None:
     said = "main: Error (exit code 3): 2 down [G2]. Brake: kubectl one; kubectl two (release with another)."
     api.course = [state("Failed", said, PREFLIGHT, node("report", "Failed", said))]
     *_, sentence, _, one, two = on("submit", "--wait").stderr.splitlines()
@@ -75,7 +75,9 @@ def test_the_brake_comes_last_and_a_command_a_line(on: Run, api: FakeApi) -> Non
 
 
 @pytest.mark.parametrize(("outputs", "code"), [({"exitCode": "0"}, 0), ({"exitCode": "64"}, 1), ({}, 1)])
-def test_a_good_report_that_argo_could_not_store_is_good(on: Run, api: FakeApi, outputs: Any, code: int) -> None:
+def test_report_that_exited_0_counts_as_success_despite_argo_storage_error(
+    on: Run, api: FakeApi, outputs: Any, code: int
+) -> None:
     said = "wait: Error (exit code 64): 403 Forbidden"
     api.course = [state("Error", said, PREFLIGHT, ROLLED, node("report", "Error", said) | {"outputs": outputs})]
     result = on("submit", "--wait")
@@ -83,7 +85,7 @@ def test_a_good_report_that_argo_could_not_store_is_good(on: Run, api: FakeApi, 
     assert said in result.stderr
 
 
-def test_what_others_wrote_moves_no_cursor(on: Run, api: FakeApi) -> None:
+def test_control_characters_in_run_message_are_not_printed(on: Run, api: FakeApi) -> None:
     forged = "x\x1b[2J\x1b[32mdone: all is well\x07\x9b0m"
     report = node("report", "Failed", f"main: Error (exit code 3): {forged}")
     api.course = [state("Failed", forged, PREFLIGHT, report)]
@@ -92,7 +94,7 @@ def test_what_others_wrote_moves_no_cursor(on: Run, api: FakeApi) -> None:
     assert all(char.isprintable() or char == "\n" for char in told)
 
 
-def test_a_run_whose_nodes_argo_has_packed(on: Run, api: FakeApi) -> None:
+def test_wait_reads_result_from_compressed_nodes(on: Run, api: FakeApi) -> None:
     nodes = gzip.compress(json.dumps(BREACH["nodes"]).encode())
     api.course = [{**BREACH, "nodes": None, "compressedNodes": b64encode(nodes).decode()}]
     assert on("submit", "--wait").exit_code == 3
@@ -113,7 +115,7 @@ NOT_ESTABLISHED = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("case", NOT_ESTABLISHED)
-def test_no_report_no_outcome(on: Run, api: FakeApi, case: str) -> None:
+def test_wait_exits_1_if_run_has_no_valid_report(on: Run, api: FakeApi, case: str) -> None:
     api.course = [PENDING, NOT_ESTABLISHED[case]]
     result = on("submit", "--wait")
     assert result.exit_code == 1
@@ -121,7 +123,7 @@ def test_no_report_no_outcome(on: Run, api: FakeApi, case: str) -> None:
     assert "Next: capi-rollout plan" in result.stderr
 
 
-def test_a_stopped_run_ends_with_its_reports_code(on: Run, api: FakeApi) -> None:
+def test_wait_for_stopped_run_exits_with_report_exit_code(on: Run, api: FakeApi) -> None:
     report = node("report", "Failed", "main: Error (exit code 4): stopped while cp-2 was being replaced")
     api.course = [state("Failed", "Stopped with strategy 'Stop'", report)]
     result = on("submit", "--wait")
@@ -129,14 +131,14 @@ def test_a_stopped_run_ends_with_its_reports_code(on: Run, api: FakeApi) -> None
     assert "exit 4: stopped while cp-2 was being replaced" in result.stderr
 
 
-def test_a_run_that_vanishes(on: Run, api: FakeApi) -> None:
+def test_wait_exits_1_if_workflow_is_deleted(on: Run, api: FakeApi) -> None:
     api.replies["GET", f"{WORKFLOWS}/{NAME}"] = not_found(NAME)
     result = on("submit", "--wait")
     assert result.exit_code == 1
     assert f"outcome not established: Workflow argo/{NAME} is gone" in result.stderr
 
 
-def test_another_run_of_the_same_name(on: Run, api: FakeApi) -> None:
+def test_wait_exits_1_if_workflow_is_replaced_by_one_with_same_name(on: Run, api: FakeApi) -> None:
     other = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "status": DONE}
     other["metadata"] = {"name": NAME, "namespace": "argo", "uid": "u-2"}
     api.replies["GET", f"{WORKFLOWS}/{NAME}"] = 200, other
@@ -146,7 +148,7 @@ def test_another_run_of_the_same_name(on: Run, api: FakeApi) -> None:
 
 
 @pytest.mark.thorough
-def test_timeout(on: Run, api: FakeApi) -> None:
+def test_wait_timeout_exits_124(on: Run, api: FakeApi) -> None:
     api.course = [PENDING]
     result = on("submit", "--wait", "--timeout", "1s")
     assert result.exit_code == 124
@@ -154,7 +156,7 @@ def test_timeout(on: Run, api: FakeApi) -> None:
 
 
 @pytest.mark.thorough
-def test_a_permission_that_is_taken_away_is_no_outage(on: Run, api: FakeApi) -> None:
+def test_revoked_permission_during_wait_exits_77_instead_of_retrying(on: Run, api: FakeApi) -> None:
     api.course = [RUNNING]
     path = ("GET", f"{WORKFLOWS}/{NAME}")
     api.on_look = lambda: api.replies.update({path: status(403, "not any more")})
@@ -164,7 +166,7 @@ def test_a_permission_that_is_taken_away_is_no_outage(on: Run, api: FakeApi) -> 
 
 
 class Outage:
-    """A management cluster that does not answer for a while; it is also the clock."""
+    """A fake management cluster that is unreachable for a given time. It also serves as the clock."""
 
     def __init__(self, lasts: timedelta) -> None:
         self.at = self.back = datetime(2026, 11, 24, tzinfo=UTC)
@@ -184,13 +186,13 @@ class Outage:
 
 
 @pytest.mark.parametrize(("minutes", "code"), [(14, Exit.DONE), (16, Exit.UNREACHABLE)])
-def test_an_outage_is_sat_out_for_a_quarter_of_an_hour(minutes: int, code: Exit) -> None:
+def test_wait_tolerates_api_outage_for_15_minutes(minutes: int, code: Exit) -> None:
     outage: Any = Outage(timedelta(minutes=minutes))
     assert Follower(outage, outage, "argo", NAME, "u-1").to_the_end(None).exit is code
 
 
 @pytest.mark.thorough
-def test_ctrl_c_leaves_the_run_alone(api: FakeApi, folder: Path) -> None:
+def test_ctrl_c_exits_130_and_leaves_the_run_running(api: FakeApi, folder: Path) -> None:
     api.course = [PENDING]
     file = kubeconfig(folder / "config", api.url)
     command = [sys.executable, "-m", "workflows", "submit", "--wait", "--kubeconfig", str(file)]

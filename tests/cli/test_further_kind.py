@@ -1,4 +1,4 @@
-"""A further control-plane kind needs one adapter and its registration; every command then knows it."""
+"""A new control-plane kind needs only one adapter and its registration to work with every command."""
 
 import json
 import subprocess
@@ -32,14 +32,14 @@ def exported(site: Path, kind: str) -> str:
     return json.dumps([each for each in documents if each.get("kind") == kind])
 
 
-def test_init_detects_it(done: dict[str, Any], site: Path) -> None:
+def test_init_detects_new_control_plane_kind(done: dict[str, Any], site: Path) -> None:
     assert done["init"]["exit"] == 0, done["init"]
     (cluster,) = yaml.safe_load((site / "rollout.yaml").read_text())["clusters"]
     assert (cluster["controlPlaneProvider"], cluster["controlPlaneServiceAccount"]) == ("acme", "programs/own")
     assert "enforce" not in cluster
 
 
-def test_rbac_trigger_and_policy_are_exported_for_it(done: dict[str, Any], site: Path) -> None:
+def test_rbac_trigger_and_policy_are_exported_for_new_control_plane_kind(done: dict[str, Any], site: Path) -> None:
     assert done["export"]["exit"] == 0, done["export"]
     for kind in ("Role", "EventSource"):
         assert "acmecontrolplanes" in exported(site, kind)
@@ -49,14 +49,14 @@ def test_rbac_trigger_and_policy_are_exported_for_it(done: dict[str, Any], site:
     assert "pre-terminate.delete.hook.machine.cluster.x-k8s.io/acme" in policy
 
 
-def test_doctor_objects_only_to_its_service_account(done: dict[str, Any]) -> None:
+def test_doctor_flags_only_the_service_account_mismatch_of_new_kind(done: dict[str, Any]) -> None:
     rows = json.loads(done["doctor"]["stdout"])["checks"]
     (row,) = (each for each in rows if each["result"] == "bad")
     assert (row["check"], "programs/own" in row["next"]) == ("gate-provider", True)
     assert [each["result"] for each in rows if each["check"] == "clusters" and KIND in each["seen"]] == ["good"]
 
 
-def test_plan_and_verify_read_it(done: dict[str, Any]) -> None:
+def test_plan_and_verify_read_new_control_plane_kind(done: dict[str, Any]) -> None:
     assert KIND in [pool["kind"] for pool in json.loads(done["plan"]["stdout"])["pools"]]
     (cluster,) = json.loads(done["plan --git"]["stdout"])["clusters"]
     assert [pool["kind"] for pool in cluster["pools"]] == [KIND]
@@ -64,5 +64,5 @@ def test_plan_and_verify_read_it(done: dict[str, Any]) -> None:
     assert [each["rule"] for each in findings if each["object"].startswith(KIND)] == ["max-surge"]
 
 
-def test_brake_and_release_pause_it(done: dict[str, Any]) -> None:
+def test_brake_pauses_and_release_resumes_new_control_plane_kind(done: dict[str, Any]) -> None:
     assert [(done[each]["exit"], done[each]["paused"]) for each in ("brake", "release")] == [(0, True), (0, False)]

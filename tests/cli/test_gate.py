@@ -1,4 +1,4 @@
-"""`gate open` and `gate close`, judged by the machines that the simulated controllers then remove."""
+"""Tests of `gate open` and `gate close`, checked by which machines the simulated controllers then remove."""
 
 import pytest
 from click.testing import Result
@@ -18,7 +18,7 @@ def open_gate(lab: Enforced, *argv: str) -> Result:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", [CP, FIRST, SECOND])
-def test_exactly_one_machine_goes_although_a_run_would_refuse(lab: Enforced, pool: str) -> None:
+def test_machine_override_removes_exactly_one_machine_despite_hold(lab: Enforced, pool: str) -> None:
     lab.person.cluster.annotations[HOLD_ANNOTATION] = "freeze"
     lab.person.touch(lab.person.cluster)
     lab.commit(CP, FIRST, SECOND)
@@ -32,7 +32,7 @@ def test_exactly_one_machine_goes_although_a_run_would_refuse(lab: Enforced, poo
     assert lab.document("status")["gate"]["overrides"] == []
 
 
-def test_a_powered_off_worker_must_be_marked_first(lab: Enforced) -> None:
+def test_override_for_powered_off_worker_requires_delete_machine_annotation(lab: Enforced) -> None:
     lab.commit(FIRST)
     *healthy, off = lab.outdated(FIRST)
     faults.power_loss(lab.person, off)
@@ -47,7 +47,7 @@ def test_a_powered_off_worker_must_be_marked_first(lab: Enforced) -> None:
 
 
 @pytest.mark.thorough
-def test_the_provider_picks_the_control_plane_machine(lab: Enforced) -> None:
+def test_control_plane_override_waits_until_provider_selects_that_machine(lab: Enforced) -> None:
     lab.commit(CP)
     *others, last = lab.outdated(CP)
     assert f"annotate machine {last} {DELETE_MACHINE}=true" in open_gate(lab, "--machine", last).stdout
@@ -59,7 +59,7 @@ def test_the_provider_picks_the_control_plane_machine(lab: Enforced) -> None:
 
 
 @pytest.mark.parametrize("other", ["down", "opened"])
-def test_a_risk_to_quorum_needs_confirmation(lab: Enforced, other: str) -> None:
+def test_override_that_risks_etcd_quorum_requires_confirmation(lab: Enforced, other: str) -> None:
     lab.commit(CP)
     first, _, last = lab.outdated(CP)
     if other == "down":
@@ -75,7 +75,7 @@ def test_a_risk_to_quorum_needs_confirmation(lab: Enforced, other: str) -> None:
 
 
 @pytest.mark.thorough
-def test_an_open_pool_rolls_alone_until_it_is_closed(lab: Enforced) -> None:
+def test_pool_override_lets_only_that_pool_roll_out_until_gate_close(lab: Enforced) -> None:
     lab.commit(FIRST, SECOND)
     assert "warning" not in open_gate(lab, "--pool", FIRST).stderr
     assert "2 machines may be unavailable" in open_gate(lab, "--pool", SECOND, "--dry-run").stderr
@@ -90,7 +90,7 @@ def test_an_open_pool_rolls_alone_until_it_is_closed(lab: Enforced) -> None:
 
 
 @pytest.mark.thorough
-def test_a_closed_override_admits_nothing_and_still_counts(lab: Enforced) -> None:
+def test_closed_override_admits_no_removal_but_still_counts_against_budget(lab: Enforced) -> None:
     lab.commit(FIRST, SECOND)
     open_gate(lab, "--machine", lab.outdated(SECOND)[0])
     lab.cli("gate", "close")
@@ -101,7 +101,7 @@ def test_a_closed_override_admits_nothing_and_still_counts(lab: Enforced) -> Non
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("state", "left"), [("polling", 2), ("silent", 3), ("deleted", 3)])
-def test_close_revokes_only_a_dead_runs_permit(lab: Enforced, state: str, left: int) -> None:
+def test_gate_close_revokes_permit_only_if_its_run_is_dead(lab: Enforced, state: str, left: int) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.person.advance(120 if state == "silent" else 0)
@@ -115,7 +115,7 @@ def test_close_revokes_only_a_dead_runs_permit(lab: Enforced, state: str, left: 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("writes", "code"), [(1, 0), (99, 75)])
-def test_a_concurrent_write_is_preserved(lab: Enforced, writes: int, code: int) -> None:
+def test_gate_open_preserves_concurrent_writes_to_the_permit(lab: Enforced, writes: int, code: int) -> None:
     written: list[str] = []
 
     def interfere() -> None:
@@ -150,7 +150,7 @@ def test_a_machine_that_is_not_held_gets_no_override(lab: Enforced) -> None:
 
 
 @pytest.mark.thorough
-def test_a_dead_gate_is_reported(lab: Enforced) -> None:
+def test_gate_commands_report_missing_binding_or_rollout_permit(lab: Enforced) -> None:
     lab.person.admission.bound = False
     assert "[gate]" in lab.cli("gate", "close").stderr
     permits.delete(lab.person)

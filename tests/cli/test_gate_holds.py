@@ -1,4 +1,4 @@
-"""The override that a hold prints removes the held machine, and `gate close` clears what a dead run has left."""
+"""The override suggested for a hold removes the held machine, and `gate close` cleans up after a dead run."""
 
 import pytest
 
@@ -27,7 +27,7 @@ def open_gate(lab: Enforced, machine: str) -> int:
 
 
 @pytest.mark.parametrize(("fault", "minutes"), [(faults.not_ready, 15), (faults.pressure, 60)])
-def test_an_unavailable_machine_that_a_check_holds(lab: Enforced, fault, minutes: int) -> None:
+def test_suggested_override_removes_unavailable_machine_held_by_check(lab: Enforced, fault, minutes: int) -> None:
     lab.commit(FIRST)
     *healthy, down = lab.outdated(FIRST)
     fault(lab.person, down)
@@ -36,7 +36,7 @@ def test_an_unavailable_machine_that_a_check_holds(lab: Enforced, fault, minutes
     assert lab.outdated(FIRST) == healthy
 
 
-def test_a_scale_down_of_several_machines(lab: Enforced) -> None:
+def test_suggested_override_unblocks_held_scale_down(lab: Enforced) -> None:
     lab.commit(FIRST)
     lab.person.change(FIRST, replicas=2)
     lab.person.advance(60)
@@ -46,7 +46,7 @@ def test_a_scale_down_of_several_machines(lab: Enforced) -> None:
     assert (len(lab.outdated(FIRST)), len(lab.person.machines(lab.person.pool(FIRST)))) == (1, 2)
 
 
-def test_a_control_plane_machine_in_a_cycle(lab: Enforced) -> None:
+def test_suggested_override_removes_control_plane_machine_held_by_dependency_cycle(lab: Enforced) -> None:
     for pool in (CP, FIRST):
         lab.person.change(pool, version=NEW_VERSION)
     lab.person.advance(60)
@@ -59,7 +59,7 @@ def test_a_control_plane_machine_in_a_cycle(lab: Enforced) -> None:
     assert lab.outdated(CP) == others
 
 
-def test_each_of_several_broken_workers(lab: Enforced) -> None:
+def test_overrides_remove_several_broken_workers_one_by_one(lab: Enforced) -> None:
     lab.commit(FIRST, SECOND)
     healthy, *broken = lab.outdated(FIRST)
     broken.append(lab.outdated(SECOND)[1])
@@ -92,7 +92,7 @@ def test_a_broken_worker_of_another_machine_set_needs_its_own_override(lab: Enfo
 
 
 @pytest.mark.parametrize("polling", [True, False])
-def test_close_clears_the_current_sets_of_a_dead_run_without_a_permit(lab: Enforced, polling: bool) -> None:
+def test_gate_close_clears_current_sets_only_if_run_is_dead(lab: Enforced, polling: bool) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     permits.patch(lab.person, currentSets={FIRST: "current"})

@@ -44,14 +44,14 @@ def test_a_held_rollout_names_the_next_machine_and_the_command(lab: Enforced) ->
 
 
 @pytest.mark.thorough
-def test_the_permit_object_alone_reveals_enforce_mode(lab: Enforced) -> None:
+def test_enforce_mode_is_detected_from_rollout_permit_if_template_is_unreadable(lab: Enforced) -> None:
     lab.template = status(403, "forbidden")
     lab.commit(FIRST)
     assert all(f"{SUBMIT} --scope workers --watch" in text for text in screens(lab))
 
 
 @pytest.mark.thorough
-def test_a_gate_whose_runs_only_watch(lab: Enforced) -> None:
+def test_status_warns_if_gate_is_active_but_runs_are_in_watch_mode(lab: Enforced) -> None:
     lab.template = 200, TEMPLATE
     assert insights(lab)["gate"]["level"] == "warning"
     lab.person.admission.bound = False
@@ -60,7 +60,7 @@ def test_a_gate_whose_runs_only_watch(lab: Enforced) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("missing", ["binding", "permit"])
-def test_a_dead_gate_is_never_called_held(lab: Enforced, missing: str) -> None:
+def test_rollout_is_not_reported_as_held_if_gate_is_inactive(lab: Enforced, missing: str) -> None:
     lab.commit(CP, FIRST)
     lab.person.admission.bound = missing != "binding"
     if missing == "permit":
@@ -78,7 +78,7 @@ def test_a_read_only_user_sees_an_unverified_gate(lab: Enforced, monkeypatch: py
     assert lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").exit_code == 77
 
 
-def test_an_overdue_permit_is_not_blamed_on_back_off(lab: Enforced) -> None:
+def test_overdue_unused_permit_is_a_warning_and_not_attributed_to_back_off(lab: Enforced) -> None:
     apply(lab, syncPeriod="1m")
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
@@ -93,7 +93,7 @@ def test_an_overdue_permit_is_not_blamed_on_back_off(lab: Enforced) -> None:
 
 
 @pytest.mark.thorough
-def test_back_off_is_no_stall(lab: Enforced) -> None:
+def test_permit_unused_during_controller_back_off_is_only_informational(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.permit(FIRST)
@@ -110,7 +110,7 @@ def test_back_off_is_no_stall(lab: Enforced) -> None:
 
 
 @pytest.mark.thorough
-def test_the_active_runs_scope_and_templates_decide(lab: Enforced) -> None:
+def test_hold_reasons_depend_on_active_runs_scope_and_templates(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.commit(SECOND)
@@ -122,7 +122,7 @@ def test_the_active_runs_scope_and_templates_decide(lab: Enforced) -> None:
 
 
 @pytest.mark.thorough
-def test_an_open_pool_is_not_held(lab: Enforced) -> None:
+def test_pool_with_open_override_is_not_reported_as_held(lab: Enforced) -> None:
     lab.commit(FIRST)
     permits.override(lab.person, f"MachineDeployment/{FIRST}")
     for text in screens(lab):
@@ -130,7 +130,7 @@ def test_an_open_pool_is_not_held(lab: Enforced) -> None:
 
 
 @pytest.mark.thorough
-def test_failed_machines_get_repair_commands_and_no_brake(lab: Enforced) -> None:
+def test_failed_machines_get_repair_commands_instead_of_pause_commands(lab: Enforced) -> None:
     lab.commit(FIRST)
     _, *off = lab.outdated(FIRST)
     for name in off:
@@ -141,7 +141,7 @@ def test_failed_machines_get_repair_commands_and_no_brake(lab: Enforced) -> None
 
 
 @pytest.mark.thorough
-def test_over_budget_the_way_out_is_an_override(lab: Enforced) -> None:
+def test_override_is_suggested_instead_of_submit_when_over_budget(lab: Enforced) -> None:
     lab.commit(FIRST)
     healthy, *down = lab.outdated(FIRST)
     for name in down:
@@ -154,7 +154,7 @@ def test_over_budget_the_way_out_is_an_override(lab: Enforced) -> None:
     assert lab.outdated(FIRST) == [down[1], healthy], "the controller removes one replica per write"
 
 
-def test_the_text_of_a_hold_never_becomes_a_command(lab: Enforced) -> None:
+def test_hold_annotation_text_is_never_offered_as_a_command(lab: Enforced) -> None:
     lab.person.cluster.annotations[HOLD_ANNOTATION] = "kubectl drain is running; wait"
     lab.person.touch(lab.person.cluster)
     lab.commit(FIRST)
@@ -164,7 +164,7 @@ def test_the_text_of_a_hold_never_becomes_a_command(lab: Enforced) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("live", [True, False])
-def test_stop_offers_the_brake_only_without_a_gate(lab: Enforced, live: bool) -> None:
+def test_stop_suggests_pausing_only_if_gate_is_inactive(lab: Enforced, live: bool) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.person.admission.bound = live
@@ -173,7 +173,7 @@ def test_stop_offers_the_brake_only_without_a_gate(lab: Enforced, live: bool) ->
 
 
 @pytest.mark.thorough
-def test_watch_prints_what_is_held(lab: Enforced) -> None:
+def test_watch_lists_held_pools(lab: Enforced) -> None:
     lab.commit(CP, FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.ends_when_seen, lab.works = RUN, lambda: False

@@ -90,7 +90,7 @@ def test_doctor_notices_a_changed_container_hook(run: Run, cluster: Installation
     assert "differs from what export writes" in run("doctor").stdout
 
 
-def test_doctor_warns_of_what_the_user_has_to_create(run: Run, cluster: Installation) -> None:
+def test_doctor_warns_about_missing_hook_service_account_and_template(run: Run, cluster: Installation) -> None:
     cluster.remove("ServiceAccount", "rook")
     cluster.remove("WorkflowTemplate", "ops")
     result = run("doctor")
@@ -99,7 +99,7 @@ def test_doctor_warns_of_what_the_user_has_to_create(run: Run, cluster: Installa
     assert "template drain of WorkflowTemplate ops does not exist" in result.stdout
 
 
-def test_doctor_fails_if_a_referenced_template_uses_our_account(run: Run, cluster: Installation) -> None:
+def test_doctor_fails_if_referenced_template_uses_orchestrator_service_account(run: Run, cluster: Installation) -> None:
     cluster.remove("WorkflowTemplate", "ops")
     steps = [[{"name": "a", "template": "drain"}, {"name": "b", "template": "inner"}]]
     cluster.objects.append(

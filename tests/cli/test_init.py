@@ -1,4 +1,4 @@
-"""`init`: the site file of a simulated management cluster, and the one made of flags, as `export` reads them."""
+"""Tests of `init`: the config file that it generates from a simulated cluster or from flags, and its export."""
 
 import copy
 import re
@@ -35,13 +35,15 @@ def cluster() -> Iterator[Installation]:
 
 @pytest.fixture
 def init(run: Run, cluster: Installation, folder: Path) -> Run:
-    """In a folder that has no site file yet."""
+    """Return a function that runs `init` against the simulated cluster, in a folder without a config file."""
     (folder / "rollout.yaml").unlink()
     file = kubeconfig(folder / "config", cluster.url)
     return lambda *argv: run("init", "--kubeconfig", str(file), *argv)
 
 
-def test_it_fills_in_what_the_cluster_shows(init: Run, run: Run, cluster: Installation, folder: Path) -> None:
+def test_init_generates_config_from_live_cluster_using_only_reads(
+    init: Run, run: Run, cluster: Installation, folder: Path
+) -> None:
     cluster.the("EventBus", "default")["metadata"]["name"] = "rollouts"
     result = init()
     assert (result.exit_code, "rollout.yaml: homelab. Next:" in result.stderr) == (0, True), result.output
@@ -56,28 +58,28 @@ def test_it_fills_in_what_the_cluster_shows(init: Run, run: Run, cluster: Instal
 
 
 @pytest.mark.thorough
-def test_without_argo_events_nothing_waits_for_events(init: Run, cluster: Installation, folder: Path) -> None:
+def test_init_disables_events_if_argo_events_is_not_installed(init: Run, cluster: Installation, folder: Path) -> None:
     cluster.replies[BUSES] = not_found("")
     assert init().exit_code == 0
     assert load(folder / "rollout.yaml").events.enabled is False
 
 
 @pytest.mark.thorough
-def test_a_cluster_that_is_not_there(init: Run, folder: Path) -> None:
+def test_init_refuses_nonexistent_cluster_and_writes_no_file(init: Run, folder: Path) -> None:
     result = init("--cluster", "lab")
     assert result.exit_code == Exit.REFUSED
     assert "default/homelab: left out" in result.stderr
     assert not (folder / "rollout.yaml").exists()
 
 
-def test_it_needs_no_cluster(run: Run, folder: Path) -> None:
+def test_init_works_offline_from_flags(run: Run, folder: Path) -> None:
     assert run(*FLAGS, "--site", "new.yaml", "-n", "runs").exit_code == 0
     site = load(folder / "new.yaml")
     assert (site.argo.namespace, site.clusters[0].name) == ("runs", "lab")
     assert site.clusters[0].infrastructure[0].templates == "DevMachineTemplate"
 
 
-def test_it_never_overwrites_and_leaves_no_file_that_nobody_can_read(run: Run, folder: Path) -> None:
+def test_init_never_overwrites_config_or_writes_an_invalid_one(run: Run, folder: Path) -> None:
     before = (folder / "rollout.yaml").read_text()
     result = run(*FLAGS)
     assert (result.exit_code, "rollout.yaml already exists" in result.stderr) == (Exit.REFUSED, True)
@@ -127,7 +129,7 @@ def test_a_placeholder_image_is_reported(run: Run) -> None:
     assert "placeholder" in run("export", "--site", "new.yaml").stderr
 
 
-def test_names_that_look_like_other_yaml_types(run: Run, folder: Path) -> None:
+def test_init_keeps_names_that_look_like_numbers_or_booleans_as_strings(run: Run, folder: Path) -> None:
     assert run("init", "--cluster", "2024/no", "--machines", "v1beta2/DevMachine", "--site", "new.yaml").exit_code == 0
     assert [(each.namespace, each.name) for each in load(folder / "new.yaml").clusters] == [("2024", "no")]
 
@@ -188,7 +190,9 @@ UNGATEABLE: dict[str, Callable[[Installation], object]] = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("reason", UNGATEABLE)
-def test_an_ungateable_cluster_is_only_watched(init: Run, cluster: Installation, folder: Path, reason: str) -> None:
+def test_cluster_that_cannot_be_gated_is_configured_in_watch_mode(
+    init: Run, cluster: Installation, folder: Path, reason: str
+) -> None:
     UNGATEABLE[reason](cluster)
     assert re.search(f"default/homelab: watch mode only: .*{reason}", init().stderr)
     site = load(folder / "rollout.yaml")
@@ -212,7 +216,9 @@ def test_strategy_edits_are_printed_for_the_pools_that_need_them(init: Run, clus
 
 
 @pytest.mark.thorough
-def test_an_exemption_is_offered_instead_of_the_edit(init: Run, run: Run, cluster: Installation, folder: Path) -> None:
+def test_init_offers_valid_exemption_as_alternative_to_strategy_edit(
+    init: Run, run: Run, cluster: Installation, folder: Path
+) -> None:
     edit(cluster, DEPLOYMENTS, lambda items: items[0]["spec"].pop("rollout"))
     (offer,) = (line[line.index("exempt: ") :] for line in init().stderr.splitlines() if "exempt: " in line)
     site = yaml.safe_load((folder / "rollout.yaml").read_text())
@@ -222,15 +228,17 @@ def test_an_exemption_is_offered_instead_of_the_edit(init: Run, run: Run, cluste
 
 
 @pytest.mark.thorough
-def test_there_is_no_bundle_without_the_crd(init: Run, run: Run, cluster: Installation, folder: Path) -> None:
-    """Applying it would leave a binding without its RolloutPermit."""
+def test_install_bundle_is_not_exported_if_crd_is_missing(
+    init: Run, run: Run, cluster: Installation, folder: Path
+) -> None:
+    """Applying the bundle would create a policy binding without its RolloutPermit."""
     cluster.remove("CustomResourceDefinition", "rolloutpermits")
     assert (init().exit_code, run("export").exit_code) == (0, 0)
     assert not (folder / "overlay/install").exists()
 
 
 @pytest.mark.thorough
-def test_an_established_crd_is_left_alone(init: Run, cluster: Installation, folder: Path) -> None:
+def test_install_crd_does_not_modify_established_crd(init: Run, cluster: Installation, folder: Path) -> None:
     cluster.the("CustomResourceDefinition", "rolloutpermits").update(ESTABLISHED)
     assert init("--install-crd").exit_code == 0
     assert load(folder / "rollout.yaml").bundle
@@ -239,7 +247,7 @@ def test_an_established_crd_is_left_alone(init: Run, cluster: Installation, fold
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("established", [True, False])
-def test_install_crd_waits_for_it(
+def test_install_crd_succeeds_only_once_crd_is_established(
     init: Run, cluster: Installation, folder: Path, monkeypatch: pytest.MonkeyPatch, established: bool
 ) -> None:
     exported = cluster.the("CustomResourceDefinition", "rolloutpermits")
@@ -261,7 +269,7 @@ def test_install_crd_waits_for_it(
 
 
 @pytest.mark.thorough
-def test_a_forbidden_crd_leaves_no_config_file(init: Run, cluster: Installation, folder: Path) -> None:
+def test_forbidden_crd_creation_leaves_no_config_file(init: Run, cluster: Installation, folder: Path) -> None:
     cluster.remove("CustomResourceDefinition", "rolloutpermits")
     cluster.replies[CRDS] = status(403, "forbidden")
     assert init("--install-crd").exit_code == Exit.FORBIDDEN

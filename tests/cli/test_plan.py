@@ -1,4 +1,4 @@
-"""`plan`, typed by a person: of a simulated cluster behind HTTP, of commits, and of both."""
+"""Tests of the `plan` command: against a simulated cluster over HTTP, against git commits, and against both."""
 
 import json
 from collections.abc import Callable
@@ -19,7 +19,7 @@ Type = Callable[..., Result]
 
 @pytest.fixture
 def cluster() -> "Cluster":
-    """Nothing is outdated."""
+    """Yield a simulated cluster with no outdated machines."""
     found = Cluster(world("converged"))
     yield found
     found.close()
@@ -33,7 +33,7 @@ def on(cluster: Cluster, folder: Path) -> Type:
 
 @pytest.fixture
 def edited(folder: Path) -> Path:
-    """The files of the simulated cluster, with an edit that is not committed."""
+    """Return a git repository with the simulated cluster's manifests and an uncommitted version change."""
     text = CLUSTER.replace("v1.36.1", "v1.35.0").replace("replicas: 4", "replicas: 3")
     committed(written(folder, KUSTOMIZED | {"lab/all.yaml": text}))
     before, name, after = text.partition("name: homelab-workers\n")
@@ -41,14 +41,14 @@ def edited(folder: Path) -> Path:
 
 
 @pytest.mark.thorough
-def test_a_cluster_at_rest(on: Type) -> None:
+def test_plan_reports_up_to_date_cluster_as_converged(on: Type) -> None:
     result = on()
     assert (result.exit_code, result.stdout.splitlines()[0]) == (0, "default/homelab   v1.35.0"), result.stderr
     assert json.loads(on("-o", "json").stdout)["decision"] == "converged"
 
 
 @pytest.mark.thorough
-def test_commits_contact_nothing(on: Type, cluster: Cluster, edited: Path) -> None:
+def test_plan_from_git_lists_changes_without_contacting_cluster(on: Type, cluster: Cluster, edited: Path) -> None:
     result = on("--git", "HEAD")
     assert result.exit_code == 0, result.stderr
     assert "MachineDeployment homelab-workers: 3 of 3, one by one\n  version v1.35.0 → v1.35.1\n" in result.stdout
@@ -58,13 +58,13 @@ def test_commits_contact_nothing(on: Type, cluster: Cluster, edited: Path) -> No
 
 
 @pytest.mark.thorough
-def test_commits_and_a_context_give_the_machines_by_name(on: Type, edited: Path) -> None:
+def test_plan_from_git_with_context_lists_machine_names(on: Type, edited: Path) -> None:
     result = on("--git", "HEAD", "--context", "mgmt", "-o", "name")
     assert (result.exit_code, result.stdout.split()) == (0, [f"homelab-workers-{n}" for n in (1, 2, 3)]), result.stderr
 
 
 @pytest.mark.thorough
-def test_a_commit_that_would_be_refused_moves_nothing_yet(on: Type, edited: Path) -> None:
+def test_plan_reports_refusal_for_commit_with_max_surge(on: Type, edited: Path) -> None:
     text = (edited / "lab/all.yaml").read_text()
     written(edited, {"lab/all.yaml": text.replace('maxSurge: "0%"', "maxSurge: 1")})
     result = on("--git", "HEAD", "--context", "mgmt")
@@ -73,7 +73,7 @@ def test_a_commit_that_would_be_refused_moves_nothing_yet(on: Type, edited: Path
 
 
 @pytest.mark.thorough
-def test_pools_that_the_cluster_does_not_have_are_not_silently_fine(on: Type, edited: Path) -> None:
+def test_plan_warns_about_changed_pool_missing_from_live_cluster(on: Type, edited: Path) -> None:
     text = (edited / "lab/all.yaml").read_text()
     before, name, after = text.partition("name: homelab-storage\n")
     written(edited, {"lab/all.yaml": before + name + after.replace("v1.35.0", "v1.35.2", 1)})
@@ -81,7 +81,7 @@ def test_pools_that_the_cluster_does_not_have_are_not_silently_fine(on: Type, ed
     assert "⚠ Not in this plan: MachineDeployment homelab-storage of homelab" in result.stdout
 
 
-def test_for_a_pull_request(on: Type, edited: Path) -> None:
+def test_markdown_plan_lists_pools_and_findings_for_pull_request(on: Type, edited: Path) -> None:
     text = (edited / "lab/all.yaml").read_text()
     written(edited, {"lab/all.yaml": text.replace('maxSurge: "0%"', "maxSurge: 1")})
     result = on("--git", "HEAD", "-o", "markdown")
@@ -99,7 +99,9 @@ def test_for_a_pull_request(on: Type, edited: Path) -> None:
         ("--output=x", 2, "there is no commit --output=x"),
     ],
 )
-def test_commits_that_are_not_there(on: Type, edited: Path, commits: str, code: int, said: str) -> None:
+def test_plan_rejects_unknown_commit_and_accepts_empty_range(
+    on: Type, edited: Path, commits: str, code: int, said: str
+) -> None:
     result = on(f"--git={commits}")
     assert (result.exit_code, said in result.stderr) == (code, True), result.stderr
     assert code or "HEAD..: no machine is replaced" in result.stdout

@@ -1,4 +1,4 @@
-"""The CLI works without the calls that macOS or Windows lack. They are removed from a fresh interpreter."""
+"""The CLI works without the calls that macOS or Windows lack. The test removes them from a fresh interpreter."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""The command says how it is typed, which one it is, and completes itself and nothing else."""
+"""Tests of the CLI's version output, its program name in messages, and its shell completion."""
 
 import re
 import sys
@@ -18,7 +18,7 @@ from workflows.status.gate_insights import split_commands
 from workflows.terminal import program
 
 
-def test_it_says_which_version(run: Run) -> None:
+def test_version_flag_prints_name_and_version(run: Run) -> None:
     assert run("--version").stdout == f"capi-rollout {__version__}\n"
 
 
@@ -30,7 +30,7 @@ def test_it_says_which_version(run: Run) -> None:
         (["python", "-P", "-m", "workflows"], ["workflows/__main__.py"], "python -m workflows"),
     ],
 )
-def test_what_it_tells_to_type_works_where_it_was_started(
+def test_suggested_commands_use_the_program_name_as_invoked(
     typed: list[str], argv: list[str], name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sys, "orig_argv", typed)
@@ -67,7 +67,9 @@ def test_no_source_or_export_suggests_the_command_of_a_clone() -> None:
     assert [line.partition(" ")[0] for line in found] == ["EARLIER_HEADER"]
 
 
-def test_completions_are_never_of_python(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
+def test_shell_completion_is_registered_for_capi_rollout_not_python(
+    monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.setattr(sys, "argv", ["workflows/__main__.py", "--show-completion"])
     monkeypatch.setattr("shellingham.detect_shell", lambda: ("bash", "/bin/bash"))
     with pytest.raises(SystemExit):

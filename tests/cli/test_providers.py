@@ -29,7 +29,7 @@ def offline(run: Run, folder: Path, provider: str) -> None:
 
 @pytest.fixture
 def community(run: Run, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Installation]:
-    """A default installation of the community provider, with its export applied."""
+    """Yield a default installation of the community Talos provider, with its export applied."""
     offline(run, folder, "talos-community")
     installed = Installation(load(folder / "rollout.yaml"), "talos-community")
     installed.the("Deployment", "cacppt")["metadata"]["namespace"] = "cacppt-system"
@@ -74,7 +74,9 @@ GATED_DELETE: dict[str, tuple[Callable[[Installation], object], str]] = {
 
 
 @pytest.mark.parametrize("case", GATED_DELETE)
-def test_doctor_verifies_whose_delete_is_gated(run: Run, community: Installation, case: str) -> None:
+def test_doctor_verifies_that_policy_gates_deletes_by_provider_service_account(
+    run: Run, community: Installation, case: str
+) -> None:
     change, expected = GATED_DELETE[case]
     change(community)
     assert max(results(run, "gate-provider"), key=["good", "unknown", "bad"].index) == expected
@@ -91,7 +93,7 @@ def test_doctor_fails_if_another_provider_is_configured(
 
 
 @pytest.mark.parametrize(("account", "written"), [("default", None), ("own", "cacppt-system/own")])
-def test_init_writes_the_provider_and_an_unusual_account(
+def test_init_writes_provider_and_non_default_service_account(
     run: Run, community: Installation, folder: Path, account: str, written: str | None
 ) -> None:
     pod(community)["serviceAccountName"] = account
@@ -100,7 +102,9 @@ def test_init_writes_the_provider_and_an_unusual_account(
     assert (found.control_plane_provider, found.control_plane_service_account) == ("talos-community", written)
 
 
-def test_init_sets_up_only_the_workers_of_an_unknown_kind(run: Run, community: Installation, folder: Path) -> None:
+def test_init_sets_up_only_workers_for_unsupported_control_plane_kind(
+    run: Run, community: Installation, folder: Path
+) -> None:
     edit(community, CLUSTERS, lambda items: items[0]["spec"]["controlPlaneRef"].update(kind="RKE2ControlPlane"))
     edit(community, DEPLOYMENTS, lambda items: items[0]["spec"].pop("rollout"))
     result = run("init", "--site", "new.yaml")
@@ -111,7 +115,9 @@ def test_init_sets_up_only_the_workers_of_an_unknown_kind(run: Run, community: I
 
 
 @pytest.mark.parametrize("command", ["status", "plan", "brake --yes", "rehearse --from-cluster"])
-def test_every_command_names_an_unknown_kind(run: Run, community: Installation, folder: Path, command: str) -> None:
+def test_commands_name_unsupported_control_plane_kind(
+    run: Run, community: Installation, folder: Path, command: str
+) -> None:
     offline(run, folder, "other")
     path = "/apis/cluster.x-k8s.io/v1beta2/namespaces/default/clusters/homelab"
     community.replies[path] = copy.deepcopy(community.answer("GET", path, None))
@@ -119,7 +125,7 @@ def test_every_command_names_an_unknown_kind(run: Run, community: Installation, 
     assert registry.unsupported("RKE2ControlPlane") in " ".join(run(*command.split()).output.split())
 
 
-def test_under_a_cluster_class_the_edits_are_for_the_template_and_the_topology() -> None:
+def test_cluster_class_strategy_edits_target_template_and_topology() -> None:
     cluster = {"spec": {"topology": {"version": "v1.35.0"}}}
     labels = {"topology.cluster.x-k8s.io/owned": "", "topology.cluster.x-k8s.io/deployment-name": "gpu"}
     pool = {"apiVersion": "x/v1beta2", "metadata": {"name": "a-x7k2p", "labels": labels}, "spec": {"replicas": 3}}
@@ -134,7 +140,9 @@ def test_under_a_cluster_class_the_edits_are_for_the_template_and_the_topology()
 
 
 @pytest.mark.parametrize(("provider", "code"), [("talos-community", 0), ("kubeadm", 3), ("other", 3)])
-def test_rehearse_simulates_a_provider_or_refuses(run: Run, folder: Path, provider: str, code: int) -> None:
+def test_rehearse_simulates_community_talos_and_refuses_kubeadm_and_other(
+    run: Run, folder: Path, provider: str, code: int
+) -> None:
     offline(run, folder, provider)
     result = run("rehearse", "--site", "rollout.yaml", "--save", "snapshot.yaml")
     assert result.exit_code == code, result.output

@@ -10,7 +10,7 @@ from workflows.site.manual import config_reference
 from workflows.terminal.manual import cli_reference
 
 
-def test_each_command_lists_its_options_or_links_to_them() -> None:
+def test_cli_reference_lists_or_links_every_option_of_each_command() -> None:
     root = typer.main.get_command(app)
     sections = {part.partition("\n")[0]: part for part in cli_reference(root).split("\n## ")}
     commands = dict(root.commands)  # type: ignore[attr-defined]
@@ -21,7 +21,7 @@ def test_each_command_lists_its_options_or_links_to_them() -> None:
         assert [flag for flag in flags if flag not in "".join([sections[name], *linked])] == [], name
 
 
-def test_each_config_key_has_a_row() -> None:
+def test_config_reference_has_a_row_for_each_key() -> None:
     schema, page = json.loads(site.schema()), config_reference()
     keys = {key for part in (schema, *schema["$defs"].values()) for key in part.get("properties", {})}
     keys |= set(schema["properties"]["parameters"]["propertyNames"]["enum"])

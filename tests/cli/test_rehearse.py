@@ -1,4 +1,4 @@
-"""`rehearse` with a cluster of one's own: from the site file, the management cluster, or a snapshot of it."""
+"""Tests of `rehearse` with a user's own cluster, read from the config file, the management cluster or a snapshot."""
 
 import json
 from pathlib import Path
@@ -40,7 +40,7 @@ def written(folder: Path, document: dict[str, Any]) -> Path:
 
 
 @pytest.mark.thorough
-def test_the_site_file_tells_how_large_the_pools_are(run: Run) -> None:
+def test_rehearse_takes_pool_sizes_from_config_file(run: Run) -> None:
     result = run("rehearse", "--cluster", "homelab", "--scope", "workers")
     assert result.exit_code == 0, result.stderr
     assert "homelab: a commit replaces homelab-workers (4)\n" in result.stdout
@@ -49,7 +49,7 @@ def test_the_site_file_tells_how_large_the_pools_are(run: Run) -> None:
 
 
 @pytest.mark.thorough
-def test_the_runs_are_told_what_the_site_tells_them(run: Run, folder: Path) -> None:
+def test_rehearse_uses_run_parameters_from_config_unless_flags_override_them(run: Run, folder: Path) -> None:
     site = folder / "rollout.yaml"
     site.write_text(site.read_text() + "\nparameters:\n  workersTimeout: 20m\n  requiredConditions: StorageSettled\n")
     result = run("rehearse", "--only", "homelab-workers", "--fault", "stuck")
@@ -59,7 +59,7 @@ def test_the_runs_are_told_what_the_site_tells_them(run: Run, folder: Path) -> N
 
 
 @pytest.mark.thorough
-def test_what_the_site_file_leaves_out_is_assumed_and_said(run: Run, folder: Path) -> None:
+def test_rehearse_assumes_and_reports_default_pool_sizes_missing_from_config(run: Run, folder: Path) -> None:
     site = yaml.safe_load((folder / "rollout.yaml").read_text())
     del site["clusters"][0]["overlay"], site["clusters"][0]["controlPlane"], site["clusters"][0]["workers"]
     (folder / "rollout.yaml").write_text(yaml.safe_dump(site))
@@ -71,7 +71,7 @@ def test_what_the_site_file_leaves_out_is_assumed_and_said(run: Run, folder: Pat
 
 
 @pytest.mark.thorough
-def test_a_commit_that_cannot_work_ends_with_3(run: Run, snapshot: Path, folder: Path) -> None:
+def test_rehearse_exits_3_for_parallel_deployments_or_max_surge(run: Run, snapshot: Path, folder: Path) -> None:
     result = run("rehearse", "--snapshot", str(snapshot))
     assert (result.exit_code, "[parallel-deployments]" in result.stdout) == (3, True)
     assert run("rehearse", "--snapshot", str(snapshot), "--only", "cpu").exit_code == 0
@@ -81,7 +81,7 @@ def test_a_commit_that_cannot_work_ends_with_3(run: Run, snapshot: Path, folder:
 
 
 @pytest.mark.thorough
-def test_machines_take_as_long_as_they_do_there(run: Run, snapshot: Path) -> None:
+def test_rehearse_uses_machine_durations_from_snapshot(run: Run, snapshot: Path) -> None:
     took = {
         pool: json.loads(run("rehearse", "--snapshot", str(snapshot), "--only", pool, "-o", "json").stdout)
         for pool in ("cpu", "gpu")
@@ -91,7 +91,7 @@ def test_machines_take_as_long_as_they_do_there(run: Run, snapshot: Path) -> Non
 
 
 @pytest.mark.thorough
-def test_a_drain_ends_where_the_pool_limits_it(run: Run, folder: Path) -> None:
+def test_pool_drain_timeout_ends_stuck_drain(run: Run, folder: Path) -> None:
     limited = SNAPSHOT | {"workers": [{"name": "cpu", "replicas": 2, "drainTimeout": "15m"}]}
     stuck = ("rehearse", "--snapshot", str(written(folder, limited)), "--only", "cpu", "--fault", "stuck-drain")
     assert run(*stuck).exit_code == 0
@@ -99,7 +99,7 @@ def test_a_drain_ends_where_the_pool_limits_it(run: Run, folder: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_what_a_fault_takes_is_said_where_the_site_has_it_not(run: Run, snapshot: Path) -> None:
+def test_rehearse_reports_parameters_that_it_changes_for_a_fault(run: Run, snapshot: Path) -> None:
     flags = ("rehearse", "--snapshot", str(snapshot), "--only", "cpu", "--fault", "neighbour-down")
     said = " ".join(run(*flags).stdout.split())
     assert "[R-others] (cpu); simulated with --max-concurrent-unavailable 2 --max-remediations 2 A simulated" in said
@@ -124,14 +124,14 @@ def test_what_a_fault_takes_is_said_where_the_site_has_it_not(run: Run, snapshot
         ("healthy", "omit healthy"),
     ],
 )
-def test_what_cannot_be_played_is_said_with_what_can(run: Run, snapshot: Path, flags: str, said: str) -> None:
+def test_invalid_rehearse_options_exit_2_with_a_hint(run: Run, snapshot: Path, flags: str, said: str) -> None:
     result = run("rehearse", "--snapshot", str(snapshot), *flags.split())
     assert result.exit_code == 2
     assert said in result.stderr
 
 
 @pytest.mark.thorough
-def test_a_fault_strikes_the_pool_that_it_names(run: Run, snapshot: Path) -> None:
+def test_fault_is_injected_into_the_named_pool(run: Run, snapshot: Path) -> None:
     result = run("rehearse", "--snapshot", str(snapshot), "--only", "gpu", "--fault", "second-failure@workers")
     assert result.exit_code == 3
     assert "2 machines are not Ready (gpu-2, gpu-3), 1 allowed" in " ".join(result.stdout.split())
@@ -143,7 +143,7 @@ def test_help_lists_every_fault(run: Run) -> None:
     assert set(FAULTS) <= set(words)
 
 
-def test_a_snapshot_with_mistakes_names_their_lines(run: Run, folder: Path) -> None:
+def test_invalid_snapshot_errors_include_line_numbers(run: Run, folder: Path) -> None:
     (folder / "bad.yaml").write_text("cluster: lab\ncontrolPlane:\n  name: lab\n  maxSurge: lots\n  starting: 12\n")
     result = run("rehearse", "--snapshot", "bad.yaml")
     assert result.exit_code == 2
@@ -152,7 +152,7 @@ def test_a_snapshot_with_mistakes_names_their_lines(run: Run, folder: Path) -> N
 
 
 @pytest.mark.thorough
-def test_save_overwrites_nothing_of_yours(run: Run, folder: Path) -> None:
+def test_save_overwrites_only_snapshot_files(run: Run, folder: Path) -> None:
     before = (folder / "rollout.yaml").read_text()
     result = run("rehearse", "--only", "homelab-workers", "--save", "rollout.yaml")
     assert (result.exit_code, "not a snapshot" in result.stderr) == (3, True)
@@ -165,7 +165,7 @@ def test_save_overwrites_nothing_of_yours(run: Run, folder: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_an_enforced_snapshot_rolls_its_deployments_in_their_order(run: Run, folder: Path) -> None:
+def test_enforced_snapshot_rolls_out_machine_deployments_in_listed_order(run: Run, folder: Path) -> None:
     workers = [{"name": name, "replicas": 1} for name in "ba"]
     flags = ("rehearse", "--snapshot", str(written(folder, SNAPSHOT | {"enforce": True, "workers": workers})))
     result = run(*flags, "--scope", "workers", "--log")
@@ -180,7 +180,7 @@ def test_a_saved_cluster_keeps_its_mode_and_worker_order() -> None:
 
 
 @pytest.mark.thorough
-def test_compare_shows_what_happens_after_the_watching_run_has_failed(run: Run) -> None:
+def test_compare_shows_full_outage_after_watch_mode_run_has_failed(run: Run) -> None:
     result = run("rehearse", "slow-nodes", "--compare")
     assert result.exit_code == 0
     assert "control plane 3 of 3 1 of 3" in " ".join(result.stdout.split())
@@ -194,7 +194,9 @@ def test_compare_shows_what_happens_after_the_watching_run_has_failed(run: Run) 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
-def test_a_living_cluster_is_recorded_without_its_secrets(run: Run, cluster: Cluster, folder: Path, api: str) -> None:
+def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
+    run: Run, cluster: Cluster, folder: Path, api: str
+) -> None:
     rows = [{"name": "workersTimeout", "value": "50m"}, {"name": "scope", "value": "all"}]
     values = json.dumps({"": {}, "default/homelab": {"controlPlaneTimeout": "40m", "enforce": "true"}})
     steps = [{"inputs": {"parameters": [{"name": "siteValues", "value": values}]}}]

@@ -44,7 +44,7 @@ def fail_after_the_first_machine(lab: Enforced, minutes: float = 30) -> None:
     supervise(lab, minutes, lambda: lab.person.find("Machine", f"{FIRST}-1") is not None)
 
 
-def test_an_active_run_supplies_the_state_of_the_checks(lab: Enforced) -> None:
+def test_status_and_explain_show_check_results_from_the_active_run(lab: Enforced) -> None:
     fail_after_the_first_machine(lab)
     assert replacements(lab) == [(f"{FIRST}-1", "check storage (failing)")]
     for verb in ("status", "explain"):
@@ -61,7 +61,7 @@ def test_a_check_that_has_passed_is_not_listed_during_the_soak_time(lab: Enforce
     assert ("soak time" in waiting_for, "check" in waiting_for) == (True, False)
 
 
-def test_without_a_run_the_next_machine_is_held_by_the_record(lab: Enforced) -> None:
+def test_open_replacement_record_holds_the_next_machine_when_no_run_is_active(lab: Enforced) -> None:
     fail_after_the_first_machine(lab)
     lab.person.drop_workflow(RUN)
     assert replacements(lab) == [(f"{FIRST}-1", "check storage")]
@@ -92,7 +92,7 @@ def test_a_rollout_is_not_complete_until_its_last_record_is_closed(
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "up-to-date")]
 
 
-def test_a_record_without_soak_time_or_check_needs_no_run(lab: Enforced) -> None:
+def test_replacement_without_soak_time_or_check_closes_without_a_run(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervise(lab, 5, checks="")
     lab.person.drop_workflow(RUN)
@@ -101,7 +101,7 @@ def test_a_record_without_soak_time_or_check_needs_no_run(lab: Enforced) -> None
     assert replacements(lab) == []
 
 
-def test_a_departure_between_runs_has_no_record_to_close_by_hand(lab: Enforced) -> None:
+def test_machine_deleted_between_runs_suggests_submit_but_no_manual_close_command(lab: Enforced) -> None:
     lab.commit(SECOND)
     assert supervise(lab, 120, lambda: True).exit == 0
     lab.person.drop_workflow(RUN)
@@ -120,7 +120,7 @@ def test_watch_prints_when_a_replacement_opens_and_closes(lab: Enforced) -> None
     assert f"replacement of {LAST}  closed" in changes(before, Status.model_validate(lab.document("status")))
 
 
-def test_a_check_that_fails_for_long_offers_the_override_and_not_its_own_text(lab: Enforced) -> None:
+def test_long_failing_check_warns_and_suggests_only_the_override_command(lab: Enforced) -> None:
     fail_after_the_first_machine(lab, 75)
     (insight,) = insights(lab, "check")
     (command,) = insight["commands"]
@@ -128,7 +128,7 @@ def test_a_check_that_fails_for_long_offers_the_override_and_not_its_own_text(la
     assert lab.cli("explain").stdout.splitlines()[1:] == [f"  {command}"]
 
 
-def test_a_run_that_gave_up_its_slot_is_not_waiting_for_a_window(lab: Enforced) -> None:
+def test_run_suspended_for_a_failing_check_is_not_shown_as_waiting_for_a_window(lab: Enforced) -> None:
     fail_after_the_last_machine(lab, 240, slot=True)
     lab.person.advance(60)
     found = lab.document("status")["run"]

@@ -1,4 +1,4 @@
-"""`status`, `watch`, `explain` and `submit --watch`, typed by a person, against a simulated cluster behind HTTP."""
+"""Tests of `status`, `watch`, `explain` and `submit --watch` against a simulated cluster served over HTTP."""
 
 import json
 import re
@@ -39,7 +39,7 @@ def keep(cluster: Cluster, ledger: Ledger) -> None:
         )
 
 
-def test_status_says_what_is_being_replaced(on: Type) -> None:
+def test_status_shows_version_change_and_machine_being_replaced(on: Type) -> None:
     result = on("status")
     assert result.exit_code == 0, result.stderr
     assert result.stdout.startswith("default/homelab   v1.35.0 → v1.35.1")
@@ -48,7 +48,7 @@ def test_status_says_what_is_being_replaced(on: Type) -> None:
 
 
 @pytest.mark.thorough
-def test_status_for_programs(on: Type) -> None:
+def test_status_json_matches_its_schema(on: Type) -> None:
     found = json.loads(on("status", "-o", "json").stdout)
     Draft202012Validator(json.loads(on("schema", "status").stdout)).validate(found)
     assert (found["cluster"], found["versionTo"], found["run"]) == ("homelab", ["v1.35.1"], None)
@@ -56,7 +56,7 @@ def test_status_for_programs(on: Type) -> None:
 
 
 @pytest.mark.thorough
-def test_plan_says_how_long_it_takes_where_an_earlier_roll_tells(on: Type, cluster: Cluster) -> None:
+def test_plan_estimates_duration_from_the_previous_rollout(on: Type, cluster: Cluster) -> None:
     usual = Pace(timedelta(minutes=9), timedelta(minutes=6), 3)
     paces = {
         f"{kind} {name}": usual for kind, name in (("TalosControlPlane", CONTROL_PLANE), ("MachineDeployment", WORKERS))
@@ -66,7 +66,7 @@ def test_plan_says_how_long_it_takes_where_an_earlier_roll_tells(on: Type, clust
 
 
 @pytest.mark.thorough
-def test_explain_ends_with_what_to_type(on: Type) -> None:
+def test_explain_ends_with_the_suggested_command(on: Type) -> None:
     lines = on("explain").stdout.splitlines()
     assert lines[0].startswith("control-plane: waiting for TalosControlPlane homelab-cp")
     assert lines[1:] == ["  capi-rollout submit --cluster homelab --watch"]
@@ -85,7 +85,7 @@ def test_watch_follows_a_run_that_somebody_else_started(on: Type, cluster: Clust
 
 
 @pytest.mark.thorough
-def test_watch_for_programs_is_a_document_a_line(on: Type, cluster: Cluster) -> None:
+def test_watch_json_prints_one_document_per_line(on: Type, cluster: Cluster) -> None:
     with cluster.lock:
         put(cluster.person, run("Running", node("workers", "Running")))
         cluster.ends_when_seen = "capi-homelab-x7k2p"
@@ -106,7 +106,7 @@ def test_runs_are_listed_with_who_started_them_and_how_they_ended(on: Type, clus
     assert [found["exit"] for found in json.loads(on("runs", "-o", "json").stdout)] == [0]
 
 
-def test_runs_tell_who_it_was_and_the_time_for_a_machine_without_that_in_the_queue(on: Type, cluster: Cluster) -> None:
+def test_runs_shows_submitter_and_time_per_machine_excluding_queue_time(on: Type, cluster: Cluster) -> None:
     done = run("Succeeded", node("report", "Succeeded", replaced="6"))
     done["metadata"]["labels"]["workflows.argoproj.io/creator-preferred-username"] = "ada"
     done["status"] |= {"startedAt": "2026-01-05T03:00:00Z", "finishedAt": "2026-01-05T03:48:00Z"}
@@ -115,13 +115,13 @@ def test_runs_tell_who_it_was_and_the_time_for_a_machine_without_that_in_the_que
     assert on("runs").stdout.splitlines()[1].split()[2:8] == ["03:00", "0", "48m", "6", "8m", "ada"]
 
 
-def test_the_lease_remembers_the_run_that_argo_has_forgotten(on: Type, cluster: Cluster) -> None:
+def test_runs_lists_last_run_from_the_lease_after_its_workflow_is_deleted(on: Type, cluster: Cluster) -> None:
     keep(cluster, Ledger(outcome=LastRun("uid", "capi-old", {}, 4, "no progress", cluster.person.now())))
     assert re.search("capi-old .* exit code 4: no progress", on("runs").stdout)
 
 
 @pytest.mark.thorough
-def test_a_run_is_reported_as_a_page_of_its_own(on: Type, cluster: Cluster) -> None:
+def test_report_renders_a_finished_run_as_text_html_and_json(on: Type, cluster: Cluster) -> None:
     assert on("report").exit_code == 3
     with cluster.lock:
         put(cluster.person, run("Running", node("workers", "Running"), tcpGeneration="2"))
@@ -146,8 +146,10 @@ STOPPED = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("case", STOPPED)
-def test_a_run_is_stopped_in_a_way_that_ends_it(on: Type, cluster: Cluster, case: str) -> None:
-    """The report of one that has no image would have none either, and keep the lock."""
+def test_stop_chooses_stop_or_terminate_by_the_state_of_the_run(on: Type, cluster: Cluster, case: str) -> None:
+    """A run that cannot pull its image is terminated: its report step could not start either and
+    would keep the lock.
+    """
     workflow, shutdown, said = STOPPED[case]
     with cluster.lock:
         put(cluster.person, workflow)
@@ -161,12 +163,12 @@ def test_a_run_is_stopped_in_a_way_that_ends_it(on: Type, cluster: Cluster, case
 
 
 @pytest.mark.thorough
-def test_without_a_run_there_is_nothing_to_stop(on: Type) -> None:
+def test_stop_without_a_run_exits_with_code_3(on: Type) -> None:
     assert on("stop").exit_code == 3
 
 
 @pytest.mark.thorough
-def test_submit_watch_is_watch_on_the_run_it_created(on: Type) -> None:
+def test_submit_watch_follows_the_run_it_created(on: Type) -> None:
     result = on("submit", "--watch")
     assert result.exit_code == 0, result.stderr
     assert result.stdout.endswith(" created\n")
@@ -175,8 +177,8 @@ def test_submit_watch_is_watch_on_the_run_it_created(on: Type) -> None:
 
 
 @pytest.mark.thorough
-def test_wide_has_every_machine_with_its_version(on: Type, cluster: Cluster) -> None:
-    cluster.works = lambda: True  # its time stands still
+def test_wide_status_lists_every_machine_with_its_version(on: Type, cluster: Cluster) -> None:
+    cluster.works = lambda: True  # freeze the simulated clock
     wide = on("status", "-o", "wide").stdout
     for machine in json.loads(on("status", "-o", "json").stdout)["machines"]:
         assert re.search(rf"^{machine['name']} .* {machine['version']}  {machine['pool']}", wide, re.MULTILINE)
@@ -184,9 +186,9 @@ def test_wide_has_every_machine_with_its_version(on: Type, cluster: Cluster) -> 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("command", ["status", "explain"])
-def test_what_to_type_has_the_name_that_is_installed(
+def test_suggested_commands_use_the_installed_program_name(
     on: Type, cluster: Cluster, command: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    cluster.works = lambda: True  # its time stands still
+    cluster.works = lambda: True  # freeze the simulated clock
     monkeypatch.setattr("sys.argv", ["/usr/bin/capi-rollout"])
     assert "  capi-rollout submit --cluster homelab" in on(command).stdout

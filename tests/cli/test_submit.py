@@ -1,4 +1,4 @@
-"""`submit`: what is sent, to which cluster, and every way it can be refused before and after."""
+"""Tests of `submit`: the Workflow that it sends, the choice of cluster, and client-side and server-side errors."""
 
 import json
 import os
@@ -13,7 +13,7 @@ from tests.cli.fakeapi import TEMPLATE, WORKFLOWS, FakeApi, kubeconfig, not_foun
 from workflows.terminal.person import whoami
 
 
-def test_a_workflow_has_only_what_strict_referencing_allows(on: Run, api: FakeApi) -> None:
+def test_submitted_workflow_has_only_fields_allowed_by_strict_template_referencing(on: Run, api: FakeApi) -> None:
     result = on("submit", "--scope", "workers", "--workers-timeout=90m", "--acknowledge", "--repair-after=20m")
     assert (result.exit_code, result.stdout) == (0, "workflow.argoproj.io/capi-homelab-x7k2p created\n")
     (body,) = api.posts()
@@ -51,14 +51,14 @@ def test_a_workflow_has_only_what_strict_referencing_allows(on: Run, api: FakeAp
     }
 
 
-def test_the_cluster_is_named_before_the_write(on: Run, api: FakeApi) -> None:
+def test_context_and_target_cluster_are_printed_first(on: Run, api: FakeApi) -> None:
     said = on("submit").stderr.splitlines()
     assert said[0] == f"context mgmt  {api.url}"
     assert said[1] == "cluster default/homelab  scope all  Workflow namespace argo"
 
 
 @pytest.mark.parametrize("output", ["json", "yaml"])
-def test_a_client_dry_run_prints_the_workflow_and_contacts_nobody(run: Run, output: str) -> None:
+def test_client_dry_run_prints_the_workflow_without_contacting_a_server(run: Run, output: str) -> None:
     result = run("submit", "--dry-run=client", "-o", output, "--cluster", "lab", "--cluster-namespace", "x", "-n", "y")
     assert (result.exit_code, result.stderr) == (0, "warning: lab is not in the config file, did you mean homelab?\n")
     body = yaml.safe_load(result.stdout) if output == "yaml" else json.loads(result.stdout)
@@ -77,7 +77,7 @@ def test_a_server_dry_run_stores_nothing(on: Run, api: FakeApi) -> None:
     assert "fieldValidation=Strict" in path
 
 
-def test_names_stay_within_argos_limit(run: Run) -> None:
+def test_generated_workflow_name_is_truncated_to_the_argo_limit(run: Run) -> None:
     result = run("submit", "--dry-run=client", "-o", "name", "--cluster", "a" * 39 + "-" + "b" * 23)
     assert result.stdout == f"workflow.argoproj.io/capi-{'a' * 39}-\n"
 
@@ -100,7 +100,7 @@ def test_names_stay_within_argos_limit(run: Run) -> None:
         (["--context", "mgnt"], "no context 'mgnt'; did you mean 'mgmt'? Next: kubectl config get-contexts"),
     ],
 )
-def test_bad_input_is_refused_before_anything_is_touched(on: Run, api: FakeApi, argv: list[str], message: str) -> None:
+def test_invalid_input_is_rejected_before_any_api_request(on: Run, api: FakeApi, argv: list[str], message: str) -> None:
     result = on("submit", *argv)
     assert result.exit_code == 2, result.stderr
     assert message in result.stderr
@@ -109,7 +109,7 @@ def test_bad_input_is_refused_before_anything_is_touched(on: Run, api: FakeApi, 
     assert (result.stdout, api.requests) == ("", [])
 
 
-def test_no_cluster(run: Run) -> None:
+def test_missing_kubeconfig_exits_with_code_2(run: Run) -> None:
     result = run("submit")
     assert result.exit_code == 2
     assert result.stderr == (
@@ -117,7 +117,7 @@ def test_no_cluster(run: Run) -> None:
     )
 
 
-def test_which_cluster(on: Run, folder: Path) -> None:
+def test_ambiguous_or_unknown_target_asks_for_the_cluster_option(on: Run, folder: Path) -> None:
     site = yaml.safe_load((folder / "rollout.yaml").read_text())
     lab = site["clusters"][0] | {"name": "lab", "namespace": "labs"}
     twin = lab | {"namespace": "others"}
@@ -139,7 +139,7 @@ def test_which_cluster(on: Run, folder: Path) -> None:
 
 
 def test_the_first_kubeconfig_file_wins(run: Run, api: FakeApi, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The official client would take the last one: another cluster than kubectl talks to."""
+    """The official Python client would use the last file, and so a different cluster than kubectl."""
     first = kubeconfig(folder / "first", api.url, "mgmt")
     last = kubeconfig(folder / "last", "http://127.0.0.1:1", "work")
     monkeypatch.setenv("KUBECONFIG", f"{first}{os.pathsep}{last}")
@@ -147,7 +147,7 @@ def test_the_first_kubeconfig_file_wins(run: Run, api: FakeApi, folder: Path, mo
     assert (result.exit_code, len(api.posts())) == (0, 1)
 
 
-def test_a_missing_template(on: Run, api: FakeApi) -> None:
+def test_missing_workflow_template_exits_with_code_78(on: Run, api: FakeApi) -> None:
     api.replies["GET", TEMPLATE] = not_found("capi-rollout-orchestrator")
     result = on("submit")
     assert (result.exit_code, api.posts()) == (78, [])
@@ -155,8 +155,8 @@ def test_a_missing_template(on: Run, api: FakeApi) -> None:
     assert "Next: kubectl apply -k overlay/management/argo-workflows" in result.stderr
 
 
-def test_a_template_of_another_release(on: Run, api: FakeApi) -> None:
-    """Argo would ignore the argument without a word."""
+def test_parameter_unknown_to_the_installed_template_is_rejected(on: Run, api: FakeApi) -> None:
+    """Argo would silently ignore the argument."""
     api.template["spec"] = {"arguments": {"parameters": [{"name": "clusterName"}, {"name": "clusterNamespace"}]}}
     result = on("submit", "--scope", "workers")
     assert (result.exit_code, api.posts()) == (78, [])
@@ -164,7 +164,7 @@ def test_a_template_of_another_release(on: Run, api: FakeApi) -> None:
     assert on("submit").exit_code == 0
 
 
-def test_a_cluster_without_argo(on: Run, api: FakeApi) -> None:
+def test_cluster_without_argo_workflows_exits_with_code_78(on: Run, api: FakeApi) -> None:
     api.replies["GET", "/apis/argoproj.io"] = not_found("argoproj.io")
     result = on("submit")
     assert result.exit_code == 78
@@ -181,7 +181,7 @@ DENIED = 'workflows.argoproj.io is forbidden: User "jane" cannot create resource
         (("GET", TEMPLATE), "get workflowtemplates.argoproj.io"),
     ],
 )
-def test_the_missing_rule_is_named(on: Run, api: FakeApi, request_: Any, rule: str) -> None:
+def test_forbidden_request_names_the_missing_rbac_permission(on: Run, api: FakeApi, request_: Any, rule: str) -> None:
     api.replies[request_] = status(403, DENIED)
     result = on("submit")
     assert result.exit_code == 77
@@ -190,7 +190,7 @@ def test_the_missing_rule_is_named(on: Run, api: FakeApi, request_: Any, rule: s
     assert f"Next: kubectl auth can-i {rule} -n argo" in result.stderr
 
 
-def test_the_api_server_refuses_the_object(on: Run, api: FakeApi) -> None:
+def test_workflow_rejected_by_the_api_server_exits_with_code_2(on: Run, api: FakeApi) -> None:
     api.replies["POST", WORKFLOWS] = status(422, "spec.arguments: Invalid value")
     result = on("submit")
     assert (result.exit_code, len(api.posts())) == (2, 1)
@@ -198,7 +198,7 @@ def test_the_api_server_refuses_the_object(on: Run, api: FakeApi) -> None:
 
 
 @pytest.mark.thorough
-def test_an_unreachable_server(run: Run, folder: Path) -> None:
+def test_unreachable_api_server_exits_with_code_69(run: Run, folder: Path) -> None:
     file = kubeconfig(folder / "config", "http://127.0.0.1:1")
     result = run("submit", "--kubeconfig", str(file))
     assert result.exit_code == 69
@@ -207,7 +207,7 @@ def test_an_unreachable_server(run: Run, folder: Path) -> None:
     assert "Next: kubectl --context mgmt version" in result.stderr
 
 
-def test_a_write_whose_outcome_is_unknown_is_not_repeated(on: Run, api: FakeApi) -> None:
+def test_create_with_unknown_outcome_is_not_retried(on: Run, api: FakeApi) -> None:
     api.replies["POST", WORKFLOWS] = status(503, "etcdserver: leader changed")
     result = on("submit")
     assert (result.exit_code, len(api.posts())) == (69, 1)

@@ -74,7 +74,7 @@ def server(request: pytest.FixtureRequest, folder: Path, monkeypatch: pytest.Mon
 
 
 @pytest.mark.thorough
-def test_submit_and_wait_from_python(server: FakeApi, run: Run) -> None:
+def test_python_submit_and_wait_match_the_cli(server: FakeApi, run: Run) -> None:
     server.course = [{}, PENDING, BREACH]
     arguments = ("homelab", {"scope": "workers", "acknowledge": True})
     started = submit(SITE, *arguments)
@@ -86,12 +86,14 @@ def test_submit_and_wait_from_python(server: FakeApi, run: Run) -> None:
     assert server.posts() == [hera_workflow(SITE, *arguments).to_dict()] * 2
 
 
-def test_succeeded_without_a_report_is_no_success(server: FakeApi) -> None:
+def test_succeeded_workflow_without_a_report_step_counts_as_failed(server: FakeApi) -> None:
     server.course = [state("Succeeded", "Stopped with strategy 'Terminate'")]
     assert wait(submit(SITE)).exit_code == 1
 
 
-def test_wait_can_be_repeated_and_stays_with_its_server(server: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wait_can_be_repeated_after_timeout_and_keeps_the_original_server(
+    server: FakeApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
     server.course = [PENDING, DONE]
     started = submit(SITE)
     monkeypatch.setenv("ARGO_SERVER", "not an address")
@@ -111,7 +113,7 @@ def test_wait_can_be_repeated_and_stays_with_its_server(server: FakeApi, monkeyp
         (status(400, "invalid spec"), RunError, 2),
     ],
 )
-def test_a_create_is_never_repeated(server: FakeApi, reply: Any, error: type, code: int) -> None:
+def test_failed_workflow_creation_is_never_retried(server: FakeApi, reply: Any, error: type, code: int) -> None:
     server.replies["POST", WORKFLOWS] = reply
     with pytest.raises(RunError) as caught:
         submit(SITE)
@@ -123,7 +125,7 @@ def test_a_redirect_does_not_repeat_the_create(argo: FakeArgoServer, run: Run) -
     assert (run("submit").exit_code, len(argo.posts())) == (69, 1)
 
 
-def test_the_command_names_the_server_and_degrades_watch(argo: FakeArgoServer, run: Run) -> None:
+def test_submit_via_argo_server_prints_its_url_and_a_notice_about_watch(argo: FakeArgoServer, run: Run) -> None:
     argo.course = [PENDING, DONE]
     result = run("submit", "--watch")
     assert (result.exit_code, result.stdout) == (0, f"workflow.argoproj.io/{NAME} created\n")
@@ -133,7 +135,7 @@ def test_the_command_names_the_server_and_degrades_watch(argo: FakeArgoServer, r
 
 
 @pytest.mark.thorough
-def test_an_explicit_cluster_overrides_argo_server(
+def test_explicit_context_or_kubeconfig_overrides_argo_server(
     argo: FakeArgoServer, api: FakeApi, run: Run, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = kubeconfig(folder / "config", api.url)
@@ -144,7 +146,9 @@ def test_an_explicit_cluster_overrides_argo_server(
     assert (run("submit").exit_code, len(argo.posts())) == (0, 1)
 
 
-def test_a_hera_service(argo: FakeArgoServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_submit_uses_a_given_hera_service_instead_of_the_environment(
+    argo: FakeArgoServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("ARGO_SERVER", "not an address")
     with WorkflowsService(host=f"{argo.url}/ui", token="mine") as service:
         started = submit(SITE, service=service, dry_run=True)
@@ -155,7 +159,9 @@ def test_a_hera_service(argo: FakeArgoServer, monkeypatch: pytest.MonkeyPatch) -
         wait(started)
 
 
-def test_no_other_credential_is_sent(argo: FakeArgoServer, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hera_global_token_and_netrc_credentials_are_not_sent(
+    argo: FakeArgoServer, folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.delenv("ARGO_TOKEN")
     global_config.token = "for-another-server"
     (folder / ".netrc").write_text("default login jane password for-another-server")
@@ -175,7 +181,9 @@ def test_no_other_credential_is_sent(argo: FakeArgoServer, folder: Path, monkeyp
         ((502, []), 69),
     ],
 )
-def test_errors_before_the_create(argo: FakeArgoServer, run: Run, reply: Any, code: int) -> None:
+def test_failed_template_lookup_creates_no_workflow_and_hides_the_token(
+    argo: FakeArgoServer, run: Run, reply: Any, code: int
+) -> None:
     argo.replies["GET", TEMPLATE] = reply
     result = run("submit")
     assert (result.exit_code, argo.posts(), TOKEN in result.output) == (code, [], False)
@@ -190,7 +198,9 @@ def test_errors_before_the_create(argo: FakeArgoServer, run: Run, reply: Any, co
         ("TOKEN", f"{TOKEN}\nx"),
     ],
 )
-def test_invalid_settings(argo: FakeArgoServer, run: Run, monkeypatch: Any, name: str, value: str) -> None:
+def test_invalid_argo_environment_variable_is_rejected_without_leaking_the_token(
+    argo: FakeArgoServer, run: Run, monkeypatch: Any, name: str, value: str
+) -> None:
     monkeypatch.setenv(f"ARGO_{name}", value)
     result = run("submit")
     assert (result.exit_code, argo.requests, TOKEN in result.output) == (2, [], False)
@@ -204,7 +214,7 @@ def test_tls_is_verified_unless_turned_off() -> None:
 
 
 @pytest.mark.thorough
-def test_a_server_that_hangs(argo: FakeArgoServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wait_fails_with_code_69_when_argo_server_hangs(argo: FakeArgoServer, monkeypatch: pytest.MonkeyPatch) -> None:
     submit(SITE)
     released = threading.Event()
     argo.on_look = released.wait

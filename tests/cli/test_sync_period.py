@@ -61,7 +61,9 @@ def configure(folder: Path, period: str) -> Path:
         (["--sync-period=$(UNSET)"], None),
     ],
 )
-def test_flag_is_read_as_the_controller_reads_it(cluster: Installation, args: list[str], seconds: int | None) -> None:
+def test_sync_period_flag_is_parsed_like_the_controller_does(
+    cluster: Installation, args: list[str], seconds: int | None
+) -> None:
     core = cluster.the("Deployment", CORE)
     container(core)["args"] = args
     assert detect([core], ["talos"]) == (seconds and timedelta(seconds=seconds))
@@ -91,7 +93,9 @@ def test_doctor_prints_a_patch_for_the_deployment(
     assert json.loads(patch) == [{"op": "add", "path": f"/spec/template/spec/containers/1/{path}", "value": value}]
 
 
-def test_doctor_patches_the_provider_under_the_operator(cli: Run, cluster: Installation) -> None:
+def test_doctor_suggests_patching_the_core_provider_if_the_capi_operator_owns_the_deployment(
+    cli: Run, cluster: Installation
+) -> None:
     core = cluster.the("Deployment", CORE)
     container(core)["args"] = []
     owner = {"apiVersion": "operator.cluster.x-k8s.io/v1alpha2", "kind": "CoreProvider", "name": "cluster-api"}
@@ -101,14 +105,14 @@ def test_doctor_patches_the_provider_under_the_operator(cli: Run, cluster: Insta
     assert row["next"] == f"kubectl -n programs patch coreprovider cluster-api --type merge -p '{patch}'"
 
 
-def test_doctor_warns_if_the_key_is_shorter_than_the_flag(cli: Run, folder: Path) -> None:
+def test_doctor_warns_if_configured_sync_period_is_shorter_than_the_controller_flag(cli: Run, folder: Path) -> None:
     configure(folder, "30s")
     (row,) = warnings(cli)
     assert row["next"].startswith("set syncPeriod: 1m in rollout.yaml")
 
 
 @pytest.mark.thorough
-def test_doctor_reports_what_it_cannot_read(cli: Run, cluster: Installation) -> None:
+def test_doctor_reports_an_unreadable_sync_period_as_not_checked(cli: Run, cluster: Installation) -> None:
     container(cluster.the("Deployment", CORE))["args"] = ["--sync-period=soon"]
     assert [row["seen"].startswith("not checked: ") for row in warnings(cli)] == [True]
     cluster.remove("Deployment", CORE)
@@ -130,6 +134,6 @@ def test_init_passes_the_detected_value_to_the_runs(
 
 
 @pytest.mark.parametrize("period", ["0s", "soon"])
-def test_invalid_key_is_rejected(run: Run, folder: Path, period: str) -> None:
+def test_invalid_sync_period_in_config_file_is_rejected(run: Run, folder: Path, period: str) -> None:
     with pytest.raises(SiteError, match=f"syncPeriod.*{period}"):
         load(configure(folder, period))

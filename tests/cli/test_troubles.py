@@ -1,4 +1,4 @@
-"""Every command where it cannot speak, read or write, or is interrupted: a line and an exit code, no traceback."""
+"""Tests that I/O errors, rejected credentials and interrupts end each command with an exit code, not a traceback."""
 
 import os
 import signal
@@ -31,7 +31,7 @@ SPEAKS = (
 )  # fmt: skip
 """Commands that write to stdout."""
 LOOKS = ("plan", "status", "watch", "explain", "runs", "stop", "doctor", "brake", "release", "report")
-"""They need a cluster with a run."""
+"""Commands that need a cluster with a run."""
 
 Ended = tuple[int, str]
 Run = Callable[..., Ended]
@@ -39,7 +39,7 @@ Run = Callable[..., Ended]
 
 @pytest.fixture
 def ended(folder: Path, api: FakeApi, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Run:
-    """Run a command line as the interpreter does, on real files: (exit code, stderr)."""
+    """Return a function that runs a command line through `main` on real files and returns (exit code, stderr)."""
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig(folder / "config", api.url)))
     (folder / "pool.yaml").write_text("apiVersion: cluster.x-k8s.io/v1beta2\nkind: MachineDeployment\n")
     versions = [{"groupVersion": "cluster.x-k8s.io/v1beta2", "version": "v1beta2"}]
@@ -61,7 +61,7 @@ def ended(folder: Path, api: FakeApi, monkeypatch: pytest.MonkeyPatch, request: 
             monkeypatch.setattr(sys, "stderr", err)
             with pytest.raises(SystemExit) as end:
                 main()
-            (stdout or out).flush()  # as the interpreter does: nothing may be left that fails then
+            (stdout or out).flush()  # as the interpreter does at exit; this flush must not fail
             err.seek(0)
             said = err.read()
         code = end.value.code
@@ -78,15 +78,15 @@ def closed_pipe() -> Iterator[IO[str]]:
         yield pipe
 
 
-def test_every_command_is_in_the_table() -> None:
-    """But for `init`, which writes a file, and nothing to stdout."""
+def test_list_of_stdout_commands_covers_every_registered_command() -> None:
+    """The exception is `init`, which writes a file and prints nothing to stdout."""
     commands = {each.name or each.callback.__name__ for each in app.registered_commands if each.callback}
     assert commands - {"init"} == {line.split()[0] for line in SPEAKS if not line.startswith("-")}
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("line", SPEAKS)
-def test_a_full_disk_behind_stdout(ended: Run, line: str) -> None:
+def test_stdout_on_a_full_disk_prints_an_error_and_exits_with_code_1(ended: Run, line: str) -> None:
     with open("/dev/full", "w") as full:
         code, said = ended(line, full)
     assert (code, said.splitlines()[-1]) == (1, "error: cannot write the output (No space left on device)")
@@ -94,14 +94,14 @@ def test_a_full_disk_behind_stdout(ended: Run, line: str) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("line", SPEAKS)
-def test_a_reader_that_has_seen_enough(ended: Run, closed_pipe: IO[str], line: str) -> None:
+def test_closed_stdout_pipe_exits_with_code_141_without_an_error(ended: Run, closed_pipe: IO[str], line: str) -> None:
     code, said = ended(line, closed_pipe)
     assert (code, "error" in said) == (141, False)
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("line", SPEAKS)
-def test_ctrl_c_at_its_first_word(ended: Run, monkeypatch: pytest.MonkeyPatch, line: str) -> None:
+def test_ctrl_c_during_first_output_exits_with_code_130(ended: Run, monkeypatch: pytest.MonkeyPatch, line: str) -> None:
     write = streams._Checked.write
 
     def interrupted(stream: Any, data: Any) -> int:
@@ -112,7 +112,7 @@ def test_ctrl_c_at_its_first_word(ended: Run, monkeypatch: pytest.MonkeyPatch, l
     assert ended(line)[0] == 130
 
 
-def test_ctrl_c_while_it_is_still_loading(tmp_path: Path) -> None:
+def test_ctrl_c_during_imports_exits_silently_with_code_130(tmp_path: Path) -> None:
     (tmp_path / "typer.py").write_text("raise KeyboardInterrupt\n")
     environment = os.environ | {"PYTHONPATH": f"{tmp_path}:{ROOT}"}
     done = subprocess.run([sys.executable, "-m", "workflows"], env=environment, capture_output=True, text=True)
@@ -132,7 +132,7 @@ def test_ctrl_c_while_it_is_still_loading(tmp_path: Path) -> None:
         ("--install-completion", 1, "pool.yaml: File exists. Next: ls -ld"),
     ],
 )
-def test_a_file_where_a_folder_belongs_and_the_reverse(
+def test_file_given_for_a_directory_or_the_reverse_fails_without_traceback(
     ended: Run, folder: Path, monkeypatch: pytest.MonkeyPatch, line: str, code: int, said: str
 ) -> None:
     monkeypatch.setenv("HOME", str(folder / "pool.yaml"))
@@ -146,28 +146,28 @@ def test_a_file_where_a_folder_belongs_and_the_reverse(
 TEMPLATE = "overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml"
 
 
-def test_export_over_a_file_where_its_folder_belongs(ended: Run, folder: Path) -> None:
+def test_export_fails_if_its_output_directory_is_a_file(ended: Run, folder: Path) -> None:
     (folder / "overlay").write_text("")
     code, said = ended("export")
     assert (code, "error: overlay: seen a file, expected a folder. Nothing was written." in said) == (3, True)
 
 
 @pytest.mark.thorough
-def test_export_over_a_folder_where_its_file_belongs(ended: Run, folder: Path) -> None:
+def test_export_fails_if_an_output_file_is_a_directory(ended: Run, folder: Path) -> None:
     (folder / TEMPLATE).mkdir(parents=True)
     code, said = ended("export")
     assert (code, f"error: {TEMPLATE}: cannot be read (Is a directory). Nothing was written." in said) == (3, True)
 
 
 @pytest.mark.thorough
-def test_export_into_a_folder_that_nobody_can_write(ended: Run, folder: Path) -> None:
-    (folder / "overlay").symlink_to("/proc")  # not for root either
+def test_export_into_an_unwritable_directory_fails(ended: Run, folder: Path) -> None:
+    (folder / "overlay").symlink_to("/proc")  # unwritable even for root
     code, said = ended("export")
     assert (code, "cannot be written" in said, "Next: ls -ld overlay;" in said) == (3, True, True)
 
 
 @pytest.mark.parametrize("line", ["submit", "submit --dry-run server"])
-def test_credentials_that_are_refused(ended: Run, api: FakeApi, line: str) -> None:
+def test_rejected_credentials_exit_with_code_77(ended: Run, api: FakeApi, line: str) -> None:
     refused = status(401, "Unauthorized")
     for path in ("/apis/cluster.x-k8s.io", "/apis/argoproj.io"):
         api.replies["GET", path] = refused
@@ -176,7 +176,9 @@ def test_credentials_that_are_refused(ended: Run, api: FakeApi, line: str) -> No
     assert "Next: kubectl --context mgmt auth whoami" in said
 
 
-def test_credentials_that_expire_before_the_run_is_created(ended: Run, api: FakeApi) -> None:
+def test_credentials_expiring_before_workflow_creation_are_not_reported_as_an_rbac_error(
+    ended: Run, api: FakeApi
+) -> None:
     api.replies["POST", WORKFLOWS] = status(401, "Unauthorized")
     code, said = ended("submit")
     assert (code, "credentials refused or expired" in said, "can-i" in said) == (77, True, False)

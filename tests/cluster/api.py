@@ -1,4 +1,4 @@
-"""The API server, asked without a process for each question: a kubectl takes half a second of CPU."""
+"""An in-process Kubernetes API client for tests, because each kubectl call costs half a second of CPU."""
 
 import json
 from collections.abc import Iterator
@@ -17,7 +17,9 @@ Object = dict[str, Any]
 
 
 class Api:
-    """Kinds by the names that kubectl takes ("machine", "machines"), in the version that the server prefers."""
+    """A Kubernetes client that takes kinds as kubectl does ("machine", "machines") and uses the
+    preferred API version.
+    """
 
     def __init__(self, kubeconfig: Path) -> None:
         self._client = DynamicClient(config.new_client_from_config(str(kubeconfig)))
@@ -31,7 +33,7 @@ class Api:
         return items
 
     def listing(self, kind: str, namespace: str, labels: str) -> Object:
-        """The List object, with the resourceVersion from which a watch can continue."""
+        """Return the List object, including the resourceVersion from which a watch can continue."""
         return self._ask("get", kind, namespace=namespace, label_selector=labels)
 
     def patch(self, kind: str, name: str, change: Object, namespace: str, **options: str) -> None:
@@ -39,7 +41,7 @@ class Api:
         self._ask("patch", kind, name=name, namespace=namespace, body=change, content_type=merge, **options)
 
     def delete_all(self, kind: str, namespace: str, **selectors: str) -> None:
-        """Whatever `label_selector` or `field_selector` finds; it is not waited for."""
+        """Delete all objects that match `label_selector` or `field_selector`, without waiting."""
         self._ask("delete", kind, namespace=namespace, **selectors)
 
     def log(self, pod: str, namespace: str, container: str) -> str:
@@ -50,17 +52,19 @@ class Api:
 
     @contextmanager
     def watch(self, kind: str, namespace: str, seconds: int, **selectors: str) -> Iterator[Iterator[Object]]:
-        """Events of all that is there, then of every change; they end with the block, also for another thread."""
+        """Yield watch events for existing objects and later changes; leaving the block ends the
+        stream in any thread.
+        """
         resource = self._resource(kind)
         answer = self._send("get", resource, namespace=namespace, watch=True, timeout_seconds=seconds, **selectors)
         try:
             yield _events(answer)
         finally:
-            with suppress(OSError, RuntimeError, ValueError):  # the server has ended it
+            with suppress(OSError, RuntimeError, ValueError):  # the server has already closed the watch
                 answer.shutdown()
 
     def apply(self, manifest: str) -> None:
-        """Server-side, as the owner of every field; a field that the server does not know is an error."""
+        """Apply the manifest server-side, forcing ownership of every field and rejecting unknown fields."""
         for document in yaml.safe_load_all(manifest):
             for one in document.get("items", [document]):
                 resource = self._client.resources.get(api_version=one["apiVersion"], kind=one["kind"])

@@ -1,4 +1,4 @@
-"""Argo's own server, asked as its web interface asks it, and a store for its artifacts."""
+"""Helpers that run Argo Server, call its API as the web UI does, and provide a fake artifact repository."""
 
 import json
 import re
@@ -18,7 +18,7 @@ from ci.cluster.settings import node_ip
 from tests.cluster.management import ROOT, Management, Object, Run, wait_for
 
 NAME = "argo-server-test"
-"""Of all that is made for these tests."""
+"""The name and cluster label of the objects that these tests create."""
 
 
 @dataclass(frozen=True)
@@ -37,7 +37,7 @@ class Server:
         return dict(json.loads(self.fetch(f"api/v1/{path}", method, body)))
 
     def answers(self) -> bool:
-        """Its pages do before its API."""
+        """Return whether the server's API responds. Its web pages are available earlier than the API."""
         try:
             return bool(self.ask("version"))
         except OSError:
@@ -70,7 +70,7 @@ def put(management: Management, kind: str, name: str, version: str = "v1", **con
 
 @contextmanager
 def serving(management: Management) -> Iterator[Server]:
-    """With the settings of docs/argo-ui.md. It listens at every address, so each caller has to bring a token."""
+    """Run Argo Server with the settings from docs/argo-ui.md. It listens on all addresses, so it requires a token."""
     snippet = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/argo-ui.md").read_text(encoding="utf-8"), re.DOTALL)[0]
     settings = put(management, "ConfigMap", NAME, **yaml.safe_load(snippet))
     try:
@@ -83,7 +83,7 @@ def serving(management: Management) -> Iterator[Server]:
 
 @contextmanager
 def listening(management: Management, *more: str) -> Iterator[Server]:
-    """A server of its own, which creates no objects."""
+    """Run an Argo Server process on a free port, without creating any Kubernetes objects."""
     token = management.kubectl("-n", "argo", "create", "token", "argo-server").strip()
     with closing(socket.create_server(("127.0.0.1", 0))) as free:
         port = free.getsockname()[1]
@@ -99,13 +99,13 @@ def listening(management: Management, *more: str) -> Iterator[Server]:
 
 @contextmanager
 def store(management: Management, status: int) -> Iterator[Object]:
-    """An artifactRepositoryRef to what Argo takes for an Artifactory. `status`: its answer to whoever stores a file."""
+    """Run a fake Artifactory and yield an artifactRepositoryRef to it. Uploads get the HTTP code `status`."""
     files: dict[str, bytes] = {}
 
     class Handler(BaseHTTPRequestHandler):
         def do_PUT(self) -> None:
             files[self.path] = b""
-            while size := int(self.rfile.readline(), 16):  # it comes in chunks
+            while size := int(self.rfile.readline(), 16):  # chunked transfer encoding
                 files[self.path] += self.rfile.read(size + 2)[:-2]
             self.rfile.readline()
             self.send_response(status)

@@ -1,4 +1,4 @@
-"""Who talks to the Talos machines of a lab: our client and the real talosctl, side by side, with one credential."""
+"""Helpers that call a test cluster's Talos machines with both our client and talosctl, using the same credentials."""
 
 import re
 import subprocess
@@ -21,18 +21,18 @@ OPERATOR = "os:operator"
 
 @dataclass(frozen=True)
 class Caller:
-    """Our client and talosctl with one and the same talosconfig."""
+    """Our Talos client and talosctl, sharing one talosconfig."""
 
     management: Management
     config: Path
-    """A talosconfig."""
+    """The path of the talosconfig file."""
 
     def client(self, behind: timedelta = timedelta(0)) -> TalosClient:
-        """`behind`: how much our own clock is."""
+        """Return a Talos client whose clock is slow by `behind`."""
         return TalosClient(self.config, lambda: pki.now() - behind)
 
     def reboot(self, machine: Answer, mode: RebootMode) -> None:
-        """By our client."""
+        """Reboot the machine using our Talos client."""
         with closing(self.client().connect(machine)) as channel:
             channel.reboot(mode)
 
@@ -42,18 +42,18 @@ class Caller:
         return self.management.run("talosctl", *flags, *command, check=False)
 
     def told(self, machine: Target, *command: str) -> str:
-        """What talosctl prints; it has to succeed."""
+        """Run talosctl, assert that it succeeds, and return its stdout."""
         done = self.talosctl(machine, *command)
         assert done.returncode == 0, done.stderr
         return done.stdout
 
     def table(self, machine: Target, *command: str) -> list[dict[str, str]]:
-        """A table that talosctl prints, by the names of its columns."""
+        """Run talosctl and return its table as rows keyed by column name."""
         lines = [re.split(r" {2,}", line.rstrip()) for line in self.told(machine, *command).splitlines()]
         return [dict(zip(lines[0], row, strict=False)) for row in lines[1:]]
 
     def stage(self, machine: Target) -> str:
-        """The last stage in the events that talosctl prints, which it does for ever."""
+        """Return the machine's latest stage from `talosctl events`, then stop that command, which never exits."""
         address = machine.addresses[0]
         command = ["talosctl", "--talosconfig", str(self.config), "-e", address, "-n", address]
         command += ["events", "--tail", "-1"]
@@ -74,7 +74,9 @@ class Caller:
         return found
 
     def is_silent(self, machine: Target, why: NoAnswer, told: str) -> None:
-        """Wait until the machine is silent for this reason, in these words; talosctl fails then, in its own."""
+        """Wait until our client gets no answer, with reason `why` and text `told`; then assert that
+        talosctl fails too.
+        """
 
         def silent() -> bool:
             found = self.answer(machine)
@@ -84,7 +86,7 @@ class Caller:
         self.fails(machine, "version")
 
     def fails(self, machine: Target, *command: str, told: str = "") -> None:
-        """talosctl does. Its words may be a mere broken pipe where a machine refuses its certificate."""
+        """Assert that talosctl fails with `told` in stderr. A rejected certificate may show only as a broken pipe."""
         done = self.talosctl(machine, *command)
         assert done.returncode == 1, done.stdout
         assert told in done.stderr
@@ -97,13 +99,13 @@ class Caller:
 
 @dataclass(frozen=True)
 class Lab:
-    """The machines of one cluster, and faults for them."""
+    """The Talos machines of one test cluster, with helpers for credentials and fault injection."""
 
     management: Management
     cluster: str
     folder: Path
     machines: tuple[Target, ...]
-    """Control-plane machines first."""
+    """All machines of the cluster, control plane first."""
 
     @property
     def control_plane(self) -> Sequence[Target]:
@@ -124,13 +126,13 @@ class Lab:
         return self.caller(talosconfig(self.management, self.cluster, roles))
 
     def notes(self, machine: Target) -> dict[str, str]:
-        """Annotations of talos-lab on the Machine, without their prefix."""
+        """Return the Machine's annotations, with the `lab.talos/` prefix removed."""
         found = self.management.get("machine", machine.name)["metadata"]["annotations"]
         return {name.removeprefix("lab.talos/"): value for name, value in found.items()}
 
     @contextmanager
     def marked(self, machine: Target, **notes: str) -> Iterator[None]:
-        """These faults while the block runs; then the machine is as it was."""
+        """Inject these faults for the duration of the block, then wait until the machine responds again."""
         try:
             with fault(self.management, machine.name, **notes):
                 yield
@@ -140,7 +142,7 @@ class Lab:
 
 
 def target(machine: Object) -> Target:
-    """A Machine of Cluster API as our client is told of it."""
+    """Convert a Cluster API Machine into a `Target` for the Talos client."""
     metadata, status = machine["metadata"], machine["status"]
     return Target(
         uid=metadata["uid"],

@@ -41,7 +41,7 @@ spec:
       subresources: {status: {}}
       schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
 """)
-"""Only the annotations of an infrastructure machine are read."""
+"""A schemaless MetalMachine CRD, which suffices because only the annotations of infrastructure machines are read."""
 
 
 def crds_in(folder: Path, kinds: Iterable[str], stored_at: str) -> dict[str, Object]:

@@ -1,8 +1,8 @@
-"""One management cluster for all tests of this folder: brought up once, overlay applied once, taken down at the end.
+"""Fixtures for the management cluster that these tests share: started once, with the overlay applied once.
 
-CAPI_ROLLOUT_TEST_KUBECONFIG names another cluster to use instead (Argo and Cluster API with in-memory machines in it).
-A cluster that is already running is reused and left running.
-CAPI_ROLLOUT_KEEP=1 leaves the cluster running. Without a cluster these tests fail, they never skip by themselves.
+It is stopped at the end, unless it was already running or CAPI_ROLLOUT_KEEP=1 is set. CAPI_ROLLOUT_TEST_KUBECONFIG
+selects another cluster, which needs Argo and Cluster API with in-memory machines. Without a cluster these tests fail;
+they never skip automatically.
 """
 
 import os
@@ -23,7 +23,7 @@ from workflows.site import load
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """With several processes (`-n 4 --dist loadgroup`) one has the stage, and each of the others whole modules."""
+    """Assign xdist groups for `-n 4 --dist loadgroup`: one for all `plays` tests, and one per module for the rest."""
     for item in items:
         if item.path.parent == Path(__file__).parent:
             item.add_marker(pytest.mark.xdist_group("stage" if item.get_closest_marker("plays") else item.path.stem))
@@ -31,7 +31,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup() -> None:
-    """The tests of this folder, their fixtures and their child processes run in the cluster's network namespace."""
+    """Enter the cluster's network namespace, so that tests, fixtures and child processes run in it."""
     if not os.environ.get("CAPI_ROLLOUT_TEST_KUBECONFIG"):
         network.enter()
 
@@ -46,7 +46,7 @@ def pytest_runtest_teardown() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def management(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Management]:
-    """The cluster at level capi, with the exported WorkflowTemplate and RBAC applied unedited."""
+    """Provide the management cluster at level `capi`, with the exported WorkflowTemplate and RBAC applied unedited."""
     given = os.environ.get("CAPI_ROLLOUT_TEST_KUBECONFIG")
     _, reused = lifecycle.status()
     if given:
@@ -61,24 +61,24 @@ def management(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Management]
     cluster = Management(Path(given or KUBECONFIG), folder, image.reference, image.manifest, image.archive)
     install(cluster)
     yield cluster
-    kept = os.environ.get("CAPI_ROLLOUT_KEEP") == "1" or "PYTEST_XDIST_WORKER" in os.environ  # others still need it
+    kept = os.environ.get("CAPI_ROLLOUT_KEEP") == "1" or "PYTEST_XDIST_WORKER" in os.environ  # other workers need it
     if not (given or kept or reused):
         lifecycle.down(purge=False)
 
 
 @pytest.fixture(scope="session")
 def remediating_template(management: Management, tmp_path_factory: pytest.TempPathFactory) -> None:
-    """The template whose steps may act, applied as `remediating.TEMPLATE`."""
+    """Install the WorkflowTemplate with remediation enabled, as `remediating.TEMPLATE`."""
     remediating.install(management, tmp_path_factory.mktemp("remediating"))
 
 
 STUCK = tuple(f"stuck-{number}" for number in range(1, 5))
-"""Labs whose machines get stuck: they take turns at all scenarios of the session."""
+"""Names of the test clusters for stuck-machine scenarios; all scenarios of the session share them."""
 
 
 @pytest.fixture(scope="session")
 def stage(management: Management, remediating_template: None, request: pytest.FixtureRequest) -> Iterator[Stage]:
-    """All scenarios that the tests of this session ask for have begun."""
+    """Provide the scenario runner, after starting every scenario that the selected tests need."""
     labs = Stage(management, STUCK)
     labs.begin(_last_tests(request.session))
     yield labs
@@ -87,7 +87,7 @@ def stage(management: Management, remediating_template: None, request: pytest.Fi
 
 @pytest.fixture
 def played(stage: Stage, request: pytest.FixtureRequest) -> Iterator[Any]:
-    """What the scenario of this test returned. Its runs go after its last test, unless something has failed."""
+    """Provide the result of this test's scenario; delete its runs after its last test, unless any test failed."""
     scenario = request.node.get_closest_marker("plays").args[0]
     yield stage.outcome(scenario)
     if request.node is _last_tests(request.session)[scenario] and not request.session.testsfailed:
@@ -99,7 +99,7 @@ def _last_tests(session: pytest.Session) -> dict[Scenario, pytest.Item]:
 
 
 def install(management: Management) -> None:
-    """What Argo CD would do: build the overlays and apply them."""
+    """Build and apply the overlays, as Argo CD would."""
     overlay = management.folder / "overlay/management"
     management.apply(management.built(overlay / "argo-workflows"))
     management.apply((overlay / "capi-rollout/rbac.yaml").read_text())

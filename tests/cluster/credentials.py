@@ -1,4 +1,4 @@
-"""Talos credentials for the machines of a lab: minted from its Secret bundle, as `talosctl config new` mints them."""
+"""Talos credentials for a test cluster, issued from its secrets bundle as `talosctl config new` does."""
 
 import base64
 from collections.abc import Iterable
@@ -13,7 +13,7 @@ DAY = timedelta(days=1)
 
 
 def authority(management: Management, cluster: str, namespace: str = "default") -> pki.Authority:
-    """The Talos authority ("os") of a lab, from the bundle in Secret `<cluster>-talos`."""
+    """Return the Talos CA ("os") of a test cluster, from the bundle in Secret `<cluster>-talos`."""
     data = management.get("secret", f"{cluster}-talos", namespace)["data"]
     own = yaml.safe_load(base64.b64decode(data["bundle"]))["certs"]["os"]
     return pki.Authority(pki.Pair(base64.b64decode(own["crt"]), base64.b64decode(own["key"])))
@@ -26,7 +26,7 @@ def talosconfig(
     lifetime: timedelta = DAY,
     namespace: str = "default",
 ) -> str:
-    """A talosconfig with these roles that is valid for `lifetime` from now; a negative one has expired."""
+    """Return a talosconfig with these roles, valid for `lifetime` from now, or expired if `lifetime` is negative."""
     lab = authority(management, cluster, namespace)
     now = pki.now()
     return pki.talosconfig(lab, client=lab.client(roles, min(now, now + lifetime) - DAY, now + lifetime))

@@ -1,4 +1,4 @@
-"""Ways to disturb a run that may act: its writes held in a proxy, its process killed, strangers with its powers."""
+"""Fault injection for remediating runs: delay their writes in a proxy, kill their process, or start a rival pod."""
 
 import json
 import os
@@ -16,7 +16,7 @@ from tests.cluster.write_proxy import WriteProxy
 
 @contextmanager
 def proxied(management: Management, lab: str) -> Iterator[tuple[WriteProxy, str]]:
-    """A proxy, and the name of a template whose steps talk to the API server through it."""
+    """Yield a write proxy and the name of a WorkflowTemplate whose steps reach the API server through it."""
     proxy = WriteProxy()
     try:
         yield proxy, variant(management, lab, **proxy.environment)
@@ -25,7 +25,7 @@ def proxied(management: Management, lab: str) -> Iterator[tuple[WriteProxy, str]
 
 
 def kill_step(management: Management, pod: str, namespace: str = "argo") -> None:
-    """SIGKILL for the guards in this pod, as the kernel does it when memory is short: no last word, exit code 137."""
+    """Send SIGKILL to the pod's `guards` process, like the OOM killer: exit code 137 and no status message."""
     uid = management.get("pod", pod, namespace)["metadata"]["uid"]
     doomed = [pid for pid in _pids() if _belongs(pid, uid) and "guards" in _command(pid)]
     assert doomed, f"pod {pod}: none of its processes is on this machine"
@@ -45,7 +45,7 @@ def _belongs(pid: int, uid: str) -> bool:
 
 
 def _command(pid: int) -> list[str]:
-    """The words of a process's command line; none for argoexec, which only carries ours as arguments of its own."""
+    """Return the arguments of a Python process. Empty for others, such as argoexec, whose arguments include ours."""
     with suppress(OSError):
         words = Path(f"/proc/{pid}/cmdline").read_bytes().decode().split("\0")
         return words if "python" in words[0] else []
@@ -53,7 +53,9 @@ def _command(pid: int) -> list[str]:
 
 
 def impostor(management: Management, name: str, workflow: Object, account: str) -> str:
-    """A pod that no controller of Argo knows: the step `workers` with a Workflow's identity, credential and powers."""
+    """Create a pod outside Argo that runs the `workers` step with a Workflow's identity,
+    credentials and permissions.
+    """
     metadata = workflow["metadata"]
     namespace = metadata["namespace"]
     given = {row["name"]: str(row["value"]) for row in workflow["spec"]["arguments"]["parameters"]}
@@ -82,7 +84,7 @@ def impostor(management: Management, name: str, workflow: Object, account: str) 
 
 
 def wait_for_pod(management: Management, pod: str, *words: str, namespace: str = "argo") -> str:
-    """The first line of this pod that holds all these words; waits for it."""
+    """Wait for the first log line of the pod that contains all `words`, and return it."""
 
     def said() -> str:
         begun = management.get("pod", pod, namespace)["status"]["phase"] != "Pending"
@@ -93,7 +95,7 @@ def wait_for_pod(management: Management, pod: str, *words: str, namespace: str =
 
 @contextmanager
 def second_installation(management: Management) -> Iterator[str]:
-    """A namespace with an account that may do to our Clusters what the remediator may, and nothing in ours."""
+    """Create a second namespace whose ServiceAccount has the remediator's Cluster permissions but none in `argo`."""
     name = "argo-two"
     objects: list[Object] = [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}},
@@ -118,7 +120,7 @@ def second_installation(management: Management) -> Iterator[str]:
 
 
 def lone_machine(management: Management, name: str, cluster: str, **labels: str) -> None:
-    """Create a Machine that nobody owns; paused, so that no controller makes anything of it."""
+    """Create a Machine without an owner, paused so that no controller reconciles it."""
     metadata: Object = {"name": name, "namespace": "default", "annotations": {PAUSED_ANNOTATION: ""}}
     metadata["labels"] = {CLUSTER_LABEL: cluster, **labels}
     spec = {
@@ -131,7 +133,7 @@ def lone_machine(management: Management, name: str, cluster: str, **labels: str)
 
 
 def twin(management: Management, workflow: Object, namespace: str) -> Object:
-    """The same Workflow in another namespace, where nobody carries it out: it says that it runs."""
+    """Copy the Workflow, with phase Running, to another namespace where no controller executes it."""
     metadata = {"name": workflow["metadata"]["name"], "namespace": namespace}
     body = {key: workflow[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": metadata}
     management.kubectl("create", "-f", "-", stdin=json.dumps(body | {"status": {"phase": "Running"}}))

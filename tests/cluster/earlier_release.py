@@ -22,7 +22,7 @@ class Release:
         return "env", "-C", str(self.tree), f"PYTHONPATH={self.tree}", sys.executable
 
     def export(self, site: Path) -> None:
-        """Write the overlay beside the config file."""
+        """Run this release's `export`, which writes the overlay beside the config file."""
         command = *self.python, "-m", "workflows", "export", "--site", str(site)
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stdout + done.stderr

@@ -1,4 +1,4 @@
-"""Workload clusters of in-memory machines, and the commits that roll them."""
+"""Helpers that create workload clusters of in-memory machines and start rollouts in them."""
 
 import fcntl
 from collections.abc import Iterator
@@ -13,13 +13,14 @@ from tests.cluster.recording import is_ready
 from workflows.site import load
 
 Lab = tuple[str, str]
-"""(kind, name) of a workload cluster: talos or kubeadm."""
+"""The (kind, name) of a workload cluster, where kind is `talos` or `kubeadm`."""
 
 
 @contextmanager
 def labs(management: Management, *wanted: Lab) -> Iterator[None]:
-    """These workload clusters of 3 + 3 in-memory machines in namespace default, all Ready; deleted after the block,
-    with their runs."""
+    """Create Ready clusters of 3 + 3 in-memory machines in namespace `default`; delete them and
+    their runs afterwards.
+    """
     for one in wanted:
         establish(management, one)
         ready(management, one)
@@ -33,17 +34,17 @@ def labs(management: Management, *wanted: Lab) -> Iterator[None]:
 
 @contextmanager
 def _one_at_a_time() -> Iterator[None]:
-    """In this process and all others."""
+    """Hold a file lock that serializes cluster creation across threads and processes."""
     with Path("/var/tmp/capi-rollout-labs.lock").open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield
 
 
 def establish(management: Management, wanted: Lab) -> None:
-    """Create a lab and wait for its machines; one that is there already is taken as it is. One after the other.
+    """Create a test cluster unless it exists, and wait for its machines. Only one is created at a time.
 
-    Each is work for all controllers. The Talos provider reads Machines through a conversion that answers in its turn:
-    when many of them change it sees none for a minute, and creates control-plane machines too many.
+    Each creation loads all controllers. The Talos provider reads Machines through a conversion that queues its
+    requests: when many Machines change, it sees none for a minute and creates surplus control-plane machines.
     """
     assert wanted[1] in {cluster.name for cluster in load(SITE).clusters}, "nobody may write the Lease of its runs"
     with _one_at_a_time():
@@ -52,12 +53,14 @@ def establish(management: Management, wanted: Lab) -> None:
 
 
 def ready(management: Management, wanted: Lab, namespace: str = "default") -> None:
-    """Wait until a lab is whole: six Ready machines, and for 30 seconds already in the eyes of preflight."""
+    """Wait until the cluster has six machines that have been Ready for 30 seconds, and preflight
+    reports convergence.
+    """
     kind, name = wanted
     where = ("--cluster-name", name, "--cluster-namespace", namespace)
     scope = ("--scope", "workers") if kind == "kubeadm" else ()
 
-    def converged() -> bool:  # a process takes a second of CPU: it is asked when it may say yes
+    def converged() -> bool:  # preflight costs a second of CPU, so run it only when it can succeed
         settled = _all_ready(management, wanted, namespace, SETTLED)
         return settled and "converged" in management.guards("preflight", *where, *scope).stdout
 
@@ -84,8 +87,11 @@ def _has_been_ready(machine: Object, lasting: timedelta) -> bool:
 
 
 def without_surplus(management: Management, name: str, namespace: str, replicas: int = 3) -> None:
-    """On a busy machine the Talos provider founds a control plane with machines too many, and then waits for ever for
-    etcd on all of them, which it would have to begin itself."""
+    """Delete surplus control-plane Machines of a cluster that has not bootstrapped yet.
+
+    On a busy host the Talos provider creates too many, then waits forever for etcd on all of them, although it would
+    have to bootstrap etcd itself.
+    """
     control_plane = management.get("taloscontrolplanes", f"{name}-cp", namespace)
     if control_plane.get("status", {}).get("bootstrapped"):
         return
@@ -98,7 +104,7 @@ def without_surplus(management: Management, name: str, namespace: str, replicas:
 
 
 def newer(management: Management, name: str) -> str:
-    """The next Kubernetes patch version of a Talos lab."""
+    """Return the next Kubernetes patch version for a Talos test cluster."""
     control_plane = management.get("taloscontrolplanes", f"{name}-cp")["spec"]["version"]
     workers = management.get("machinedeployments", f"{name}-workers")["spec"]["template"]["spec"]["version"]
     major, minor, patch = max([int(part) for part in version[1:].split(".")] for version in (control_plane, workers))
@@ -106,7 +112,7 @@ def newer(management: Management, name: str) -> str:
 
 
 def roll(management: Management, name: str, version: str, *, control_plane: bool = True, workers: bool = True) -> None:
-    """One commit: a new Kubernetes patch version for the control plane and the workers of a lab."""
+    """Start a rollout by setting a new Kubernetes version on the control plane, the workers, or both."""
     if workers:
         change = {"spec": {"template": {"spec": {"version": version}}}}
         management.patch("machinedeployments", f"{name}-workers", change)

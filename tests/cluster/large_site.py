@@ -1,4 +1,4 @@
-"""The export of a large site on a private API server. CRDs of other projects are stand-ins without a schema."""
+"""Helpers that apply the export of a large fleet to a private API server, with schemaless third-party CRDs."""
 
 import json
 from collections.abc import Iterable
@@ -25,7 +25,7 @@ LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 def exported(site: Site) -> list[Object]:
-    """Return the Namespaces and the objects of a site without overlays, in the order to apply."""
+    """Return the Namespaces and exported objects for a config without overlays, in the order to apply them."""
     texts = rendered(site).values()
     found = [each for text in texts for each in yaml.load_all(text, yaml.CSafeLoader) if "metadata" in each]
     for each in found:
@@ -60,7 +60,7 @@ class Server(Gate):
         assert answer.code < 300, f"{item['kind']} {head['name']}: {answer.message[:500]}"
 
     def _create(self, body: Object) -> Answer | None:
-        """None while its CRD or its namespace does not exist yet."""
+        """Create the object and return the response, or None if its CRD or namespace does not exist yet."""
         answer = self.send("POST", _collection(body), body)
         return None if answer.code == 404 else answer
 

@@ -1,4 +1,4 @@
-"""The management cluster of the tests, as its users see it: kubectl, our command line, and the runs in it."""
+"""Access to the tests' management cluster through kubectl, our CLI and its Workflows."""
 
 import os
 import re
@@ -20,17 +20,17 @@ HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/test"
 """Annotation that keeps a deleting Machine, as a slow wipe would."""
 T = TypeVar("T")
 TALOS_LAB = ("--node-ready", "0s", "--reboot", "15s", "--boot", "3s")
-"""How quick the in-memory machines are."""
+"""The talos-lab flags that set the Node-ready, reboot and boot times of the in-memory machines."""
 ROOT = Path(__file__).resolve().parents[2]
 SITE = Path(__file__).with_name("rollout.yaml")
 LONGEST = 900
-"""Seconds: what takes longer hangs, and would take all the time that there is."""
+"""The timeout for a subprocess, in seconds; anything slower is considered hung."""
 BUSY = 2
-"""So many times as long everything may take beside other work: a limit ends what hangs, and asserts no speed."""
+"""The factor applied to wait timeouts to allow for load. Timeouts catch hangs; they do not assert speed."""
 
 
 def wait_for(what: str, condition: Callable[[], Any], seconds: float = 120, every: float = 1) -> Any:
-    """The first truthy answer of `condition`; AssertionError with the last answer after BUSY times `seconds`."""
+    """Poll `condition` and return its first truthy result; raise AssertionError after BUSY times `seconds`."""
     seconds *= BUSY
     until = time.monotonic() + seconds
     while not (answer := condition()):
@@ -40,14 +40,14 @@ def wait_for(what: str, condition: Callable[[], Any], seconds: float = 120, ever
 
 
 class LabFailed(AssertionError):
-    """A precondition of a scenario does not hold, so that nothing can be said of the product."""
+    """A failure of the test environment to meet a scenario's precondition, as opposed to a product failure."""
 
     def __init__(self, seen: str) -> None:
         super().__init__(f"the lab did not do its part: {seen}")
 
 
 def wait_for_lab(what: str, condition: Callable[[], Any], seconds: float = 120, every: float = 1) -> Any:
-    """`wait_for` something in which the product has no part; LabFailed when it does not come."""
+    """Wait like `wait_for` for something that only the test environment controls; raise LabFailed on timeout."""
     try:
         return wait_for(what, condition, seconds, every)
     except LabFailed:
@@ -57,7 +57,7 @@ def wait_for_lab(what: str, condition: Callable[[], Any], seconds: float = 120, 
 
 
 def played_well(play: Callable[[], T]) -> T:
-    """What `play` returns; it has three tries to find a lab that does its part. pytest's summary has the lost ones."""
+    """Return the result of `play`, trying up to three times on LabFailed. Each retry appears as a pytest warning."""
     for _ in range(2):
         try:
             return play()
@@ -89,7 +89,7 @@ class Management:
         }
 
     def run(self, *command: str, stdin: str | None = None, check: bool = True) -> subprocess.CompletedProcess[str]:
-        """Any program with this cluster as its kubeconfig."""
+        """Run a program with KUBECONFIG pointing to this cluster."""
         done = subprocess.run(
             command,
             input=stdin,
@@ -125,7 +125,7 @@ class Management:
         self.api.apply(manifest)
 
     def built(self, overlay: Path) -> str:
-        """What Argo CD would apply from this folder. Only the image differs, set by kustomize."""
+        """Return the kustomize build of the overlay, as Argo CD would apply it, but with the test image."""
         pinned = overlay.with_name("pinned")
         shutil.copytree(overlay, pinned, dirs_exist_ok=True)
         name = f"ghcr.io/capi-rollout/guards={self.image}"
@@ -135,11 +135,11 @@ class Management:
     # our own command lines
 
     def workflows(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """`python -m workflows …`, whatever code it ends with."""
+        """Run `python -m workflows` without checking its exit code."""
         return self.run(sys.executable, "-m", "workflows", *arguments, check=False)
 
     def guards(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """`python -m guards …` from this shell."""
+        """Run `python -m guards` locally without checking its exit code."""
         return self.run(sys.executable, "-m", "guards", *arguments, check=False)
 
     def submit(self, cluster: str, *flags: str, namespace: str = "default") -> "Run":
@@ -150,7 +150,7 @@ class Management:
         return Run(self, done.stdout.strip().split("/")[-1])
 
     def run_list(self, name: str) -> str:
-        """The row of `argo list` for this Workflow: what a person sees."""
+        """Return the row that `argo list` prints for this Workflow."""
         # Argo counts and lists separately. If another Workflow is deleted in between, it fails on a second page.
         rows = self.run("argo", "list", "-n", "argo", "--field-selector", f"metadata.name={name}").stdout.splitlines()
         return next(row for row in rows if row.startswith(f"{name} "))
@@ -158,7 +158,7 @@ class Management:
 
 @dataclass(frozen=True)
 class Run:
-    """One Workflow of ours."""
+    """A handle to one rollout Workflow in the management cluster."""
 
     management: Management
     name: str
@@ -191,7 +191,7 @@ class Run:
 
     @property
     def exit(self) -> int:
-        """Our exit code, as the exit hook tells it."""
+        """The run's exit code, parsed from the exit handler's message; 0 if the Workflow succeeded."""
         if self.phase == "Succeeded":
             return 0
         match = re.search(r"exit code (\d+)", self.message)
@@ -199,7 +199,7 @@ class Run:
         return int(match[1])
 
     def nodes(self, step: str) -> list[Object]:
-        """Nodes of a step (preflight, control-plane, workers, report), attempts included."""
+        """Return the Workflow nodes of a step (preflight, control-plane, workers, report), including retry attempts."""
         found = self.workflow().get("status", {}).get("nodes", {}).values()
         return [node for node in found if node.get("templateName") == step]
 
@@ -208,7 +208,7 @@ class Run:
         return next((str(row["value"]) for row in rows if row["name"] == name), "")
 
     def pod(self, step: str) -> str:
-        """Name of the step's living pod; waits for one."""
+        """Wait for a running pod of the step and return its name."""
 
         def running() -> str | None:
             labels = f"workflows.argoproj.io/workflow={self.name}"
@@ -220,7 +220,7 @@ class Run:
         return str(wait_for(f"a running pod of {self.name}, step {step}", running))
 
     def last_log(self, step: str) -> str:
-        """Log of the step's last attempt: its pod stays as long as the run."""
+        """Return the log of the step's last attempt, whose pod is kept as long as the Workflow."""
         node = [node for node in self.nodes(step) if node["type"] == "Pod"][-1]
         labels = f"workflows.argoproj.io/workflow={self.name}"
         pods = [pod["metadata"]["name"] for pod in self.management.list("pods", self.namespace, labels)]

@@ -1,4 +1,4 @@
-"""A run that met a stuck machine, and all that was seen of the Machines meanwhile."""
+"""Helpers that run a stuck-machine scenario and record the Machines while it runs."""
 
 import re
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from tests.cluster.remediating import begin, reboots_of, roll_into_a_fault
 
 @dataclass
 class Played:
-    """A run, the name of the machine that got stuck, and all that was seen of the Machines meanwhile."""
+    """The result of a stuck-machine scenario: the run, the stuck Machine's name and the recorded Machine changes."""
 
     run: Run
     stuck: str
@@ -18,19 +18,19 @@ class Played:
 
     @property
     def machine(self) -> Object:
-        """The stuck one, as it was last seen."""
+        """The last observed state of the stuck Machine."""
         return next(one for one in self.seen.seen.values() if one["metadata"]["name"] == self.stuck)
 
     @property
     def reboots(self) -> dict[str, int]:
-        """Machine -> how many calls for a reboot reached it meanwhile; machines that got none are left out."""
+        """The number of reboot calls during the scenario, by Machine name; Machines with none are omitted."""
         before = self.seen.first
         counted = {m["metadata"]["name"]: reboots_of(m) - reboots_of(before[uid]) for uid, m in self.seen.seen.items()}
         return {name: count for name, count in counted.items() if count}
 
 
 def play(management: Management, lab: str, *flags: str, **faults: str) -> Played:
-    """A roll of the workers; the first new machine is born with these faults."""
+    """Roll out the workers with these faults on the first new machine, and return the recorded result."""
     with recording(management, lab) as seen:
         run = begin(management, lab, "--scope", "workers", *flags)
         stuck = roll_into_a_fault(management, lab, "workers", **faults)
@@ -39,5 +39,5 @@ def play(management: Management, lab: str, *flags: str, **faults: str) -> Played
 
 
 def says(summary: str, action: str, machine: str) -> bool:
-    """The sentence of a run tells an act, when it was, and that its effect was seen."""
+    """Return whether the run's summary reports this remediation action, its time, and that its effect was observed."""
     return bool(re.search(rf"{action} of {machine} at [-0-9: ]+ UTC \(proven\)", summary))

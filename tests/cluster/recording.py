@@ -1,4 +1,4 @@
-"""What became of the machines of a lab, as an independent watcher saw it."""
+"""An independent watch that records the Machines of a test cluster."""
 
 import threading
 from collections.abc import Iterable, Iterator
@@ -11,17 +11,17 @@ from tests.cluster.management import LabFailed, Management, wait_for_lab
 
 @dataclass
 class Recording:
-    """Every change of the Machines of one cluster, as a watch of our own saw it."""
+    """A record of every change to one cluster's Machines, from the test's own watch."""
 
     machines: dict[str, Object] = field(default_factory=dict)
     first: dict[str, Object] = field(default_factory=dict)
     seen: dict[str, Object] = field(default_factory=dict)
-    """Machine UID -> the first and the last that was seen of it, of machines that are gone too."""
+    """The last observed state of each Machine by UID, including deleted ones. `first` holds the first state."""
     pairs: dict[str, list[tuple[int, int]]] = field(default_factory=lambda: {"control-plane": [], "workers": []})
     """Scope -> the (deleting, notReady) pairs in order, repetitions left out."""
 
     most: int = 0
-    """Control-plane machines that were there at the same time, deleting ones left out."""
+    """The peak number of simultaneous control-plane Machines, excluding those being deleted."""
     first_ready: dict[str, Object] = field(default_factory=dict)
     """Machine UID -> the machine when it was seen Ready for the first time."""
 
@@ -52,16 +52,18 @@ class Recording:
         return sum("deletionTimestamp" in m["metadata"] for m in mine), sum(not is_ready(m) for m in mine)
 
     def worst(self, scope: str) -> tuple[int, int]:
-        """The largest count of deleting and of not Ready machines, each by itself."""
+        """Return the separate maxima of deleting and of not-Ready machines in the scope."""
         return max(d for d, _ in self.pairs[scope]), max(n for _, n in self.pairs[scope])
 
     @property
     def new(self) -> list[Object]:
-        """The machines that came after the lab's six, the oldest first."""
+        """The Machines created after the initial six, oldest first."""
         return list(self.seen.values())[6:]
 
     def check(self) -> None:
-        """LabFailed for a control plane that grew (see `establish`), and for a fault of birth that came too late."""
+        """Raise LabFailed if the control plane grew (see `establish`), or a new Machine's fault was
+        injected too late.
+        """
         if self.most > 3:
             raise LabFailed(f"{self.most} control-plane machines were there at once, 3 were wanted")
         for machine in self.new:
@@ -71,12 +73,12 @@ class Recording:
 
 
 def noted(machine: Object, key: str) -> str:
-    """Its annotation `lab.talos/KEY`; empty without one."""
+    """Return the Machine's `lab.talos/KEY` annotation, or an empty string if it is absent."""
     return str(machine["metadata"].get("annotations", {}).get(f"lab.talos/{key}", ""))
 
 
 def _was_healed(machine: Object) -> bool:
-    """Of its fault of birth: by a reboot, or by a scenario that has taken it away."""
+    """Return whether the fault injected at the Machine's creation was cleared by a reboot or by the scenario."""
     return bool(noted(machine, "born") and (noted(machine, "reboot-calls") or not noted(machine, "node")))
 
 
@@ -87,9 +89,9 @@ def is_ready(machine: Object) -> bool:
 
 @contextmanager
 def recording(management: Management, cluster: str, namespace: str = "default") -> Iterator[Recording]:
-    """Watch the Machines of a whole lab while the block runs, which begins when its six machines have been seen.
+    """Record a cluster's Machines during the block, which starts once all six have been observed.
 
-    Raises LabFailed when the recording is not whole, or does not pass its `check`.
+    Raises LabFailed if the watch breaks off or the recording fails its `check`.
     """
     result, labels = Recording(), f"cluster.x-k8s.io/cluster-name={cluster}"
     with ExitStack() as watch:

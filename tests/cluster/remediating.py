@@ -1,4 +1,4 @@
-"""Runs that may act: the template exported with remediation enabled, and machines that get stuck in their birth."""
+"""Helpers for remediation tests: a WorkflowTemplate with remediation enabled, and new machines that get stuck."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -18,17 +18,17 @@ SITE = Path(__file__).with_name("remediation.yaml")
 TEMPLATE = "capi-rollout-remediating"
 SECRET = "capi-rollout-talos"
 QUICK = ("--stuck-after", "60s", "--poll-interval", "10s", "--workers-timeout", "15m", "--control-plane-timeout", "15m")
-"""In-memory machines are there in seconds: one that is not after a minute is stuck."""
+"""Submit flags with short timings: in-memory machines start in seconds, so one that takes a minute is stuck."""
 CONTROL_PLANE = "cluster.x-k8s.io/control-plane"
 
 
 def install(management: Management, folder: Path) -> None:
-    """Export with remediation enabled, apply permissions and template; nothing differs but some names."""
+    """Export with remediation enabled and apply the RBAC and WorkflowTemplate, changing only some names."""
     export(load(SITE), folder)
     overlay = folder / "overlay/management"
     rights = list(yaml.safe_load_all((overlay / "capi-rollout/rbac.yaml").read_text()))
     for binding in (each for each in rights if each["kind"] == "RoleBinding"):
-        binding["metadata"]["name"] += "-remediating"  # else a process that installs later takes our account out
+        binding["metadata"]["name"] += "-remediating"  # or a later install would unbind our ServiceAccount
     management.apply(yaml.safe_dump_all(rights))
     template: Object = yaml.safe_load(management.built(overlay / "argo-workflows"))
     template["metadata"]["name"] = TEMPLATE
@@ -38,7 +38,7 @@ def install(management: Management, folder: Path) -> None:
 
 
 def variant(management: Management, name: str, **environment: str) -> str:
-    """The template once more, its steps with these variables instead of their own; the name it was applied under."""
+    """Apply a copy of the WorkflowTemplate with these environment variables set in its steps, and return its name."""
     template = management.get("workflowtemplate", TEMPLATE, "argo")
     kept = {key: template["metadata"][key] for key in ("namespace", "labels")}
     template["metadata"] = kept | {"name": f"{TEMPLATE}-{name}"}
@@ -51,13 +51,13 @@ def variant(management: Management, name: str, **environment: str) -> str:
 
 
 def give_credential(management: Management, cluster: str) -> None:
-    """The key of this cluster in the Secret that the steps mount."""
+    """Add this cluster's talosconfig to the Secret that the steps mount."""
     change = {"stringData": {f"default.{cluster}": talosconfig(management, cluster)}}
     management.patch("secret", SECRET, change, "argo")
 
 
 def begin(management: Management, cluster: str, *flags: str, template: str = TEMPLATE) -> Run:
-    """Start a run that may act, with what `python -m workflows submit` would send."""
+    """Start a run with remediation enabled, using the Workflow that `python -m workflows submit` would send."""
     where = ("--site", str(SITE), "--cluster", cluster, "--cluster-namespace", "default")
     done = management.workflows("submit", *where, "--dry-run", "client", "-o", "json", *QUICK, *flags)
     assert done.returncode == 0, done.stderr
@@ -68,7 +68,7 @@ def begin(management: Management, cluster: str, *flags: str, template: str = TEM
 
 
 def machines(management: Management, cluster: str, scope: str) -> list[Object]:
-    """Machines of one scope of a lab."""
+    """Return the cluster's Machines in one scope: control plane or workers."""
     found = management.list("machines", labels=f"cluster.x-k8s.io/cluster-name={cluster}")
     return [one for one in found if (CONTROL_PLANE in one["metadata"]["labels"]) == (scope == "control-plane")]
 
@@ -86,7 +86,10 @@ def _plan_births(management: Management, cluster: str, scope: str, faults: list[
 
 
 def is_born_with(machine: Object, faults: dict[str, str]) -> bool:
-    """False = it is not born yet. LabFailed when it has other faults, or a Node and none."""
+    """Return whether talos-lab has applied the planned faults to the new Machine.
+
+    Raises LabFailed if the Machine has different faults, or has a Node but no faults.
+    """
     born, planned = noted(machine, "born"), json.dumps(faults, sort_keys=True, separators=(",", ":"))
     if born != planned and (born or "nodeRef" in machine.get("status", {})):
         raise LabFailed(f"{machine['metadata']['name']} was born with {born or 'no fault'}, expected {planned}")
@@ -95,7 +98,7 @@ def is_born_with(machine: Object, faults: dict[str, str]) -> bool:
 
 @contextmanager
 def born_late(management: Management, lab: str, count: int) -> Iterator[Recording]:
-    """A recording in which so many new control-plane Nodes stay NotReady until somebody lets them be."""
+    """Record the cluster while its next `count` control-plane Nodes stay NotReady until the test clears the fault."""
     late = {"node": "not-ready"}
     _plan_births(management, lab, "control-plane", [late] * count)
     with recording(management, lab) as seen:
@@ -107,7 +110,7 @@ def born_late(management: Management, lab: str, count: int) -> Iterator[Recordin
 
 
 def roll_into_a_fault(management: Management, cluster: str, scope: str, **faults: str) -> str:
-    """Roll one scope; the first new machine is born with these faults of talos-lab (`node="hung"`). Its name."""
+    """Roll out one scope with these talos-lab faults (`node="hung"`) on the first new Machine, and return its name."""
     _plan_births(management, cluster, scope, [faults])
     known = {one["metadata"]["uid"] for one in machines(management, cluster, scope)}
     whole = {"control_plane": scope == "control-plane", "workers": scope == "workers"}
@@ -121,7 +124,7 @@ def roll_into_a_fault(management: Management, cluster: str, scope: str, **faults
 
 
 def reboots(management: Management, machine: str) -> int:
-    """How many calls for a reboot have reached this machine."""
+    """Return the number of reboot calls that this machine has received."""
     return reboots_of(management.get("machine", machine))
 
 
@@ -130,7 +133,7 @@ def reboots_of(machine: Object) -> int:
 
 
 def wait_for_line(who: str, read: Callable[[], str], words: tuple[str, ...], seconds: float) -> str:
-    """Wait until one line of what is read holds all these words; that line."""
+    """Wait for a line from `read` that contains all `words`, and return it."""
 
     def line() -> str | None:
         return next((row for row in read().splitlines() if all(word in row for word in words)), None)
@@ -139,7 +142,7 @@ def wait_for_line(who: str, read: Callable[[], str], words: tuple[str, ...], sec
 
 
 def wait_for_word(management: Management, run: Run, step: str, *words: str) -> str:
-    """The first line of the living pod of this step that holds all these words; waits for it."""
+    """Wait for a log line of the step's running pod that contains all `words`, and return it."""
 
     def said() -> str:
         return management.api.log(run.pod(step), "argo", "main")
@@ -149,7 +152,7 @@ def wait_for_word(management: Management, run: Run, step: str, *words: str) -> s
 
 @contextmanager
 def note(management: Management, kind: str, name: str, **notes: str) -> Iterator[None]:
-    """Annotations while the block runs."""
+    """Set these annotations on the object for the duration of the block."""
     management.patch(kind, name, {"metadata": {"annotations": notes}})
     try:
         yield
@@ -158,5 +161,5 @@ def note(management: Management, kind: str, name: str, **notes: str) -> Iterator
 
 
 def fault(management: Management, machine: str, **faults: str) -> AbstractContextManager[None]:
-    """Faults of talos-lab on this Machine while the block runs."""
+    """Inject these talos-lab faults into the Machine for the duration of the block."""
     return note(management, "machine", machine, **{f"lab.talos/{key}": value for key, value in faults.items()})

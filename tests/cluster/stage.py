@@ -1,10 +1,10 @@
-"""Scenarios side by side: each takes minutes of waiting and one lab; several labs take turns at all of them.
+"""Run slow scenarios in parallel on a shared pool of test clusters; each takes one cluster for several minutes.
 
-A scenario is a function of (management, name of a whole lab) that returns what there is to be asserted. A test names
-its own with `@pytest.mark.plays.with_args(scenario)` and takes the fixture `played`.
+A scenario is a function of (management, cluster name) that returns the data to assert on. A test selects its scenario
+with `@pytest.mark.plays.with_args(scenario)` and takes the fixture `played`.
 
-Each begins on a whole lab and is recorded. What else it needs of the lab it says with `wait_for_lab`; when any of
-that fails (LabFailed) it is played again.
+Each scenario starts on a healthy cluster and is recorded. It waits for further preconditions with `wait_for_lab`, and
+is retried if one of them fails (LabFailed).
 """
 
 from collections.abc import Callable, Iterable
@@ -22,7 +22,7 @@ Scenario = Callable[[Management, str], Any]
 
 
 class Stage:
-    """Plays scenarios on labs that are Ready; each of them once, however many tests look at it."""
+    """A runner that executes each scenario once on a free, Ready test cluster, however many tests use its result."""
 
     def __init__(self, management: Management, labs: Iterable[str]) -> None:
         self._management = management
@@ -39,11 +39,11 @@ class Stage:
             self._played[scenario] = self._pool.submit(self._play, scenario)
 
     def outcome(self, scenario: Scenario) -> Any:
-        """What the scenario returned; raises what it raised."""
+        """Wait for the scenario and return its result, or re-raise its exception."""
         return self._played[scenario].result()
 
     def forget(self, scenario: Scenario) -> None:
-        """Delete its Workflows, which nobody looks at any more: each of them makes every list longer."""
+        """Delete the scenario's Workflows, which are no longer needed and would lengthen every list."""
         for name in self._runs.pop(scenario, ()):
             self._management.api.delete_all("workflows", "argo", field_selector=f"metadata.name={name}")
 
@@ -80,9 +80,9 @@ def _runs(management: Management, lab: str) -> dict[str, Object]:
 
 
 def make_whole(management: Management, name: str) -> None:
-    """As new, after whatever was played here before: no run, no memory of one, no fault, every machine Ready."""
+    """Reset a test cluster: end its runs, delete its Lease, clear all faults and wait until every machine is Ready."""
     for run in _runs(management, name).values():
-        if run.get("status", {}).get("phase") in (None, "Pending", "Running"):  # of a scenario that failed
+        if run.get("status", {}).get("phase") in (None, "Pending", "Running"):  # left by a failed scenario
             management.run("argo", "-n", "argo", "terminate", run["metadata"]["name"])
     management.kubectl("-n", "default", "delete", "lease", f"capi-rollout-{name}", "--ignore-not-found")
     management.patch("taloscontrolplanes", f"{name}-cp", {"spec": {"replicas": 3}})
@@ -90,7 +90,7 @@ def make_whole(management: Management, name: str) -> None:
     for scope in ("control-plane", "workers"):
         for machine in machines(management, name, scope):
             clean(management, "machines", machine)
-            if "broken" in noted(machine, "born"):  # only a new one helps
+            if "broken" in noted(machine, "born"):  # only a replacement clears this fault
                 management.kubectl("delete", "machine", machine["metadata"]["name"], "--wait=false")
     ready(management, ("talos", name))
 
@@ -99,9 +99,9 @@ FAULTS = ("apid", "boot", "births", "etcd", "hostname", "node", "node-ready", "r
 
 
 def clean(management: Management, kind: str, found: Object) -> None:
-    """Take away every annotation that a test sets; what talos-lab itself writes stays."""
+    """Remove the annotations that tests set from the object, keeping those that talos-lab writes."""
     ours = {f"lab.talos/{fault}" for fault in FAULTS} | {HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION}
     notes = found["metadata"].get("annotations", {})
     gone = [f"{key}-" for key in notes if key in ours or key.startswith(("pre-drain.", "pre-terminate."))]
-    if gone:  # one that was deleting may be gone by now: it is in nobody's way then
+    if gone:  # ignore errors: a deleting object may be gone by now
         management.run("kubectl", "-n", "default", "annotate", kind, found["metadata"]["name"], *gone, check=False)

@@ -1,4 +1,4 @@
-"""What each exported ServiceAccount may do, asked of the real API server, equals the access table, both ways."""
+"""Tests that each exported ServiceAccount has exactly the permissions in the access table, on a real API server."""
 
 import json
 from collections.abc import Iterator
@@ -29,7 +29,7 @@ RUNNER, SENSOR, EVENT_SOURCE = "capi-rollout-runner", "capi-rollout-sensor", "ca
 REMEDIATOR, BACKSTOP = "capi-rollout-remediator", "capi-rollout-backstop"
 ACCOUNTS = (RUNNER, REMEDIATOR, SENSOR, EVENT_SOURCE, BACKSTOP)
 RUNS, CLUSTERS = "rights-runs", "rights-clusters"
-"""Namespaces of a site that enables everything, apart from the one that the other tests use."""
+"""Namespaces for a config with every feature enabled, separate from those that other tests use."""
 MACHINES = ((INFRASTRUCTURE, "devmachines"),)
 LEASES = (lease_name("homelab"),)
 TABLE: dict[tuple[str, str], tuple[Rule, ...]] = {
@@ -51,19 +51,19 @@ apiVersion: cluster.x-k8s.io/v1beta2
 kind: Machine
 metadata: {{name: any, namespace: {CLUSTERS}, annotations: {{cluster.x-k8s.io/paused: "true"}}}}
 """
-"""What `apply --server-side` sends as a PATCH; the other commands do not read it."""
+"""The Machine manifest that `apply --server-side` sends as a PATCH; the other commands ignore it."""
 Right = tuple[str, str, str, str]
-"""(verb, group, resource, name of the object; "" = all)."""
+"""An RBAC permission as (verb, group, resource, object name); an empty name means all objects."""
 
 
 @cache
 def as_account(management: Management, account: str) -> tuple[str, ...]:
-    """kubectl flags for a call as this account."""
+    """Return kubectl flags that authenticate as this ServiceAccount."""
     return as_token(management, management.kubectl("-n", RUNS, "create", "token", account).strip())
 
 
 def rights(management: Management, account: str, namespace: str) -> set[Right]:
-    """What SelfSubjectRulesReview tells this account of itself."""
+    """Return the ServiceAccount's permissions in the namespace, according to SelfSubjectRulesReview."""
     review = {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SelfSubjectRulesReview",
@@ -83,7 +83,9 @@ def rights(management: Management, account: str, namespace: str) -> set[Right]:
 
 
 def as_token(management: Management, token: str) -> tuple[str, ...]:
-    """kubectl flags for a call with nothing but this token: the client certificate of the kubeconfig would win."""
+    """Return kubectl flags for a kubeconfig with only this token, because a client certificate
+    would take precedence.
+    """
     config = yamls.load(management.kubeconfig.read_text())
     bare = {**config, "users": [{"name": user["name"], "user": {"token": token}} for user in config["users"]]}
     path = management.folder / f"{sha256(token.encode()).hexdigest()[:16]}.kubeconfig"
@@ -93,7 +95,7 @@ def as_token(management: Management, token: str) -> tuple[str, ...]:
 
 @pytest.fixture(scope="module")
 def everything() -> Site:
-    """The site of these tests with every account there is, in namespaces of its own."""
+    """Return a config that exports every ServiceAccount, in dedicated namespaces."""
     document = load(SITE).model_dump(by_alias=True)
     document["argo"]["namespace"] = RUNS
     document["clusters"] = [document["clusters"][0] | {"namespace": CLUSTERS}]
@@ -103,7 +105,7 @@ def everything() -> Site:
 
 @pytest.fixture(scope="module", autouse=True)
 def applied(management: Management, everything: Site) -> Iterator[None]:
-    """rbac.yaml as it is exported."""
+    """Create the namespaces and apply the exported RBAC unchanged."""
     for namespace in (RUNS, CLUSTERS):
         management.apply(f"{{apiVersion: v1, kind: Namespace, metadata: {{name: {namespace}}}}}")
     management.apply(yamls.dump_all(rbac.build(everything)))
@@ -113,18 +115,18 @@ def applied(management: Management, everything: Site) -> Iterator[None]:
 
 @pytest.fixture(scope="module")
 def basics(management: Management, applied: None) -> set[Right]:
-    """What every ServiceAccount may do."""
+    """Return the baseline permissions that every ServiceAccount has."""
     management.kubectl("-n", RUNS, "create", "serviceaccount", "nobody-special")
     return rights(management, "nobody-special", CLUSTERS)
 
 
-def test_no_account_is_left_out(everything: Site) -> None:
+def test_access_table_covers_every_exported_service_account(everything: Site) -> None:
     exported = {each["metadata"]["name"] for each in rbac.build(everything) if each["kind"] == "ServiceAccount"}
     assert exported == set(ACCOUNTS) == {account for account, _ in TABLE}
 
 
 @pytest.mark.parametrize(("account", "namespace"), TABLE)
-def test_rights_equal_the_access_table(
+def test_rbac_permissions_equal_the_access_table(
     management: Management, basics: set[Right], account: str, namespace: str
 ) -> None:
     wanted = {
@@ -151,8 +153,10 @@ def test_rights_equal_the_access_table(
     ids=" ".join,
 )
 @pytest.mark.parametrize("account", ACCOUNTS)
-def test_no_account_may(management: Management, account: str, forbidden: tuple[str, ...]) -> None:
-    """Refused for what it is, before the API server looks whether the object exists."""
+def test_sensitive_requests_are_forbidden_for_every_service_account(
+    management: Management, account: str, forbidden: tuple[str, ...]
+) -> None:
+    """Authorization rejects the request before the API server checks whether the object exists."""
     where = () if forbidden[0] == "-n" else ("-n", CLUSTERS)
     command = ("kubectl", *as_account(management, account), *where, *forbidden)
     done = management.run(*command, stdin=PATCHED, check=False)
@@ -161,7 +165,7 @@ def test_no_account_may(management: Management, account: str, forbidden: tuple[s
 
 
 @pytest.mark.parametrize("account", [RUNNER, REMEDIATOR])
-def test_an_acting_account_reads_the_lease_of_its_cluster_and_no_other(management: Management, account: str) -> None:
+def test_runner_and_remediator_can_read_only_their_clusters_lease(management: Management, account: str) -> None:
     kubectl = ("kubectl", *as_account(management, account), "-n", CLUSTERS)
     own = management.run(*kubectl, "get", "lease", *LEASES, check=False)
     assert "not found" in own.stderr.lower()

@@ -1,6 +1,6 @@
-"""What docs/argo-ui.md says of Argo's web interface, and docs/pause.md of its buttons, asked of its real server.
+"""Tests against a real Argo Server of the UI behavior that docs/argo-ui.md and docs/pause.md describe.
 
-No machines are needed: where a run has to end well, or to last, its preflight is a line of Python.
+No machines are needed: where a run must succeed or keep running, its preflight is replaced by a line of Python.
 """
 
 import json
@@ -38,7 +38,9 @@ def server(management: Management) -> Iterator[Server]:
 
 
 def template(server: Server, preflight: str, repository: Object | None = None) -> str:
-    """Ours, under a name of its own."""
+    """Apply a uniquely named copy of our WorkflowTemplate whose preflight runs the given Python
+    code; return its name.
+    """
     site = load(SITE).model_copy(update={"argo": Argo(artifacts=repository is not None)})
     spec = workflow_template(site)["spec"] | ({"artifactRepositoryRef": repository} if repository else {})
     scripts = {each["name"]: each["script"] for each in spec["templates"] if "script" in each}
@@ -49,7 +51,7 @@ def template(server: Server, preflight: str, repository: Object | None = None) -
 
 
 def result(run: Run) -> Result:
-    """As our commands tell it."""
+    """Wait for the run to end and return its result as the CLI reports it."""
     found = result_of(run.ended().workflow())
     assert found is not None
     return found
@@ -59,13 +61,13 @@ def began(run: Run, step: str) -> set[str]:
     return {node["startedAt"] for node in run.nodes(step) if node["type"] == "Pod"}
 
 
-def test_the_form_has_help_and_choices(server: Server) -> None:
+def test_submit_form_parameters_have_descriptions_and_choices(server: Server) -> None:
     fields = server.ask("workflow-templates/argo/capi-rollout-orchestrator")["spec"]["arguments"]["parameters"]
     assert all(field["description"] for field in fields)
     assert [field["enum"] for field in fields if field["name"] == "scope"] == [["all", "control-plane", "workers"]]
 
 
-def test_a_good_run_has_title_columns_links_summary_and_its_report_in_the_store(server: Server) -> None:
+def test_successful_run_has_title_columns_links_summary_and_report_artifact(server: Server) -> None:
     with store(server.management, 201) as repository:
         run = server.submit(template(server, WELL, repository), "scope=workers").ended()
         assert run.phase == "Succeeded", run.message
@@ -87,7 +89,9 @@ def test_a_good_run_has_title_columns_links_summary_and_its_report_in_the_store(
 @pytest.mark.parametrize(
     ("preflight", "phase", "code"), [(WELL, "Error", 0), (BADLY, "Failed", 3)], ids=["good", "bad"]
 )
-def test_a_store_that_fails_changes_no_verdict(server: Server, preflight: str, phase: str, code: int) -> None:
+def test_failing_artifact_repository_does_not_change_the_exit_code(
+    server: Server, preflight: str, phase: str, code: int
+) -> None:
     with store(server.management, 403) as repository:
         run = server.submit(template(server, preflight, repository))
         assert (result(run).exit, run.phase) == (code, phase), run.message
@@ -107,7 +111,9 @@ def test_retry_only_repeats_the_report_and_resubmit_is_a_new_run(server: Server)
 
 
 @pytest.mark.parametrize(("button", "reports"), [("stop", 1), ("terminate", 0)])
-def test_a_run_that_is_ended_is_red_and_only_stop_has_a_report(server: Server, button: str, reports: int) -> None:
+def test_stop_and_terminate_both_fail_the_run_but_only_stop_runs_the_report(
+    server: Server, button: str, reports: int
+) -> None:
     run = server.submit(template(server, LASTS))
     run.pod("preflight")
     assert result(server.press(button, run)).exit is not Exit.DONE

@@ -1,4 +1,4 @@
-"""A MachineDeployment that takes its bootstrap data from a Secret of its own: nothing else in it changes."""
+"""Tests of a MachineDeployment whose only change is to take its bootstrap data from a user-provided Secret."""
 
 import json
 
@@ -23,7 +23,9 @@ def other_bootstrap_data(management: Management, lab: str) -> tuple[Run, Recordi
 
 
 @pytest.mark.plays.with_args(other_bootstrap_data)
-def test_other_bootstrap_data_is_a_roll_and_done_only_at_its_end(played: tuple[Run, Recording]) -> None:
+def test_changed_bootstrap_secret_is_a_rollout_that_ends_after_all_workers_are_replaced(
+    played: tuple[Run, Recording],
+) -> None:
     run, seen = played
     assert (run.exit, run.output("preflight", "decision")) == (0, "roll"), run.message
     assert len(seen.seen) == 6 + 3, "three workers were replaced before it was done"

@@ -1,4 +1,4 @@
-"""Second machines going down on a real Talos lab: hand-overs, late nodes, and every breach, told in the run list."""
+"""Tests of handovers, slow Nodes and budget violations on the real Talos provider, and their message in `argo list`."""
 
 import re
 from collections.abc import Callable
@@ -15,13 +15,13 @@ pytestmark = pytest.mark.cluster("capi")
 
 
 def hold(management: Management, lab: str, scope: str) -> None:
-    """Whoever is deleted stays until it is released."""
+    """Add a pre-terminate hook to the scope's Machines, so that a deleted one stays until the hook is removed."""
     for machine in machines(management, lab, scope):
         management.patch("machines", machine["metadata"]["name"], {"metadata": {"annotations": {HOOK: ""}}})
 
 
 def handover(management: Management, lab: str) -> tuple[Run, Recording, str]:
-    """New Nodes are late: the provider deletes the next machine before, which goes when the new one is Ready."""
+    """Run a rollout in which each old machine starts deleting early and is released once the new Node is Ready."""
     with born_late(management, lab, 2) as seen:
         hold(management, lab, "control-plane")
         run = management.submit(lab, "--scope", "control-plane", "--poll-interval", "10s")
@@ -32,7 +32,7 @@ def handover(management: Management, lab: str) -> tuple[Run, Recording, str]:
 
 
 @pytest.mark.plays.with_args(handover)
-def test_a_handover_is_waited_for_and_named(played: tuple[Run, Recording, str]) -> None:
+def test_control_plane_handover_is_tolerated_and_logged_as_g3(played: tuple[Run, Recording, str]) -> None:
     run, seen, log = played
     assert (run.exit, run.phase) == (0, "Succeeded"), run.message
     assert (1, 2) in seen.pairs["control-plane"]
@@ -42,7 +42,7 @@ def test_a_handover_is_waited_for_and_named(played: tuple[Run, Recording, str]) 
 
 
 def release_gone(management: Management, seen: Recording) -> bool:
-    """Let late Nodes be Ready once the next machine is deleting, and that one go as soon as they are. Always True."""
+    """Let slow Nodes become Ready once the next Machine is deleting, then release that Machine. Always return True."""
     mine = [m for m in seen.machines.values() if CONTROL_PLANE in m["metadata"]["labels"]]
     deleting = [m for m in mine if "deletionTimestamp" in m["metadata"]]
     for late in (m for m in mine if deleting and "lab.talos/node" in m["metadata"].get("annotations", {})):
@@ -56,7 +56,7 @@ def release_gone(management: Management, seen: Recording) -> bool:
 
 @dataclass(frozen=True)
 class Breach:
-    """A run that has ended with one, its row in `argo list`, the log of its end, the machine that was the second."""
+    """A run that failed with a budget violation, its `argo list` row, its final log and the second machine's name."""
 
     run: Run
     row: str
@@ -72,7 +72,7 @@ def breach(management: Management, run: Run, step: str, second: str = "") -> Bre
 
 
 def told(played: Breach, rule: str = "") -> None:
-    """What holds for every breach; its rule."""
+    """Assert the exit code and status message common to all budget violations, and that `rule` is named."""
     run = played.run
     assert (run.phase, run.exit) == ("Failed", 3)
     assert run.message.removeprefix("main: Error (exit code 3): ")[:60] in played.row, "argo list shows the sentence"
@@ -83,7 +83,7 @@ def told(played: Breach, rule: str = "") -> None:
 
 
 def first_offence(lines: list[str], scope: str, what: str, limit: int = 1) -> str:
-    """The first line that counts more than `limit` of `what` in the scope."""
+    """Return the first log line in which the scope's count of `what` exceeds `limit`."""
     for line in lines:
         match = re.search(rf" {scope}: .*{what} (\d+) \(", line)
         if match and int(match[1]) > limit:
@@ -92,7 +92,7 @@ def first_offence(lines: list[str], scope: str, what: str, limit: int = 1) -> st
 
 
 def judged_at_once(lines: list[str], offence: str) -> None:
-    """No look lies between the first offending one and the verdict: they carry the same instant, nothing in between."""
+    """Assert that the run failed in the first poll that saw the violation: all later lines have the same timestamp."""
     assert lines[-1].split()[0] == offence.split()[0]
     later = lines[lines.index(offence) + 1 : -1]
     assert all(line.split()[0] == offence.split()[0] for line in later)
@@ -111,20 +111,20 @@ def no_grace(management: Management, lab: str) -> Breach:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(no_grace)
-def test_without_grace_the_same_roll_breaches(played: Breach) -> None:
+def test_handover_violates_the_budget_when_the_grace_period_is_zero(played: Breach) -> None:
     told(played, "[G2]")
     judged_at_once(played.lines, first_offence(played.lines, "control-plane", "notReady"))
 
 
 def release_first(management: Management, seen: Recording) -> bool:
-    """The first machine goes by itself, its successor's hand-over is the breach. Always True."""
+    """Release only the first deleted Machine, so that the next handover violates the budget. Always return True."""
     mine = [m for m in seen.machines.values() if CONTROL_PLANE in m["metadata"]["labels"]]
     new = [m for m in mine if HOOK not in m["metadata"].get("annotations", {})]
     return release_gone(management, seen) if not new else True
 
 
 def late_nodes(management: Management, lab: str) -> Breach:
-    """Two new Nodes are not Ready, however slow the provider is. The second machine goes when the run has seen it."""
+    """Run a rollout in which two new Nodes stay NotReady; release each old Machine only after the run has logged it."""
     with born_late(management, lab, 2):
         hold(management, lab, "control-plane")
         run = management.submit(lab, "--scope", "control-plane")
@@ -139,15 +139,15 @@ def late_nodes(management: Management, lab: str) -> Breach:
 
 
 def let_go(management: Management, lab: str) -> None:
-    """The control-plane machines that are deleting."""
+    """Remove the pre-terminate hook from the control-plane Machines that are being deleted."""
     for metadata in (machine["metadata"] for machine in machines(management, lab, "control-plane")):
         if "deletionTimestamp" in metadata:
             management.patch("machines", metadata["name"], {"metadata": {"annotations": {HOOK: None}}})
 
 
 @pytest.mark.plays.with_args(late_nodes)
-def test_nodes_that_stay_late_breach_at_the_first_moment_without_a_handover(played: Breach) -> None:
-    """(0,2): long before the provider has taken the third machine."""
+def test_two_not_ready_nodes_fail_the_run_as_soon_as_the_handover_ends(played: Breach) -> None:
+    """The run fails at 0 deleting and 2 not Ready, long before the provider deletes the third machine."""
     told(played)
     lines = played.lines
     offence = next(line for line in lines if "deleting 0 (none), notReady 2 (" in line and " control-plane: " in line)
@@ -157,7 +157,7 @@ def test_nodes_that_stay_late_breach_at_the_first_moment_without_a_handover(play
 
 
 def one_worker_deleting(management: Management, lab: str, seen: Recording) -> tuple[Run, str]:
-    """A roll of the workers that stands still: the first machine is deleting and stays so. The run, another worker."""
+    """Start a worker rollout whose first Machine stays deleting; return the run and the name of another worker."""
     hold(management, lab, "workers")
     run = management.submit(lab, "--scope", "workers")
     roll(management, lab, newer(management, lab), control_plane=False)
@@ -168,7 +168,7 @@ def one_worker_deleting(management: Management, lab: str, seen: Recording) -> tu
 
 
 def second_down(management: Management, lab: str, happens: Callable[[str], object]) -> Breach:
-    """While one worker is deleting, something happens to another one."""
+    """Apply `happens` to a second worker while the first is deleting, and return the resulting budget violation."""
     with recording(management, lab) as seen:
         run, second = one_worker_deleting(management, lab, seen)
         happens(second)
@@ -180,7 +180,7 @@ def second_fails(management: Management, lab: str) -> Breach:
 
 
 @pytest.mark.plays.with_args(second_fails)
-def test_a_second_worker_that_fails_is_g2(played: Breach) -> None:
+def test_second_not_ready_worker_fails_the_run_with_g2(played: Breach) -> None:
     told(played, "[G2]")
     judged_at_once(played.lines, first_offence(played.lines, "workers", "notReady"))
 
@@ -191,6 +191,6 @@ def second_deleted(management: Management, lab: str) -> Breach:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(second_deleted)
-def test_a_second_worker_deleted_by_hand_is_g1(played: Breach) -> None:
+def test_manually_deleted_second_worker_fails_the_run_with_g1(played: Breach) -> None:
     told(played, "[G1]")
     judged_at_once(played.lines, first_offence(played.lines, "workers", "deleting"))

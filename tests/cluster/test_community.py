@@ -38,7 +38,10 @@ IMAGE = {
 
 @contextmanager
 def management(folder: Path, go_module: Modules, talos: dict[str, Object]) -> Iterator[Path]:
-    """KubeadmControlPlane is installed too: it makes the shared API group serve v1beta1 with any Talos provider."""
+    """Start a private API server with the Cluster API and Talos CRDs, and yield its kubeconfig.
+
+    KubeadmControlPlane is installed too: it makes the shared API group serve v1beta1 with any Talos provider.
+    """
     capi = go_module(f"{CAPI}@{pins()['CAPI_VERSION']}")
     kinds = ("Cluster", "Machine", "MachineSet", "MachineDeployment", "MachineHealthCheck")
     core = crds_in(capi / "core/config/crd/bases", kinds, "v1beta2").values()
@@ -58,7 +61,7 @@ def kubeconfig(tmp_path_factory: pytest.TempPathFactory, go_module: Modules) -> 
 
 @pytest.fixture
 def lab(kubeconfig: Path) -> Lab:
-    """With a settled control plane and a live gate."""
+    """Return a test namespace with a settled control plane and an active gate."""
     found = Lab(kubeconfig)
     found.store(found.simulated())
     found.install()
@@ -105,7 +108,7 @@ def test_image_factory_is_compared_with_the_talos_configs(lab: Lab) -> None:
         assert differences(watching.look(watching.kinds)) == set()
 
 
-def test_a_quorum_hold_is_read_from_the_event_with_the_exported_role(kubeconfig: Path) -> None:
+def test_etcd_quorum_hold_is_read_from_the_provider_event_with_the_exported_role(kubeconfig: Path) -> None:
     lab = Lab(kubeconfig)
     world = lab.simulated()
     world.change("homelab-cp", config="2")
@@ -131,7 +134,7 @@ def test_a_quorum_hold_is_read_from_the_event_with_the_exported_role(kubeconfig:
         assert [each.stage for each in observer(lab, client).look().pools[0].deletions] == ["quorum-hold", None, None]
 
 
-def test_the_policy_holds_the_provider_s_first_step_and_nothing_after_it(lab: Lab) -> None:
+def test_policy_holds_only_the_first_step_of_the_providers_machine_removal(lab: Lab) -> None:
     def delete(target: str, user: str = PROVIDER) -> Answer:
         return lab.send("DELETE", lab.capi(target), user=user, dry_run="All")
 
@@ -169,7 +172,7 @@ def test_the_policy_holds_the_provider_s_first_step_and_nothing_after_it(lab: La
     assert annotate(FIRST, {HOOK: None}).code == 200
 
 
-def test_an_upgrade_of_the_crds_under_a_running_observer(tmp_path: Path, go_module: Modules) -> None:
+def test_running_observer_follows_a_crd_upgrade_to_the_community_provider(tmp_path: Path, go_module: Modules) -> None:
     """Without the conversion webhook, the test rewrites the control plane at v1beta1 itself."""
     newer, older = community_crds(), {}
     for part, pin, kinds in (("control-plane", "CACPPT", TALOS_KINDS[:1]), ("bootstrap", "CABPT", TALOS_KINDS[1:])):

@@ -44,7 +44,7 @@ spec:
   infrastructureTemplate: {{apiVersion: infrastructure.cluster.x-k8s.io/v1beta2, kind: DevMachineTemplate, name: none}}
   controlPlaneConfig: {{controlplane: {{generateType: controlplane, talosVersion: v1.12}}}}
 """
-"""It has no Cluster, so no controller acts on it and its run is refused."""
+"""A TalosControlPlane without a Cluster, so that no controller reconciles it and its run is refused."""
 
 
 def site() -> Site:
@@ -124,7 +124,7 @@ def test_a_refused_run_fails_with_its_exit_code_and_is_kept(second: Management) 
     assert (run.ended().phase, run.exit) == ("Failed", 3), run.message
 
 
-def test_the_deadline_ends_a_step_that_the_default_timeouts_do_not(second: Management) -> None:
+def test_step_is_ended_by_the_workflow_deadline_not_by_controller_default_timeouts(second: Management) -> None:
     template = second.get("workflowtemplate", WORKFLOW_TEMPLATE, NAME)
     (preflight,) = (each for each in template["spec"]["templates"] if each["name"] == "preflight")
     preflight["script"]["command"] = ["python", "-c", "import time; time.sleep(600)"]
@@ -144,7 +144,7 @@ def test_the_deadline_ends_a_step_that_the_default_timeouts_do_not(second: Manag
     )
 
 
-def test_the_backstop_is_scheduled_and_its_run_is_picked_up(second: Management) -> None:
+def test_backstop_and_its_run_are_executed_by_the_controller_with_the_instance_id(second: Management) -> None:
     second.apply(CONTROL_PLANE)
     second.patch("cronworkflow", BACKSTOP, {"spec": {"schedules": ["* * * * *"]}}, NAME)
     (started,) = wait_for("the backstop's run", lambda: workflows(second, "capi-rollout/cluster=lost"), 120)

@@ -1,4 +1,4 @@
-"""What the pages tell people to ask kubectl, the real API server understands."""
+"""Tests that the `kubectl get` and `kubectl describe` commands in the docs are valid on a real API server."""
 
 import re
 import shlex
@@ -13,7 +13,7 @@ QUESTION = re.compile(r"(?:^|`)(kubectl (?:-n \S+ )?(?:get|describe) [^`|#>\n]+)
 ONLY_AN_EXAMPLE = re.compile(r"NotFound|doesn't have a resource type")
 
 
-def test_every_question_is_understood(management: Management) -> None:
+def test_every_documented_kubectl_query_is_accepted(management: Management) -> None:
     asked = {each.strip() for page in (ROOT / "docs").glob("*.md") for each in QUESTION.findall(page.read_text())}
     assert len(asked) > 20
     answers = {each: management.run(*shlex.split(each), check=False) for each in sorted(asked)}

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.cluster("tools")
 
 
 @pytest.mark.parametrize("kind", ["EventSource", "Sensor", "EventBus"])
-def test_no_key_is_unknown(kind: str, go_module: Callable[[str], Path]) -> None:
+def test_exported_argo_events_objects_have_no_unknown_keys(kind: str, go_module: Callable[[str], Path]) -> None:
     module = go_module(f"github.com/argoproj/argo-events@{pins()['ARGO_EVENTS_VERSION']}")
     definitions = strict(json.loads((module / "api/jsonschema/schema.json").read_text())["definitions"])
     schema = {"$ref": f"#/definitions/io.argoproj.events.v1alpha1.{kind}", "definitions": definitions}

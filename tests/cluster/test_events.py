@@ -1,7 +1,7 @@
-"""What starts a run, on the real Argo Events: one TalosControlPlane generation, one Workflow, and nothing else any.
+"""Tests on the real Argo Events that each TalosControlPlane generation starts one Workflow, and nothing else does.
 
-Every "none" ends with a change of a spec that starts exactly one run through the same live processes. They keep the
-order, so whatever the changes before it would have started would be there too.
+Each test that expects no run ends with a spec change that starts exactly one, through the same processes. They preserve
+event order, so any run started by an earlier change would be visible by then.
 """
 
 import json
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.cluster("events")
 
 CP, WORKERS = f"{NAME}-cp", f"{NAME}-workers"
 PROBE = "probe-cp"
-"""A TalosControlPlane without a Cluster, which no controller touches: its runs say so and end."""
+"""The name of a TalosControlPlane without a Cluster: no controller reconciles it, and its runs end at once."""
 PROBE_MANIFEST = f"""
 apiVersion: controlplane.cluster.x-k8s.io/v1alpha3
 kind: TalosControlPlane
@@ -36,7 +36,7 @@ spec:
   controlPlaneConfig: {{controlplane: {{generateType: controlplane, talosVersion: v1.12}}}}
 """
 HELD = "capi-rollout/test"
-"""A finalizer of ours."""
+"""A test finalizer that delays the deletion of the control plane."""
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +50,7 @@ def trigger(management: Management, tmp_path_factory: pytest.TempPathFactory) ->
 
 @pytest.fixture(scope="module")
 def cluster(trigger: Trigger) -> Iterator[Trigger]:
-    """A lab that begins to boot; the first tests see it do so."""
+    """Create a workload cluster without waiting for it, so that the first tests see it bootstrap."""
     lab.create("talos", NAME, NAMESPACE)
     yield trigger
     lab.delete(NAME, NAMESPACE)
@@ -74,20 +74,20 @@ def create_probe(trigger: Trigger) -> None:
     trigger.management.apply(PROBE_MANIFEST)
 
 
-def test_a_new_control_plane_starts_one_run_that_has_nothing_to_watch_yet(cluster: Trigger) -> None:
+def test_new_control_plane_starts_one_run_that_ends_as_bootstrapping(cluster: Trigger) -> None:
     run = cluster.run(CP).ended()
 
     assert (run.exit, run.output("preflight", "decision")) == (0, "bootstrapping")
     assert cluster.runs(CP) == [run.name]
 
 
-def test_it_runs_as_the_accounts_that_were_exported(probe: Trigger) -> None:
+def test_event_source_and_sensor_use_the_exported_service_accounts(probe: Trigger) -> None:
     for kind, account in (("eventsource", "capi-rollout-event-source"), ("sensor", "capi-rollout-sensor")):
         assert {pod["spec"]["serviceAccountName"] for pod in probe.pods(kind)} == {account}
 
 
-def test_the_sensor_itself_describes_the_run(probe: Trigger) -> None:
-    """The controller does it too, with the same words, but never for a run that it postpones."""
+def test_sensor_sets_the_labels_and_annotations_of_the_workflow(probe: Trigger) -> None:
+    """The Argo controller sets the same metadata, but not on a Workflow that it postpones."""
     name = probe.run(PROBE).name
     where = ("-n", "argo", "get", "workflow", name, "-o", "json", "--show-managed-fields")
     written = [entry["fieldsV1"] for entry in json.loads(probe.management.kubectl(*where))["metadata"]["managedFields"]]
@@ -101,7 +101,7 @@ def test_the_sensor_itself_describes_the_run(probe: Trigger) -> None:
     assert wanted["annotations"].items() <= metadata["annotations"].items()
 
 
-def test_status_updates_start_none(probe: Trigger) -> None:
+def test_status_updates_start_no_run(probe: Trigger) -> None:
     before, published = probe.runs(PROBE), bus()[0]
     probe.changes(PROBE, [{"status": {"replicas": count}} for count in range(1, 51)], status=True)
     wait_for("fifty events on the bus", lambda: bus()[0] >= published + 50, 60)
@@ -111,7 +111,7 @@ def test_status_updates_start_none(probe: Trigger) -> None:
     assert probe.runs(PROBE) == sorted([*before, run.name])
 
 
-def test_a_restarted_event_source_announces_everything_again_and_starts_none(probe: Trigger) -> None:
+def test_events_replayed_by_a_restarted_event_source_start_no_run(probe: Trigger) -> None:
     before, published = probe.runs(), bus()[0]
     old = {pod["metadata"]["name"] for pod in probe.pods("eventsource")}
     probe.management.kubectl("-n", "argo", "delete", "pod", *old)
@@ -123,10 +123,10 @@ def test_a_restarted_event_source_announces_everything_again_and_starts_none(pro
     assert probe.runs() == sorted([*before, run.name])
 
 
-def test_the_backstop_finds_what_no_sensor_heard(probe: Trigger) -> None:
+def test_backstop_starts_the_run_for_a_change_that_the_sensor_missed(probe: Trigger) -> None:
     pinned(probe)
     probe.apply("cron-workflow-capi-rollout.yaml")
-    probe.management.run("argo", "cron", "suspend", "-n", "argo", BACKSTOP)  # its hour could strike in between
+    probe.management.run("argo", "cron", "suspend", "-n", "argo", BACKSTOP)  # its schedule could fire meanwhile
     probe.scale("sensor", 0)
     before = probe.runs()
     probe.management.patch(PLURAL, PROBE, flipped(probe), NAMESPACE)
@@ -149,14 +149,14 @@ def flipped(trigger: Trigger) -> Object:
 
 
 def pinned(trigger: Trigger) -> None:
-    """The backstop's WorkflowTemplate with the image of this tree; other tests run the other template meanwhile."""
+    """Apply the backstop's WorkflowTemplate with the test image, leaving the main template, which other tests use."""
     built = trigger.management.built(trigger.folder / "overlay/management/argo-workflows")
     own = [one for one in yaml.safe_load_all(built) if one["metadata"]["name"] != WORKFLOW_TEMPLATE]
     trigger.management.apply(json.dumps({"apiVersion": "v1", "kind": "List", "items": own}))
 
 
 def round_of_the_backstop(trigger: Trigger) -> str:
-    """What the schedule would do, now; what it says."""
+    """Run the backstop CronWorkflow once, now, and return its summary."""
     name = trigger.management.run(
         "argo", "submit", "-n", "argo", "--from", f"cronwf/{BACKSTOP}", "-o", "name"
     ).stdout.strip()
@@ -169,7 +169,7 @@ def arguments(run: Run) -> dict[str, str]:
     return {row["name"]: row["value"] for row in run.workflow()["spec"]["arguments"]["parameters"]}
 
 
-def test_a_deletion_starts_none_and_the_next_of_that_name_its_own(probe: Trigger) -> None:
+def test_deleting_a_control_plane_starts_no_run_and_recreating_it_starts_a_new_one(probe: Trigger) -> None:
     before = probe.runs()
     old = probe.control_plane(PROBE)["metadata"]["uid"]
     probe.management.patch(PLURAL, PROBE, {"metadata": {"finalizers": [HELD]}}, NAMESPACE)
@@ -186,7 +186,7 @@ def test_a_deletion_starts_none_and_the_next_of_that_name_its_own(probe: Trigger
     assert probe.runs() == sorted([*before, first.name, second.name])
 
 
-def test_many_changes_in_a_second_are_supervised_one_by_one(booted: Trigger, deep: bool) -> None:
+def test_burst_of_spec_changes_starts_runs_that_never_overlap(booted: Trigger, deep: bool) -> None:
     many = 20 if deep else 4
     before = booted.runs(CP)
     first = booted.control_plane(CP)["metadata"]["generation"]
@@ -201,13 +201,13 @@ def test_many_changes_in_a_second_are_supervised_one_by_one(booted: Trigger, dee
     runs = sorted((Run(booted.management, name).ended(900) for name in names), key=started)
     for one, following in pairwise(runs):
         assert finished(one) <= started(following), f"{one.name} and {following.name} ran at the same time"
-    for run in runs:  # Argo's queue knows no order within a second; who comes after the newest one looks itself
+    for run in runs:  # Argo's queue is unordered within a second; runs after the newest poll the cluster
         decision = "superseded" if started(run) < started(last) else "converged"
         assert (run.exit, run.output("preflight", "decision")) == (0, decision), run.name
 
 
 def started(run: Run) -> str:
-    """When its first step began: a run that waits for the lock has none."""
+    """Return when the run's first step started, which excludes time spent waiting for the mutex."""
     return str(min(node["startedAt"] for node in run.nodes("preflight")))
 
 
@@ -216,7 +216,7 @@ def finished(run: Run) -> str:
 
 
 @pytest.mark.deep
-def test_workers_alone_start_none(booted: Trigger) -> None:
+def test_workers_only_change_starts_no_run(booted: Trigger) -> None:
     before = booted.runs(CP)
     change = {"spec": {"template": {"spec": {"version": "v1.35.1"}}}}
     booted.management.patch("machinedeployments", WORKERS, change, NAMESPACE)
@@ -235,7 +235,10 @@ def rolled(trigger: Trigger, version: str) -> bool:
 
 
 def commit_to_both(trigger: Trigger) -> tuple[str, Run, list[str]]:
-    """TalosConfigTemplate, MachineDeployment, TalosControlPlane in this order. Version, run, runs before it."""
+    """Change the TalosConfigTemplate, MachineDeployment and TalosControlPlane, in that order.
+
+    Returns the new version, the finished run and the names of earlier runs.
+    """
     management = trigger.management
     ready(management, ("talos", NAME), NAMESPACE)
     before = trigger.runs(CP)
@@ -251,7 +254,7 @@ def commit_to_both(trigger: Trigger) -> tuple[str, Run, list[str]]:
         return version, trigger.run(CP).ended(600), before
 
 
-def test_one_commit_of_both_is_one_run_control_plane_first(booted: Trigger) -> None:
+def test_commit_to_both_pools_starts_one_run_that_handles_the_control_plane_first(booted: Trigger) -> None:
     version, run, before = played_well(lambda: commit_to_both(booted))
 
     assert (run.exit, run.output("preflight", "decision")) == (0, "roll")

@@ -1,4 +1,4 @@
-"""The examples on the real Argo."""
+"""Tests that run the `examples` workflows on a real Argo controller."""
 
 import json
 import sys
@@ -27,7 +27,9 @@ def test_the_second_run_begins_when_the_first_has_succeeded(management: Manageme
 
 
 def with_own_steps(management: Management, lab: str) -> Run:
-    """Their images and what they talk to are not here: each is a Python that does nothing."""
+    """Run the `own_steps` example with each custom step replaced by a no-op, as their images and
+    services are absent.
+    """
     template = own_steps.build(Site.load(SITE))
     template["spec"].pop("volumes", None)
     for step in template["spec"]["templates"]:
@@ -42,7 +44,7 @@ def with_own_steps(management: Management, lab: str) -> Run:
 
 
 @pytest.mark.plays.with_args(with_own_steps)
-def test_own_steps_run_before_between_and_after_ours(played: Run) -> None:
+def test_custom_steps_run_before_between_and_after_the_rollout_steps(played: Run) -> None:
     assert played.phase == "Succeeded", played.message
     pods = [node for node in played.workflow()["status"]["nodes"].values() if node["type"] == "Pod"]
     order = [node["templateName"] for node in sorted(pods, key=lambda node: node["startedAt"])]

@@ -79,14 +79,14 @@ def gate(management: Management) -> Iterator[Gate]:
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
 @pytest.mark.parametrize("name", HELD_DELETES)
-def test_held(gate: Gate, name: str, version: str) -> None:
+def test_provider_delete_without_a_valid_permit_is_rejected(gate: Gate, name: str, version: str) -> None:
     answer = HELD_DELETES[name].play(gate, version)
     assert (answer.code, "held by capi-rollout" in answer.message) == (403, True), answer.message
 
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
 @pytest.mark.parametrize("name", ADMITTED_DELETES)
-def test_admitted(gate: Gate, name: str, version: str) -> None:
+def test_permitted_overridden_or_exempt_delete_is_admitted(gate: Gate, name: str, version: str) -> None:
     answer = ADMITTED_DELETES[name].play(gate, version)
     assert answer.code in (200, 202), answer.message
 
@@ -96,12 +96,12 @@ def test_the_rules_for_updates_still_apply(gate: Gate) -> None:
     assert {ADMITTED[name].play(gate).code for name in ("other change of a machine", "set permit")} == {200}
 
 
-def test_the_probe_tells_whose_delete_is_gated(gate: Gate) -> None:
+def test_probe_response_shows_whether_the_cluster_gates_deletes(gate: Gate) -> None:
     talos = gate.send("PATCH", f"{path_of(gate.permits[1])}/status", {"status": {"probe": True}}, dry_run="All")
     assert [(each.code, GATES_DELETE in each.message) for each in (gate.probe(), talos)] == [(422, True), (422, False)]
 
 
-def test_the_server_adds_no_default_and_no_type_warning(gate: Gate) -> None:
+def test_policy_is_stored_unchanged_and_has_no_type_warnings(gate: Gate) -> None:
     assert gate.must("GET", path_of(gate.policy))["spec"] == gate.policy["spec"]
     status = wait_for("type checking", lambda: gate.must("GET", path_of(gate.policy))["status"])
     assert status["typeChecking"] == {}

@@ -45,7 +45,7 @@ def gate(management: Management, scope: str) -> Iterator[Gate]:
 
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
-def test_only_the_exempt_pool_is_open(gate: Gate, scope: str, version: str) -> None:
+def test_gate_admits_writes_only_for_the_exempt_pool(gate: Gate, scope: str, version: str) -> None:
     answers = {name: case.play(gate, version) for name, case in (WORKERS | CONTROL_PLANE | OTHER_POOLS).items()}
     admitted = {name for name, answer in answers.items() if answer.code < 300}
     held = {name for name, answer in answers.items() if "held by capi-rollout" in answer.message}
@@ -58,7 +58,7 @@ def test_the_policy_has_no_type_warning(gate: Gate) -> None:
 
 
 @pytest.mark.parametrize(("exempted", "code"), [("control-plane", 200), ("workers", 403)])
-def test_a_kubeadm_delete_is_open_only_in_an_exempt_control_plane(
+def test_kubeadm_delete_is_admitted_only_if_the_control_plane_is_exempt(
     management: Management, exempted: str, code: int
 ) -> None:
     with gated(management, provider="kubeadm", exempt=EXEMPTIONS[exempted][0]) as own:

@@ -15,7 +15,9 @@ from workflows.site import load
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
-def test_pools_are_called_held_from_the_commit_to_its_revert(management: Management, tmp_path: Path) -> None:
+def test_argo_cd_health_shows_pools_as_held_until_the_commit_is_reverted(
+    management: Management, tmp_path: Path
+) -> None:
     with provisioned(management, tmp_path, {CP: 3, WEB: 1}) as lab:
         lua = checks(load(lab.site))
 

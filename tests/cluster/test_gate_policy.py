@@ -42,7 +42,7 @@ def scale(replicas: int, annotations: Object | None = None) -> Object:
 
 
 def permit(kind: str, **values: object) -> Object:
-    """$UID stands for the UID of the case's target."""
+    """Return a RolloutPermit status with one permit, in which $UID is a placeholder for the target's UID."""
     one_write = {"generation": 1, "floor": 2} if kind == "MachineSet" else {}
     return {"permits": [{"kind": kind, "name": "a", "uid": "$UID", "grantedAt": THEN} | one_write | values]}
 
@@ -67,7 +67,7 @@ class Case:
 
 @dataclass(frozen=True)
 class NewSet:
-    """The creation of a MachineSet."""
+    """A test case that tries to create a MachineSet under the given RolloutPermit status."""
 
     status: Object = field(default_factory=dict)
     name: str = "new"
@@ -215,21 +215,21 @@ def gate(management: Management) -> Iterator[Gate]:
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
 @pytest.mark.parametrize("name", HELD)
-def test_held(gate: Gate, name: str, version: str) -> None:
+def test_policy_rejects_gated_writes_without_a_valid_permit_or_override(gate: Gate, name: str, version: str) -> None:
     answer = HELD[name].play(gate, version)
     assert (answer.code, "held by capi-rollout" in answer.message) == (403, True), answer.message
 
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
 @pytest.mark.parametrize("name", ADMITTED)
-def test_admitted(gate: Gate, name: str, version: str) -> None:
+def test_policy_admits_permitted_overridden_and_ungated_writes(gate: Gate, name: str, version: str) -> None:
     answer = ADMITTED[name].play(gate, version)
     assert answer.code in (200, 201), answer.message
 
 
 @pytest.mark.deep
 @pytest.mark.parametrize("name", CLAUSES)
-def test_a_case_fails_without_its_clause(gate: Gate, name: str) -> None:
+def test_disabling_each_cel_clause_flips_the_result_of_its_case(gate: Gate, name: str) -> None:
     (clause, replacement), text = CLAUSES[name], json.dumps(gate.policy)
     assert text.count(clause) == 1
     gate.apply(json.loads(text.replace(clause, replacement).replace("'capi-rollout gate", "'mutant capi-rollout gate")))
@@ -253,7 +253,9 @@ def test_a_worker_permit_is_not_valid_again_after_a_revert(gate: Gate) -> None:
 @pytest.mark.parametrize(
     ("target", "change", "scope"), [("machines/b", LEAVE, "all"), ("machinesets/b", scale(2), "workers")]
 )
-def test_the_message_ends_with_a_valid_command(gate: Gate, target: str, change: Object, scope: str) -> None:
+def test_rejection_message_ends_with_a_valid_submit_command(
+    gate: Gate, target: str, change: Object, scope: str
+) -> None:
     verb, *words = shlex.split(re.split(r"capi-rollout (?=submit )", gate.attempt(target, change).message)[1])
     given = typer.main.get_command(app).commands[verb].make_context(verb, words).params
     wanted = {"scope": scope, "cluster_name": "b", "cluster_namespace": gate.namespace, "namespace": gate.namespace}
@@ -283,7 +285,7 @@ def test_the_crd_rejects_incomplete_entries(gate: Gate, status: Object, problem:
     assert problem in gate.send("PATCH", gate.status_path, {"status": status}).message
 
 
-def test_the_crd_stores_every_field_of_a_run(gate: Gate, management: Management) -> None:
+def test_crd_stores_every_permit_and_replacement_field_that_a_run_writes(gate: Gate, management: Management) -> None:
     then = datetime.fromisoformat(THEN)
     times = dict.fromkeys(("opened_at", "departed_at", "gone_at", "node_changed_at", "available_at"), then)
     flags = dict.fromkeys(("in_place", "scale_down", "was_ready"), True)
@@ -303,7 +305,7 @@ def test_the_crd_stores_every_field_of_a_run(gate: Gate, management: Management)
     assert is_stored(written)
 
 
-def test_the_printed_command_closes_only_its_record(gate: Gate, management: Management) -> None:
+def test_suggested_close_command_removes_only_its_own_replacement_record(gate: Gate, management: Management) -> None:
     record = {"pool": "workers/w", "openedAt": THEN}
     status = permit("Machine") | {"replacements": {"w-1": record, "w-2": record}, "roster": {"workers/w": "w-3"}}
     gate.set_status(status)
@@ -312,21 +314,23 @@ def test_the_printed_command_closes_only_its_record(gate: Gate, management: Mana
     assert gate.must("GET", gate.status_path)["status"] == status | {"replacements": {"w-2": record}}
 
 
-def test_a_sync_keeps_the_status_and_kubectl_shows_it(gate: Gate, management: Management) -> None:
+def test_reapplying_the_rollout_permit_keeps_its_status_and_kubectl_shows_it(
+    gate: Gate, management: Management
+) -> None:
     gate.set_status({"run": "argo/r", "message": "next: cp-1"} | override("Cluster/a"))
     gate.apply(*gate.permits)
     table = management.kubectl("-n", gate.namespace, "get", f"rolloutpermits.{gate.group}", "-o", "wide")
     assert [text for text in ("argo/r", "next: cp-1", "alice") if text not in table] == []
 
 
-def test_the_server_adds_no_default_and_no_type_warning(gate: Gate) -> None:
+def test_policy_and_bindings_are_stored_unchanged_without_type_warnings(gate: Gate) -> None:
     for each in (gate.policy, *gate.bindings):
         assert gate.must("GET", path_of(each))["spec"] == each["spec"]
     status = wait_for("type checking", lambda: gate.must("GET", path_of(gate.policy))["status"])
     assert status["typeChecking"] == {}
 
 
-def test_a_pod_writes_permits_and_nothing_else(gate: Gate) -> None:
+def test_runner_can_write_permit_status_but_not_cluster_api_or_gate_objects(gate: Gate) -> None:
     runner = f"system:serviceaccount:{gate.namespace}:capi-rollout-runner"
     gate.set_status(permit("Machine"), user=runner)
     paths = (
@@ -339,7 +343,7 @@ def test_a_pod_writes_permits_and_nothing_else(gate: Gate) -> None:
             assert f"cannot {verb} resource" in gate.send(method, path, {}, runner, dry_run="All").message
 
 
-def test_a_rejection_is_counted_in_the_series_of_the_alert(gate: Gate, management: Management) -> None:
+def test_rejection_increments_the_metrics_that_the_alert_uses(gate: Gate, management: Management) -> None:
     def counts() -> list[float]:
         binding = f'policy_binding="capi-rollout-gate.{gate.namespace}.b"'
         series = (
@@ -356,7 +360,7 @@ def test_a_rejection_is_counted_in_the_series_of_the_alert(gate: Gate, managemen
     assert (after[0] - before[0], after[1] > before[1]) == (1, True)
 
 
-def test_a_missing_permit_object_closes_one_cluster_until_the_namespace_is_labelled(
+def test_missing_rollout_permit_blocks_only_its_cluster_until_the_gate_is_disabled(
     gate: Gate, management: Management
 ) -> None:
     with gated(management) as own:
@@ -374,7 +378,7 @@ def test_a_missing_permit_object_closes_one_cluster_until_the_namespace_is_label
 
 
 @pytest.mark.deep
-def test_the_label_lets_a_terminating_namespace_finish(management: Management) -> None:
+def test_gate_disabled_label_lets_a_terminating_namespace_finish(management: Management) -> None:
     with gated(management) as own:
         own.create("Machine", "kept", finalizers=["example.org/keep"])
         finalize = {"metadata": {"finalizers": None}}
@@ -385,7 +389,7 @@ def test_the_label_lets_a_terminating_namespace_finish(management: Management) -
 
 
 @pytest.mark.deep
-def test_without_the_crd_watch_mode_and_the_label_still_work(management: Management) -> None:
+def test_watch_mode_and_the_gate_disabled_label_still_work_without_the_crd(management: Management) -> None:
     with gated(management, f"copy-{uuid4().hex[:8]}.example.org") as own:
         own.must("DELETE", path_of(own.crd))
         until(lambda: own.send("GET", path_of(own.crd)), 404)

@@ -30,7 +30,7 @@ def override(_: Gate, machine: str, at: str) -> Object:
     return {"overrides": {f"Machine/{machine}": {"by": "alice", "reason": "test", "at": at}}}
 
 
-def test_the_first_step_needs_a_permit(gate: Gate) -> None:
+def test_starting_an_in_place_update_needs_a_permit_or_override(gate: Gate) -> None:
     gate.set_status({})
     answer = gate.attempt("machines/a", START)
     assert (answer.code, "held by capi-rollout" in answer.message) == (403, True)
@@ -39,7 +39,7 @@ def test_the_first_step_needs_a_permit(gate: Gate) -> None:
         assert gate.attempt("machines/a", START).code == 200
 
 
-def test_later_steps_need_none(gate: Gate) -> None:
+def test_later_steps_of_an_in_place_update_need_no_permit(gate: Gate) -> None:
     gate.set_status({})
     gate.create("Machine", "updating", annotations={UPDATE: ""})
     steps: list[Object] = [
@@ -51,7 +51,7 @@ def test_later_steps_need_none(gate: Gate) -> None:
 
 
 @pytest.mark.parametrize("owner", ["MachineSet", "RKE2ControlPlane"])
-def test_other_owners_are_not_held_at_the_machine(gate: Gate, owner: str) -> None:
+def test_in_place_update_of_a_machine_with_another_owner_kind_is_not_held(gate: Gate, owner: str) -> None:
     gate.set_status({})
     owners = [{"apiVersion": "test.invalid/v1", "kind": owner, "name": "other", "uid": "other"}]
     gate.create("Machine", owner.lower(), ownerReferences=owners)
@@ -60,7 +60,9 @@ def test_other_owners_are_not_held_at_the_machine(gate: Gate, owner: str) -> Non
 
 @pytest.mark.parametrize("entry", [permit, override])
 @pytest.mark.parametrize(("at", "code"), [(BEFORE, 403), (CHANGED, 403), (AFTER, 200)])
-def test_an_update_spends_older_entries(gate: Gate, entry, at: str, code: int) -> None:
+def test_finished_in_place_update_invalidates_older_permits_and_overrides(
+    gate: Gate, entry, at: str, code: int
+) -> None:
     gate.create("Machine", "updated")
     ended = {"type": "Updating", "status": "False", "reason": "NotUpdating", "message": ""}
     conditions = [ended | {"lastTransitionTime": CHANGED}]

@@ -1,7 +1,7 @@
-"""The five commands of docs/install.md, each in a clean shell, followed by an enforced rollout.
+"""Tests that the five commands of docs/install.md, each run in a clean shell, lead to an enforced rollout.
 
-Docker Hub is out of reach, so the engine-less alternative builds the image, for one architecture. `init` is
-limited to the lab, because other tests share the cluster.
+Docker Hub is unreachable, so `scripts/image` builds the image without a container engine, for one architecture. `init`
+is limited to one workload cluster, because other tests share the management cluster.
 """
 
 import os
@@ -72,7 +72,9 @@ def shell(management: Management, tmp_path: Path) -> Iterator[Shell]:
 
 
 @pytest.mark.parametrize("source", ["git", "wheel"])
-def test_five_commands_lead_to_an_enforced_rollout(management: Management, shell: Shell, source: str) -> None:
+def test_documented_install_commands_lead_to_an_enforced_rollout(
+    management: Management, shell: Shell, source: str
+) -> None:
     with network.outside():
         if source == "wheel":
             shell("pipx/bin/pip wheel --quiet --no-deps ./clone", ".")

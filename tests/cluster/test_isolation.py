@@ -1,4 +1,4 @@
-"""The cluster of processes leaves the host's network and sysctls alone."""
+"""Tests that the local process-based test cluster leaves the host's network and sysctls unchanged."""
 
 import os
 import subprocess
@@ -23,7 +23,7 @@ KUBELET_SYSCTLS = {
 
 
 def configuration() -> str:
-    """Addresses, routes, firewall rules and forwarding in the current network namespace."""
+    """Return the addresses, routes, firewall rules and forwarding setting of the current network namespace."""
     commands = """ip -brief address; ip -4 route show table all; iptables -S; iptables -t nat -S
         cat /proc/sys/net/ipv4/ip_forward"""
     return subprocess.run(["sh", "-ec", commands], capture_output=True, text=True, check=True).stdout
@@ -36,7 +36,7 @@ def local(management: Management) -> Management:
     return management
 
 
-def test_the_host_is_the_same_before_during_and_after() -> None:
+def test_host_network_is_unchanged_by_creating_and_deleting_the_namespace() -> None:
     namespace = NETNS.with_name(f"capi-rollout-test-{os.getpid()}")
     with network.outside():
         before = configuration()
@@ -52,7 +52,7 @@ def test_the_host_is_the_same_before_during_and_after() -> None:
     assert not namespace.exists()
 
 
-def test_the_running_cluster_configures_only_its_namespace(local: Management) -> None:
+def test_running_cluster_configures_only_its_own_network_namespace(local: Management) -> None:
     name = f"isolation-{os.getpid()}"  # the first pod creates the bridge
     local.kubectl("run", name, f"--image={local.image}", "--restart=Never", "--rm", "--attach")
     ours = {BRIDGE, POD_CIDR, f"{TALOS_SUBNET}.0.0/16", f"{NODE_IP}:6443"}
@@ -61,11 +61,11 @@ def test_the_running_cluster_configures_only_its_namespace(local: Management) ->
         assert not ours & set(configuration().split())
 
 
-def test_every_process_is_in_the_namespace(local: Management) -> None:
+def test_every_cluster_process_runs_in_the_network_namespace(local: Management) -> None:
     assert [each.name for each in processes.records() if not NETNS.samefile(f"/proc/{each.pid}/ns/net")] == []
 
 
-def test_the_kubelet_sets_copies_of_the_sysctls(local: Management) -> None:
+def test_kubelet_changes_private_copies_of_the_sysctls_not_the_hosts(local: Management) -> None:
     (kubelet,) = (each for each in processes.records() if each.name == "kubelet")
     for name, wanted in KUBELET_SYSCTLS.items():
         seen = Path(f"/proc/{kubelet.pid}/root/proc/sys/{name}")
@@ -78,6 +78,6 @@ def test_kubectl_works_on_the_host(local: Management) -> None:
         assert local.kubectl("get", "nodes", "-o", "name") == f"node/{NODE}\n"
 
 
-def test_exec_runs_a_command_in_the_namespace(local: Management) -> None:
+def test_cluster_exec_runs_a_command_in_the_network_namespace(local: Management) -> None:
     with network.outside():
         assert NODE_IP in local.run("scripts/cluster", "exec", "ip", "-brief", "address").stdout

@@ -1,6 +1,6 @@
-"""What `kustomize build` gives Argo CD, taken by the real API server and its webhooks: strictly, as a dry run.
+"""Tests that the real API server and its webhooks accept the `kustomize build` output in a strict dry run.
 
-The builds themselves, with secrets and without, need no cluster: see tests/authoring/manifests.
+The builds themselves, with and without Secrets, need no cluster and are tested in tests/authoring/manifests.
 """
 
 import json
@@ -24,7 +24,7 @@ OVERLAYS = {
 
 
 def taken(management: Management, documents: list[Object]) -> set[str]:
-    """Kinds of these objects that the API server takes, each of them as `kubectl apply` would send it."""
+    """Apply the objects of served kinds in a strict server-side dry run, and return the accepted kinds."""
     served = management.kubectl("api-resources", "--no-headers").split()
     known = [document for document in documents if document["kind"] in served]
     arguments = ("apply", "--server-side", "--dry-run=server", "--validate=strict", "-o", "json", "-f", "-")
@@ -35,7 +35,7 @@ def taken(management: Management, documents: list[Object]) -> set[str]:
 
 
 @pytest.mark.parametrize("overlay", OVERLAYS)
-def test_the_api_server_takes_what_is_built(management: Management, overlay: str) -> None:
+def test_api_server_accepts_each_built_overlay(management: Management, overlay: str) -> None:
     done = management.run("kustomize", "build", str(ROOT / "overlay/management" / overlay))
     assert done.stderr == ""
     documents = list(yaml.safe_load_all(done.stdout))
@@ -45,7 +45,7 @@ def test_the_api_server_takes_what_is_built(management: Management, overlay: str
     assert kinds - taken(management, documents) <= OVERLAYS[overlay]
 
 
-def test_the_api_server_takes_a_secret_that_was_encrypted(management: Management, tmp_path: Path) -> None:
+def test_api_server_accepts_an_overlay_built_with_an_encrypted_secret(management: Management, tmp_path: Path) -> None:
     def tool(name: str) -> str:
         return management.run("sh", "-c", f"command -v {name}").stdout.strip()
 

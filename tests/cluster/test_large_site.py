@@ -16,7 +16,7 @@ COMMUNITY = "system:serviceaccount:cacppt-system:default"
 
 
 @pytest.mark.parametrize("mostly", ["", "kubeadm"])
-def test_each_cluster_is_gated_as_its_provider_needs(tmp_path: Path, mostly: str) -> None:
+def test_each_of_1000_clusters_is_gated_by_the_rule_for_its_provider(tmp_path: Path, mostly: str) -> None:
     config = fleet(1000, spread=False, width=63)
     for cluster in config["clusters"][3:] if mostly else ():
         cluster["controlPlaneProvider"] = mostly

@@ -1,8 +1,8 @@
-"""One commit that raises the Kubernetes minor version of both pools, applied wave by wave as Argo CD would.
+"""Tests of a Kubernetes minor upgrade of both pools, applied in sync waves as Argo CD would.
 
-Wave -1 alone leaves the cluster one worker short, and nothing moves until wave 0 follows: Argo CD's own health check
-says Progressing for as long as that lasts, so wave 0 would never come. CAPI_ROLLOUT_RECORD=1 keeps the objects of that
-moment for the fast tests (tests/authoring/recorded).
+Wave -1 alone leaves the cluster one worker short, and nothing changes until wave 0 follows. Argo CD's built-in health
+check reports Progressing meanwhile, so wave 0 would never start. CAPI_ROLLOUT_RECORD=1 saves the objects of that moment
+for the fast tests (tests/authoring/recorded).
 """
 
 import json
@@ -23,18 +23,18 @@ from workflows.manifests.argocd import MACHINE_DEPLOYMENT_HEALTH, TALOS_CONTROL_
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 MINOR = "v1.36.0"
-"""The labs are born with v1.35.0."""
+"""The target Kubernetes version; test clusters are created with v1.35.0."""
 RECORDED = ROOT / "tests/authoring/recorded/minor-version.json"
 
 
 @dataclass(frozen=True)
 class Story:
-    """What was seen, in the order of the waves."""
+    """The observations of the minor-upgrade scenario, in the order of the sync waves."""
 
     deployment: Object
     """The MachineDeployment while its worker is held back."""
     looks: list[frozenset[str]]
-    """UIDs of all Machines, once a second from then on, before wave 0 followed."""
+    """The UIDs of all Machines, polled once a second while the worker was held back before wave 0."""
     after: Object
     """The MachineDeployment when everything was done."""
     control_plane: Object
@@ -42,7 +42,7 @@ class Story:
 
 
 def story(management: Management, lab: str) -> Story:
-    """Wave -1, half a minute in which nobody does anything, wave 0, and the end."""
+    """Apply wave -1 (workers), observe for 30 seconds, apply wave 0 (control plane) and wait for convergence."""
     looks: list[frozenset[str]] = []
     with recording(management, lab) as seen:
         roll(management, lab, MINOR, control_plane=False)
@@ -69,7 +69,7 @@ def healthy(control_plane: Object) -> bool:
 
 
 def held_back(management: Management, lab: str) -> dict[str, Object] | None:
-    """The MachineDeployment, and its MachineSet whose next Machine is not created for the version skew."""
+    """Return the MachineDeployment and MachineSet once version skew blocks a worker's replacement, else None."""
     found = deployment(management, lab)
     sets = management.list("machinesets", labels=f"cluster.x-k8s.io/deployment-name={lab}-workers")
     holding = [each for each in sets if "KubernetesVersionSkew" in json.dumps(each.get("status"))]
@@ -100,14 +100,14 @@ def record(seen: dict[str, Object]) -> None:
 
 
 @pytest.mark.plays.with_args(story)
-def test_argo_cds_own_check_holds_wave_0_back_and_ours_does_not(played: Story) -> None:
+def test_exported_health_check_unblocks_wave_0_unlike_argo_cds_default(played: Story) -> None:
     assert played.deployment["status"]["phase"] == "ScalingUp"  # Progressing to Argo CD: see tests/gitops
     assert health(MACHINE_DEPLOYMENT_HEALTH, played.deployment)[0] == "Healthy"
 
 
 @pytest.mark.plays.with_args(story)
-def test_nothing_moves_until_wave_0_follows(played: Story) -> None:
-    """Cluster API's controllers were free to act all the time."""
+def test_machines_do_not_change_until_sync_wave_0_is_applied(played: Story) -> None:
+    """Cluster API's controllers were running and unpaused the whole time."""
     assert len(played.looks) == 30
     assert len(set(played.looks)) == 1
     assert len(played.looks[0]) == 5

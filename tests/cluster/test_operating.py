@@ -1,4 +1,4 @@
-"""The commands of a person beside the real providers: plan before a roll, an armed brake in it, release after it."""
+"""Tests of `plan`, `watch --arm-brake`, `brake` and `release` against the real providers."""
 
 import json
 import shlex
@@ -27,13 +27,13 @@ def about(lab: str) -> tuple[str, ...]:
 
 
 def taken(seen: Recording) -> list[str]:
-    """Names of the machines that were deleted, the first one first."""
+    """Return the names of the deleted machines, in order of deletion."""
     gone = [each["metadata"] for each in list(seen.seen.values()) if "deletionTimestamp" in each["metadata"]]
     return [each["name"] for each in sorted(gone, key=lambda each: each["deletionTimestamp"])]
 
 
 def planned(management: Management, lab: str) -> tuple[Object, list[str]]:
-    """A commit to both pools, which stand still until `plan` has seen it. Its answer, and who was then taken."""
+    """Commit to both paused pools, run `plan`, then unpause; return the plan and the machines actually deleted."""
     paused = {PAUSED_ANNOTATION: "true"}
     with recording(management, lab) as seen:
         with (
@@ -48,7 +48,7 @@ def planned(management: Management, lab: str) -> tuple[Object, list[str]]:
 
 
 @pytest.mark.plays.with_args(planned)
-def test_plan_names_the_machines_that_then_go_in_their_order(played: tuple[Object, list[str]]) -> None:
+def test_plan_predicts_the_deleted_machines_and_their_order(played: tuple[Object, list[str]]) -> None:
     plan, gone = played
     assert sorted(machine["name"] for pool in plan["pools"] for machine in pool["machines"]) == sorted(gone)
     for pool in plan["pools"]:
@@ -58,7 +58,7 @@ def test_plan_names_the_machines_that_then_go_in_their_order(played: tuple[Objec
 
 @dataclass(frozen=True)
 class Braked:
-    """How `watch` ended and what it said; who had gone while the brake held, and who in the end."""
+    """The exit code and stderr of `watch --arm-brake`, and the machines deleted while paused and in total."""
 
     exit: int
     said: str
@@ -78,7 +78,7 @@ def armed(management: Management, lab: str) -> Iterator[subprocess.Popen[str]]:
 
 
 def braked(management: Management, lab: str) -> Braked:
-    """New Nodes are late, and the provider does not wait for them: left alone it takes all three machines."""
+    """Run a rollout with slow Nodes under an armed brake, which keeps the provider from deleting all three machines."""
     with born_late(management, lab, 2) as seen, armed(management, lab) as watch:
         management.submit(lab, "--scope", "control-plane")
         roll(management, lab, newer(management, lab), workers=False)
@@ -95,7 +95,7 @@ def braked(management: Management, lab: str) -> Braked:
 
 
 @pytest.mark.plays.with_args(braked)
-def test_an_armed_brake_saves_the_third_machine_and_release_finishes_the_roll(played: Braked) -> None:
+def test_armed_brake_prevents_the_third_deletion_and_release_completes_the_rollout(played: Braked) -> None:
     assert played.exit == 3, played.said
     assert "brake: " in played.said
     assert (len(played.held_at), len(played.gone)) == (2, 3)
@@ -134,7 +134,7 @@ def released_pool_by_pool(management: Management, lab: str) -> Released:
         step("workers braked", "brake")
         before = workers()
         found = [each["metadata"] for each in machines(management, lab, "workers")]
-        lost = min(each["name"] for each in found if "deletionTimestamp" not in each)  # its set must then lack one
+        lost = min(each["name"] for each in found if "deletionTimestamp" not in each)  # its set then lacks one
         management.kubectl("-n", "default", "delete", "machine", lost, "--wait=false")
         wait_for_lab("the deleted worker to go", lambda: lost not in workers(), 240)
         time.sleep(20)  # noqa: TID251 - an active MachineSet creates a Machine within a second or two
@@ -156,7 +156,7 @@ def released_pool_by_pool(management: Management, lab: str) -> Released:
 
 
 @pytest.mark.plays.with_args(released_pool_by_pool)
-def test_the_brake_stops_machine_sets_and_release_lifts_only_its_own_pauses(played: Released) -> None:
+def test_brake_pauses_machine_sets_and_release_lifts_only_pauses_set_by_brake(played: Released) -> None:
     workers = {"MachineDeployment", "MachineSet"}
     assert played.created == set()
     assert played.paused == {

@@ -1,4 +1,4 @@
-"""The API of a workload cluster goes away in mid-roll, for so long that Cluster API calls its machines Unknown."""
+"""Tests of a workload API outage during a rollout, long enough for Cluster API to mark the machines Unknown."""
 
 from dataclasses import dataclass
 
@@ -16,14 +16,14 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 @dataclass(frozen=True)
 class Outage:
-    """A run that went through one, and what was seen of the Machines."""
+    """A run that went through a workload API outage, with the recorded Machine changes."""
 
     run: Run
     seen: Recording
     unknown: int
     """How many machines Cluster API called Unknown because of the connection, at the worst moment."""
     word: str
-    """What the second pod said of it."""
+    """The log line in which the second pod reported the outage."""
 
 
 def is_lost(machine: Object) -> bool:
@@ -32,7 +32,10 @@ def is_lost(machine: Object) -> bool:
 
 
 def api_lost(management: Management, lab: str) -> Outage:
-    """Cluster API says so after five minutes. Then the step is killed: the next one knows only what the Lease keeps."""
+    """Block the workload API during a rollout until the machines are Unknown (five minutes), then kill the step.
+
+    The next attempt has only the state stored in the Lease.
+    """
     with recording(management, lab) as seen:
         run = management.submit(lab, "--scope", "workers", "--poll-interval", "10s")
         roll(management, lab, newer(management, lab), control_plane=False)
@@ -47,7 +50,7 @@ def api_lost(management: Management, lab: str) -> Outage:
 
 
 @pytest.mark.plays.with_args(api_lost)
-def test_a_roll_goes_on_after_an_outage_though_its_step_was_killed_in_it(played: Outage) -> None:
+def test_rollout_completes_after_an_api_outage_during_which_its_step_was_killed(played: Outage) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.unknown > 1, "more than the budget allows were out of sight"
     assert len(played.seen.seen) == 6 + 3, "three workers were replaced"

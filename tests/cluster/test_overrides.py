@@ -46,7 +46,9 @@ def held_commit(lab: Lab, revision: int) -> None:
     assert [(each["pool"], each["state"]) for each in gate(lab)["pending"]] == [(WEB, "held")]
 
 
-def test_worker_overrides(management: Management, tmp_path: Path) -> None:
+def test_documented_override_commands_open_and_close_the_gate_for_workers(
+    management: Management, tmp_path: Path
+) -> None:
     with provisioned(management, tmp_path, {CP: 1, WEB: 2}) as lab:
         wait_for("a live gate", lambda: not doctor(lab), 90, 5)
         held_commit(lab, 1)
@@ -80,7 +82,9 @@ def test_worker_overrides(management: Management, tmp_path: Path) -> None:
         assert gate(lab)["state"] == "live"
 
 
-def test_control_plane_overrides(management: Management, tmp_path: Path) -> None:
+def test_documented_override_commands_admit_one_control_plane_machine_each(
+    management: Management, tmp_path: Path
+) -> None:
     with provisioned(management, tmp_path, {CP: 3}) as lab:
         wait_for("a live gate", lambda: gate(lab)["state"] == "live", 90, 5)
         stays, second, first = lab.machines(CP)

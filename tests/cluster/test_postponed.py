@@ -1,7 +1,7 @@
-"""A run that Argo postpones before its first operation, as `parallelism` makes it do, is found and named all the same.
+"""Tests that a run postponed by Argo's `parallelism` limit already has its labels and title.
 
-The limit is that of a namespace of its own: the same queue of the controller, and nobody else's runs wait. (The
-controller reads its own `parallelism` only when it starts.)
+The limit is set on a dedicated namespace, which uses the same controller queue without delaying other runs. (The
+controller reads its own `parallelism` only at startup.)
 """
 
 import json
@@ -22,7 +22,7 @@ POSTPONED = "Workflow processing has been postponed because too many workflows a
 
 @pytest.fixture(scope="module")
 def full(management: Management) -> Iterator[Management]:
-    """A namespace with the WorkflowTemplate, where one Workflow may run at a time and one does."""
+    """Provide a namespace with the WorkflowTemplate, whose parallelism limit of 1 is used up by a running Workflow."""
     limit = {"workflows.argoproj.io/parallelism-limit": "1"}
     apply(management, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": limit}})
     try:
@@ -60,7 +60,7 @@ def submitted(management: Management) -> str:
 
 
 def triggered(management: Management) -> str:
-    """As the Sensor and the backstop do it."""
+    """Create a run as the Sensor and the backstop do, and return its name."""
     values = {"clusterName": CLUSTER, "clusterNamespace": "default", "tcpGeneration": "1"}
     return create(management, triggered_run("capi-nobody-cp-2b1c5f0e-g1", NAMESPACE, values))
 

@@ -1,4 +1,4 @@
-"""One run per cluster at a time: the queue on Argo's mutex, what does not queue, and what is left out by scope."""
+"""Tests that Argo's mutex allows one run per cluster at a time, and that other clusters do not wait for it."""
 
 import subprocess
 import sys
@@ -18,7 +18,7 @@ WORKERS = f"cluster.x-k8s.io/deployment-name={HELD}-workers"
 
 @pytest.fixture(scope="module", autouse=True)
 def labs_of_this_module(management: Management) -> Iterator[None]:
-    """Two clusters, side by side."""
+    """Create the two workload clusters that this module's tests share."""
     with labs(management, *LABS):
         try:
             yield
@@ -34,7 +34,7 @@ def release(management: Management) -> None:
 
 @pytest.fixture(scope="module")
 def first(management: Management) -> Run:
-    """A run that holds the lock: its roll stands still, because the first worker's deletion is kept back."""
+    """Start a run that keeps the mutex, because a hook blocks the deletion of its first worker."""
     for machine in management.list("machines", labels=WORKERS):
         management.patch("machines", machine["metadata"]["name"], {"metadata": {"annotations": {HOOK: ""}}})
     roll(management, HELD, "v1.35.1", control_plane=False)
@@ -48,7 +48,7 @@ def second(management: Management, first: Run) -> Run:
     return management.submit(HELD, "--scope", "workers")
 
 
-def test_the_second_run_waits_and_says_for_what(second: Run, first: Run) -> None:
+def test_second_run_is_pending_and_its_message_names_the_mutex(second: Run, first: Run) -> None:
     waiting = f"Waiting for capi-rollout/Mutex/default/{HELD} lock. Lock status: 0/1"
     wait_for("the second run's place in the queue", lambda: second.message == waiting, 30)
     assert second.phase == "Pending"
@@ -56,8 +56,8 @@ def test_the_second_run_waits_and_says_for_what(second: Run, first: Run) -> None
     assert [row["holder"] for row in holding] == [f"argo/{first.name}"]
 
 
-def test_shot_down_in_the_queue_is_never_told_as_done(management: Management, second: Run) -> None:
-    """Argo calls it Succeeded: no step of it has failed. Our command line goes by the report, which never ran."""
+def test_run_terminated_while_queued_is_not_reported_as_successful(management: Management, second: Run) -> None:
+    """Argo marks it Succeeded because no step failed. The CLI relies on the report step, which never ran."""
     where = ("--site", str(SITE), "--cluster", HELD, "--cluster-namespace", "default")
     command = (sys.executable, "-m", "workflows", "submit", *where, "--scope", "workers", "--wait")
     known = {first["metadata"]["name"] for first in queued(management)}
@@ -83,18 +83,20 @@ def queued(management: Management) -> list[dict]:  # type: ignore[type-arg]
 
 @pytest.fixture(scope="module")
 def other(management: Management) -> Run:
-    """A run of another cluster, whose workers roll."""
+    """Start a worker rollout and its run on the other cluster."""
     run = management.submit(OTHER, "--scope", "workers", "--poll-interval", "10s")
     roll(management, OTHER, "v1.35.1", control_plane=False)
     return run
 
 
-def test_another_cluster_does_not_wait_for_them(first: Run, second: Run, other: Run) -> None:
+def test_run_of_another_cluster_does_not_queue(first: Run, second: Run, other: Run) -> None:
     other.pod("workers")
     assert (first.phase, second.phase, other.phase) == ("Running", "Pending", "Running")
 
 
-def test_when_the_first_is_done_the_second_finds_nothing_to_do(management: Management, first: Run, second: Run) -> None:
+def test_queued_run_finds_the_cluster_converged_after_the_first_run_ends(
+    management: Management, first: Run, second: Run
+) -> None:
     release(management)
     assert first.ended(300).exit == 0
     assert second.ended(120).exit == 0
@@ -102,7 +104,7 @@ def test_when_the_first_is_done_the_second_finds_nothing_to_do(management: Manag
     assert second.workflow()["status"]["startedAt"] >= first.workflow()["status"]["finishedAt"]
 
 
-def test_the_other_one_has_rolled_its_workers_alone(other: Run) -> None:
+def test_run_of_another_cluster_completes_and_skips_the_control_plane(other: Run) -> None:
     assert (other.ended(300).exit, other.output("preflight", "decision")) == (0, "roll")
     assert {node["phase"] for node in other.nodes("workers")} == {"Succeeded"}
     assert {node["type"] for node in other.nodes("control-plane")} == {"Skipped"}

@@ -1,4 +1,4 @@
-"""Every refusal and every early end, against real objects: before any waiting, with its own code."""
+"""Tests that refused and early-ending runs exit at once with the right code, against real Cluster API objects."""
 
 import json
 import re
@@ -25,7 +25,7 @@ WORKERS = f"cluster.x-k8s.io/deployment-name={NAME}-workers"
 
 @pytest.fixture(scope="module")
 def talos(management: Management) -> Iterator[str]:
-    """A settled Talos lab. It is paused as a whole while a refusal is looked at, so that nothing really rolls."""
+    """Provide a settled Talos cluster. Tests pause it while they check a refusal, so that no rollout starts."""
     lab.create("talos", NAME)  # not in LABS: its control plane must have just been created
     # Paused, because on a busy host the control plane is up before a preflight process has started.
     with changed(management, CLUSTER, {"spec": {"paused": True}}, {"spec": {"paused": None}}):
@@ -36,14 +36,14 @@ def talos(management: Management) -> Iterator[str]:
 
 
 def ask(management: Management, *flags: str) -> tuple[int, str]:
-    """Code and output of preflight from this shell."""
+    """Run preflight locally and return its exit code and stdout."""
     done = management.guards("preflight", "--cluster-name", NAME, *flags)
     return done.returncode, done.stdout
 
 
 @contextmanager
 def frozen(management: Management) -> Iterator[None]:
-    """Everything paused by annotation: the controllers look away, the API server's own rules still hold."""
+    """Pause both pools by annotation: the controllers ignore them, but API server validation still applies."""
     objects = [TCP, MD]
     for kind, name in objects:
         management.patch(kind, name, {"metadata": {"annotations": {PAUSED: "true"}}})
@@ -65,7 +65,7 @@ def changed(management: Management, target: tuple[str, str], change: Object, bac
 
 @contextmanager
 def outdated(management: Management) -> Iterator[None]:
-    """Both pools want a newer version, and nothing rolls."""
+    """Set a newer version on both pools while they are paused, so that no rollout starts."""
     with frozen(management), changed(management, TCP, NEWER, OLDER), changed(management, MD, MD_NEWER, MD_OLDER):
         yield
 
@@ -130,7 +130,9 @@ CASES: dict[str, tuple[tuple[str, str], Object, Object, str]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_a_configuration_that_is_refused(management: Management, talos: str, case: str) -> None:
+def test_preflight_refuses_unsafe_strategy_size_or_hold_with_code_3(
+    management: Management, talos: str, case: str
+) -> None:
     target, change, back, sentence = CASES[case]
     with outdated(management), changed(management, target, change, back):
         code, said = ask(management)
@@ -148,7 +150,7 @@ def test_a_configuration_that_is_refused(management: Management, talos: str, cas
     ],
     ids=["cluster-spec", "control-plane-annotation", "deployment-spec"],
 )
-def test_whatever_is_paused_is_named(
+def test_preflight_refusal_names_the_paused_cluster_or_pool(
     management: Management, talos: str, target: tuple[str, str], change: Object, back: Object
 ) -> None:
     with changed(management, target, change, back):
@@ -162,7 +164,7 @@ def test_whatever_is_paused_is_named(
 
 
 @pytest.mark.parametrize("kind", ["machines", "machinesets"])
-def test_a_paused_part_of_a_pool_is_named(management: Management, talos: str, kind: str) -> None:
+def test_preflight_refusal_names_a_paused_machine_or_machine_set(management: Management, talos: str, kind: str) -> None:
     name = management.list(kind, labels=WORKERS)[0]["metadata"]["name"]
     pause = {"metadata": {"annotations": {PAUSED: "true"}}}
     free = {"metadata": {"annotations": {PAUSED: None}}}
@@ -173,8 +175,8 @@ def test_a_paused_part_of_a_pool_is_named(management: Management, talos: str, ki
     assert "[paused]" in said
 
 
-def test_paused_deployments_do_not_roll_in_parallel(management: Management, talos: str) -> None:
-    """The second one is paused from its first moment on: it never gets a MachineSet."""
+def test_paused_deployments_do_not_count_as_parallel_rollouts(management: Management, talos: str) -> None:
+    """The second MachineDeployment is paused from creation, so it never gets a MachineSet."""
     copy, more = management.get(*MD), ("machinedeployments", f"{NAME}-more")
     copy["metadata"] = {"name": more[1], "namespace": "default", "annotations": {PAUSED: "true"}}
     copy["spec"]["replicas"] = 1
@@ -182,7 +184,9 @@ def test_paused_deployments_do_not_roll_in_parallel(management: Management, talo
     management.kubectl("create", "-f", "-", stdin=json.dumps(copy))
 
     def gone() -> bool:
-        """While it is paused its controller never lets it go, and may have been about to add its finalizer."""
+        """Clear the deployment's finalizers and return whether it is gone; a paused controller may add but not remove
+        one.
+        """
         if there := more[1] in [one["metadata"]["name"] for one in management.list(more[0])]:
             free = '{"metadata": {"finalizers": null}}'
             management.run("kubectl", "patch", *more, "--type=merge", "-p", free, check=False)  # may be gone by now
@@ -199,8 +203,10 @@ def test_paused_deployments_do_not_roll_in_parallel(management: Management, talo
     assert f"MachineDeployment {NAME}-more is paused" in said
 
 
-def test_machines_of_a_kind_that_is_not_served_are_no_missing_permission(management: Management, talos: str) -> None:
-    """Nor an error: all that speaks against a run is the pause, which keeps the provider from trying it."""
+def test_unserved_infrastructure_kind_is_not_reported_as_a_missing_permission(
+    management: Management, talos: str
+) -> None:
+    """Nor is it an error: the only finding is the pause, which keeps the provider from using that kind."""
     there = management.get(*TCP)["spec"]["infrastructureTemplate"]["kind"]
     other, back = ({"spec": {"infrastructureTemplate": {"kind": kind}}} for kind in ("NowhereMachineTemplate", there))
     with frozen(management), changed(management, TCP, other, back):
@@ -209,7 +215,9 @@ def test_machines_of_a_kind_that_is_not_served_are_no_missing_permission(managem
     assert set(re.findall(r"\[([-a-z]+)\]", said)) == {"paused"}
 
 
-def test_both_scopes_with_one_budget(management: Management, talos: str) -> None:
+def test_preflight_refuses_a_cluster_wide_budget_when_both_scopes_are_outdated(
+    management: Management, talos: str
+) -> None:
     """The Cluster is paused instead of its pools, because a paused pool does not count as rolling."""
     paused = changed(management, CLUSTER, {"spec": {"paused": True}}, {"spec": {"paused": False}})
     with paused, changed(management, TCP, NEWER, OLDER), changed(management, MD, MD_NEWER, MD_OLDER):
@@ -217,14 +225,14 @@ def test_both_scopes_with_one_budget(management: Management, talos: str) -> None
     assert (code, "[shared-budget]" in said) == (3, True)
 
 
-def test_scaling_is_cluster_apis_own_work(management: Management, talos: str) -> None:
+def test_preflight_reports_a_replica_change_as_scaling_and_exits_0(management: Management, talos: str) -> None:
     with frozen(management), changed(management, TCP, {"spec": {"replicas": 5}}, {"spec": {"replicas": 3}}):
         code, said = ask(management)
     assert (code, "scaling: " in said) == (0, True)
 
 
-def test_a_real_scale_up_is_no_breach_and_not_unhealthy(management: Management, talos: str) -> None:
-    """New machines that are still starting are Cluster API's own work too."""
+def test_real_scale_up_is_neither_a_budget_violation_nor_unhealthy(management: Management, talos: str) -> None:
+    """New machines that are still starting are part of the scale-up, which Cluster API handles alone."""
     with changed(management, MD, {"spec": {"replicas": 5}}, {"spec": {"replicas": 3}}):
         wait_for_lab("two more machines", lambda: len(management.list("machines", labels=WORKERS)) == 5, 30, 0.2)
         told = [ask(management)]
@@ -238,16 +246,16 @@ def test_a_real_scale_up_is_no_breach_and_not_unhealthy(management: Management, 
     assert [said for code, said in told if code] == []
 
 
-def test_converged_at_the_first_look(management: Management, talos: str) -> None:
+def test_preflight_reports_a_settled_cluster_as_converged(management: Management, talos: str) -> None:
     code, said = ask(management)
     assert (code, "converged: " in said) == (0, True)
 
 
 OLD_ENOUGH = ("--workers-timeout", "1s")
-"""The lab's machines are minutes old: with this patience they count as started."""
+"""Flags with a timeout so short that the test machines, which are minutes old, no longer count as starting."""
 
 
-def test_a_machine_down_without_a_roll_is_unhealthy(management: Management, talos: str) -> None:
+def test_machine_down_outside_a_rollout_is_reported_as_unhealthy(management: Management, talos: str) -> None:
     worker = management.list("machines", labels=WORKERS)[0]["metadata"]["name"]
     note = {"metadata": {"annotations": {"lab.talos/node": "not-ready"}}}
     with changed(management, ("machines", worker), note, {"metadata": {"annotations": {"lab.talos/node": None}}}):
@@ -257,23 +265,23 @@ def test_a_machine_down_without_a_roll_is_unhealthy(management: Management, talo
     ready(management, ("talos", NAME))
 
 
-def test_an_unknown_cluster(management: Management) -> None:
+def test_preflight_for_an_unknown_cluster_exits_with_code_3(management: Management) -> None:
     done = management.guards("preflight", "--cluster-name", "nowhere")
     assert done.returncode == 3
     assert "nowhere" in done.stdout
 
 
-def test_another_contract_is_78(management: Management) -> None:
+def test_contract_version_mismatch_exits_with_code_78(management: Management) -> None:
     assert management.guards("preflight", "--cluster-name", "x", "--contract", "0").returncode == 78
 
 
-def test_bad_parameters_are_2(management: Management) -> None:
+def test_submit_with_an_invalid_scope_exits_with_code_2(management: Management) -> None:
     done = management.workflows("submit", "--cluster", NAME, "--scope", "worker")
     assert done.returncode == 2
     assert "worker" in done.stderr
 
 
-def test_submit_says_what_is_missing(management: Management) -> None:
+def test_submit_names_a_missing_template_or_context(management: Management) -> None:
     missing = management.workflows("submit", "--cluster", NAME, "-n", "default")
     assert missing.returncode != 0
     assert "capi-rollout-orchestrator" in missing.stderr
@@ -291,7 +299,7 @@ def test_the_server_accepts_what_submit_would_send(management: Management) -> No
 
 @pytest.fixture
 def less(management: Management) -> Iterator[str]:
-    """Token of an account with the runner's rights but one: it may not watch what the runner may watch."""
+    """Yield the token of a ServiceAccount with the runner's permissions except `watch`."""
     name = "capi-rollout-less"
     rules = management.get("role", "capi-rollout-runner")["rules"]
     less = [{**rule, "verbs": [verb for verb in rule["verbs"] if verb != "watch"]} for rule in rules]
@@ -313,7 +321,9 @@ def less(management: Management) -> Iterator[str]:
     management.kubectl("delete", "rolebinding,role,serviceaccount", name)
 
 
-def test_a_missing_permission_is_77_and_every_one_is_named(management: Management, talos: str, less: str) -> None:
+def test_preflight_names_each_missing_permission_and_exits_with_code_77(
+    management: Management, talos: str, less: str
+) -> None:
     code, said = ask(management, *as_token(management, less))
     assert code == 77
     assert "not permitted: " in said
@@ -322,14 +332,14 @@ def test_a_missing_permission_is_77_and_every_one_is_named(management: Managemen
     assert "kubectl apply -k overlay/management/capi-rollout" in said
 
 
-def test_submit_without_the_right_to_is_77(management: Management, less: str) -> None:
+def test_submit_without_permission_exits_with_code_77(management: Management, less: str) -> None:
     done = management.workflows("submit", "--cluster", NAME, *as_token(management, less))
     assert done.returncode == 77
     assert "not permitted: get workflowtemplates.argoproj.io in namespace argo" in done.stderr
 
 
-def test_a_cluster_without_workers(management: Management, talos: str) -> None:
-    """The last one: the lab's MachineDeployment is really deleted."""
+def test_cluster_without_machine_deployments_refuses_only_scope_workers(management: Management, talos: str) -> None:
+    """This test must run last, because it deletes the shared cluster's MachineDeployment."""
     management.kubectl("delete", *MD)
     gone = f"cluster.x-k8s.io/cluster-name={NAME},!cluster.x-k8s.io/control-plane"
     wait_for_lab("the workers to be gone", lambda: not management.list("machines", labels=gone), 90, 2)

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.cluster("pods")
 
 
 def pulled(folder: Path) -> tuple[str, str]:
-    """What containerd says of the image that was pulled by its digest, and that digest."""
+    """Push the step image, pull it by digest, and return containerd's listing of it and that digest."""
     with registry.serving(folder) as address:
         reference = f"{address}/guards:0.1.0"
         image = build_for((debian.HOST,), reference)

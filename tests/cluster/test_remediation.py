@@ -1,6 +1,6 @@
-"""A worker that hangs while it is born, on a real Talos lab: one reboot, then one delete, and then nothing more.
+"""Tests on a real Talos provider that a stuck new worker gets one reboot, then one delete, and nothing more.
 
-What was done is counted where it happens, by talos-lab and by our own watch of the Machines.
+Actions are counted independently, by talos-lab and by the test's own watch of the Machines.
 """
 
 import pytest
@@ -27,7 +27,9 @@ def test_a_worker_that_a_reboot_heals_is_rebooted_once(played: Played) -> None:
 
 
 def breaks(management: Management, lab: str) -> tuple[Played, Played]:
-    """Only a new machine helps; both acts of the budget are spent on it. Then another roll meets another hung one."""
+    """Spend the remediation budget on a worker that needs a reboot and a delete, then roll out into
+    another hung one.
+    """
     first = play(management, lab, node="broken")
     return first, play(management, lab, node="hung")
 
@@ -46,7 +48,7 @@ def test_a_worker_that_a_reboot_does_not_heal_is_deleted_once(played: tuple[Play
 
 
 @pytest.mark.plays.with_args(breaks)
-def test_the_budget_of_24_hours_holds_for_the_next_run(played: tuple[Played, Played]) -> None:
+def test_24_hour_remediation_budget_also_applies_to_the_next_run(played: tuple[Played, Played]) -> None:
     first, second = played
     assert (second.run.exit, second.run.phase) == (3, "Failed"), second.run.message
     assert "[R-budget]" in second.run.message
@@ -57,7 +59,7 @@ def test_the_budget_of_24_hours_holds_for_the_next_run(played: tuple[Played, Pla
 
 
 def spends(management: Management, lab: str) -> tuple[Played, Played]:
-    """A site that never deletes; then one whose next act is one too many."""
+    """Run a reboot-only remediation, then a second run whose delete would exceed the remediation budget."""
     first = play(management, lab, "--remediate", "reboot", node="broken")
     management.kubectl("delete", "machine", first.stuck)  # what a person would do
     ready(management, ("talos", lab))
@@ -78,7 +80,7 @@ def test_with_remediate_reboot_a_machine_is_never_deleted(played: tuple[Played, 
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(spends)
-def test_the_act_after_the_last_allowed_one_is_refused(played: tuple[Played, Played]) -> None:
+def test_remediation_action_beyond_the_budget_is_refused(played: tuple[Played, Played]) -> None:
     _, second = played
     assert (second.run.exit, second.run.phase) == (3, "Failed"), second.run.message
     assert "[R-budget]" in second.run.message
@@ -87,13 +89,13 @@ def test_the_act_after_the_last_allowed_one_is_refused(played: tuple[Played, Pla
 
 
 def unarmed(management: Management, lab: str) -> Played:
-    """The same hung machine, in a run that has a credential and the permission, but was told not to use them."""
+    """Run the hung-worker scenario with credentials and permissions, but with `--max-remediations 0`."""
     return play(management, lab, "--max-remediations", "0", "--workers-timeout", "2m", node="hung")
 
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(unarmed)
-def test_a_run_that_only_watches_does_nothing_and_times_out(played: Played) -> None:
+def test_run_with_zero_max_remediations_takes_no_action_and_times_out(played: Played) -> None:
     assert (played.run.exit, played.run.phase) == (4, "Failed"), played.run.message
     assert played.stuck in played.run.message
     assert played.reboots == {}

@@ -1,6 +1,6 @@
-"""A control-plane machine that hangs while it is born: touched only when etcd provably survives it.
+"""Tests that a stuck new control-plane machine is remediated only if etcd provably survives it.
 
-The provider stands still meanwhile: its condition EtcdClusterHealthyCondition is False because of the stuck machine.
+The provider waits meanwhile, because the stuck machine makes its EtcdClusterHealthyCondition False.
 """
 
 from collections.abc import Callable
@@ -22,7 +22,7 @@ STEP = "control-plane"
 
 @dataclass
 class Etcd(Played):
-    """A run over the control plane, and what the provider said of etcd before anything was done."""
+    """The result of a control-plane scenario, with the provider's etcd condition while the machine was stuck."""
 
     condition: Object
 
@@ -33,7 +33,7 @@ def etcd_condition(management: Management, lab: str) -> Object:
 
 
 def unhealthy_etcd(management: Management, lab: str) -> Object:
-    """Wait until the provider calls etcd unhealthy; its condition."""
+    """Wait until the provider reports etcd as unhealthy, and return that condition."""
 
     def condition() -> Object | None:
         row = etcd_condition(management, lab)
@@ -48,7 +48,7 @@ def worst(seen: Recording) -> tuple[int, int]:
 
 
 def member_present(management: Management, lab: str) -> Etcd:
-    """Its etcd does not come up, though it is listed; a reboot heals all of it."""
+    """Run a scenario in which the new machine is a listed but unhealthy etcd member, and a reboot fixes it."""
     with recording(management, lab) as seen:
         run = begin(management, lab, "--scope", STEP)
         stuck = roll_into_a_fault(management, lab, STEP, node="hung", etcd="unhealthy")
@@ -62,7 +62,7 @@ def member_present(management: Management, lab: str) -> Etcd:
 
 
 @pytest.mark.plays.with_args(member_present)
-def test_a_stuck_member_is_rebooted_though_the_provider_calls_etcd_unhealthy(played: Etcd) -> None:
+def test_stuck_etcd_member_is_rebooted_although_the_provider_reports_etcd_unhealthy(played: Etcd) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.condition["status"] == "False"
     assert played.reboots == {played.stuck: 1}
@@ -71,7 +71,7 @@ def test_a_stuck_member_is_rebooted_though_the_provider_calls_etcd_unhealthy(pla
 
 
 def member_gone(management: Management, lab: str) -> Etcd:
-    """It has left etcd and no reboot brings it back: only a new machine does."""
+    """Run a scenario in which the new machine is not an etcd member, and only replacing it helps."""
     with recording(management, lab) as seen:
         run = begin(management, lab, "--scope", STEP)
         stuck = roll_into_a_fault(management, lab, STEP, node="broken", etcd="absent")
@@ -82,7 +82,7 @@ def member_gone(management: Management, lab: str) -> Etcd:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(member_gone)
-def test_a_machine_that_is_no_member_any_more_is_deleted_in_the_end(played: Etcd) -> None:
+def test_stuck_machine_outside_etcd_is_rebooted_then_deleted(played: Etcd) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.condition["status"] == "False"
     assert played.reboots == {played.stuck: 1}
@@ -97,7 +97,7 @@ def test_a_machine_that_is_no_member_any_more_is_deleted_in_the_end(played: Etcd
 # -- quorum unsafe, or not provable
 
 Doubt = Callable[[Management, str], AbstractContextManager[None]]
-"""(management, another control-plane machine) -> a block in which etcd's survival is not proven."""
+"""A function of (management, peer machine) that returns a context in which etcd's survival cannot be proven."""
 
 
 def etcd_is(state: str) -> Doubt:
@@ -116,23 +116,25 @@ DOUBTS: dict[str, tuple[str, Doubt]] = {
     "unreachable machine": ("R-silence", out_of_reach),
     "stale member under its name": ("Q-unmatched", etcd_is("namesake")),
 }
-"""What is wrong with another member -> (the rule that must be told, how it is made)."""
+"""Fault on a peer member -> (the rule that must be logged, the function that injects the fault)."""
 
 
 def doubtful(management: Management, lab: str) -> tuple[dict[str, str], int, Played]:
-    """One run, one stuck machine; each doubt in turn, under a hold. Then everything is well, and the run acts."""
+    """Inject each etcd fault in turn while a hold protects the stuck machine, then lift it and let
+    the run remediate.
+    """
     with recording(management, lab) as seen:
         run = begin(management, lab, "--scope", STEP, "--control-plane-timeout", "40m")
         stuck = roll_into_a_fault(management, lab, STEP, node="hung", boot="stuck")
         neighbour = next(one for one in machines(management, lab, STEP) if one["metadata"]["name"] != stuck)
         other, host = neighbour["metadata"]["name"], neighbour["status"]["nodeRef"]["name"]
         told = {}
-        wait_for_word(management, run, STEP, f"waits for {STEP}")  # before the step a hold is a refusal
+        wait_for_word(management, run, STEP, f"waits for {STEP}")  # an earlier hold would refuse the run
         with note(management, "cluster", lab, **{HOLD_ANNOTATION: "not tonight"}):
             wait_for_word(management, run, STEP, stuck, "[R-hold]")
             for what, (rule, doubt) in DOUBTS.items():
                 with doubt(management, other):
-                    name = host if rule == "Q-unmatched" else other  # it tells members, which are called as hosts
+                    name = host if rule == "Q-unmatched" else other  # this rule names etcd members by hostname
                     told[what] = wait_for_word(management, run, STEP, stuck, f"[{rule}]", name)
             done = reboots(management, stuck)
         wait_for("the reboot", lambda: reboots(management, stuck), 300, 2)
@@ -143,7 +145,7 @@ def doubtful(management: Management, lab: str) -> tuple[dict[str, str], int, Pla
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(doubtful)
-def test_what_is_not_proven_of_etcd_is_told_by_its_rule_and_nothing_is_touched(
+def test_each_etcd_risk_is_logged_with_its_rule_and_nothing_is_rebooted(
     played: tuple[dict[str, str], int, Played],
 ) -> None:
     told, done, _ = played
@@ -153,14 +155,16 @@ def test_what_is_not_proven_of_etcd_is_told_by_its_rule_and_nothing_is_touched(
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(doubtful)
-def test_with_the_proof_the_same_run_acts(played: tuple[dict[str, str], int, Played]) -> None:
+def test_same_run_reboots_the_machine_once_etcd_is_proven_safe(played: tuple[dict[str, str], int, Played]) -> None:
     *_, after = played
     assert (after.run.exit, after.run.phase) == (0, "Succeeded"), after.run.message
     assert after.reboots == {after.stuck: 1}
 
 
 def two_voters(management: Management, lab: str) -> tuple[str, int, Played]:
-    """A control plane of two: without the stuck machine there is no quorum. It heals by itself in the end."""
+    """Run a scenario with two control-plane machines, where quorum needs the stuck one; its fault
+    is cleared at last.
+    """
     management.patch("taloscontrolplanes", f"{lab}-cp", {"spec": {"replicas": 2}})
     wait_for_lab("two machines", lambda: len(machines(management, lab, STEP)) == 2, 180, 2)
     wait_for("a quiet control plane", lambda: "converged" in _preflight(management, lab), 180, 3)
@@ -180,7 +184,7 @@ def _preflight(management: Management, lab: str) -> str:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(two_voters)
-def test_of_two_voters_none_is_touched(played: tuple[str, int, Played]) -> None:
+def test_stuck_machine_is_not_rebooted_when_etcd_has_only_two_voters(played: tuple[str, int, Played]) -> None:
     word, done, after = played
     assert "2 voting members" in word
     assert done == 0

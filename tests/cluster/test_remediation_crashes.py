@@ -1,6 +1,6 @@
-"""Everything that can go wrong around an act, on the real cluster: never two acts for one intent.
+"""Tests on the real cluster that crashes around a remediation action never execute one recorded intent twice.
 
-Acts are counted where they arrive: reboots by talos-lab, deletes in a proxy before the API server.
+Actions are counted at the receiver: reboots by talos-lab, deletes by a proxy in front of the API server.
 """
 
 from collections.abc import Callable
@@ -31,14 +31,14 @@ Matches = Callable[[Request], bool]
 
 @dataclass
 class Disturbed(Played):
-    """A run that was disturbed at one of its writes."""
+    """The result of a run that was interrupted at one of its API writes."""
 
     deletes: list[int]
-    """The API server's answers to the deletes of the stuck Machine."""
+    """The API server's status codes for the deletes of the stuck Machine."""
 
 
 def intent_of(action: str) -> Callable[[str, str], Matches]:
-    """The write to the Lease that puts the intent of an act on record."""
+    """Return a matcher factory for the Lease write that records the intent of this remediation action."""
     return lambda lab, _: (
         lambda request: (
             request.is_lease_write(lab) and "intended" in request.body and rf"\"action\":\"{action}\"" in request.body
@@ -47,7 +47,7 @@ def intent_of(action: str) -> Callable[[str, str], Matches]:
 
 
 def after_the_reboot(lab: str, _: str) -> Matches:
-    """The write to the Lease that says: the reboot was sent."""
+    """Return a matcher for the Lease write that records the reboot as sent."""
     return lambda request: request.is_lease_write(lab) and r"\"sent\"" in request.body
 
 
@@ -67,7 +67,7 @@ def disturbed(
     after: bool = False,
     node: str = "hung",
 ) -> Disturbed:
-    """A roll of the workers into a stuck machine. At the first write that matches, `what` happens to the run."""
+    """Roll out the workers with one stuck machine, and apply the disturbance `what` at the first matching write."""
     with proxied(management, lab) as (proxy, template), recording(management, lab) as seen:
         run = begin(management, lab, "--scope", "workers", *flags, template=template)
         stuck = roll_into_a_fault(management, lab, "workers", node=node)
@@ -79,13 +79,13 @@ def disturbed(
 
 
 def kill(management: Management, run: Run, _proxy: WriteProxy, hold: Hold, _stuck: str) -> None:
-    """The process is gone, and what it was sending with it."""
+    """Kill the step's process and drop its in-flight request."""
     kill_step(management, run.pod("workers"))
     hold.drop()
 
 
 def kill_and_arrive_late(management: Management, run: Run, _proxy: WriteProxy, hold: Hold, _stuck: str) -> None:
-    """The process is gone; what it was sending arrives when its successor is at work already."""
+    """Kill the step's process, and deliver its in-flight request only after the next attempt has started."""
     first = run.pod("workers")
     kill_step(management, first)
     wait_for("the next pod", lambda: (pod := run.pod("workers")) != first and pod, 120, 1)
@@ -94,13 +94,13 @@ def kill_and_arrive_late(management: Management, run: Run, _proxy: WriteProxy, h
 
 
 def evict(management: Management, run: Run, _proxy: WriteProxy, hold: Hold, _stuck: str) -> None:
-    """The pod is deleted: SIGTERM, then a new one."""
+    """Delete the step's pod, which sends SIGTERM and causes a retry, and drop its in-flight request."""
     management.kubectl("-n", "argo", "delete", "pod", run.pod("workers"), "--wait=false")
     hold.drop()
 
 
 def restart_controller(_management: Management, _run: Run, _proxy: WriteProxy, hold: Hold, _stuck: str) -> None:
-    """Argo's controller is killed and started again; its locks live in its memory."""
+    """Restart Argo's controller, which keeps its locks in memory, then release the held request."""
     known = next(record for record in processes.records() if record.name == "workflow-controller")
     processes.stop(known)
     processes.run(argo.controller())
@@ -116,7 +116,7 @@ def killed_before_the_intent(management: Management, lab: str) -> Disturbed:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(killed_before_the_intent)
-def test_a_step_killed_before_its_intent_is_on_record_begins_anew(played: Disturbed) -> None:
+def test_step_killed_before_recording_the_reboot_intent_reboots_on_retry(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.reboots == {played.stuck: 1}
 
@@ -128,7 +128,7 @@ def killed_after_the_intent(management: Management, lab: str) -> Disturbed:
 @pytest.mark.deep
 @pytest.mark.plays.with_args(killed_after_the_intent)
 def test_a_reboot_that_may_have_been_sent_is_not_sent_again(played: Disturbed) -> None:
-    """It never was: after five minutes without a proof the run says so and ends, rather than try twice."""
+    """The reboot was never sent; after five minutes without confirmation the run fails rather than repeat it."""
     assert (played.run.exit, played.run.phase) == (3, "Failed"), played.run.message
     assert "it is not repeated" in played.run.message
     assert "unproven" in played.run.message
@@ -141,7 +141,7 @@ def evicted_after_the_reboot(management: Management, lab: str) -> Disturbed:
 
 
 @pytest.mark.plays.with_args(evicted_after_the_reboot)
-def test_the_next_pod_finds_the_proof_of_the_reboot(played: Disturbed) -> None:
+def test_next_pod_confirms_a_reboot_sent_by_the_evicted_pod(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.reboots == {played.stuck: 1}
     assert len(played.run.nodes("workers")) >= 3, "the retry node and two attempts"
@@ -169,7 +169,7 @@ def killed_and_the_delete_arrives_late(management: Management, lab: str) -> Dist
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(killed_and_the_delete_arrives_late)
-def test_a_delete_that_arrives_late_is_the_only_one(played: Disturbed) -> None:
+def test_delete_that_arrives_after_its_pod_was_killed_is_not_repeated(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.deletes == [200]
     assert played.seen.worst("workers") == (1, 1)
@@ -181,7 +181,7 @@ def evicted_after_the_delete(management: Management, lab: str) -> Disturbed:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(evicted_after_the_delete)
-def test_a_delete_whose_answer_was_lost_is_proven_by_the_machine(played: Disturbed) -> None:
+def test_delete_with_a_lost_response_is_confirmed_from_the_machine_state(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.deletes == [200]
     assert played.seen.worst("workers") == (1, 1)
@@ -193,14 +193,14 @@ def controller_restarted_before_the_delete(management: Management, lab: str) -> 
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(controller_restarted_before_the_delete)
-def test_a_restart_of_argo_changes_nothing(played: Disturbed) -> None:
+def test_argo_controller_restart_does_not_repeat_a_remediation_action(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.deletes == [200]
     assert played.reboots == {played.stuck: 1}
 
 
 def recreate(management: Management, _run: Run, _proxy: WriteProxy, hold: Hold, stuck: str) -> None:
-    """While the delete is on its way somebody deletes the Machine, and another one gets its name."""
+    """Replace the Machine with another of the same name while the delete is in flight, and assert that it survives."""
     management.kubectl("delete", "machine", stuck, "--timeout=60s")
     lone_machine(management, stuck, "another-cluster")
     hold.release()
@@ -217,7 +217,7 @@ def recreated_before_the_delete(management: Management, lab: str) -> Disturbed:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(recreated_before_the_delete)
-def test_a_machine_of_the_same_name_is_not_hit(played: Disturbed) -> None:
+def test_late_delete_spares_a_new_machine_with_the_same_name(played: Disturbed) -> None:
     assert played.deletes[0] == 409, "the API server compared the UID"
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
 
@@ -251,7 +251,7 @@ def lease_stolen(management: Management, lab: str) -> Disturbed:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(lease_deleted)
-def test_a_run_whose_lease_was_deleted_does_nothing_any_more(played: Disturbed) -> None:
+def test_run_stops_remediating_when_its_lease_is_deleted(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (4, "Failed"), played.run.message
     assert "was deleted" in played.run.message
     assert played.reboots == {}
@@ -259,17 +259,17 @@ def test_a_run_whose_lease_was_deleted_does_nothing_any_more(played: Disturbed) 
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(lease_stolen)
-def test_a_run_whose_lease_was_stolen_does_nothing_any_more(played: Disturbed) -> None:
+def test_run_stops_remediating_when_its_lease_is_stolen(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (4, "Failed"), played.run.message
     assert "was taken by elsewhere/" in played.run.message
     assert played.reboots == {}
 
 
-# -- strangers with the same powers
+# -- other pods with the same permissions
 
 
 def two_installations(management: Management, lab: str) -> tuple[Played, str]:
-    """Both supervise the same roll and meet the same hung machine at the same time."""
+    """Run two installations that supervise the same rollout and see the same stuck machine."""
     with second_installation(management) as namespace, recording(management, lab) as seen:
         run = begin(management, lab, "--scope", "workers")
         stuck = roll_into_a_fault(management, lab, "workers", node="hung")
@@ -282,7 +282,7 @@ def two_installations(management: Management, lab: str) -> tuple[Played, str]:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(two_installations)
-def test_a_second_installation_watches_only(played: tuple[Played, str]) -> None:
+def test_second_installation_does_not_take_over_the_lease_or_remediate(played: tuple[Played, str]) -> None:
     first, word = played
     assert "it is never taken over" in word
     assert (first.run.exit, first.run.phase) == (0, "Succeeded"), first.run.message
@@ -290,7 +290,7 @@ def test_a_second_installation_watches_only(played: tuple[Played, str]) -> None:
 
 
 def zombie(management: Management, lab: str, *, forgotten: bool = False) -> tuple[str, int, Played]:
-    """A step of a Workflow that has long ended wakes up in the next roll. `forgotten`: no Lease tells of it."""
+    """Start a step of a finished Workflow during the next rollout. With `forgotten`, the Lease is deleted first."""
     finished = begin(management, lab, "--scope", "workers")
     roll(management, lab, newer(management, lab), control_plane=False)
     finished.ended(300)
@@ -320,7 +320,7 @@ def zombie(management: Management, lab: str, *, forgotten: bool = False) -> tupl
         ),
     ],
 )
-def test_a_zombie_of_a_finished_workflow_does_nothing(reason: str, played: tuple[str, int, Played]) -> None:
+def test_leftover_pod_of_a_finished_workflow_does_not_remediate(reason: str, played: tuple[str, int, Played]) -> None:
     word, done, after = played
     assert reason in word
     assert done == 0

@@ -1,4 +1,4 @@
-"""Machines that must not be touched, on real labs: no act, and a clear word, until the last reason is gone."""
+"""Tests on real clusters that remediation is withheld, with a logged reason, until no rule forbids it."""
 
 import json
 import subprocess
@@ -29,7 +29,7 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 PRE_DRAIN = "pre-drain.delete.hook.machine.cluster.x-k8s.io/test"
 Obstacle = Callable[[Management, str, str], AbstractContextManager[None]]
-"""(management, lab, stuck machine) -> a block in which something forbids to touch it."""
+"""A function of (management, cluster, stuck machine) that returns a context in which remediation is forbidden."""
 
 
 def maintenance(management: Management, _: str, stuck: str) -> AbstractContextManager[None]:
@@ -55,7 +55,7 @@ def skipped(management: Management, _: str, stuck: str) -> AbstractContextManage
 
 @contextmanager
 def out_of_sight(management: Management, lab: str, _: str) -> Iterator[None]:
-    """Nobody reaches the API server of the workload cluster any more: its port refuses."""
+    """Make the workload cluster's API server unreachable during the block, by rejecting connections to its port."""
     port = str(management.get("cluster", lab)["spec"]["controlPlaneEndpoint"]["port"])
     rule = ["OUTPUT", "-p", "tcp", "--dport", port, "-m", "comment", "--comment", "capi-rollout-cluster"]
     rule += ["-j", "REJECT", "--reject-with", "tcp-reset"]
@@ -68,7 +68,7 @@ def out_of_sight(management: Management, lab: str, _: str) -> Iterator[None]:
 
 @contextmanager
 def without_address(management: Management, _: str, stuck: str) -> Iterator[None]:
-    """Cluster API knows only its host name, as some infrastructure providers leave it."""
+    """Leave the Machine with only a hostname address during the block, as some infrastructure providers do."""
     name = management.get("machine", stuck)["spec"]["infrastructureRef"]["name"]
     before = management.get("devmachine", name)["status"]["addresses"]
 
@@ -91,16 +91,16 @@ OBSTACLES: dict[str, tuple[str, Obstacle]] = {
     "skipped": ("[R-hands-off]", skipped),
     "no connection": ("[R-sight]", out_of_sight),
 }
-"""What is there -> (what must be told, how it is made). One after the other, under a hold on the run."""
+"""Obstacle name -> (expected log text, the function that creates it). Each is applied in turn while on hold."""
 
 
 def withheld(management: Management, lab: str) -> tuple[dict[str, str], int, Played]:
-    """One run, one hung worker, every obstacle in turn: what it was -> the line that told it; the acts until then."""
+    """Apply each obstacle in turn to one hung worker; return the log lines, the reboots until then and the result."""
     with recording(management, lab) as seen:
         run = begin(management, lab, "--scope", "workers", "--workers-timeout", "40m")
         stuck = roll_into_a_fault(management, lab, "workers", node="hung")
         told = {}
-        wait_for_word(management, run, "workers", "waits for workers")  # before the step a hold is a refusal
+        wait_for_word(management, run, "workers", "waits for workers")  # an earlier hold would refuse the run
         with note(management, "cluster", lab, **{HOLD_ANNOTATION: "not tonight"}):
             wait_for_word(management, run, "workers", stuck, "'not tonight'", "[R-hold]")
             for what, (words, obstacle) in OBSTACLES.items():
@@ -112,7 +112,7 @@ def withheld(management: Management, lab: str) -> tuple[dict[str, str], int, Pla
 
 
 @pytest.mark.plays.with_args(withheld)
-def test_nothing_is_touched_while_something_forbids_it_and_each_reason_is_told(
+def test_each_obstacle_is_logged_and_no_reboot_happens_meanwhile(
     played: tuple[dict[str, str], int, Played],
 ) -> None:
     told, done, _ = played
@@ -126,7 +126,9 @@ def test_nothing_is_touched_while_something_forbids_it_and_each_reason_is_told(
 
 
 @pytest.mark.plays.with_args(withheld)
-def test_when_the_last_reason_is_gone_the_same_run_acts(played: tuple[dict[str, str], int, Played]) -> None:
+def test_same_run_reboots_the_machine_once_the_last_obstacle_is_gone(
+    played: tuple[dict[str, str], int, Played],
+) -> None:
     *_, after = played
     assert (after.run.exit, after.run.phase) == (0, "Succeeded"), after.run.message
     assert after.reboots == {after.stuck: 1}
@@ -134,18 +136,18 @@ def test_when_the_last_reason_is_gone_the_same_run_acts(played: tuple[dict[str, 
 
 @contextmanager
 def stranger(management: Management, lab: str) -> Iterator[str]:
-    """A Machine that nobody owns, with the labels of our workers. Its name."""
+    """Create an orphaned Machine with the workers' labels, and yield its name."""
     name = f"{lab}-stranger"
     lone_machine(management, name, lab, **{"cluster.x-k8s.io/deployment-name": f"{lab}-workers"})
     try:
         yield name
-    finally:  # while it is paused nobody else takes its finalizer away; once it is deleting nobody sets it again
+    finally:  # while paused, no controller removes its finalizer; once it is deleting, none adds it again
         management.kubectl("delete", "machine", name, "--wait=false")
         management.patch("machine", name, {"metadata": {"finalizers": None}})
 
 
 def foreign(management: Management, lab: str) -> tuple[Played, str]:
-    """While a worker hangs somebody adds a Machine of no pool: it is down too, and nobody waits for it."""
+    """Run a scenario in which an orphaned Machine, which is also down, appears while a worker is stuck."""
     with recording(management, lab) as seen:
         run = begin(management, lab, "--scope", "workers")
         stuck = roll_into_a_fault(management, lab, "workers", node="hung")
@@ -156,7 +158,7 @@ def foreign(management: Management, lab: str) -> tuple[Played, str]:
 
 
 @pytest.mark.plays.with_args(foreign)
-def test_beside_a_foreign_machine_nothing_is_touched(played: tuple[Played, str]) -> None:
+def test_orphaned_machine_that_is_down_fails_the_run_without_remediation(played: tuple[Played, str]) -> None:
     after, name = played
     assert (after.run.exit, after.run.phase) == (3, "Failed"), after.run.message
     assert "[G2]" in after.run.message
@@ -166,7 +168,7 @@ def test_beside_a_foreign_machine_nothing_is_touched(played: tuple[Played, str])
 
 
 def own_node(management: Management, lab: str) -> tuple[str, int, Run]:
-    """The step runs on the very machine that hangs: a template that says so. The machine heals by itself in the end."""
+    """Run a scenario in which the step is configured as running on the stuck machine, whose fault is later cleared."""
     stuck = roll_into_a_fault(management, lab, "workers", node="hung")
     node = wait_for_lab(
         "its node", lambda: management.get("machine", stuck)["status"].get("nodeRef", {}).get("name"), 60
@@ -180,7 +182,7 @@ def own_node(management: Management, lab: str) -> tuple[str, int, Run]:
 
 
 @pytest.mark.plays.with_args(own_node)
-def test_the_machine_that_the_step_runs_on_is_not_touched(played: tuple[str, int, Run]) -> None:
+def test_machine_that_hosts_the_step_is_not_remediated(played: tuple[str, int, Run]) -> None:
     word, done, run = played
     assert "this step itself runs on node" in word
     assert done == 0
@@ -188,7 +190,7 @@ def test_the_machine_that_the_step_runs_on_is_not_touched(played: tuple[str, int
 
 
 def stuck_drain(management: Management, lab: str) -> tuple[Played, Run]:
-    """The old machine does not go: a drain that somebody holds. Before that a machine is down that nobody rolls."""
+    """Run two scenarios: a machine that is down outside a rollout, then a rollout blocked by a pre-drain hook."""
     oldest = min(machines(management, lab, "workers"), key=lambda one: one["metadata"]["creationTimestamp"])
     down = oldest["metadata"]["name"]
     with fault(management, down, node="not-ready"):
@@ -212,7 +214,7 @@ def _preflight(management: Management, lab: str) -> str:
 
 
 @pytest.mark.plays.with_args(stuck_drain)
-def test_a_stuck_drain_is_told_with_its_reason_and_left_alone(played: tuple[Played, Run]) -> None:
+def test_stuck_drain_is_reported_with_its_reason_and_not_remediated(played: tuple[Played, Run]) -> None:
     after, _ = played
     assert (after.run.exit, after.run.phase) == (4, "Failed"), after.run.message
     assert after.stuck in after.run.message
@@ -222,7 +224,7 @@ def test_a_stuck_drain_is_told_with_its_reason_and_left_alone(played: tuple[Play
 
 
 @pytest.mark.plays.with_args(stuck_drain)
-def test_a_machine_that_was_down_before_the_run_is_not_touched(played: tuple[Played, Run]) -> None:
+def test_machine_that_was_down_before_the_run_is_not_remediated(played: tuple[Played, Run]) -> None:
     _, before = played
     assert (before.exit, before.phase) == (3, "Failed"), before.message
     assert "unhealthy" in before.message

@@ -1,6 +1,6 @@
-"""What a submitter may still set where Argo accepts references only (`templateReferencing: Strict`), and `argo retry`.
+"""Tests of the fields that a submitter can still set under `templateReferencing: Strict`, and of `argo retry`.
 
-entrypoint, arguments, activeDeadlineSeconds: none of it leads around a check, for every step begins with them itself.
+Neither entrypoint, arguments nor activeDeadlineSeconds bypasses a check, because every step runs the checks itself.
 """
 
 import json
@@ -27,7 +27,7 @@ PAUSED = "cluster.x-k8s.io/paused"
 
 @pytest.fixture(scope="module")
 def strict(management: Management) -> Iterator[None]:
-    """The controller reads its configuration again when it changes: in force once a Workflow of its own is refused."""
+    """Enable `templateReferencing: Strict`, and wait until the controller rejects a Workflow with inline templates."""
     management.patch(*CONFIG, {"data": {"workflowRestrictions": STRICT}}, "argo")
     try:
         wait_for("templateReferencing: Strict", lambda: "must use workflowTemplateRef" in own_templates(management), 60)
@@ -38,13 +38,13 @@ def strict(management: Management) -> Iterator[None]:
 
 @pytest.fixture(scope="module")
 def lab(management: Management, strict: None) -> Iterator[str]:
-    """A kubeadm lab that is settled: scope workers needs no TalosControlPlane."""
+    """Provide a settled kubeadm cluster; scope `workers` needs no TalosControlPlane."""
     with labs(management, *LABS):
         yield NAME
 
 
 def own_templates(management: Management) -> str:
-    """What becomes of a Workflow that brings its own templates."""
+    """Run a Workflow with inline templates and return its final message."""
     run = create(management, {"entrypoint": "any", "templates": [{"name": "any", "suspend": {"duration": "1s"}}]})
     wait_for(f"the end of {run.name}", lambda: run.phase in ("Succeeded", "Failed", "Error"), 30)
     return run.message
@@ -62,7 +62,7 @@ def create(management: Management, spec: Object) -> Run:
 
 
 def started(management: Management, arguments: dict[str, str] | None = None, **spec: Any) -> Run:
-    """A run on the lab's workers, with more in its spec than our command line would put there."""
+    """Start a run on the cluster's workers, with extra spec fields that the CLI would not set."""
     given = {"clusterName": NAME, "scope": "workers", "pollInterval": "5s"} | (arguments or {})
     rows = [{"name": name, "value": value} for name, value in given.items()]
     reference = {"workflowTemplateRef": {"name": TEMPLATE}, "arguments": {"parameters": rows}}
@@ -70,14 +70,14 @@ def started(management: Management, arguments: dict[str, str] | None = None, **s
 
 
 def machines(management: Management) -> dict[str, bool]:
-    """UID -> whether it is untouched: there, Ready, not deleting."""
+    """Return, by Machine UID, whether the machine is Ready and not being deleted."""
     found = management.list("machines", labels=f"cluster.x-k8s.io/cluster-name={NAME}")
     return {m["metadata"]["uid"]: is_ready(m) and "deletionTimestamp" not in m["metadata"] for m in found}
 
 
 @pytest.fixture
 def untouched(management: Management, lab: str) -> Iterator[None]:
-    """The same machines before and after."""
+    """Assert that the test leaves all machines in place and Ready."""
     before = machines(management)
     assert all(before.values()), before
     yield
@@ -104,7 +104,7 @@ def test_every_template_is_safe_as_an_entrypoint(
 
 @pytest.fixture
 def paused_roll(management: Management, lab: str) -> Iterator[None]:
-    """Something is outdated, and must not be waited for: preflight refuses it."""
+    """Make the workers outdated but paused, which preflight must refuse instead of waiting for it."""
     old = management.get(*DEPLOYMENT)["spec"]["template"]["spec"]["version"]
     management.patch(*DEPLOYMENT, {"metadata": {"annotations": {PAUSED: "true"}}})
     roll(management, NAME, "v1.35.9", control_plane=False)
@@ -114,9 +114,9 @@ def paused_roll(management: Management, lab: str) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("untouched", "paused_roll")
-def test_an_entrypoint_behind_preflight_refuses_what_preflight_would(management: Management) -> None:
+def test_entrypoint_that_skips_preflight_still_applies_its_checks(management: Management) -> None:
     run = started(management, entrypoint="workers").ended()
-    said = run.nodes("report")[-1]["message"]  # the run itself says Argo's own words when its entrypoint is a step
+    said = run.nodes("report")[-1]["message"]  # with a step as entrypoint, the Workflow's message is Argo's own
     assert (run.phase, said.startswith("main: Error (exit code 3): refused: ")) == ("Failed", True), said
     assert "paused" in said
 
@@ -126,11 +126,11 @@ def test_an_entrypoint_behind_preflight_refuses_what_preflight_would(management:
     ("seconds", "right"),
     [
         (10**9, lambda run: (run.phase, run.exit) == ("Succeeded", 0)),
-        (1, lambda run: run.phase in ("Failed", "Error")),  # never told as done
+        (1, lambda run: run.phase in ("Failed", "Error")),  # never reported as success
     ],
     ids=["huge", "tiny"],
 )
-def test_another_deadline_changes_no_verdict(
+def test_huge_deadline_override_succeeds_and_tiny_one_fails(
     management: Management, seconds: int, right: Callable[[Run], bool]
 ) -> None:
     run = started(management, activeDeadlineSeconds=seconds).ended()
@@ -149,7 +149,7 @@ def test_another_deadline_changes_no_verdict(
     ],
     ids=lambda spec: next(iter(spec)),
 )
-def test_what_would_lead_around_the_fence_is_not_accepted(management: Management, spec: Object) -> None:
+def test_spec_overrides_that_could_bypass_safeguards_are_rejected(management: Management, spec: Object) -> None:
     run = started(management, **spec).ended()
     assert run.phase == "Error", run.message
     assert not run.workflow()["status"].get("nodes"), "no pod was ever made"
@@ -165,7 +165,7 @@ def retried(management: Management, run: Run) -> Run:
 
 
 @pytest.mark.usefixtures("untouched", "paused_roll")
-def test_a_refused_run_refuses_again(management: Management) -> None:
+def test_refused_run_is_refused_again_after_argo_retry(management: Management) -> None:
     run = started(management).ended()
     assert (run.phase, run.exit) == ("Failed", 3), run.message
     assert (retried(management, run).phase, run.exit) == ("Failed", 3), run.message
@@ -177,8 +177,8 @@ def hook(management: Management, value: str | None) -> None:
 
 
 @pytest.mark.deep
-def test_a_run_that_is_retried_after_another_one_has_gone_on(management: Management, lab: str) -> None:
-    """It timed out; a later run brought the next generation to its end; then somebody retries the first one."""
+def test_retrying_an_old_run_after_a_later_one_succeeded_changes_no_machine(management: Management, lab: str) -> None:
+    """The first run timed out, a later run completed the next generation, and then the first one is retried."""
     hook(management, "")
     roll(management, NAME, "v1.35.1", control_plane=False)
     first = started(management, {"workersTimeout": "45s"}).ended()

@@ -1,4 +1,4 @@
-"""Our client and the real talosctl ask and command the same machines of talos-lab: both see and do the same."""
+"""Tests that our Talos client and the real talosctl get the same results from the same talos-lab machines."""
 
 import json
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 NAME = "asked"
 LAB = (("talos", NAME),)
-"""Not among LABS: too many Talos labs that boot at once starve each other."""
+"""This module's cluster. It is not in LABS, because Talos clusters that boot at the same time starve each other."""
 ADMIN, READER, BACKUP = "os:admin", "os:reader", "os:etcd:backup"
 HOUR = timedelta(hours=1)
 READ_BOOT_ID = ("read", "/proc/sys/kernel/random/boot_id")
@@ -40,10 +40,10 @@ def operator(lab: Lab) -> Caller:
     return lab.as_(OPERATOR)
 
 
-# What machines say
+# Queries
 
 
-def test_both_hear_the_same_of_every_machine(lab: Lab, operator: Caller) -> None:
+def test_client_and_talosctl_report_the_same_state_for_every_machine(lab: Lab, operator: Caller) -> None:
     found = operator.client().ask(lab.machines)
     assert len(found.machines) == 6
     for machine in lab.machines:
@@ -57,7 +57,7 @@ def test_both_hear_the_same_of_every_machine(lab: Lab, operator: Caller) -> None
         assert answer.stage == operator.stage(machine) == "running"
 
 
-def test_both_see_the_same_etcd(lab: Lab, operator: Caller) -> None:
+def test_client_and_talosctl_report_the_same_etcd_members_and_status(lab: Lab, operator: Caller) -> None:
     for machine in lab.control_plane:
         view = operator.view(machine)
         members = operator.table(machine, "etcd", "members")
@@ -73,7 +73,7 @@ def test_both_see_the_same_etcd(lab: Lab, operator: Caller) -> None:
         assert next(each.hostname for each in view.members if each.id == view.member_id) == machine.node
 
 
-def test_both_see_the_same_alarms(lab: Lab, operator: Caller) -> None:
+def test_client_and_talosctl_report_the_same_etcd_alarms(lab: Lab, operator: Caller) -> None:
     asked, ill = lab.control_plane[:2]
 
     def alarms() -> tuple[str, ...]:
@@ -88,7 +88,7 @@ def test_both_see_the_same_alarms(lab: Lab, operator: Caller) -> None:
     wait_for("the end of the alarm", lambda: not alarms(), 30)
 
 
-def test_both_see_a_learner(lab: Lab, operator: Caller) -> None:
+def test_client_and_talosctl_report_the_same_etcd_learner(lab: Lab, operator: Caller) -> None:
     machine = lab.control_plane[2]
     with lab.marked(machine, etcd="learner"):
         wait_for("the learner", lambda: operator.view(machine).learner, 30)
@@ -99,7 +99,7 @@ def test_both_see_a_learner(lab: Lab, operator: Caller) -> None:
         assert learners == [row["HOSTNAME"] for row in rows if row["LEARNER"] == "true"] == [machine.node]
 
 
-def test_a_worker_has_no_etcd(lab: Lab, operator: Caller) -> None:
+def test_etcd_query_on_a_worker_fails_as_unimplemented(lab: Lab, operator: Caller) -> None:
     operator.fails(lab.worker, "etcd", "status", told="etcd is only available on control plane nodes")
     as_control_plane = Target("uid", lab.worker.name, lab.worker.node, lab.worker.addresses, control_plane=True)
     found = operator.client().ask([as_control_plane]).etcd["uid"]
@@ -111,7 +111,7 @@ def test_a_worker_has_no_etcd(lab: Lab, operator: Caller) -> None:
 
 
 @pytest.mark.parametrize("mode", list(RebootMode))
-def test_both_reboot_in_the_same_mode(lab: Lab, operator: Caller, mode: RebootMode) -> None:
+def test_client_and_talosctl_reboot_in_the_same_mode(lab: Lab, operator: Caller, mode: RebootMode) -> None:
     admin = lab.as_(ADMIN)
     ours, theirs = lab.machines[4:]
     with lab.marked(ours, **{"reboot-seconds": "1"}), lab.marked(theirs, **{"reboot-seconds": "1"}):
@@ -134,7 +134,7 @@ def test_both_reboot_in_the_same_mode(lab: Lab, operator: Caller, mode: RebootMo
 
 
 def back(lab: Lab, caller: Caller, machine: Target, boot: str) -> dict[str, str]:
-    """What talos-lab notes on the machine once its boot is another one, and it answers."""
+    """Wait until the machine has rebooted and responds, and return its talos-lab annotations."""
     wait_for(f"another boot of {machine.name}", lambda: lab.notes(machine)["boot-id"] != boot)
     wait_for(f"{machine.name} to answer", lambda: isinstance(caller.answer(machine), Answer), 30)
     return lab.notes(machine)
@@ -144,7 +144,7 @@ def seconds(instant: str) -> float:
     return datetime.fromisoformat(instant).timestamp()
 
 
-def test_a_boot_that_does_not_end_is_booting(lab: Lab, operator: Caller) -> None:
+def test_machine_stuck_in_boot_reports_stage_booting(lab: Lab, operator: Caller) -> None:
     with lab.marked(lab.worker, boot="stuck", **{"reboot-seconds": "1"}):
         boot = lab.notes(lab.worker)["boot-id"]
         operator.reboot(operator.itself(lab.worker), RebootMode.POWERCYCLE)
@@ -153,7 +153,7 @@ def test_a_boot_that_does_not_end_is_booting(lab: Lab, operator: Caller) -> None
     wait_for("the end of the boot", lambda: operator.itself(lab.worker).stage == "running", 30)
 
 
-# Who is silent, and why
+# Machines that do not respond
 
 
 def test_apid_that_is_down_is_unreachable(lab: Lab, operator: Caller) -> None:
@@ -165,7 +165,7 @@ def test_apid_that_is_down_is_unreachable(lab: Lab, operator: Caller) -> None:
             operator.reboot(answer, RebootMode.POWERCYCLE)
 
 
-def test_apid_that_is_slow_is_waited_for_only_so_long(lab: Lab, operator: Caller) -> None:
+def test_slow_apid_times_out_but_a_short_delay_is_tolerated(lab: Lab, operator: Caller) -> None:
     with lab.marked(lab.worker, apid="slow=10s"):
         told = ": Hostname: no complete response within 4 s, expected an answer of the Talos API"
         wait_for("no answer in time", lambda: told in str(operator.answer(lab.worker)), 30)
@@ -183,10 +183,10 @@ def test_maintenance_mode_is_recognised(lab: Lab, operator: Caller) -> None:
             operator.reboot(answer, RebootMode.POWERCYCLE)
 
 
-# Who may do what
+# Roles and credentials
 
 
-def test_a_reader_may_ask_and_not_reboot(lab: Lab) -> None:
+def test_reader_role_can_query_but_not_reboot(lab: Lab) -> None:
     reader = lab.as_(READER)
     answer = reader.itself(lab.worker)
     assert len(reader.view(lab.control_plane[0]).members) == 3
@@ -197,8 +197,8 @@ def test_a_reader_may_ask_and_not_reboot(lab: Lab) -> None:
     assert again == answer, "the same boot, and still in stage running"
 
 
-def test_an_operator_may_not_read_the_boot_id(lab: Lab, operator: Caller) -> None:
-    """Why boots are told apart by their time: talosctl's own proof needs os:admin."""
+def test_operator_role_cannot_read_the_boot_id(lab: Lab, operator: Caller) -> None:
+    """Boots are identified by their time because the boot ID, which talosctl uses, needs os:admin."""
     operator.fails(lab.worker, *READ_BOOT_ID, told="not authorized")
     admin = lab.as_(ADMIN)
     assert admin.told(lab.worker, *READ_BOOT_ID).strip() == lab.notes(lab.worker)["boot-id"]
@@ -206,7 +206,7 @@ def test_an_operator_may_not_read_the_boot_id(lab: Lab, operator: Caller) -> Non
     assert told == replace(operator.itself(lab.worker), up_for=told.up_for), "asked a moment later"
 
 
-def test_another_role_is_denied(lab: Lab) -> None:
+def test_etcd_backup_role_is_denied(lab: Lab) -> None:
     backup = lab.as_(BACKUP)
     backup.is_silent(lab.worker, NoAnswer.DENIED, "Hostname: not authorized (PERMISSION_DENIED)")
     backup.fails(lab.worker, "version", told="not authorized")
@@ -217,8 +217,8 @@ def test_a_certificate_that_has_expired_is_not_used(lab: Lab) -> None:
     late.is_silent(lab.worker, NoAnswer.NOT_ASKED, "its client certificate is valid from")
 
 
-def test_the_machine_says_that_our_certificate_has_expired(lab: Lab) -> None:
-    """Where our own clock does not know."""
+def test_certificate_expired_by_the_machines_clock_is_reported_as_denied(lab: Lab) -> None:
+    """The client's clock is behind, so it considers the certificate valid and sends it."""
     late = lab.caller(talosconfig(lab.management, NAME, lifetime=-HOUR))
     found = late.client(behind=2 * HOUR).ask([lab.worker]).machines[lab.worker.uid]
     assert isinstance(found, Unanswered)
@@ -226,15 +226,15 @@ def test_the_machine_says_that_our_certificate_has_expired(lab: Lab) -> None:
     assert "our client certificate is refused: by the machine's clock it is not valid now" in found.text
 
 
-def test_the_credential_of_another_cluster_is_told(lab: Lab) -> None:
+def test_talosconfig_of_another_cluster_is_reported_as_such(lab: Lab) -> None:
     other = lab.caller(pki.talosconfig(pki.Authority(), OPERATOR))
     told = "a machine of another cluster, or our talosconfig is another cluster's"
     other.is_silent(lab.worker, NoAnswer.FOREIGN, told)
     other.fails(lab.worker, "version", told="certificate signed by unknown authority")
 
 
-def test_a_client_certificate_of_another_cluster_is_told(lab: Lab) -> None:
-    """The right authority in the talosconfig, but not the one that issued its certificate."""
+def test_client_certificate_of_another_cluster_is_reported_as_denied(lab: Lab) -> None:
+    """The talosconfig has the correct CA, but its client certificate was issued by another one."""
     stolen = pki.Authority().client([OPERATOR])
     mixed = lab.caller(pki.talosconfig(authority(lab.management, NAME), client=stolen))
     told = "our client certificate is refused: it was not issued by this cluster's Talos authority"

@@ -1,4 +1,6 @@
-"""A combined commit on a Talos cluster: the real providers roll, the exported template supervises, in real pods."""
+"""Tests of a commit to both pools of a Talos cluster, with the real providers and the exported
+template in real pods.
+"""
 
 from dataclasses import dataclass
 from itertools import pairwise
@@ -18,7 +20,7 @@ pytestmark = pytest.mark.cluster("capi")
 
 @dataclass(frozen=True)
 class Rolled:
-    """A run over the whole of `lab`, what an own watch saw, the log of the first step; a second run afterwards."""
+    """A run over the whole cluster, its recorded Machine changes and control-plane log, and a later second run."""
 
     lab: str
     run: Run
@@ -28,7 +30,7 @@ class Rolled:
 
 
 def commit_to_both(management: Management, lab: str) -> Rolled:
-    """One run with scope=all over a commit to both pools; when nothing changes any more, another one."""
+    """Run with scope `all` over a commit to both pools, then run again once the cluster has settled."""
     with recording(management, lab) as seen:
         run = management.submit(lab, "--poll-interval", "10s")
         roll(management, lab, newer(management, lab))
@@ -53,21 +55,21 @@ def test_all_six_machines_were_replaced(played: Rolled) -> None:
 
 @pytest.mark.plays.with_args(commit_to_both)
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_never_more_than_one_at_a_time(played: Rolled, scope: str) -> None:
+def test_at_most_one_machine_per_scope_is_down_at_a_time(played: Rolled, scope: str) -> None:
     pairs = played.seen.pairs[scope]
     assert (1, 1) in pairs
     assert played.seen.worst(scope) == (1, 1), pairs
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_the_workers_are_waited_for_after_the_control_plane(played: Rolled) -> None:
+def test_workers_step_starts_after_the_control_plane_step_ends(played: Rolled) -> None:
     ended = max(node["finishedAt"] for node in played.run.nodes("control-plane"))
     began = min(node["startedAt"] for node in played.run.nodes("workers"))
     assert ended <= began
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_the_log_tells_both_counts_with_names_once_a_change(played: Rolled) -> None:
+def test_log_has_one_line_per_change_with_machine_counts_and_names(played: Rolled) -> None:
     lines = [line for line in played.log.splitlines() if not line.startswith("time=")]
     name = f"{played.lab}-cp-"
     assert "watch mode" in lines[0]
@@ -79,8 +81,8 @@ def test_the_log_tells_both_counts_with_names_once_a_change(played: Rolled) -> N
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_what_the_steps_said_stays_with_the_run(played: Rolled) -> None:
-    """The pod of a good step is kept; its output repeats the log, and that of the report repeats the outputs."""
+def test_step_logs_are_kept_in_the_workflows_timeline_outputs(played: Rolled) -> None:
+    """A successful step's pod is kept; its timeline output repeats its log, and the report's combines all of them."""
     lines = [line for line in played.log.splitlines() if not line.startswith("time=")]
     kept = played.run.output("control-plane", "timeline").splitlines()
     assert [line.split(" ", 1)[1] for line in kept] == lines, "the output has the day before the time"
@@ -91,7 +93,7 @@ def test_what_the_steps_said_stays_with_the_run(played: Rolled) -> None:
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_argo_could_fill_in_every_metric(played: Rolled) -> None:
+def test_run_records_replaced_count_and_has_no_argo_metrics_error(played: Rolled) -> None:
     """The first machine may have become Ready before the first poll."""
     assert int(played.run.output("report", "replaced")) in (5, 6)
     conditions = played.run.workflow()["status"].get("conditions", [])
@@ -99,7 +101,7 @@ def test_argo_could_fill_in_every_metric(played: Rolled) -> None:
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_the_events_stay_with_the_run_and_agree_with_its_metric(played: Rolled) -> None:
+def test_run_events_are_stored_in_the_workflow_and_match_the_replaced_count(played: Rolled) -> None:
     workflow = played.run.workflow()
     past = history(workflow)
     assert past.missing == ()
@@ -116,12 +118,12 @@ def test_a_second_run_has_nothing_to_do(played: Rolled) -> None:
 
 
 def attempts(run: Run) -> list[Object]:
-    """The pods of the workers step, the first one first."""
+    """Return the pod nodes of the workers step, oldest first."""
     return sorted((n for n in run.nodes("workers") if n["type"] == "Pod"), key=lambda node: str(node["startedAt"]))
 
 
 def pod_deleted(management: Management, lab: str) -> tuple[Run, Recording]:
-    """A run whose step loses its pod while the first worker is being replaced."""
+    """Run a worker rollout, and delete the step's pod while the first worker is being replaced."""
     with recording(management, lab) as seen:
         run = management.submit(lab, "--scope", "workers", "--poll-interval", "10s")
         roll(management, lab, newer(management, lab), control_plane=False)
@@ -134,7 +136,7 @@ def pod_deleted(management: Management, lab: str) -> tuple[Run, Recording]:
 
 
 @pytest.mark.plays.with_args(pod_deleted)
-def test_a_step_whose_pod_is_deleted_goes_on_and_ends_the_same(played: tuple[Run, Recording]) -> None:
+def test_step_is_retried_and_succeeds_after_its_pod_is_deleted(played: tuple[Run, Recording]) -> None:
     run, seen = played
     assert (run.phase, run.exit) == ("Succeeded", 0)
     told = [(node["phase"], node.get("message", "")) for node in attempts(run)]

@@ -17,18 +17,18 @@ LABS = (("kubeadm", NAME),)
 
 @pytest.fixture(scope="module")
 def workers(management: Management) -> Iterator[str]:
-    """A kubeadm lab that is settled."""
+    """Provide a settled kubeadm cluster and yield its name."""
     with labs(management, *LABS):
         yield NAME
 
 
-def test_argo_lints_it_offline_and_strictly(management: Management) -> None:
+def test_exported_template_passes_strict_offline_argo_lint(management: Management) -> None:
     overlay = management.folder / "overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml"
     done = management.run("argo", "lint", "--offline", "--strict", "--kinds", "workflowtemplates", str(overlay))
     assert "no linting errors found" in done.stdout
 
 
-def test_the_api_server_holds_what_was_exported(management: Management) -> None:
+def test_api_server_stores_the_exported_template_unchanged(management: Management) -> None:
     """Nothing was pruned: every key that was sent came back."""
     from workflows.yamls.plain import load
 
@@ -47,7 +47,7 @@ def lost(sent: object, held: object, path: str = "spec") -> list[str]:
     return [] if sent == held or path.endswith(".image") else [f"{path}: {sent!r} became {held!r}"]
 
 
-def test_the_pod_runs_the_image_of_this_tree(management: Management, workers: str) -> None:
+def test_step_pod_runs_the_image_built_from_this_checkout(management: Management, workers: str) -> None:
     run = management.submit(workers, "--scope", "workers").ended()
     pod, *_ = management.list("pods", "argo", f"workflows.argoproj.io/workflow={run.name}")
     main = next(one for one in pod["status"]["containerStatuses"] if one["name"] == "main")
@@ -57,7 +57,7 @@ def test_the_pod_runs_the_image_of_this_tree(management: Management, workers: st
 
 
 def config_digest(management: Management) -> str:
-    """Digest of the image's config, which is what an image imported without a registry is known by."""
+    """Return the digest of the image's config, which identifies an image imported without a registry."""
     with tarfile.open(management.archive) as archive:
         blob = archive.extractfile(f"blobs/sha256/{management.digest.removeprefix('sha256:')}")
         assert blob is not None
@@ -65,15 +65,15 @@ def config_digest(management: Management) -> str:
     return str(manifest["config"]["digest"])
 
 
-def test_a_scope_skips_the_other_step_without_an_error(management: Management, workers: str) -> None:
-    """Something outdated, so that preflight says roll: the control-plane step must not run, nor fail."""
+def test_scope_workers_skips_the_control_plane_step_without_an_error(management: Management, workers: str) -> None:
+    """The control-plane step is out of scope, so it must neither run nor fail."""
     run = management.submit(workers, "--scope", "workers").ended()
     assert run.exit == 0
     assert {node["phase"] for node in run.nodes("control-plane")} == {"Skipped"}
 
 
-def test_a_cluster_has_parameters_of_its_own(management: Management, workers: str) -> None:
-    """Empty in the run, whoever has started it, and filled in by every step: the exit hook, too."""
+def test_per_cluster_parameters_reach_the_steps_through_site_values(management: Management, workers: str) -> None:
+    """The parameter stays empty in the Workflow, whoever starts it; each step, even the exit handler, fills it in."""
     run = management.submit(workers, "--scope", "workers", "--control-plane-timeout", "48m").ended()
     assert run.exit == 0
     (report,) = (node for node in run.nodes("report") if node["type"] == "Pod")
@@ -82,7 +82,7 @@ def test_a_cluster_has_parameters_of_its_own(management: Management, workers: st
     assert "47m" in told["siteValues"]
 
 
-def test_a_refusal_fails_the_run_with_our_sentence_in_the_list(management: Management, workers: str) -> None:
+def test_refusal_fails_the_run_and_argo_list_shows_the_status_message(management: Management, workers: str) -> None:
     run = management.submit(workers, "--scope", "control-plane").ended()
     assert (run.phase, run.exit) == ("Failed", 3)
     sentence = "Cluster shape: controlPlaneProvider is talos"
@@ -93,7 +93,7 @@ def test_a_refusal_fails_the_run_with_our_sentence_in_the_list(management: Manag
 
 @pytest.fixture(scope="module")
 def rolling(management: Management, workers: str) -> Iterator[str]:
-    """The lab in mid-roll, standing still: its first worker is deleting and stays so until `release`."""
+    """Start a worker rollout whose first Machine stays deleting until `release` is called."""
     for machine in worker_machines(management):
         hook(management, machine, "")
     change = {"spec": {"template": {"spec": {"version": "v1.35.1"}}}}

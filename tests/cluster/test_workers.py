@@ -24,7 +24,7 @@ def lab(management: Management) -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def rolled(management: Management, lab: str) -> Rolled:
-    """One run over a commit to the workers: the Workflow, what an own watch saw, the UIDs of the beginning."""
+    """Run over a commit to the workers; return the run, the recorded Machine changes and the initial UIDs."""
     with recording(management, lab) as seen:
         before = set(seen.machines)
         run = management.submit(lab, "--scope", "workers", "--poll-interval", "10s")
@@ -41,7 +41,7 @@ def test_the_run_succeeds_when_the_last_worker_is_ready(rolled: Rolled) -> None:
     assert all(is_ready(machine) for machine in seen.machines.values())
 
 
-def test_the_workers_are_new_and_the_control_plane_is_not(rolled: Rolled) -> None:
+def test_only_the_workers_are_replaced(rolled: Rolled) -> None:
     run, seen, before = rolled
     kept = [seen.machines[uid]["metadata"]["labels"] for uid in before & set(seen.machines)]
     assert len(kept) == 3
@@ -49,14 +49,14 @@ def test_the_workers_are_new_and_the_control_plane_is_not(rolled: Rolled) -> Non
     assert {node["type"] for node in run.nodes("control-plane")} == {"Skipped"}
 
 
-def test_one_worker_at_a_time(rolled: Rolled) -> None:
+def test_at_most_one_worker_is_down_at_a_time(rolled: Rolled) -> None:
     _, seen, _ = rolled
     assert (1, 1) in seen.pairs["workers"]
     assert seen.worst("workers") == (1, 1), seen.pairs["workers"]
     assert seen.pairs["control-plane"] == [(0, 0)]
 
 
-def test_the_progress_of_the_machines_is_the_progress_of_the_step(rolled: Rolled) -> None:
+def test_argo_step_progress_counts_machines(rolled: Rolled) -> None:
     run, _, _ = rolled
     pod = [node for node in run.nodes("workers") if node["type"] == "Pod"][-1]
     assert re.fullmatch(r"[0-3]/3", pod["progress"]), "what the step wrote to $ARGO_PROGRESS_FILE, not Argo's own 1/1"

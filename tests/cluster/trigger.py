@@ -1,4 +1,4 @@
-"""The trigger as it is exported, alive: the controller of Argo Events runs the unedited files with their RBAC."""
+"""Helpers that run the exported EventSource and Sensor, unedited and with their RBAC, on the real Argo Events."""
 
 import json
 import urllib.request
@@ -17,14 +17,14 @@ from workflows import export
 from workflows.site import Site, load
 
 NAMESPACE, NAME = "trigger", "trig"
-"""Of the clusters: other tests' labs are not watched."""
+"""The namespace and name of the watched cluster; clusters of other tests are not watched."""
 GROUP, VERSION, PLURAL = "controlplane.cluster.x-k8s.io", "v1alpha3", "taloscontrolplanes"
 BACKSTOP = "capi-rollout-backstop"
 
 
 @dataclass(frozen=True)
 class Trigger:
-    """EventSource, Sensor and backstop of one site."""
+    """The EventSource, Sensor and backstop exported from one config file."""
 
     management: Management
     folder: Path
@@ -36,21 +36,23 @@ class Trigger:
         return self.management.get(PLURAL, name, NAMESPACE)
 
     def run(self, name: str) -> Run:
-        """The run of the live generation; waits until it is there."""
+        """Wait for the run of the control plane's current generation, and return it."""
         metadata = self.control_plane(name)["metadata"]
         wanted = triggered_workflow(name, metadata["uid"], metadata["generation"])
         wait_for(f"the Workflow {wanted}", lambda: wanted in self.runs(), 90, 0.5)
         return Run(self.management, wanted)
 
     def runs(self, *names: str) -> list[str]:
-        """Names of all Workflows of these control planes, of whatever uid; of every one here without names."""
+        """Return the names of the Workflows of these control planes, whatever their UID; of all if
+        no names are given.
+        """
         prefixes = tuple(f"capi-{name[:30]}-" for name in names) or ("capi-",)
         here = self.management.list("workflows", "argo", f"capi-rollout/namespace={NAMESPACE}")
         found = [each["metadata"]["name"] for each in here]
         return sorted(each for each in found if each.startswith(prefixes))
 
     def change(self, name: str) -> Run:
-        """One change of the spec that makes no machine outdated; its run, which must be a new one."""
+        """Change the spec without outdating any machine, and return the new run that this triggers."""
         before = self.runs()
         surge = self.control_plane(name)["spec"]["rolloutStrategy"]["rollingUpdate"]["maxSurge"]
         self.management.patch(PLURAL, name, strategy(1 - surge), NAMESPACE)
@@ -59,7 +61,7 @@ class Trigger:
         return run
 
     def changes(self, name: str, bodies: list[Object], status: bool = False) -> None:
-        """Patches of one object, as fast as one connection takes them."""
+        """Send the patches to one control plane in quick succession, over a single connection."""
         with config.new_client_from_config(str(self.management.kubeconfig)) as connection:
             api = client.CustomObjectsApi(connection)
             patch = api.patch_namespaced_custom_object_status if status else api.patch_namespaced_custom_object
@@ -67,7 +69,7 @@ class Trigger:
                 patch(GROUP, VERSION, NAMESPACE, PLURAL, name, body, _content_type="application/merge-patch+json")
 
     def deployment(self, kind: str) -> str:
-        """Name of the Deployment that Argo Events made for our eventsource or sensor."""
+        """Return the name of the Deployment that Argo Events created for our `eventsource` or `sensor`."""
         labels = f"{kind}-name=capi-rollout"
         return str(
             wait_for(
@@ -95,7 +97,7 @@ def strategy(max_surge: int) -> Object:
 
 
 def bus(monitor: int = MONITOR) -> tuple[int, int]:
-    """(messages ever, consumers) of the stream of the EventBus; Argo Events has others for its own notes."""
+    """Return the total messages and the consumers of the EventBus stream, ignoring Argo Events' internal streams."""
     with urllib.request.urlopen(f"http://127.0.0.1:{monitor}/jsz?streams=true") as answer:
         accounts: list[Any] = json.load(answer).get("account_details") or []
     streams = [stream for account in accounts for stream in account.get("stream_detail") or []]
@@ -104,17 +106,17 @@ def bus(monitor: int = MONITOR) -> tuple[int, int]:
 
 
 def site() -> Site:
-    """The site of the tests, with one cluster in a namespace of its own and the backstop."""
+    """Return the test config with one cluster in its own namespace, and with the backstop enabled."""
     document = load(SITE).model_dump(by_alias=True)
     document["clusters"] = [document["clusters"][0] | {"name": NAME, "namespace": NAMESPACE}]
     document["backstop"] = True
-    document["remediation"]["enabled"] = True  # other exports to this namespace have it: the Roles are the same objects
+    document["remediation"]["enabled"] = True  # as in other exports here, which share the same Roles
     return Site.model_validate(document)
 
 
 @contextmanager
 def alive(management: Management, folder: Path) -> Iterator[Trigger]:
-    """Permissions, then the Sensor; when it has subscribed the EventSource, as the waves of Argo CD have it."""
+    """Apply the RBAC, the Sensor and, once it has subscribed, the EventSource, in the order of Argo CD's sync waves."""
     export(site(), folder)
     trigger = Trigger(management, folder)
     management.apply(f"{{apiVersion: v1, kind: Namespace, metadata: {{name: {NAMESPACE}}}}}")
@@ -130,5 +132,5 @@ def alive(management: Management, folder: Path) -> Iterator[Trigger]:
         for kind in ("eventsource", "sensor", "cronworkflow"):
             management.kubectl("-n", "argo", "delete", kind, "-l", "app.kubernetes.io/part-of=capi-rollout")
         management.api.delete_all("workflows", "argo", label_selector=f"capi-rollout/namespace={NAMESPACE}")
-        with suppress(AssertionError):  # a finalizer of a lab that is still there must not hide what failed
+        with suppress(AssertionError):  # a leftover cluster's finalizer must not mask the real failure
             management.kubectl("delete", "namespace", NAMESPACE, "--timeout=120s")

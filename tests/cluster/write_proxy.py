@@ -1,7 +1,7 @@
-"""A proxy between the pods and the API server, in which a write can be held before or after the server has seen it.
+"""A proxy between the pods and the API server that can hold a write before or after the server processes it.
 
-It speaks with the API server's own certificate on a port of its own, and passes the caller's token on. What it counts
-is what reached the API server, whatever anybody's log says.
+It serves the API server's own certificate on another port and forwards the caller's token. It counts the requests that
+actually reached the API server, independently of any log.
 """
 
 import http.client
@@ -35,7 +35,7 @@ class Request:
 
 @dataclass
 class Hold:
-    """One request that waits here, the first that `matches`; before or after the API server has seen it."""
+    """A hold on the first request that `matches`, before or after the API server has processed it."""
 
     matches: Callable[[Request], bool]
     after: bool
@@ -43,7 +43,7 @@ class Hold:
     decided: threading.Event = field(default_factory=threading.Event)
     dropped: bool = False
     answered: threading.Event = field(default_factory=threading.Event)
-    """The API server has answered."""
+    """An event that is set once the API server has responded."""
 
     def wait(self, seconds: float = 240) -> None:
         assert self.arrived.wait(seconds), f"no such request came in {seconds:.0f} s"
@@ -52,13 +52,13 @@ class Hold:
         self.decided.set()
 
     def drop(self) -> None:
-        """The request, or its answer, is lost on the way."""
+        """Discard the held request, or its response, as if the network had lost it."""
         self.dropped = True
         self.decided.set()
 
 
 class WriteProxy:
-    """Runs in threads of this process. `seen` are the writes that the API server got, with its answers."""
+    """An in-process API server proxy; `seen` lists the forwarded writes with their status codes."""
 
     def __init__(self) -> None:
         self.seen: list[tuple[Request, int]] = []
@@ -74,12 +74,12 @@ class WriteProxy:
 
     @property
     def environment(self) -> dict[str, str]:
-        """What makes a pod talk to this proxy."""
+        """The environment variables that make a pod use this proxy as its API server."""
         return {"KUBERNETES_SERVICE_HOST": node_ip(), "KUBERNETES_SERVICE_PORT": str(self._server.server_port)}
 
     @contextmanager
     def hold(self, matches: Callable[[Request], bool], *, after: bool = False) -> Iterator[Hold]:
-        """The next request that matches waits until the block says what becomes of it, or ends (then it is dropped)."""
+        """Hold the next matching request until the block releases or drops it; drop it if the block ends first."""
         one = Hold(matches, after)
         with self._lock:
             self._holds.append(one)
@@ -93,7 +93,7 @@ class WriteProxy:
                 one.drop()
 
     def deletes(self, machine: str) -> list[int]:
-        """The API server's answers to all deletes of this Machine."""
+        """Return the API server's status codes for all deletes of this Machine."""
         return [status for request, status in self.seen if request.is_delete_of(machine)]
 
     def close(self) -> None:
@@ -137,7 +137,7 @@ class _Handler(BaseHTTPRequestHandler):
                 return
             self._answer(answer)
         except OSError:
-            self.close_connection = True  # one of both sides went away
+            self.close_connection = True  # the client or the server disconnected
         finally:
             upstream.close()
 

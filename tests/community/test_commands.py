@@ -14,7 +14,7 @@ from workflows.status.explain import explanation
 
 
 @pytest.mark.parametrize(("rule", "cause"), [("quorum-hold", "1 healthy members of 2"), ("unserved-hook", "provider")])
-def test_status_warns_of_a_deletion_that_does_not_end_by_itself(rule: str, cause: str) -> None:
+def test_status_warns_of_a_deletion_blocked_by_quorum_or_an_unserved_hook(rule: str, cause: str) -> None:
     now = reader(world(rule, 10)).look()
     (insight,) = (each for each in document(now).insights if each.rule == rule)
     assert (insight.level, "homelab-cp-1" in insight.what, cause in insight.what) == ("warning", True, True)
@@ -23,7 +23,7 @@ def test_status_warns_of_a_deletion_that_does_not_end_by_itself(rule: str, cause
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("provider", ["talos", "talos-community"])
-def test_a_site_is_rehearsed_with_its_provider(provider: str) -> None:
+def test_rehearsal_uses_the_configured_control_plane_provider(provider: str) -> None:
     site = load(Path(__file__).parents[2] / "rollout.yaml").model_copy(update={"control_plane_provider": provider})
     blueprint, _ = of_site(site, site.clusters[0])
     rehearsal = perform(commit_play(blueprint, [], blueprint.control_plane.name, Settings({}, 0, "v1beta2"), []))

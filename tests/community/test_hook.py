@@ -1,4 +1,4 @@
-"""What a deleting control-plane Machine waits for, as read from the simulated community provider."""
+"""Tests of the deletion stage reported for a control-plane Machine under the simulated community provider."""
 
 import pytest
 
@@ -18,7 +18,7 @@ MINUTE = 60
 
 @pytest.fixture
 def world() -> Simulation:
-    """The provider has deleted cp-1, whose drain takes a minute."""
+    """Return a simulation in which the provider has deleted cp-1, whose drain takes a minute."""
     found = Simulation(timings=LAB, provider="talos-community", control_plane="cp", workers={"w": 1})
     found.plan("cp-1", drain=MINUTE)
     found.change("cp", config="2")
@@ -33,7 +33,7 @@ def stages(world: Simulation, after: float = 0) -> dict[str, str]:
     return {each.subject.removeprefix("Machine "): each.rule for each in deletion_findings(look)}
 
 
-def test_a_blocked_drain_stays_a_drain(world: Simulation) -> None:
+def test_blocked_drain_keeps_being_reported_as_drain(world: Simulation) -> None:
     world.plan("cp-2", drain=NEVER)
     assert stages(world) == {"cp-1": "drain"}
     assert stages(world, 30 * MINUTE) == {"cp-2": "drain"}
@@ -55,7 +55,7 @@ def test_a_stopped_provider_is_reported_once_the_hook_is_overdue(world: Simulati
     assert "cp-1" not in stages(world, MINUTE)
 
 
-def test_without_a_start_time_a_long_drain_does_not_make_the_hook_overdue(world: Simulation) -> None:
+def test_long_drain_does_not_make_the_etcd_hook_overdue_when_its_start_time_is_missing(world: Simulation) -> None:
     community_faults.stop_provider(world)
     world.advance(MINUTE)
     machine = faults.named(world, "cp-1")
@@ -66,7 +66,7 @@ def test_without_a_start_time_a_long_drain_does_not_make_the_hook_overdue(world:
         assert stages(world) == {"cp-1": expected}
 
 
-def test_an_old_hold_does_not_hide_a_provider_that_has_stopped_since(world: Simulation) -> None:
+def test_old_quorum_hold_does_not_hide_a_provider_that_stopped_later(world: Simulation) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
     world.advance(2 * MINUTE)
     community_faults.stop_provider(world)
@@ -74,19 +74,19 @@ def test_an_old_hold_does_not_hide_a_provider_that_has_stopped_since(world: Simu
 
 
 @pytest.mark.parametrize(("kind", "name"), [("TalosControlPlane", "cp"), ("Cluster", "homelab")])
-def test_a_pause_stops_the_hook_even_during_a_hold(world: Simulation, kind: str, name: str) -> None:
+def test_pause_is_reported_as_unserved_hook_even_during_a_quorum_hold(world: Simulation, kind: str, name: str) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
     world.advance(MINUTE)
     faults.pause(world, kind, name)
     assert stages(world) == {"cp-1": "unserved-hook"}
 
 
-def test_a_later_deletion_is_not_served_before_the_oldest(world: Simulation) -> None:
+def test_later_deletion_is_reported_as_unserved_while_the_oldest_is_draining(world: Simulation) -> None:
     faults.delete(world, "cp-2")
     assert stages(world, 10) == {"cp-1": "drain", "cp-2": "unserved-hook"}
 
 
-def test_a_deletion_without_the_hook_blocks_all_others(world: Simulation) -> None:
+def test_deletion_without_the_etcd_hook_blocks_all_other_deletions(world: Simulation) -> None:
     community_faults.stop_provider(world)
     world.plan("cp-2", drain=NEVER)
     del faults.named(world, "cp-2").annotations[ETCD_HOOK]
@@ -95,18 +95,18 @@ def test_a_deletion_without_the_hook_blocks_all_others(world: Simulation) -> Non
     assert stages(world, MINUTE) == {"cp-1": "unserved-hook", "cp-2": "drain"}
 
 
-def test_without_access_to_events_a_hold_is_not_called_unserved(world: Simulation) -> None:
+def test_quorum_hold_is_not_reported_as_unserved_without_access_to_events(world: Simulation) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
     world.revoked.add(("list", "events"))
     assert stages(world, 10 * MINUTE) == {"cp-1": "etcd-hook"}
 
 
-def test_the_hook_of_someone_else_is_not_the_etcd_hook(world: Simulation) -> None:
+def test_third_party_hook_is_not_reported_as_the_etcd_hook(world: Simulation) -> None:
     faults.hook(world, "cp-1")
     assert stages(world, 10 * MINUTE) == {}
 
 
-def test_the_hook_fails_open_when_its_peer_is_unreachable(world: Simulation) -> None:
+def test_etcd_hook_fails_open_and_leaves_the_member_when_its_peer_is_unreachable(world: Simulation) -> None:
     machine = faults.named(world, "cp-1")
     etcd_faults.stop_etcd(world, "cp-2")
     assert stages(world, 2 * MINUTE) == {"cp-1": "etcd-hook"}
@@ -115,7 +115,7 @@ def test_the_hook_fails_open_when_its_peer_is_unreachable(world: Simulation) -> 
     assert world.etcd.member_of(machine) is not None
 
 
-def test_the_provider_s_failed_preflight_is_passed_on(world: Simulation) -> None:
+def test_providers_failed_preflight_check_is_reported_as_the_blocker(world: Simulation) -> None:
     world.once(lambda: world.machine("cp-1") is None, lambda: etcd_faults.stop_etcd(world, "cp-3"))
     world.advance(5 * MINUTE)
     snapshot = Observer(world, world, PARAMETERS).look()

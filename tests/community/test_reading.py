@@ -1,4 +1,4 @@
-"""Which API version is read, before, during and after an upgrade to the community providers."""
+"""Tests of which API version is read before, during and after an upgrade to the community providers."""
 
 from collections.abc import Callable
 
@@ -63,7 +63,7 @@ def test_a_change_that_v1alpha3_hides_is_seen_at_the_first_poll_after_an_upgrade
         pytest.param(lambda world, observer: world.advance(5) or observer.look(), id="the hook appears"),
     ],
 )
-def test_an_upgrade_without_a_change_is_noticed(poll: Callable[[Simulation, Observer], Snapshot]) -> None:
+def test_provider_upgrade_without_a_spec_change_is_detected(poll: Callable[[Simulation, Observer], Snapshot]) -> None:
     world, observer = observed()
     observer.look()
     world.upgrade_provider()

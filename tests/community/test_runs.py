@@ -72,7 +72,7 @@ def broken_replacement() -> Cluster:
     return cluster
 
 
-def test_remediation_deletes_a_machine_with_the_hook_and_names_the_endless_drain() -> None:
+def test_remediation_deletes_a_machine_with_the_etcd_hook_and_mentions_the_drain_timeout() -> None:
     cluster = broken_replacement()
     ended = run(cluster, **REMEDIATING)
     ended.succeeded()
@@ -98,7 +98,7 @@ def test_remediation_reboots_but_does_not_delete_unless_the_hook_is_ready(flaw: 
 
 
 @pytest.mark.parametrize("seconds", range(5, 70, 10))
-def test_a_watched_run_follows_an_upgrade_and_a_change_that_only_v1beta1_shows(seconds: int) -> None:
+def test_watch_mode_run_survives_a_provider_upgrade_and_a_v1beta1_only_change(seconds: int) -> None:
     cluster = Cluster("cp", enforce=False)
     cluster.silent_watches = True
     cluster.after(seconds, cluster.upgrade_provider)
@@ -138,7 +138,7 @@ def test_enforce_mode_is_refused_where_the_export_is_for_the_other_provider(inst
     assert cluster.grants == []
 
 
-def test_an_upgrade_ends_an_enforced_run_before_the_provider_deletes_a_machine_without_a_permit() -> None:
+def test_provider_upgrade_ends_an_enforced_run_before_an_unpermitted_deletion() -> None:
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", cluster.upgrade_provider)
     ended = cluster.run()

@@ -24,7 +24,9 @@ Interface = dict[str, list[str]]
 Traits = Iterator[tuple[str, str]]
 
 UNTIDY_PATCH = "machine:   # Größe\n     nodeLabels: {z: 'yes', a: '007'} \n\n"
-"""The Talos providers compare patches as text: an exporter that tidied this one would replace machines."""
+"""A badly formatted patch that export must preserve: providers compare patches as text, so tidying
+replaces machines.
+"""
 
 DOCUMENTED_TEMPLATES = {"preflight", "control-plane", "workers", "report", "wait-for-approval"}
 """The templates that the documentation names. The nesting around them is not an interface."""
@@ -39,7 +41,7 @@ def collect(*sources: Traits) -> Interface:
 
 
 def breaks(released: Interface, current: Interface) -> Iterator[str]:
-    """Yield every difference that a user of the release would trip over."""
+    """Yield every difference that is a breaking change for users of the release."""
     for element, traits in released.items():
         if element not in current:
             yield f"{element}: removed"

@@ -22,7 +22,9 @@ RECEIVER = SimpleNamespace(send=lambda message: None)
 
 
 def held() -> Cluster:
-    """The second rollout of a cluster. One machine is replaced and soaks, a check fails, and an override is unused."""
+    """Simulate a cluster's second rollout with one machine replaced and soaking, a failing check and an unused
+    override.
+    """
     cluster = Checked("w", workers={"w": 3})
     cluster.checked().succeeded()
     cluster.commit("cp", "w")
@@ -48,7 +50,7 @@ def _open_gate(cluster: Cluster) -> None:
 
 
 def revoked() -> Cluster:
-    """A check has started to fail while a permit was unused."""
+    """Simulate a run whose unused permit is revoked because a check started to fail."""
     cluster = Checked("w")
     cluster.back_off()
     cluster.healthy = lambda: not cluster.grants
@@ -58,7 +60,7 @@ def revoked() -> Cluster:
 
 
 def suspended() -> Cluster:
-    """The first control-plane machine is replaced and has soaked. The run waits for approval without a pod."""
+    """Simulate a run that waits for approval without a pod, after its first control-plane machine has soaked."""
     cluster = Checked("cp", "w")
     cluster.receiver = RECEIVER
     canary = json.dumps({"": {"soak": "15m", "afterFirstMachine": True}})

@@ -14,12 +14,14 @@ ACCEPTED = {
     "config.notify.urlSecret: removed",  # 5176d21 rejected any value but null, which is still accepted
     "config.notify{}: now requires receiver",  # `notify: {}` is still accepted
 }
-"""Differences that break nobody."""
+"""Known interface differences that are not breaking changes."""
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.stem)
-def test_nothing_is_broken(release: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_current_interface_is_backward_compatible_with_each_recorded_release(
+    release: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
     released = json.loads(release.read_text())
     configs = {name: released.pop(name) for name in ("rollout.yaml", "enforced.yaml") if name in released}
@@ -29,7 +31,7 @@ def test_nothing_is_broken(release: Path, tmp_path: Path, monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.stem)
-def test_a_removed_flag_is_the_only_break_of_the_command_line(release: Path) -> None:
+def test_removing_a_cli_flag_is_detected_as_the_only_breaking_change(release: Path) -> None:
     released = {key: traits for key, traits in json.loads(release.read_text()).items() if key.startswith("cli")}
     root = root_command()
     export = root.commands["export"]
@@ -46,5 +48,5 @@ def test_a_removed_flag_is_the_only_break_of_the_command_line(release: Path) -> 
         ({"f": ["a=1", "requires b", "requires c"]}, ["f: now requires b"]),
     ],
 )
-def test_only_losses_and_new_requirements_are_breaks(current: Interface, expected: list[str]) -> None:
+def test_only_removed_traits_and_new_requirements_are_breaking_changes(current: Interface, expected: list[str]) -> None:
     assert list(breaks({"f": ["a=1", "requires c"]}, current)) == expected

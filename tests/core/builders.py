@@ -1,4 +1,4 @@
-"""Facts for tests of pure decisions: a healthy 3 + 3 cluster, and small changes of it."""
+"""Builders of snapshots for the pure decision tests: a healthy 3 + 3 cluster and small variations of it."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -21,7 +21,7 @@ def parameters(**changes: object) -> Parameters:
 
 
 def machine(name: str, **changes: object) -> Machine:
-    """A healthy, up-to-date machine; `cp-…` is a control-plane machine."""
+    """Return a healthy, up-to-date machine; a name starting with `cp-` makes it a control-plane machine."""
     return Machine(**(_healthy(name) | changes))  # type: ignore[arg-type]
 
 
@@ -67,13 +67,13 @@ def deleting(name: str, since: datetime = NOON, **changes: object) -> Machine:
 
 
 def starting(name: str, created: datetime = NOON, **changes: object) -> Machine:
-    """A replacement without a node yet."""
+    """Return a replacement machine that has no Node yet."""
     facts = {"created_at": created, "node": "", "infrastructure_ready": False, "ready": Ready.UNKNOWN}
     return machine(name, **{**facts, "ready_since": None, "ready_reason": "", **changes})
 
 
 def stale(name: str, **changes: object) -> Machine:
-    """Ready is Unknown because Cluster API cannot see the node."""
+    """Return a machine whose Ready condition is Unknown because Cluster API cannot reach its Node."""
     facts = {"ready": Ready.UNKNOWN, "ready_reason": "ConnectionDown", "stale": True, "connection_down": True}
     return machine(name, **{**facts, **changes})
 
@@ -122,7 +122,7 @@ def snapshot(
     cluster: ClusterFacts = CLUSTER,
     notes: tuple[str, ...] = (),
 ) -> Snapshot:
-    """These machines; a scope that is not mentioned is healthy."""
+    """Return a snapshot of these machines; a scope with none of them gets three healthy machines."""
     scopes = {one.scope for one in machines}
     rest = (*(HEALTHY_CP if CP not in scopes else ()), *(HEALTHY_WORKERS if WORKERS not in scopes else ()))
     pools = (pool(CP), pool(WORKERS)) if pools is None else pools

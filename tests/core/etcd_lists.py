@@ -1,4 +1,4 @@
-"""etcd as its members tell it, member by member: own ones, stale ones, and machines that have none."""
+"""Builders of the etcd member lists that each machine reports, including stale members and machines without one."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -10,7 +10,7 @@ from tests.core.builders import machine
 
 NOBODY = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.9: no answer")
 DARK = frozenset({0})
-"""The target says nothing: the usual case."""
+"""The usual set of unresponsive machines: only the remediation target, machine 0."""
 
 
 def address(number: int) -> str:
@@ -18,35 +18,35 @@ def address(number: int) -> str:
 
 
 def url(number: int) -> str:
-    """Where the machine of this number is reached by its peers; from 90 on it is nobody's."""
+    """Return the etcd peer URL of the machine with this number; numbers from 90 belong to no machine."""
     return f"https://{address(number)}:2380"
 
 
 def machines(count: int) -> list[Machine]:
-    """cp-0 … in the order of their numbers; the target of all tests is the first."""
+    """Return `count` control-plane machines from cp-0 on; the first is the remediation target in all tests."""
     return [machine(f"cp-{n}", node=f"node-{n}", addresses=(address(n),)) for n in range(count)]
 
 
 def own(number: int, *, name: str | None = None, at: str = "", learner: bool = False, started: bool = True) -> Member:
-    """The member of the machine of this number."""
+    """Return the etcd member of the machine with this number."""
     called = f"node-{number}" if name is None else name
     return Member(100 + number, called if started else "", learner, (at or url(number),))
 
 
 def stale(name: str, at: str, number: int = 500) -> Member:
-    """A voting member that nobody runs any more."""
+    """Return a voting etcd member that no machine runs any more."""
     return Member(number, name, False, (at,))
 
 
 @dataclass
 class Told:
-    """What each machine says; `silent` ones say nothing, and who has no member cannot either."""
+    """The etcd view that each machine reports. Machines in `silent`, and those without a member, do not respond."""
 
     cps: list[Machine]
     members: tuple[Member, ...]
     silent: frozenset[int] = frozenset()
     changed: Mapping[int, dict[str, object]] = field(default_factory=dict)
-    """What of one machine's view is different, by its number."""
+    """Overrides of the fields of a machine's etcd view, by machine number."""
 
     def views(self) -> dict[str, EtcdView | Unanswered]:
         return {one.uid: self._view(number) for number, one in enumerate(self.cps)}
@@ -67,14 +67,16 @@ class Told:
         return EtcdView(**told)  # type: ignore[arg-type]
 
     def _leader(self) -> int:
-        """The first voter after the target that talks, else the target: nobody leads who is gone."""
+        """Return the leader's ID: the first responding voter other than the target, else the target, or 0 if none
+        responds.
+        """
         able = [m.id for m in self.members if m.id - 100 not in self.silent and m.hostname and not m.learner]
         mine = [each for each in able if each - 100 in range(len(self.cps))]
         return next((each for each in mine if each != 100), mine[0] if mine else 0)
 
 
 def rules(told: Told, answers: Mapping[str, object] | None = None) -> set[str]:
-    """Rules that speak against rebooting or deleting the first machine; none = it may be done."""
+    """Return the rules that forbid rebooting or deleting the first machine. Empty if it is safe."""
     found = why_not_lose(told.cps[0], told.cps[1:], told.views(), dict(answers or {}))  # type: ignore[arg-type]
     return {finding.rule for finding in found}
 

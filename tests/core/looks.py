@@ -1,4 +1,4 @@
-"""A run of looks through the shipped decisions: `advance` and `decide`, look after look."""
+"""Helpers that feed a sequence of snapshots through the production `advance` and `decide` functions."""
 
 from collections.abc import Iterable
 
@@ -11,7 +11,7 @@ from guards.parameters import Parameters, Scope
 
 
 def watch(snapshots: Iterable[Snapshot], parameters: Parameters, scope: Scope) -> list[Verdict]:
-    """The verdict of every look, up to and including the one that ends the step."""
+    """Return the verdict of each poll, up to and including the one that ends the step."""
     verdicts: list[Verdict] = []
     memory: Memory | None = None
     for snapshot in snapshots:
@@ -28,6 +28,6 @@ def last(snapshots: Iterable[Snapshot], parameters: Parameters, scope: Scope) ->
 
 
 def rules(verdict: Verdict) -> set[str]:
-    """Rules named in the sentence and in the findings."""
+    """Return the rule ids named in the verdict's status message and findings."""
     named = {finding.rule for finding in verdict.findings}
     return named | {part.split("]")[0] for part in verdict.sentence.split("[")[1:]}

@@ -1,4 +1,4 @@
-"""Looks through an outage of the workload cluster's API, and restarts of the pod in the middle of it."""
+"""Helpers that simulate polls during an outage of the workload cluster's API, and pod restarts within it."""
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
@@ -19,7 +19,7 @@ DARK = {"ready": Ready.UNKNOWN, "ready_reason": "ConnectionDown", "stale": True,
 
 
 def cluster() -> tuple[Machine, ...]:
-    """A healthy cluster in mid-roll: one machine of each scope is still to be replaced."""
+    """Return the machines of a healthy cluster in mid-rollout, with one outdated machine in each scope."""
     return tuple(old(name) if name in ("cp-1", "w-1") else machine(name) for name in NAMES)
 
 
@@ -31,7 +31,7 @@ def look(
     machines: Iterable[Machine] | None = None,
     **changed: dict[str, object],
 ) -> Snapshot:
-    """All machines; those named in `dark` are out of Cluster API's sight, `changed` (w_1={…}) look different."""
+    """Return a snapshot in which the machines in `dark` are unreachable and `changed` (w_1={…}) overrides fields."""
     seen = []
     for one in machines or cluster():
         facts = {**(DARK if one.name in dark else {}), **changed.get(one.name.replace("-", "_"), {})}
@@ -41,7 +41,7 @@ def look(
 
 @dataclass
 class Step:
-    """A step that is fed with looks, and may be killed between two of them."""
+    """A simulated step that evaluates snapshots one by one and can be restarted between them."""
 
     parameters: Parameters = field(default_factory=parameters)
     scope: Scope = CP
@@ -56,7 +56,7 @@ class Step:
         return self
 
     def restart(self, second: float, renewed: float | None = None) -> "Step":
-        """Another pod goes on at `second` with what the Lease holds, last renewed at `renewed`."""
+        """Simulate a new pod that resumes at `second` from the state in the Lease, last renewed at `renewed`."""
         assert self.memory is not None
         at: datetime = after(second)
         last = after(second) - timedelta(seconds=5) if renewed is None else after(renewed)

@@ -1,4 +1,4 @@
-"""G1, G2, G5: fail fast, with names and the brake, and not one look earlier or later."""
+"""Tests that budget violations (G1, G2, G5) fail the run at exactly the right poll, with names and pause commands."""
 
 import pytest
 
@@ -8,12 +8,12 @@ from tests.core.looks import last, rules, watch
 from tests.messages import says
 
 
-def test_one_deleting_and_not_ready_is_the_normal_replacement() -> None:
+def test_one_deleting_not_ready_machine_is_within_the_budget() -> None:
     verdict = last([snapshot(deleting("w-1"), old("w-2"), old("w-3"))], parameters(), WORKERS)
     assert verdict.exit is None
 
 
-def test_g1_two_deleting_end_the_run_at_the_first_look() -> None:
+def test_g1_two_deleting_machines_fail_the_run_at_the_first_poll() -> None:
     seen = [snapshot(deleting("w-1"), deleting("w-2"), old("w-3"))]
     verdict = last(seen, parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
@@ -29,14 +29,14 @@ def test_g1_counts_deleting_machines_that_are_still_ready() -> None:
     assert rules(verdict) == {"G1"}
 
 
-def test_g2_a_second_machine_down_beside_the_one_being_replaced() -> None:
+def test_g2_second_machine_down_during_a_replacement_fails_the_run() -> None:
     verdict = last([snapshot(deleting("w-1"), down("w-2"), old("w-3"))], parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
     assert rules(verdict) == {"G2"}
     assert says(verdict.sentence, "Ready (w-1, w-2)", "1 allowed")
 
 
-def test_the_breach_carries_the_brake_for_every_moving_object() -> None:
+def test_budget_violation_suggests_a_pause_command_for_each_pool_in_rollout() -> None:
     broken = down("cp-2", outdated=("version",))
     seen = snapshot(deleting("cp-1"), broken, old("cp-3"), old("w-1"), machine("w-2"), machine("w-3"))
     commands = "\n".join(last([seen], parameters(), CP).commands)
@@ -45,19 +45,19 @@ def test_the_breach_carries_the_brake_for_every_moving_object() -> None:
     assert f"{pause} machinedeployment homelab-workers cluster.x-k8s.io/paused=true" in commands
 
 
-def test_with_scope_all_a_breach_of_the_other_scope_ends_the_step() -> None:
+def test_with_scope_all_a_worker_budget_violation_fails_the_control_plane_step() -> None:
     seen = snapshot(deleting("w-1"), down("w-2"), old("w-3"))
     assert last([seen], parameters(scope="all"), CP).exit is Exit.REFUSED
 
 
-def test_with_two_allowed_two_down_are_none_too_many() -> None:
+def test_two_machines_down_are_within_a_budget_of_two() -> None:
     seen = snapshot(deleting("w-1"), down("w-2"), old("w-3"))
     assert last([seen], parameters(maxConcurrentUnavailable="2"), WORKERS).exit is None
 
 
 @pytest.mark.parametrize("asked", [{"scope": "control-plane"}, {"budgetScope": "cluster"}], ids=str)
 @pytest.mark.parametrize(("size", "code"), [(3, Exit.REFUSED), (5, None)])
-def test_two_of_a_control_plane_may_be_down_only_where_etcd_can_spare_them(
+def test_two_control_plane_machines_may_be_down_only_if_etcd_keeps_quorum(
     size: int, code: Exit | None, asked: dict[str, str]
 ) -> None:
     rest = [old(f"cp-{number}") for number in range(3, size + 1)]
@@ -65,7 +65,7 @@ def test_two_of_a_control_plane_may_be_down_only_where_etcd_can_spare_them(
     assert last([seen], parameters(maxConcurrentUnavailable="2", **asked), CP).exit is code
 
 
-def test_one_budget_for_the_cluster_adds_both_scopes_up() -> None:
+def test_cluster_wide_budget_counts_machines_of_both_scopes_together() -> None:
     seen = snapshot(deleting("cp-1"), old("cp-2"), old("cp-3"), deleting("w-1"), old("w-2"), old("w-3"))
     assert last([seen], parameters(), CP).exit is None
     verdict = last([seen], parameters(budgetScope="cluster"), CP)
@@ -73,14 +73,14 @@ def test_one_budget_for_the_cluster_adds_both_scopes_up() -> None:
     assert rules(verdict) >= {"G1", "G2"}
 
 
-def test_a_stranger_that_is_down_counts() -> None:
+def test_orphaned_machine_that_is_down_counts_against_the_budget() -> None:
     stranger = down("w-9", pool="", foreign="has no owner")
     verdict = last([snapshot(deleting("w-1"), old("w-2"), old("w-3"), stranger)], parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
     assert "w-9" in verdict.sentence
 
 
-def test_a_stranger_that_is_ready_fills_no_slot() -> None:
+def test_ready_orphaned_machine_does_not_count_as_a_replica() -> None:
     stranger = machine("w-9", pool="", foreign="has no owner")
     looks = [snapshot(machine("w-3"), stranger, at=after(s)) for s in (0, 15, 30)]
     verdict = last(looks, parameters(), WORKERS)
@@ -89,37 +89,37 @@ def test_a_stranger_that_is_ready_fills_no_slot() -> None:
 
 
 def gap(*seconds: float) -> list:  # type: ignore[type-arg]
-    """One slot empty, the other one's machine still starting: (0,1), but two slots are missing."""
+    """Return snapshots with one replica absent and one starting: only one machine is not Ready, but two are missing."""
     return [snapshot(starting("w-4"), old("w-3"), at=after(s)) for s in seconds]
 
 
-def test_g5_the_gap_is_normal_for_seconds_and_a_breach_after_three_looks_over_thirty() -> None:
+def test_g5_missing_replicas_fail_the_run_after_three_polls_and_thirty_seconds() -> None:
     verdicts = watch(gap(0, 15, 29, 30), parameters(), WORKERS)
     assert [v.exit for v in verdicts] == [None, None, None, Exit.REFUSED]
     assert rules(verdicts[-1]) == {"G5"}
 
 
-def test_g5_needs_three_looks_however_long_they_take() -> None:
+def test_g5_missing_replicas_need_three_polls_regardless_of_elapsed_time() -> None:
     verdicts = watch(gap(0, 60, 61), parameters(), WORKERS)
     assert [v.exit for v in verdicts] == [None, None, Exit.REFUSED]
 
 
-def test_g5_begins_again_when_the_slot_was_filled_meanwhile() -> None:
+def test_g5_missing_replica_timer_resets_when_the_replica_appears() -> None:
     whole = snapshot(starting("w-4"), machine("w-5"), old("w-3"), at=after(20))
     verdicts = watch([*gap(0, 10), whole, *gap(30, 40, 50)], parameters(), WORKERS)
     assert all(v.exit is None for v in verdicts)
 
 
-def test_g5_looks_again_soon_while_a_gap_is_open() -> None:
+def test_g5_polls_again_within_ten_seconds_while_a_replica_is_missing() -> None:
     assert watch(gap(0), parameters(), WORKERS)[0].look_within.total_seconds() == 10
 
 
 @pytest.mark.parametrize("limit", ["1", "2"])
-def test_g5_counts_against_the_budget(limit: str) -> None:
+def test_g5_missing_replicas_are_compared_with_the_configured_budget(limit: str) -> None:
     verdict = last(gap(0, 15, 30), parameters(maxConcurrentUnavailable=limit), WORKERS)
     assert verdict.exit is (Exit.REFUSED if limit == "1" else None)
 
 
-def test_an_empty_worker_pool_has_nothing_missing() -> None:
+def test_worker_pool_with_zero_replicas_has_no_missing_replicas() -> None:
     seen = snapshot(machine("cp-1"), machine("cp-2"), machine("cp-3"), pools=(pool(CP), pool(WORKERS, replicas=0)))
     assert last([seen], parameters(), CP).exit is None

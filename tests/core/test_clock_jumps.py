@@ -1,4 +1,4 @@
-"""The API server's clock jumps: what is down is down, durations are true, and only ages begin anew."""
+"""Tests that jumps of the API server's clock change no counts or durations, and only reset the ages of objects."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import fields, replace
@@ -40,10 +40,10 @@ def at(second: float, ahead: float, *machines: Machine) -> Snapshot:
 @EACH
 @pytest.mark.parametrize("moment", [0, 1, 2])
 @pytest.mark.parametrize(("rule", "state"), [("G1", deleting), ("G2", down)])
-def test_two_machines_away_are_a_breach_at_once(
+def test_two_unavailable_machines_violate_the_budget_at_once_despite_a_clock_jump(
     jump: int, moment: int, rule: str, state: Callable[..., Machine]
 ) -> None:
-    """At the first look, at that of the jump, and at the one after it."""
+    """The violation occurs at the first poll, at the poll of the jump, or at the one after it."""
     before = [at(10 * n, 0 if n < 1 else jump) for n in range(moment)]
     verdicts = watch([*before, at(10 * moment, jump, state("w-1"), state("w-2"), old("w-3"))], parameters(), WORKERS)
     assert [v.exit for v in verdicts] == [None] * moment + [Exit.REFUSED]
@@ -51,15 +51,15 @@ def test_two_machines_away_are_a_breach_at_once(
 
 
 def overlap(second: float, ahead: float) -> Snapshot:
-    """cp-2 has been deleting since noon, cp-4 has a node and is starting."""
+    """Return a handover snapshot: cp-2 has been deleting since noon, and cp-4 has a Node but is not Ready."""
     new = down("cp-4", created_at=after(-300))
     return at(second, ahead, deleting("cp-2", since=NOON), new, old("cp-3"))
 
 
 @EACH
 @pytest.mark.parametrize("moment", [20, 60, 119])
-def test_the_grace_of_a_handover_is_as_long_as_our_own_clock_says(jump: int, moment: int) -> None:
-    """A jump ahead ends it no sooner, a jump back no later."""
+def test_handover_grace_period_is_measured_on_the_local_clock(jump: int, moment: int) -> None:
+    """A forward jump does not shorten the grace period, and a backward jump does not extend it."""
     looks = [overlap(s, jump if s >= moment else 0) for s in (1, 20, 60, 100, 119)]
     verdicts = watch([*looks, overlap(120, jump)], parameters(), CP)
     assert [v.exit for v in verdicts] == [None] * 5 + [Exit.REFUSED]
@@ -73,7 +73,7 @@ def test_a_handover_that_is_first_seen_at_the_jump_lasts_no_longer_than_its_grac
 
 
 @EACH
-def test_an_open_gap_is_a_breach_after_thirty_true_seconds(jump: int) -> None:
+def test_missing_replicas_violate_the_budget_after_thirty_real_seconds(jump: int) -> None:
     def gap(second: float, ahead: float) -> Snapshot:
         return at(second, ahead, starting("w-4"), old("w-3"))
 
@@ -82,7 +82,7 @@ def test_an_open_gap_is_a_breach_after_thirty_true_seconds(jump: int) -> None:
 
 
 @EACH
-def test_done_takes_thirty_true_seconds(jump: int) -> None:
+def test_completion_needs_thirty_real_seconds_of_stability(jump: int) -> None:
     whole = tuple(machine(one.name) for one in ROLLING)
     verdicts = watch([at(s, jump if s else 0, *whole) for s in (0, 10, 20, 29)], parameters(), CP)
     assert {v.exit for v in verdicts} == {None}
@@ -91,7 +91,7 @@ def test_done_takes_thirty_true_seconds(jump: int) -> None:
 
 
 @EACH
-def test_the_timeout_takes_its_true_time(jump: int) -> None:
+def test_timeout_expires_after_its_real_duration_despite_a_clock_jump(jump: int) -> None:
     def stuck(second: float, ahead: float) -> Snapshot:
         return at(second, ahead, starting("cp-4"), old("cp-2"), old("cp-3"))
 
@@ -102,49 +102,49 @@ def test_the_timeout_takes_its_true_time(jump: int) -> None:
 
 
 @EACH
-def test_one_jump_is_said_and_ends_nothing(jump: int) -> None:
+def test_single_clock_jump_is_reported_but_does_not_end_the_run(jump: int) -> None:
     verdicts = watch([at(0, 0), *(at(30 * n, jump) for n in range(1, 30))], parameters(), CP)
     assert {v.exit for v in verdicts} == {None}
     assert "clock" in rules(verdicts[1])
 
 
 @pytest.mark.parametrize("size", [31, 3_600])
-def test_jumping_for_ten_minutes_ends_the_run_with_4(size: int) -> None:
+def test_clock_that_keeps_jumping_for_ten_minutes_fails_the_run_with_code_4(size: int) -> None:
     looks = [at(0, 0), *(at(30 + 30 * n, size * (n % 2 == 0)) for n in range(24))]
     verdicts = watch(looks, parameters(), CP)
     assert verdicts[-1].exit is Exit.TIMED_OUT
     assert 20 <= len(verdicts) - 1 <= 22, "ten minutes after the first jump, at 30 s"
 
 
-def test_the_run_ends_at_the_minute_that_it_has_named() -> None:
-    """Ten minutes after the first jump, not later."""
+def test_run_with_a_jumping_clock_fails_at_the_announced_time() -> None:
+    """The run ends exactly ten minutes after the first jump."""
     looks = [at(0, 0), *(at(60 * n, 60 * (n % 2)) for n in range(1, 12))]
     verdicts = watch(looks, parameters(), CP)
     assert [v.exit for v in verdicts] == [None] * 11 + [Exit.TIMED_OUT]
     assert any("12:11:00 UTC" in finding.text for finding in verdicts[-2].findings)
 
 
-def test_each_jump_begins_the_ages_anew() -> None:
+def test_each_clock_jump_resets_object_ages() -> None:
     memory = Memory(started_at=NOON)
     for look in (at(0, 0), at(10, 3_600), at(20, 0)):
         memory = advance(memory, look, parameters()).memory
     assert memory.ages_since == after(20)
 
 
-def test_jumping_goes_on_counting_through_a_restart() -> None:
+def test_jumping_clock_timeout_keeps_counting_across_a_pod_restart() -> None:
     step = Step().see(at(0, 0), *(at(30 + 30 * n, 60 * (n % 2 == 0)) for n in range(10)))
     step.restart(330).see(*(at(331 + 30 * n, 60 * (n % 2 == 0)) for n in range(11)))
     assert Exit.TIMED_OUT in step.exits
 
 
 @pytest.mark.parametrize("drift", [1, -1, 10, -10, 29, -29, 30, -30])
-def test_a_clock_that_only_drifts_is_no_jump(drift: int) -> None:
+def test_clock_drift_of_up_to_thirty_seconds_is_not_a_jump(drift: int) -> None:
     verdicts = watch([at(30 * n, drift * (n % 2)) for n in range(40)], parameters(), CP)
     assert {v.exit for v in verdicts} == {None}
     assert not any("clock" in rules(v) for v in verdicts)
 
 
-# what a pod goes on with
+# state that a restarted pod resumes
 
 
 GAPS = [0, 1, 59, 299, 300, 301, 3_600, 86_400, -1, -59, -3_600]
@@ -167,7 +167,7 @@ def remembered() -> Memory:
 
 
 def instants(value: object) -> list[datetime]:
-    """Every instant in a value, however deep."""
+    """Return every datetime nested in the value, at any depth."""
     if isinstance(value, datetime):
         return [value]
     if isinstance(value, Mapping):
@@ -177,14 +177,14 @@ def instants(value: object) -> list[datetime]:
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_a_restart_credits_the_gap_but_never_more_than_five_minutes(gap: int) -> None:
-    """Every duration that is remembered; the two clocks of the two pods need not agree."""
+def test_restart_adds_the_downtime_to_durations_up_to_five_minutes(gap: int) -> None:
+    """This applies to every stored duration, because the clocks of the two pods need not agree."""
     kept, now = lasting_part(remembered()), after(gap)
     again = resumed(kept, NOON, now)
     credit = timedelta(seconds=min(max(gap, 0), 300))
     own = [f.name for f in fields(Memory) if f.metadata["lasting"] and not f.metadata["server_time"]]
-    own.remove("ages_since")  # from when on ages of objects count: later is always allowed
-    own.remove("silent_since")  # nobody has asked meanwhile: see below
+    own.remove("ages_since")  # the origin of object ages, which may always move later
+    own.remove("silent_since")  # no machine was queried meanwhile: see below
     assert again.ages_since is not None
     assert timedelta(0) <= now - again.ages_since <= timedelta(seconds=500) + credit
     ages = {name: [NOON - each for each in instants(getattr(kept, name))] for name in own}
@@ -194,7 +194,7 @@ def test_a_restart_credits_the_gap_but_never_more_than_five_minutes(gap: int) ->
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_what_is_no_duration_is_resumed_as_it_was(gap: int) -> None:
+def test_state_other_than_local_timestamps_is_unchanged_by_a_restart(gap: int) -> None:
     kept = lasting_part(remembered())
     again = resumed(kept, NOON, after(gap))
     for field in fields(Memory):
@@ -205,24 +205,24 @@ def test_what_is_no_duration_is_resumed_as_it_was(gap: int) -> None:
 @pytest.mark.parametrize(
     ("gap", "anew"), [(0, False), (300, False), (301, True), (-1, False), (-30, False), (-31, True)]
 )
-def test_after_a_gap_that_nobody_vouches_for_ages_begin_anew(gap: int, anew: bool) -> None:
-    """Longer than five minutes, or more than 30 s backwards: who knows what the servers' clock did meanwhile."""
+def test_object_ages_reset_after_a_long_or_negative_restart_gap(gap: int, anew: bool) -> None:
+    """After a gap of over five minutes, or over 30 s backwards, the server's clock may have jumped unobserved."""
     kept = replace(lasting_part(remembered()), ages_since=None)
     assert resumed(kept, NOON, after(gap)).ages_since == (after(gap) if anew else None)
     assert kept.silent_since
     assert bool(resumed(kept, NOON, after(gap)).silent_since) is not anew, "who was silent may have spoken meanwhile"
 
 
-def test_of_milestones_only_those_of_machines_on_their_way_or_down_are_kept() -> None:
-    """A healthy one is found again as it is; of the others nobody could tell since when."""
+def test_only_milestones_of_starting_or_down_machines_are_persisted() -> None:
+    """A healthy machine's milestone can be observed again; for the others, the start time would be lost."""
     way, ready = Milestone("w-1", WORKERS, Rank.HAS_A_NODE, NOON), Milestone("w-2", WORKERS, Rank.READY, NOON)
     kept = Memory(started_at=NOON, milestones={"way": way, "ready": ready, "fell": ready}, down_since={"fell": NOON})
     assert lasting_part(kept).milestones == {"way": way, "fell": ready}
 
 
 @pytest.mark.parametrize("ahead", [31, 3_600, 86_400])
-def test_ages_begin_anew_with_the_jump(ahead: int) -> None:
-    """A pair that is first seen at the jump: by the new clock its deletion would be an hour old."""
+def test_handover_first_seen_at_a_clock_jump_gets_its_full_grace_period(ahead: int) -> None:
+    """By the new clock, the deletion would already be older than the grace period."""
     pair = (deleting("cp-2", since=after(0)), down("cp-4", created_at=after(-600)), old("cp-3"))
     run = Step().see(at(0, 0), *(at(second, ahead, *pair) for second in (10, 129)))
     assert run.exits == [None] * 3, run.last.sentence
@@ -231,8 +231,8 @@ def test_ages_begin_anew_with_the_jump(ahead: int) -> None:
     assert run.last.exit is Exit.REFUSED
 
 
-def test_it_counts_as_jumping_until_a_minute_without_a_jump() -> None:
-    """Servers behind one address take turns: every other look is another one's, and that is no calm."""
+def test_clock_counts_as_jumping_until_a_minute_passes_without_a_jump() -> None:
+    """API servers with different clocks alternate behind one address; the short intervals do not count as stable."""
     seen = [at(second, 3_600 * (second // 40 % 2)) for second in range(0, 700, 20)]
     exits = [verdict.exit for verdict in watch(seen, parameters(), CP)]
     assert exits[-1] is Exit.TIMED_OUT

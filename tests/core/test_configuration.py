@@ -41,13 +41,15 @@ def only(seen: Snapshot, **changes: object) -> str:
         *(("0%", True, 0), ("0%", False, 0)),
     ],
 )
-def test_a_share_of_three_replicas(value: int | str | None, up: bool, resolved: int | None) -> None:
+def test_integer_or_percentage_is_resolved_against_three_replicas(
+    value: int | str | None, up: bool, resolved: int | None
+) -> None:
     """maxSurge is rounded up, maxUnavailable down."""
     assert resolve(value, 3, 9, up=up) == resolved
 
 
 @pytest.mark.parametrize(("surge", "value"), [(None, "absent"), (1, "is 1"), ("25%", "'25%'"), (False, "False")])
-def test_the_surge_of_a_control_plane(surge: int | str | None, value: str) -> None:
+def test_control_plane_max_surge_other_than_zero_is_refused(surge: int | str | None, value: str) -> None:
     seen = snapshot(*OLD, pools=(pool(CP, strategy=Strategy("RollingUpdate", surge, None)), pool(WORKERS)))
     assert says(only(seen), "[max-surge]", "TalosControlPlane homelab-cp", value)
 
@@ -66,19 +68,21 @@ DEPLOYMENTS = {
 
 
 @pytest.mark.parametrize("strategy", DEPLOYMENTS, ids=str)
-def test_the_strategy_of_a_deployment(strategy: tuple[str, int | str | None, int | str | None]) -> None:
+def test_machine_deployment_strategy_must_replace_one_machine_without_surge(
+    strategy: tuple[str, int | str | None, int | str | None],
+) -> None:
     seen = snapshot(*OLD, pools=(pool(CP), pool(WORKERS, strategy=Strategy(*strategy))))
     for finding, (rule, value) in zip(found(seen), DEPLOYMENTS[strategy].items(), strict=True):
         assert says(finding, f"[{rule}]", "MachineDeployment homelab-workers", value)
 
 
-def test_a_finding_names_the_field_whose_line_verify_shows() -> None:
+def test_strategy_finding_names_its_field_so_verify_can_show_the_line() -> None:
     pools = [pool(WORKERS, strategy=Strategy(kind, 1, 2)) for kind in ("OnDelete", "RollingUpdate")]
     fields = [".".join(finding.field) for each in pools for finding in strategy_of(each)]
     assert fields == ["type", "rollingUpdate.maxSurge", "rollingUpdate.maxUnavailable"]
 
 
-def test_the_size_of_a_control_plane() -> None:
+def test_control_plane_of_one_is_refused_and_of_two_needs_an_opt_in() -> None:
     def of(replicas: int, **changes: object) -> str:
         return "".join(found(snapshot(*OLD, pools=(pool(CP, replicas=replicas), pool(WORKERS))), **changes))
 
@@ -87,7 +91,7 @@ def test_the_size_of_a_control_plane() -> None:
     assert of(2, allowTwoControlPlanes="true") == of(3) == of(2, scope="workers") == ""
 
 
-def test_an_empty_scope_is_refused_where_it_was_asked_for() -> None:
+def test_requested_scope_without_its_pool_is_refused() -> None:
     workers, control_plane = snapshot(pools=(pool(WORKERS),)), snapshot(pools=(pool(CP),))
     for scope in ("all", "control-plane"):
         assert says(only(workers, scope=scope), "[has-pools]", "TalosControlPlane homelab-cp", "--scope workers")
@@ -95,7 +99,7 @@ def test_an_empty_scope_is_refused_where_it_was_asked_for() -> None:
     assert found(workers, scope="workers") == found(control_plane) == found(control_plane, scope="control-plane") == []
 
 
-def test_everything_paused_is_named_in_order() -> None:
+def test_all_paused_objects_in_scope_are_listed_in_order() -> None:
     pools = (pool(CP, paused=("TalosControlPlane homelab-cp",)), pool(WORKERS, paused=("MachineSet x", "MachineSet y")))
     seen = snapshot(machine("w-1", paused=True), machine("w-2"), pools=pools, cluster=replace(CLUSTER, paused=True))
     workers = ["MachineSet x", "MachineSet y", "Machine w-1"]
@@ -104,7 +108,7 @@ def test_everything_paused_is_named_in_order() -> None:
     assert says(found(seen, scope="workers")[1], "[paused]", "MachineSet x", "cluster.x-k8s.io/paused-")
 
 
-def test_several_deployments_at_once() -> None:
+def test_parallel_deployment_rollouts_beyond_the_budget_are_refused() -> None:
     extra = pool(WORKERS, name="extra", uid="uid-extra")
     seen = snapshot(*OLD, old("x-1", pool="extra"), pools=(pool(CP), pool(WORKERS), extra))
     assert says(only(seen), "[parallel-deployments]", "(homelab-workers, extra)", "1 allowed")
@@ -116,21 +120,21 @@ def test_several_deployments_at_once() -> None:
     [(0, (), False), (1, (), True), (0, (old("x-1", pool="extra"),), True)],
     ids=["empty for good", "its machine is gone", "its machine is on its way out"],
 )
-def test_a_deployment_rolls_in_parallel_when_it_has_a_machine_or_wants_one(
+def test_deployment_counts_as_a_parallel_rollout_only_with_machines_or_replicas(
     replicas: int, machines: tuple[Machine, ...], rolls: bool
 ) -> None:
     extra = pool(WORKERS, name="extra", uid="uid-extra", replicas=replicas, unfinished=("an old set",))
     assert bool(found(snapshot(*OLD, *machines, pools=(pool(CP), pool(WORKERS), extra)))) is rolls
 
 
-def test_who_may_still_be_starting_is_up_to_date_and_young() -> None:
+def test_only_an_up_to_date_machine_younger_than_the_timeout_may_be_starting() -> None:
     seen = look(snapshot(), workersTimeout="60m")
     assert may_be_starting(starting("w-4", after(-3599)), seen)
     assert not may_be_starting(starting("w-4", after(-3600)), seen)
     assert not may_be_starting(old("w-4", created_at=NOON), seen)
 
 
-def test_one_budget_for_both_scopes() -> None:
+def test_cluster_wide_budget_is_refused_when_both_scopes_are_outdated() -> None:
     assert says(only(snapshot(*OLD), budgetScope="cluster"), "[shared-budget]", "--budget-scope scope")
     assert found(snapshot(*OLD), budgetScope="cluster", scope="workers") == found(snapshot(*OLD)) == []
     assert found(snapshot(*OLD[:3]), budgetScope="cluster") == []

@@ -1,4 +1,4 @@
-"""Which talosconfig may be used: the role that suffices, and long enough."""
+"""Tests that a talosconfig is usable only with a suitable role and enough remaining validity."""
 
 from datetime import timedelta
 
@@ -15,12 +15,12 @@ def why_not(*roles: str, left: timedelta = timedelta(hours=1), **changes: object
     return unusable(Credential(roles, NOON + left), NOON, parameters(**changes))
 
 
-def test_an_operator_may_act() -> None:
+def test_operator_role_is_accepted_for_remediation() -> None:
     assert why_not("os:operator") is None
     assert why_not("os:operator", "os:reader") is None
 
 
-def test_an_admin_only_where_it_is_allowed() -> None:
+def test_admin_role_is_accepted_only_with_allow_talos_admin() -> None:
     for roles in (("os:admin",), ("os:admin", "os:operator")):
         assert f"has {', '.join(roles)}: os:operator is enough" in why_not(*roles)
         assert why_not(*roles, allowTalosAdmin="true") is None
@@ -29,7 +29,7 @@ def test_an_admin_only_where_it_is_allowed() -> None:
 @pytest.mark.parametrize(
     ("roles", "told"), [((), "no role"), (("os:reader", "os:etcd:backup"), "os:reader, os:etcd:backup")]
 )
-def test_anybody_else_may_not(roles: tuple[str, ...], told: str) -> None:
+def test_credential_without_operator_or_admin_role_is_rejected(roles: tuple[str, ...], told: str) -> None:
     assert f"has {told}, a reboot needs os:operator" in why_not(*roles)
 
 
@@ -43,7 +43,7 @@ def test_anybody_else_may_not(roles: tuple[str, ...], told: str) -> None:
         (-timedelta(days=1), "has expired"),
     ],
 )
-def test_it_must_be_valid_for_ten_minutes_yet(left: timedelta, told: str) -> None:
+def test_credential_must_remain_valid_for_at_least_ten_minutes(left: timedelta, told: str) -> None:
     said = why_not("os:operator", left=left)
     assert told in (said or "")
     assert (said is None) is (not told)

@@ -14,8 +14,8 @@ def test_every_rule_id_is_documented() -> None:
     assert set(get_args(RuleId)) == RULES
 
 
-def test_every_sustained_rule_is_listed() -> None:
-    """An unlisted one would never fire."""
+def test_every_debounced_rule_is_registered_in_the_sustained_list() -> None:
+    """A rule missing from the list would never fire."""
     modules = [import_module(each.name) for each in pkgutil.walk_packages(core.__path__, "guards.core.")]
     defined = {each for module in modules for each in vars(module).values() if isinstance(each, Sustained)}
     assert sorted(each.name for each in defined) == sorted(each.name for each in SUSTAINED)

@@ -1,4 +1,4 @@
-"""Done, and the end without progress."""
+"""Tests of when a step completes, when it times out without progress, and which mid-run changes fail it."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -24,18 +24,18 @@ from tests.core.builders import (
 from tests.core.looks import last, rules, watch
 
 
-def test_done_needs_three_looks_over_thirty_seconds() -> None:
+def test_completion_needs_three_healthy_polls_over_thirty_seconds() -> None:
     verdicts = watch([snapshot(at=after(s)) for s in (0, 15, 29, 30)], parameters(), CP)
     assert [v.exit for v in verdicts] == [None, None, None, Exit.DONE]
     assert verdicts[0].look_within.total_seconds() == 10
 
 
-def test_done_needs_three_looks_however_long_they_take() -> None:
+def test_completion_needs_three_polls_regardless_of_elapsed_time() -> None:
     verdicts = watch([snapshot(at=after(s)) for s in (0, 60, 61)], parameters(), CP)
     assert [v.exit for v in verdicts] == [None, None, Exit.DONE]
 
 
-def test_a_flap_begins_the_count_again() -> None:
+def test_flapping_machine_restarts_the_completion_count() -> None:
     flap = snapshot(down("cp-1"), machine("cp-2"), machine("cp-3"), at=after(20))
     looks = [snapshot(at=after(0)), snapshot(at=after(10)), flap, *(snapshot(at=after(s)) for s in (30, 40, 59, 60))]
     verdicts = watch(looks, parameters(), CP)
@@ -54,14 +54,14 @@ def test_a_flap_begins_the_count_again() -> None:
     ],
     ids=["outdated", "deleting", "too-few", "too-many", "not-ready", "stranger-for-a-slot"],
 )
-def test_what_keeps_it_from_being_done(machines: tuple) -> None:  # type: ignore[type-arg]
+def test_outdated_deleting_unready_or_miscounted_machines_prevent_completion(machines: tuple) -> None:  # type: ignore[type-arg]
     looks = [snapshot(*machines, at=after(s)) for s in (0, 10, 20, 25, 29)]
     assert all(v.exit is None for v in watch(looks, parameters(), CP))
     verdict = last([*looks, snapshot(*machines, at=after(31))], parameters(scope="control-plane"), CP)
     assert verdict.exit is not Exit.DONE
 
 
-def test_an_older_machine_set_with_replicas_keeps_it_from_being_done() -> None:
+def test_old_machine_set_with_replicas_prevents_completion() -> None:
     behind = pool(WORKERS, unfinished=("MachineSet x of an older template still has 1 replicas",))
     looks = [snapshot(pools=(pool(CP), behind), at=after(s)) for s in (0, 20, 40)]
     verdict = last(looks, parameters(), WORKERS)
@@ -74,7 +74,7 @@ def test_a_scope_without_pools_is_never_done() -> None:
     assert last(looks, parameters(scope="workers"), WORKERS).exit is None
 
 
-def test_done_with_the_control_plane_leaves_the_workers_to_their_step() -> None:
+def test_control_plane_step_completes_while_workers_are_still_outdated() -> None:
     looks = [snapshot(old("w-1"), machine("w-2"), machine("w-3"), at=after(s)) for s in (0, 20, 40)]
     assert last(looks, parameters(), CP).exit is Exit.DONE
 
@@ -86,7 +86,7 @@ def stuck(*seconds: float) -> list[Snapshot]:
     return [snapshot(starting("cp-4"), old("cp-2"), old("cp-3"), at=after(s)) for s in seconds]
 
 
-def test_without_a_milestone_it_ends_after_the_timeout_and_names_the_last_one() -> None:
+def test_step_without_progress_times_out_and_names_the_last_milestone() -> None:
     begin = snapshot(deleting("cp-1"), old("cp-2"), old("cp-3"))
     looks = [begin, *stuck(60, 60 + 899, 60 + 900)]
     verdicts = watch(looks, parameters(controlPlaneTimeout="15m"), CP)
@@ -95,13 +95,13 @@ def test_without_a_milestone_it_ends_after_the_timeout_and_names_the_last_one() 
     assert verdicts[-1].commands
 
 
-def test_each_milestone_begins_the_time_again() -> None:
+def test_each_milestone_resets_the_progress_timeout() -> None:
     booted = snapshot(starting("cp-4", infrastructure_ready=True), old("cp-2"), old("cp-3"), at=after(800))
     verdicts = watch([*stuck(0), booted, *stuck(1000, 1699)], parameters(controlPlaneTimeout="15m"), CP)
     assert all(v.exit is None for v in verdicts)
 
 
-def test_flapping_is_no_progress() -> None:
+def test_flapping_machine_does_not_count_as_progress() -> None:
     looks = []
     for second in range(0, 1100, 100):
         flapping = machine("cp-1") if second % 200 else down("cp-1")
@@ -133,14 +133,14 @@ def test_a_change_of_strategy_that_is_still_allowed_ends_the_run_too() -> None:
     assert verdict.exit is Exit.REFUSED
 
 
-def test_a_new_spec_under_a_hold_is_refused_like_at_the_begin() -> None:
+def test_new_spec_on_a_held_cluster_is_refused_as_in_preflight() -> None:
     held, new = replace(CLUSTER, marks={"capi-rollout/hold": "disk swap"}), (pool(CP, generation=2), pool(WORKERS))
     verdict = last([snapshot(), snapshot(pools=new, cluster=held, at=after(10))], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
 
 
 @pytest.mark.parametrize("generation", [1, 2], ids=["by annotation", "by spec.paused, or after a second commit"])
-def test_the_brake_of_a_person_is_waited_for_and_named(generation: int) -> None:
+def test_manual_pause_is_reported_and_the_run_keeps_waiting(generation: int) -> None:
     paused = pool(CP, generation=generation, paused=("TalosControlPlane homelab-cp",))
     looks = [
         snapshot(),
@@ -162,19 +162,19 @@ def test_the_brake_of_a_person_is_waited_for_and_named(generation: int) -> None:
     ],
     ids=["cluster-recreated", "cluster-deleting", "pool-deleting", "pool-gone", "pool-recreated"],
 )
-def test_identity_is_pinned(changed: Snapshot) -> None:
+def test_deleting_or_recreating_the_cluster_or_a_pool_fails_the_run(changed: Snapshot) -> None:
     verdict = last([snapshot(), changed], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
     assert rules(verdict) >= {"identity"}
 
 
-def test_strangers_are_reported() -> None:
+def test_g6_orphaned_machines_are_reported() -> None:
     seen = snapshot(machine("cp-1"), machine("cp-2"), machine("cp-3"), machine("cp-9", pool="", foreign="has no owner"))
     assert "G6" in rules(last([seen], parameters(), CP))
 
 
-def test_workers_may_wait_for_a_control_plane_that_moves() -> None:
-    """MachineSets create nothing until it is stable. The other way round nobody waits."""
+def test_control_plane_progress_keeps_the_workers_from_timing_out() -> None:
+    """MachineSets create no machines until the control plane is stable; the control plane does not wait for workers."""
     still = [machine("w-2"), machine("w-3")]
     looks = [snapshot(old("cp-1"), old("cp-2"), old("cp-3"), *still)]
     looks += [snapshot(machine(f"cp-{second}"), old("cp-2"), old("cp-3"), *still, at=after(second))
@@ -186,7 +186,7 @@ def test_workers_may_wait_for_a_control_plane_that_moves() -> None:
 
 
 @pytest.mark.parametrize(("acts", "seconds"), [("0", 600), ("1", 60)])
-def test_whoever_may_act_looks_every_minute(acts: str, seconds: int) -> None:
+def test_run_with_remediation_enabled_polls_at_least_every_minute(acts: str, seconds: int) -> None:
     asked = parameters(pollInterval="10m", maxRemediations=acts)
     verdict = last([snapshot(old("w-1"), machine("w-2"), machine("w-3"))], asked, WORKERS)
     assert verdict.look_within == timedelta(seconds=seconds)

@@ -24,7 +24,7 @@ from tests.messages import says
 
 
 def new(name: str = "cp-4", **changes: object) -> Machine:
-    """Up to date, has a node, is not Ready yet."""
+    """Return an up-to-date machine that has a Node but is not Ready yet."""
     return down(name, **{"created_at": NOON, **changes})
 
 
@@ -32,7 +32,7 @@ def overlap(at: datetime = NOON, **changes: object) -> Snapshot:
     return snapshot(deleting("cp-2", since=NOON), new(**changes), old("cp-3"), at=at)
 
 
-def test_the_handover_waits_and_is_named() -> None:
+def test_g3_handover_is_tolerated_and_names_both_machines() -> None:
     verdict = last([overlap()], parameters(), CP)
     assert verdict.exit is None
     assert "G3" in rules(verdict)
@@ -40,7 +40,9 @@ def test_the_handover_waits_and_is_named() -> None:
 
 
 @pytest.mark.parametrize(("grace", "second", "ends"), [("2m", 119, False), ("2m", 120, True), ("0s", 0, True)])
-def test_it_lasts_as_long_as_the_grace_since_the_deletion_began(grace: str, second: int, ends: bool) -> None:
+def test_handover_is_tolerated_for_the_grace_period_since_the_deletion_began(
+    grace: str, second: int, ends: bool
+) -> None:
     verdict = last([overlap(at=after(second))], parameters(handoverGrace=grace), CP)
     assert (verdict.exit is Exit.REFUSED) is ends
     if ends:
@@ -52,12 +54,12 @@ def test_it_lasts_as_long_as_the_grace_since_the_deletion_began(grace: str, seco
     [{"node": ""}, {"pool": "", "foreign": "has no owner"}],
     ids=["no-node", "stranger"],
 )
-def test_it_explains_only_a_new_machine_that_has_registered(wrong: dict[str, object]) -> None:
+def test_handover_does_not_excuse_an_orphaned_machine_or_one_without_a_node(wrong: dict[str, object]) -> None:
     assert last([overlap(**wrong)], parameters(), CP).exit is Exit.REFUSED
 
 
-def test_an_outdated_one_is_explained_only_when_it_is_the_newest() -> None:
-    """A commit may have come between its creation and the first look at the pair."""
+def test_handover_excuses_an_outdated_machine_only_if_it_is_the_newest() -> None:
+    """A commit may have arrived between the machine's creation and the first poll that saw the handover."""
     behind = {"outdated": ("version",)}
     assert last([overlap(**behind)], parameters(), CP).exit is None
     newer = machine("cp-5", created_at=after(-1))
@@ -66,7 +68,7 @@ def test_an_outdated_one_is_explained_only_when_it_is_the_newest() -> None:
     assert last([seen], parameters(), CP).exit is Exit.REFUSED
 
 
-def test_a_machine_that_was_ready_in_this_run_has_failed_and_is_not_starting() -> None:
+def test_handover_does_not_excuse_a_machine_that_was_ready_earlier_in_the_run() -> None:
     before = snapshot(old("cp-2"), machine("cp-4"), old("cp-3"), at=after(-10))
     verdict = last([before, overlap()], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
@@ -81,8 +83,8 @@ def test_a_machine_that_was_ready_in_this_run_has_failed_and_is_not_starting() -
     ],
     ids=["two-deleting", "two-starting"],
 )
-def test_a_larger_budget_makes_no_larger_handover(machines: tuple[Machine, ...]) -> None:
-    """Three of five are down, and two allowed: G3 is about exactly one deleting and exactly one starting."""
+def test_larger_budget_does_not_extend_a_handover_to_more_machines(machines: tuple[Machine, ...]) -> None:
+    """Three of five are down with a budget of two; G3 covers exactly one deleting and one starting machine."""
     seen = snapshot(*machines, old("cp-6"), old("cp-7"), pools=(pool(CP, replicas=5), pool(WORKERS)))
     assert last([seen], parameters(maxConcurrentUnavailable="2"), CP).exit is Exit.REFUSED
 
@@ -96,13 +98,13 @@ def test_a_larger_budget_makes_no_larger_handover(machines: tuple[Machine, ...])
     ],
     ids=["none is deleting", "three are down", "workers"],
 )
-def test_what_is_no_handover(machines: tuple[Machine, ...]) -> None:
-    """The real provider shows the first two when nodes are late."""
+def test_workers_or_two_starting_machines_are_not_a_handover(machines: tuple[Machine, ...]) -> None:
+    """The real provider produces the first two cases when Nodes are slow to become Ready."""
     verdict = last([snapshot(*machines)], parameters(), machines[0].scope)
     assert (verdict.exit, rules(verdict)) == (Exit.REFUSED, {"G2"})
 
 
-def test_the_handover_of_the_control_plane_excuses_no_worker() -> None:
+def test_control_plane_handover_does_not_excuse_a_worker_budget_violation() -> None:
     seen = snapshot(deleting("cp-2", since=NOON), new(), old("cp-3"), deleting("w-1"), down("w-2"), old("w-3"))
     verdict = last([seen], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
@@ -110,20 +112,22 @@ def test_the_handover_of_the_control_plane_excuses_no_worker() -> None:
     assert "control-plane:" not in verdict.sentence
 
 
-def test_it_explains_the_missing_slot_too() -> None:
+def test_handover_also_excuses_the_missing_replica() -> None:
     looks = [overlap(at=after(second)) for second in (0, 20, 40, 60)]
     assert all(verdict.exit is None for verdict in watch(looks, parameters(), CP))
 
 
-def test_the_next_look_comes_when_the_grace_ends() -> None:
+def test_next_poll_is_scheduled_for_the_end_of_the_handover_grace_period() -> None:
     verdict = last([overlap(at=after(113))], parameters(), CP)
     assert verdict.look_within.total_seconds() == 7
     assert any("allowed until 12:02:00 UTC" in f.text for f in verdict.findings)
 
 
 @pytest.mark.parametrize(("began", "code"), [(-3_600, Exit.REFUSED), (-10_800, None)])
-def test_who_is_born_in_this_run_may_be_as_slow_as_its_server(began: float, code: Exit | None) -> None:
-    """Two hours from its creation to its Node, each step within the timeout; an older one may have failed before."""
+def test_handover_excuses_a_slow_machine_only_if_created_during_the_run(began: float, code: Exit | None) -> None:
+    """The machine takes two hours to get a Node, each stage within the timeout; one older than the
+    run may have failed.
+    """
     slow = new(created_at=after(-7_200))
     looks = [snapshot(slow, old("cp-2"), old("cp-3"), at=after(began)), snapshot(deleting("cp-2"), slow, old("cp-3"))]
     assert last(looks, parameters(controlPlaneTimeout="90m"), CP).exit is code

@@ -1,4 +1,4 @@
-"""A pool that replaces nothing, or is paused, does not end the supervision of the pool that rolls."""
+"""Tests that an idle or paused pool does not end the supervision of the pool that is being rolled out."""
 
 from dataclasses import replace
 
@@ -41,7 +41,7 @@ def second_pool(replicas: int, **spec: object) -> Pool:
 
 
 def poll(second: float, replicas: int, *machines: Machine, **spec: object) -> Snapshot:
-    """One worker is being replaced, which uses up the budget. `machines` belong to the second pool."""
+    """Return a snapshot where one worker replacement uses up the budget, and `machines` form a second pool."""
     pools = (pool(CP), pool(WORKERS), second_pool(replicas, **spec))
     return snapshot(*ROLLING, *(replace(m, pool="burst") for m in machines), pools=pools, at=after(second))
 
@@ -66,7 +66,7 @@ SCALING = {
 @pytest.mark.parametrize("enforce", ["false", "true"])
 @pytest.mark.parametrize("restarts", [False, True], ids=["one pod", "restarts"])
 @pytest.mark.parametrize("case", SCALING)
-def test_an_idle_pool_may_scale(case: str, restarts: bool, enforce: str) -> None:
+def test_scaling_an_idle_pool_does_not_fail_the_run(case: str, restarts: bool, enforce: str) -> None:
     step = Step(parameters(enforce=enforce), WORKERS)
     for number, (replicas, *machines) in enumerate(SCALING[case]):
         seconds = [100 * number + each for each in (0, 20, 40)]
@@ -81,35 +81,35 @@ def test_an_idle_pool_may_scale(case: str, restarts: bool, enforce: str) -> None
     [((A, down("b"), starting("c")), "G2"), ((A, starting("c"), starting("d")), "G2"), ((A,), "G5")],
     ids=["failed", "replaced", "gone"],
 )
-def test_a_machine_that_an_idle_pool_loses_still_counts(machines: tuple[Machine, ...], rule: str) -> None:
+def test_machine_lost_by_an_idle_pool_still_counts_against_the_budget(machines: tuple[Machine, ...], rule: str) -> None:
     polls = [poll(0, 2, A, B), *(poll(second, 3, *machines, generation=2) for second in (10, 30, 50))]
     assert rules(last(polls, parameters(), WORKERS)) == {rule}
 
 
-def test_a_finished_scale_up_excuses_nothing() -> None:
+def test_finished_scale_up_does_not_excuse_a_later_starting_machine() -> None:
     polls = [poll(0, 1, A), poll(10, 2, A, B, generation=2), poll(20, 2, A, starting("c"), generation=2)]
     assert rules(last(polls, parameters(), WORKERS)) == {"G2"}
 
 
-def test_a_scale_down_seen_before_its_replicas_is_listed_again() -> None:
+def test_deletion_seen_before_the_replica_change_triggers_a_relist() -> None:
     verdict = last([poll(0, 2, A, B), replace(poll(10, 2, A, going("b")), whole=False)], parameters(), WORKERS)
     assert (verdict.exit, verdict.relist) == (None, True)
 
 
-def test_an_idle_pool_may_be_deleted() -> None:
+def test_deleting_an_idle_pool_does_not_fail_the_run() -> None:
     polls = [poll(0, 2, A, B), *(poll(second, 2, going("a"), deleting=True) for second in (10, 30, 50))]
     assert last([*polls, snapshot(*ROLLING, at=after(60))], parameters(), WORKERS).exit is None
 
 
 @pytest.mark.parametrize("strategy", [SURGE, Strategy("OnDelete", None, None)], ids=["surge", "OnDelete"])
-def test_only_pools_that_replace_machines_need_the_strategy(strategy: Strategy) -> None:
+def test_only_pools_that_replace_machines_need_a_safe_rollout_strategy(strategy: Strategy) -> None:
     assert ask(poll(0, 2, A, B, strategy=strategy)).decision is Decision.ROLL
     assert ask(poll(0, 0, strategy=strategy, unfinished=("no MachineSet yet",))).decision is Decision.ROLL
     assert ask(snapshot(*ROLLING, pools=(pool(CP, strategy=strategy), pool(WORKERS)))).decision is Decision.ROLL
 
 
 @pytest.mark.parametrize("generation", [1, 2], ids=["rollout.after", "a commit"])
-def test_a_pool_is_checked_when_it_becomes_outdated(generation: int) -> None:
+def test_idle_pool_is_validated_when_it_becomes_outdated(generation: int) -> None:
     def verdict(budget: str, **spec: object) -> set[str]:
         polls = [poll(0, 2, A, B, strategy=SURGE), poll(10, 2, old("a"), old("b"), generation=generation, **spec)]
         ended = last(polls, parameters(maxConcurrentUnavailable=budget), WORKERS)
@@ -120,13 +120,13 @@ def test_a_pool_is_checked_when_it_becomes_outdated(generation: int) -> None:
     assert verdict("2") == set(), "the same commit corrected the strategy"
 
 
-def test_a_pool_that_has_begun_to_roll_keeps_its_replicas() -> None:
+def test_replica_change_fails_the_run_once_the_pools_rollout_has_begun() -> None:
     polls = [poll(0, 2, A, B), poll(10, 2, old("a"), B, generation=2), poll(20, 3, B, C, generation=3)]
     assert rules(last(polls, parameters(maxConcurrentUnavailable="2"), WORKERS)) == {"replicas"}
 
 
 @pytest.mark.parametrize(("machine_of_it", "refused"), [(A, True), (old("a"), False)], ids=["scaled", "new template"])
-def test_an_autoscaler_does_not_acknowledge_a_failed_run(machine_of_it: Machine, refused: bool) -> None:
+def test_autoscaler_change_does_not_count_as_acknowledging_a_failed_run(machine_of_it: Machine, refused: bool) -> None:
     failed = advance(Memory(started_at=NOON), poll(0, 2, A, B), parameters())
     ended = LastRun("earlier", "earlier", {each.uid: 1 for each in failed.pools}, int(Exit.TIMED_OUT), "stuck", NOON)
     look = advance(Memory(started_at=NOON), poll(60, 1, machine_of_it, generation=2), parameters())
@@ -138,7 +138,7 @@ def test_an_autoscaler_does_not_acknowledge_a_failed_run(machine_of_it: Machine,
 PAUSED = {"paused": ("MachineDeployment burst", "MachineSet burst-1")}
 
 
-def test_a_paused_pool_does_not_roll_in_parallel() -> None:
+def test_paused_pool_does_not_count_as_a_parallel_rollout() -> None:
     parked = poll(0, 2, old("a", paused=True), old("b"), **PAUSED)
     assert ask(parked).decision is Decision.ROLL
     look = advance(Memory(started_at=NOON), parked, parameters())
@@ -158,7 +158,7 @@ def test_a_paused_pool_does_not_use_the_shared_budget() -> None:
     assert ask(seen, budgetScope="cluster").decision is Decision.ROLL
 
 
-def test_a_run_needs_one_pool_that_can_move() -> None:
+def test_run_is_refused_if_its_only_outdated_pool_is_paused() -> None:
     pools = (pool(CP), pool(WORKERS), second_pool(1, **PAUSED))
     seen = snapshot(*(machine(f"w-{n}") for n in (1, 2, 3)), old("a", pool="burst"), pools=pools)
     assert "MachineDeployment burst is paused" in ask(seen).sentence
@@ -179,7 +179,7 @@ PAUSES = {
 
 @pytest.mark.parametrize("scope", ["all", "workers"])
 @pytest.mark.parametrize("paused", PAUSES)
-def test_a_timeout_names_the_pause(paused: str, scope: str) -> None:
+def test_timeout_message_names_the_paused_object(paused: str, scope: str) -> None:
     verdict = last([STALLED, replace(PAUSES[paused], taken_at=after(3600))], parameters(scope=scope), WORKERS)
     assert verdict.exit is Exit.TIMED_OUT
     assert "[paused]" in verdict.sentence

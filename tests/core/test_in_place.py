@@ -64,12 +64,12 @@ def done_at(*states: tuple[int, Machine]) -> int:
     return seconds[len(verdicts) - 1]
 
 
-def test_an_update_counts_from_its_annotation_while_it_is_still_ready() -> None:
+def test_updating_machine_counts_against_the_budget_even_while_ready() -> None:
     verdict = step().see(workers(0, machine("w-1", updating="annotation"), down("w-2"), old("w-3"))).last
     assert (verdict.exit, rules(verdict)) == (Exit.REFUSED, {"G2"})
 
 
-def test_an_updating_machine_is_no_handover() -> None:
+def test_updating_machine_is_not_excused_as_a_handover() -> None:
     young = updating("cp-4", created_at=after(-60))
     assert "G2" in rules(Step().see(snapshot(deleting("cp-2"), young, old("cp-3"))).last)
 
@@ -114,7 +114,7 @@ def test_preflight_supervises_an_update_until_it_has_settled(first: Machine, dec
     assert start(workers(0, first)).decision is decision
 
 
-def test_each_update_is_progress_also_of_the_same_machine_for_a_second_commit() -> None:
+def test_updating_the_same_machine_for_each_new_commit_counts_as_progress() -> None:
     run, rest = step(), (old("w-2"), old("w-3"))
     run.see(workers(0, old("w-1"), *rest))
     for turn in range(4):
@@ -136,14 +136,14 @@ def test_the_settle_time_extends_the_timeout() -> None:
     assert watch(polls, parameters(scope="workers", workersTimeout="60s"), WORKERS)[-1].exit is Exit.DONE
 
 
-def test_only_updates_of_this_run_that_came_back_are_counted() -> None:
+def test_only_updates_of_this_run_that_became_ready_again_are_counted() -> None:
     lost = down("w-3", update_changed_at=after(5))
     run = step().see(workers(0, old("w-1")), workers(9, updated("w-1", 5), updated("w-2", -HOUR), lost))
     assert run.memory is not None
     assert run.memory.updated_machines == 1
 
 
-def test_a_failure_is_reported_at_once_and_in_the_timeout() -> None:
+def test_failed_update_is_reported_at_once_and_in_the_timeout_message() -> None:
     failed = updating("w-1", updating="InPlaceUpdateFailed: hook failed", update_failed=True)
     first, last = step().see(workers(0, failed), workers(2 * HOUR, failed)).verdicts
     assert (first.exit, last.exit) == (None, Exit.TIMED_OUT)
@@ -188,12 +188,14 @@ def announced(min_ready: int = 0, moves: bool = True) -> Snapshot:
         (snapshot(updating("cp-1"), old("cp-2"), old("cp-3")), False, True),
     ],
 )
-def test_preflight_warns_of_updates_that_nothing_spaces_out(seen: Snapshot, enforce: bool, warns: bool) -> None:
+def test_preflight_warns_of_in_place_updates_without_a_gate_or_min_ready_seconds(
+    seen: Snapshot, enforce: bool, warns: bool
+) -> None:
     result = start(seen, enforce=enforce)
     assert (result.decision, "[in-place]" in result.sentence) == (Decision.ROLL, warns)
 
 
-def test_preflight_says_that_an_unsupported_control_plane_is_not_gated() -> None:
+def test_preflight_warns_that_updates_of_an_unsupported_control_plane_are_not_gated() -> None:
     other = updating("cp-1", pool="", foreign="is owned by an unknown RKE2ControlPlane")
     seen = announced()
     seen = replace(seen, pools=seen.pools[1:], machines=(other, *seen.machines_of(WORKERS)))
@@ -204,7 +206,7 @@ def test_preflight_says_that_an_unsupported_control_plane_is_not_gated() -> None
     ("minutes", "selected", "moves", "warns"),
     [(5, "w-1", True, True), (30, "w-1", True, False), (5, "cp-1", True, False), (5, "w-1", False, False)],
 )
-def test_preflight_warns_of_a_health_check_that_a_reboot_trips(
+def test_preflight_warns_of_a_machine_health_check_that_a_reboot_would_trigger(
     minutes: int, selected: str, moves: bool, warns: bool
 ) -> None:
     check = HealthCheck("nodes", None, (selected,), timedelta(minutes=minutes))

@@ -1,4 +1,4 @@
-"""Preflight in the last third of a roll, conditions that are missing, and words that must come before "done"."""
+"""Tests of rollouts that only look complete: the last machine, missing conditions and mid-run replica changes."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -32,13 +32,13 @@ UNMET = {"unmet": ("StorageSettled is False: 3 volumes rebuild",)}
 STEM = {CP: "cp", WORKERS: "w"}
 
 
-# preflight in the last third of a roll
+# preflight during the last replacement of a rollout
 
 
 def last_third(scope: Scope) -> dict[str, tuple[int, tuple[Machine, ...]]]:
-    """How many may be unavailable, and what is seen. Nothing is outdated any more.
+    """Return (budget, machines) for each stage of a rollout's last replacement.
 
-    An etcd of three never spares two.
+    The control plane has no cases with a budget of two, because a three-member etcd cannot lose two.
     """
     stem = STEM[scope]
     one, two, three = (machine(f"{stem}-{n}") for n in (1, 2, 3))
@@ -56,14 +56,14 @@ def last_third(scope: Scope) -> dict[str, tuple[int, tuple[Machine, ...]]]:
 
 
 @pytest.mark.parametrize(("scope", "case"), [(scope, case) for scope in SCOPES for case in last_third(scope)])
-def test_the_last_machine_of_a_roll_is_a_roll(scope: Scope, case: str) -> None:
+def test_preflight_supervises_the_last_replacement_of_a_rollout(scope: Scope, case: str) -> None:
     limit, machines = last_third(scope)[case]
     ending = ask(snapshot(*machines), maxConcurrentUnavailable=str(limit))
     assert (ending.decision, ending.exit) == (Decision.ROLL, Exit.DONE), ending.sentence
 
 
 @pytest.mark.parametrize("scope", SCOPES)
-def test_more_than_the_budget_or_anything_else_down_is_not(scope: Scope) -> None:
+def test_more_unavailable_machines_than_the_last_replacement_is_not_a_rollout(scope: Scope) -> None:
     stem = STEM[scope]
     leaving = replace(deleting(f"{stem}-1"), outdated=())
     for machines in (
@@ -89,7 +89,7 @@ DOUBTS = {
 
 
 @pytest.mark.parametrize("case", DOUBTS)
-def test_a_doubt_is_never_converged_and_never_done(case: str) -> None:
+def test_uncertain_machine_or_pool_state_is_never_converged_or_complete(case: str) -> None:
     one, changes = DOUBTS[case]
     seen = snapshot(one, machine("w-2"), machine("w-3"), pools=(pool(CP), pool(WORKERS, **changes)))
     assert ask(seen).decision not in (Decision.CONVERGED, Decision.SCALING)
@@ -97,8 +97,8 @@ def test_a_doubt_is_never_converged_and_never_done(case: str) -> None:
     assert Exit.DONE not in [verdict.exit for verdict in watch(looks, parameters(), WORKERS)]
 
 
-def test_what_cannot_be_told_is_watched() -> None:
-    """A kind that is not granted or not known: roll, never converged, never 77."""
+def test_pool_whose_state_cannot_be_determined_is_supervised() -> None:
+    """A kind that is forbidden or unknown yields the decision `roll`, never `converged` or exit code 77."""
     for scope in SCOPES:
         unsure = replace(pool(scope), unknown=("MetalMachines are not granted",))
         other = pool(WORKERS if scope is CP else CP)
@@ -108,7 +108,7 @@ def test_what_cannot_be_told_is_watched() -> None:
 # done
 
 
-def test_done_is_said_only_after_a_fresh_list_of_every_kind() -> None:
+def test_success_is_reported_only_after_relisting_every_kind() -> None:
     looks = [replace(snapshot(at=after(s)), whole=False) for s in (0, 10, 20, 30, 40, 50)]
     verdicts = watch(looks, parameters(), CP)
     assert {v.exit for v in verdicts} == {None}
@@ -116,14 +116,14 @@ def test_done_is_said_only_after_a_fresh_list_of_every_kind() -> None:
     assert last([*looks, snapshot(at=after(60))], parameters(), CP).exit is Exit.DONE
 
 
-def test_a_change_that_only_the_fresh_list_shows_is_not_done() -> None:
+def test_change_found_only_by_the_final_relist_prevents_success() -> None:
     looks = [replace(snapshot(at=after(s)), whole=False) for s in (0, 10, 20, 30, 40)]
     outdated = snapshot(old("cp-1"), machine("cp-2"), machine("cp-3"), at=after(50))
     assert last([*looks, outdated], parameters(), CP).exit is None
 
 
 @pytest.mark.parametrize("quiet", [30, 60, 89])
-def test_after_an_update_in_place_done_takes_ninety_seconds(quiet: int) -> None:
+def test_completion_after_an_in_place_update_takes_ninety_seconds(quiet: int) -> None:
     before = snapshot(machine("cp-1", updating="pending hook"), machine("cp-2"), machine("cp-3"))
     looks = [before, *(snapshot(at=after(1 + s)) for s in (0, quiet // 2, quiet))]
     assert {v.exit for v in watch(looks, parameters(), CP)} == {None}
@@ -132,14 +132,14 @@ def test_after_an_update_in_place_done_takes_ninety_seconds(quiet: int) -> None:
 
 
 def waiting(second: float, minutes: int) -> Snapshot:
-    """The last worker became Ready at noon; Cluster API calls it Available after minReadySeconds."""
+    """Return a snapshot whose last worker became Ready at noon and is Available only after minReadySeconds."""
     late = Ready.TRUE if second >= 60 * minutes else Ready.FALSE
     one = machine("w-3", ready_since=NOON, available=late)
     pools = (pool(CP), pool(WORKERS, min_ready=timedelta(minutes=minutes)))
     return snapshot(machine("w-1"), machine("w-2"), one, pools=pools, at=after(second))
 
 
-def test_waiting_for_min_ready_seconds_is_no_stall() -> None:
+def test_waiting_for_min_ready_seconds_does_not_time_out() -> None:
     wanted = parameters(workersTimeout="10m")
     verdicts = watch([waiting(s, 30) for s in range(0, 1_800, 60)], wanted, WORKERS)
     assert {v.exit for v in verdicts} == {None}
@@ -147,7 +147,7 @@ def test_waiting_for_min_ready_seconds_is_no_stall() -> None:
     assert last(through, wanted, WORKERS).exit is Exit.DONE
 
 
-def test_a_machine_that_never_becomes_available_is_a_stall() -> None:
+def test_machine_that_never_becomes_available_times_out() -> None:
     wanted = parameters(workersTimeout="10m")
 
     def never(second: float) -> Snapshot:
@@ -163,7 +163,7 @@ def test_a_machine_that_never_becomes_available_is_a_stall() -> None:
 
 @pytest.mark.parametrize("scope", SCOPES)
 @pytest.mark.parametrize("replicas", [4, 5])
-def test_replicas_that_change_end_the_run_without_a_brake(scope: Scope, replicas: int) -> None:
+def test_replica_change_fails_the_run_without_pause_commands(scope: Scope, replicas: int) -> None:
     changed = replace(pool(scope, generation=2), replicas=replicas)
     other = pool(WORKERS if scope is CP else CP)
     rolling = old(f"{STEM[scope]}-1"), machine(f"{STEM[scope]}-2"), machine(f"{STEM[scope]}-3")
@@ -176,8 +176,8 @@ def test_replicas_that_change_end_the_run_without_a_brake(scope: Scope, replicas
 
 
 @pytest.mark.parametrize("scope", SCOPES)
-def test_machines_that_come_with_it_are_no_breach(scope: Scope) -> None:
-    """The look that sees the change sees two new machines too, beside the one that is being replaced."""
+def test_machines_added_by_a_scale_up_do_not_violate_the_budget(scope: Scope) -> None:
+    """The poll that sees the replica change also sees two new machines, beside the one being replaced."""
     stem, other = STEM[scope], pool(WORKERS if scope is CP else CP)
     rolling = deleting(f"{stem}-1"), machine(f"{stem}-2"), machine(f"{stem}-3")
     new = [starting(f"{stem}-{n}", after(9)) for n in (4, 5, 6)]
@@ -192,7 +192,7 @@ def test_machines_that_come_with_it_are_no_breach(scope: Scope) -> None:
     assert "[G2]" in ends(*new[:2], replicas=4).sentence
 
 
-def test_machines_that_go_with_it_are_no_breach() -> None:
+def test_machines_removed_by_a_scale_down_do_not_violate_the_budget() -> None:
     fewer = replace(pool(WORKERS, generation=2), replicas=3)
     five = [old(f"w-{n}") for n in range(1, 6)]
 
@@ -208,7 +208,7 @@ def test_machines_that_go_with_it_are_no_breach() -> None:
     assert "[G1]" in ends("w-1", "w-2", "w-3", "w-4").sentence
 
 
-def test_with_too_many_down_it_has_one() -> None:
+def test_replica_change_with_too_many_machines_down_suggests_pause_commands() -> None:
     changed = replace(pool(WORKERS, generation=2), replicas=4)
     ill = snapshot(down("w-1"), down("w-2"), old("w-3"), pools=(pool(CP), changed), at=after(10))
     verdict = last([snapshot(old("w-1"), old("w-2"), old("w-3")), ill], parameters(), WORKERS)
@@ -225,14 +225,14 @@ def unread(second: float, *names: str, **more: dict[str, object]) -> Snapshot:
 
 @pytest.mark.parametrize("names", [NAMES, ("cp-2", "cp-3"), ("w-1",)], ids=len)
 @pytest.mark.parametrize("before", [True, False], ids=["seen-before", "first-look"])
-def test_conditions_of_an_older_cluster_api_are_waited_for_ten_minutes(names: tuple[str, ...], before: bool) -> None:
+def test_conditions_of_an_older_cluster_api_are_tolerated_for_ten_minutes(names: tuple[str, ...], before: bool) -> None:
     run = Step().see(*([look(0)] if before else []), *(unread(s, *names) for s in (10, 100, 300, 609)))
     assert set(run.exits) == {None}, run.last.sentence
     assert "G4" in rules(run.last)
     assert run.see(unread(610, *names)).last.exit is Exit.TIMED_OUT
 
 
-def test_two_deletions_are_a_breach_whatever_the_conditions() -> None:
+def test_two_deletions_violate_the_budget_even_with_unreadable_conditions() -> None:
     gone = {**UNREAD, "deleting_since": NOON}
     run = Step(scope=WORKERS).see(look(0), look(10, w_1=gone, w_2=gone, w_3=UNREAD))
     assert run.last.exit is Exit.REFUSED
@@ -245,7 +245,7 @@ def test_a_machine_without_any_condition_is_down() -> None:
     assert run.last.exit is Exit.REFUSED
 
 
-def test_conditions_that_come_back_end_the_wait() -> None:
+def test_run_continues_once_conditions_are_readable_again() -> None:
     run = Step().see(look(0), unread(10, *NAMES), unread(300, *NAMES[2:]), look(400), look(430), look(461), look(700))
     assert set(run.exits) == {None}
 
@@ -255,9 +255,7 @@ def test_conditions_that_come_back_end_the_wait() -> None:
 
 @pytest.mark.parametrize("why", [UNMET, {"updating": "pending hook"}], ids=["unmet", "updating"])
 @pytest.mark.parametrize("scope", SCOPES)
-def test_two_machines_that_are_ready_and_not_available_leave_two_slots_empty(
-    scope: Scope, why: dict[str, object]
-) -> None:
+def test_ready_but_unavailable_machines_count_against_the_budget(scope: Scope, why: dict[str, object]) -> None:
     stem = STEM[scope]
     two = (machine(f"{stem}-1", **why), machine(f"{stem}-2", **why), old(f"{stem}-3"))
     beside = (machine(f"{stem}-1", **why), deleting(f"{stem}-2"), old(f"{stem}-3"))
@@ -277,8 +275,8 @@ def test_one_machine_with_an_unmet_condition_is_within_the_budget_and_not_done(s
     assert "StorageSettled" in verdict.sentence
 
 
-def test_more_machines_than_wanted_are_a_reason_to_look_at_everything() -> None:
-    """The watch of the MachineDeployments has fallen silent: it may want more by now."""
+def test_surplus_machines_trigger_a_relist_before_the_run_fails() -> None:
+    """The MachineDeployment watch may be stale, so the desired replicas may have increased."""
     new = [starting(f"w-{number}", after(9)) for number in (4, 5)]
     seen = snapshot(*(machine(f"w-{n}") for n in (1, 2, 3)), *new, at=after(10))
     first = last([snapshot(old("w-1")), replace(seen, whole=False)], parameters(), WORKERS)
@@ -286,7 +284,7 @@ def test_more_machines_than_wanted_are_a_reason_to_look_at_everything() -> None:
     assert last([snapshot(old("w-1")), replace(seen, whole=True)], parameters(), WORKERS).exit is Exit.REFUSED
 
 
-def test_workers_are_done_with_the_control_plane_that_a_second_commit_rolls() -> None:
+def test_workers_step_with_scope_all_also_waits_for_an_outdated_control_plane() -> None:
     done = [snapshot(at=after(second)) for second in (0, 20, 40)]
     assert last(done, parameters(), WORKERS).exit is Exit.DONE
     rolling = (old("cp-1"), machine("cp-2"), machine("cp-3"))

@@ -1,4 +1,4 @@
-"""The ledger: what counts, what is forgotten, and that it survives its own writing."""
+"""Tests of the state in the Lease: which remediation actions count, which are pruned, and its serialization."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -49,7 +49,9 @@ def seen(hours: float, generation: int = 1, *gone: str) -> object:
     [(1, 1, True), (1, 2, True), (25, 1, True), (24, 2, False), (25, 2, False)],
     ids=["today", "today-new-generation", "same-generation", "a-day-ago", "neither"],
 )
-def test_what_counts_against_the_budget(hours: float, generation: int, counts: bool) -> None:
+def test_remediation_counts_against_the_budget_for_24_hours_or_the_same_generation(
+    hours: float, generation: int, counts: bool
+) -> None:
     ledger = Ledger(acts=(replace(ACT, state=State.PROVEN),))
     assert bool(spent(ledger, seen(hours, generation))) is counts  # type: ignore[arg-type]
 
@@ -67,32 +69,34 @@ def test_what_counts_against_the_budget(hours: float, generation: int, counts: b
     ],
     ids=["for-ever-done", "machine-is-there", "today", "same-generation", "open", "refused-today", "refused-a-day-ago"],
 )
-def test_what_is_forgotten(hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool) -> None:
+def test_remediation_record_is_pruned_only_when_settled_old_and_no_longer_relevant(
+    hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool
+) -> None:
     ledger = Ledger(acts=(replace(ACT, state=state),))
     assert bool(pruned(ledger, seen(hours, generation, *gone), {f"uid-{name}" for name in gone}).acts) is kept  # type: ignore[arg-type]
 
 
-def test_an_act_is_never_recorded_twice() -> None:
+def test_same_remediation_action_cannot_be_recorded_twice_for_a_machine() -> None:
     ledger = with_act(Ledger(), ACT)
     with pytest.raises(AssertionError, match="S-5"):
         with_act(ledger, replace(ACT, run="run-2"))
     assert with_act(ledger, replace(ACT, action=Action.DELETE)).acts[1].action is Action.DELETE
 
 
-def test_a_refusal_is_about_one_machine() -> None:
+def test_refused_actions_are_looked_up_per_machine() -> None:
     refused = [replace(ACT, uid=uid, state=State.REFUSED) for uid in ("uid-w-1", "uid-w-2")]
     done = replace(ACT, action=Action.DELETE, state=State.PROVEN)
     assert refusals(Ledger(acts=(*refused, done)), "uid-w-1") == (refused[0],)
 
 
-def test_only_an_intent_can_be_withdrawn() -> None:
+def test_remediation_record_can_be_withdrawn_only_before_it_is_sent() -> None:
     ledger = with_act(Ledger(), ACT)
     assert withdrawn(ledger, ACT).acts == ()
     with pytest.raises(AssertionError):
         withdrawn(ledger, replace(ACT, state=State.SENT))
 
 
-def test_it_reads_what_it_wrote() -> None:
+def test_lease_state_round_trips_through_annotations() -> None:
     look = snapshot(down("w-1"), old("w-2"), old("w-3"))
     memory = advance(Memory(started_at=NOON), look, parameters()).memory
     ledger = Ledger(
@@ -109,7 +113,7 @@ def test_it_reads_what_it_wrote() -> None:
     assert ledger_of({"kind": "Lease", "metadata": {}}) == Ledger()
 
 
-def test_a_settled_act_keeps_its_place() -> None:
+def test_settling_a_remediation_record_keeps_its_position() -> None:
     ledger = with_act(with_act(Ledger(), ACT), replace(ACT, action=Action.DELETE))
     after = settled(ledger, ACT, State.PROVEN)
     assert [act.state for act in after.acts] == [State.PROVEN, State.INTENDED]

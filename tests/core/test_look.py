@@ -1,4 +1,4 @@
-"""What a run was asked for, as the rules read it: how long a scope may take, and what a control plane can spare."""
+"""Tests of the limits that rules derive from a run's parameters: timeouts per scope and the control-plane budget."""
 
 from datetime import timedelta
 
@@ -21,7 +21,7 @@ def test_each_scope_has_a_timeout_of_its_own() -> None:
 
 
 @pytest.mark.parametrize(("members", "spared"), [(1, 1), (2, 1), (3, 1), (4, 1), (5, 2), (6, 2), (7, 3), (9, 4)])
-def test_a_control_plane_spares_what_its_etcd_does_whatever_the_budget_is(members: int, spared: int) -> None:
+def test_control_plane_budget_is_capped_by_etcd_fault_tolerance(members: int, spared: int) -> None:
     pools = (pool(CP, replicas=members), pool(WORKERS, replicas=20))
     asked = Look(snapshot(pools=pools), Memory(started_at=NOON), parameters(maxConcurrentUnavailable="4"))
     assert allowed(asked, CP) == spared

@@ -1,4 +1,4 @@
-"""What one look adds to the memory of a run, and what it takes away: the facts that an act is judged by."""
+"""Tests of how each poll updates the run state on which remediation decisions depend."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -36,15 +36,15 @@ def at(second: float, *machines: Machine, **facts: object) -> Snapshot:
     return replace(snapshot(*machines, at=after(second)), **facts)  # type: ignore[arg-type]
 
 
-def test_only_what_was_down_when_the_run_began_is_none_of_its_business() -> None:
-    """Not what was on its way: that is what a run is for. And the first look alone says so."""
+def test_only_machines_down_at_the_first_poll_are_recorded_as_down_before_the_run() -> None:
+    """Starting and deleting machines are excluded because the run supervises them. Only the first poll counts."""
     first = at(0, down("w-1"), deleting("w-2"), starting("w-3"), machine("w-4"))
     assert taught([first]).down_before == {"uid-w-1"}
     assert taught([first, at(10, down("w-1"), down("w-4"))]).down_before == {"uid-w-1"}
 
 
-def test_a_machine_is_down_since_the_first_look_that_saw_it() -> None:
-    """While it cannot be seen it is neither well nor newly down."""
+def test_down_since_is_the_time_of_the_first_poll_that_saw_the_machine_down() -> None:
+    """An unreachable machine counts as neither recovered nor newly down."""
     before, fell = at(0, machine("w-1")), at(10, down("w-1"))
     assert taught([before]).down_since == {}
     assert taught([before, fell, at(20, down("w-1"))]).down_since == {"uid-w-1": after(10)}
@@ -53,18 +53,18 @@ def test_a_machine_is_down_since_the_first_look_that_saw_it() -> None:
     assert taught([before, fell, at(20, machine("w-1"))]).down_since == {}
 
 
-def test_who_is_well_again_is_not_silent_any_more() -> None:
+def test_recovered_machine_is_no_longer_recorded_as_unresponsive() -> None:
     silent = {"uid-w-1": NOON, "uid-w-2": NOON}
     assert taught([at(0, down("w-1"), machine("w-2"))], silent_since=silent).silent_since == {"uid-w-1": NOON}
 
 
-def test_a_restored_cluster_stays_one() -> None:
+def test_first_detected_cluster_restore_stays_recorded() -> None:
     assert taught([at(0)]).restored == ""
     assert taught([at(0, restored="went back"), at(10)]).restored == "went back"
     assert taught([at(0, restored="went back"), at(10, restored="once more")]).restored == "went back"
 
 
-def test_an_update_in_place_is_remembered_of_its_scope() -> None:
+def test_in_place_update_is_recorded_for_its_scope() -> None:
     assert taught([at(0, machine("w-1", updating="kubelet")), at(10)]).updated == {WORKERS}
     assert taught([at(0, machine("cp-1", updating="kubelet")), at(10, machine("w-1", updating="x"))]).updated == {
         CP,
@@ -72,7 +72,7 @@ def test_an_update_in_place_is_remembered_of_its_scope() -> None:
     }
 
 
-# R-sight: a minute of unbroken sight before an act
+# R-sight: a minute of uninterrupted connectivity before a remediation action
 
 OUT_OF_SIGHT = {"cluster": replace(CLUSTER, remote_connection=Ready.FALSE)}
 JUMPED = {"server_ahead": timedelta(hours=1)}
@@ -99,21 +99,21 @@ JUMPED = {"server_ahead": timedelta(hours=1)}
         "it has jumped",
     ],
 )
-def test_sight_is_steady_while_no_look_is_missing_and_no_clock_jumps(
+def test_connectivity_streak_resets_on_a_poll_gap_an_outage_or_a_clock_jump(
     looks: list[Snapshot], steady: Streak | None
 ) -> None:
     assert taught(looks).steady == steady
 
 
-def test_the_cluster_and_its_pools_stay_those_of_the_first_look() -> None:
+def test_cluster_and_pool_identities_are_pinned_at_the_first_poll() -> None:
     other = at(10, cluster=replace(CLUSTER, uid="another"))
     memory = taught([at(0), other])
     assert memory.cluster_uid == "uid-homelab"
     assert {pin.name for pin in memory.pinned.values()} == {"homelab-cp", "homelab-workers"}
 
 
-def test_who_was_down_before_the_run_is_told_at_its_first_good_look() -> None:
-    """A run may begin in an outage: then nobody is seen well."""
+def test_machines_down_before_the_run_are_recorded_at_the_first_poll_with_connectivity() -> None:
+    """A run may begin during an outage, when no machine's state is known."""
     dark = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
     memory = advance(Memory(started_at=NOON), dark, parameters()).memory
     assert memory.down_before == frozenset()

@@ -1,4 +1,4 @@
-"""How objects are named in a sentence, and how a list is cut."""
+"""Tests of how object references and truncated lists are formatted in messages."""
 
 from guards.core.model import Reference
 from guards.core.wording import few
@@ -9,6 +9,6 @@ def test_a_reference_is_named_by_kind_and_name_and_an_empty_one_is_absent() -> N
     assert str(Reference("", "", "")) == "absent"
 
 
-def test_three_texts_are_listed_and_the_others_counted() -> None:
+def test_list_shows_the_first_three_items_and_counts_the_rest() -> None:
     assert few("abc") == "a, b, c"
     assert few("abcde") == "a, b, c and 2 more"

@@ -1,4 +1,4 @@
-"""What is worth telling people, and when it is the same as before."""
+"""Tests of which notifications a run sends, and of the IDs that deduplicate them."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -32,18 +32,18 @@ def told(look: Look, acts: Iterable[Act] = ()) -> list[Message]:
     return list(news(look, decide(look, Scope.WORKERS), Scope.WORKERS, acts))
 
 
-def test_nothing_is_told_before_something_moves() -> None:
+def test_no_notification_is_sent_before_a_rollout_starts() -> None:
     assert told(at(NOON)) == []
 
 
-def test_a_roll_is_told_with_what_is_replaced() -> None:
+def test_start_notification_names_the_pool_cluster_and_run() -> None:
     (message,) = told(at(NOON, old("w-1")))
     assert message.event is Event.STARTED
     assert "MachineDeployment homelab-workers" in message.text
     assert (message.cluster, message.run) == ("default/homelab", "argo/capi-x")
 
 
-def test_the_same_has_the_same_id_at_every_look_and_another_one_in_every_run() -> None:
+def test_notification_id_is_stable_across_polls_and_differs_between_runs() -> None:
     first, later = told(at(NOON, old("w-1"))), told(at(after(60), old("w-1")))
     assert [each.id for each in first] == [each.id for each in later]
     look = at(NOON, old("w-1"))
@@ -51,27 +51,27 @@ def test_the_same_has_the_same_id_at_every_look_and_another_one_in_every_run() -
     assert other[0].id != first[0].id
 
 
-def test_a_pause_is_told_at_once() -> None:
+def test_pause_is_notified_at_once() -> None:
     message = told(at(NOON, old("w-1", paused=True)))[-1]
     assert message.event is Event.WAITING
     assert says(message.text, "Paused", "Machine w-1")
 
 
 @pytest.mark.parametrize(("minutes", "events"), [(29, [Event.STARTED]), (30, [Event.STARTED, Event.WAITING])])
-def test_a_standstill_is_told_after_stuck_after(minutes: int, events: list[Event]) -> None:
+def test_stalled_rollout_is_notified_after_the_stuck_after_duration(minutes: int, events: list[Event]) -> None:
     first = at(NOON, deleting("w-1"))
     later = at(NOON + timedelta(minutes=minutes), deleting("w-1"), memory=first.memory)
     assert [each.event for each in told(later)] == events
 
 
-def test_a_standstill_says_what_is_waited_for_and_what_to_type() -> None:
+def test_stall_notification_names_what_is_awaited_and_suggests_a_command() -> None:
     first = at(NOON, deleting("w-1"))
     message = told(at(after(1900), deleting("w-1"), memory=first.memory))[-1]
     assert says(message.text, "30m", "MachineDeployment homelab-workers", "1 deleting")
     assert message.commands == ("kubectl -n default get machines",)
 
 
-def test_after_the_next_milestone_a_standstill_is_another_one() -> None:
+def test_stall_after_a_new_milestone_gets_a_new_notification_id() -> None:
     memory = at(NOON, deleting("w-1")).memory
     one = told(at(after(1900), deleting("w-1"), memory=memory))[-1]
     memory = at(after(2000), old("w-2"), memory=memory).memory  # w-1 is gone
@@ -80,7 +80,7 @@ def test_after_the_next_milestone_a_standstill_is_another_one() -> None:
     assert one.id != two.id
 
 
-def test_an_act_is_told_once_it_may_have_happened_and_only_by_the_run_that_did_it() -> None:
+def test_remediation_action_is_notified_once_after_sending_and_only_by_its_own_run() -> None:
     look = at(NOON)
     assert told(look, [replace(REBOOT, state=State.INTENDED), replace(REBOOT, run="another")]) == []
     (message,) = told(look, [REBOOT])
@@ -89,7 +89,7 @@ def test_an_act_is_told_once_it_may_have_happened_and_only_by_the_run_that_did_i
     assert [each.id for each in told(look, [replace(REBOOT, state=State.PROVEN)])] == [message.id], "no second message"
 
 
-def test_a_bad_end_brings_the_brake_and_keeps_what_is_said_behind_it() -> None:
+def test_failure_notification_keeps_the_reason_and_the_pause_commands() -> None:
     brake = pause_commands(snapshot(old("cp-1"), old("w-1")))
     message = last_message(ASKED, Result(Exit.REFUSED, "down [G2]; a reboot", commands=brake), NOON)
     assert message.event is Event.FAILED
@@ -98,22 +98,22 @@ def test_a_bad_end_brings_the_brake_and_keeps_what_is_said_behind_it() -> None:
 
 
 @pytest.mark.parametrize(("code", "event"), [(Exit.DONE, Event.FINISHED), (Exit.REFUSED, Event.FAILED)])
-def test_an_end_without_a_brake_is_passed_on_as_it_is(code: Exit, event: Event) -> None:
+def test_final_notification_without_pause_commands_is_just_the_reason(code: Exit, event: Event) -> None:
     message = last_message(ASKED, Result(code, "the reason"), NOON)
     assert (message.event, message.text, message.commands) == (event, "the reason", ())
 
 
-def test_another_end_of_the_same_run_is_another_message() -> None:
-    """After `argo retry`."""
+def test_different_results_of_the_same_run_get_different_notification_ids() -> None:
+    """A run can end more than once because of `argo retry`."""
     ends = (Result(Exit.REFUSED, "one"), Result(Exit.REFUSED, "two"), Result(Exit.TIMED_OUT, "one"))
     assert len({last_message(ASKED, end, NOON).id for end in ends}) == 3
 
 
-def test_a_standstill_says_why_nothing_is_done() -> None:
+def test_stall_notification_includes_the_findings_that_block_remediation() -> None:
     verdict = Verdict(None, "waiting.", (Finding("R-hold", "held"), Finding("G6", "a stranger")))
     (message,) = news(at(after(1900)), verdict, Scope.WORKERS, ())
     assert message.text.endswith("waiting. held [R-hold] a stranger [G6]")
 
 
-def test_an_end_is_the_same_whatever_is_added_to_its_long_sentence() -> None:
+def test_final_notification_id_ignores_the_tail_of_a_long_status_message() -> None:
     assert len({last_message(ASKED, Result(Exit.REFUSED, "x" * 199 + more), NOON).id for more in ("one", "two")}) == 1

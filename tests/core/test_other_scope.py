@@ -17,7 +17,7 @@ TWO_WORKERS = (deleting("w-1"), down("w-2"), old("w-3"))
 @pytest.mark.parametrize(
     ("names", "rule"), [(("cp-1", "cp-2"), "G2"), ((), "G5")], ids=["two are down", "two are gone"]
 )
-def test_the_control_plane_ends_a_workers_run(names: tuple[str, ...], rule: str, enforce: str) -> None:
+def test_control_plane_budget_violation_fails_a_workers_run(names: tuple[str, ...], rule: str, enforce: str) -> None:
     polls = [
         snapshot(*map(down, names), machine("cp-3"), old("w-1"), old("w-2"), old("w-3"), at=after(s))
         for s in (10, 30, 50)
@@ -27,7 +27,7 @@ def test_the_control_plane_ends_a_workers_run(names: tuple[str, ...], rule: str,
     assert verdict.sentence.startswith("control-plane: ")
 
 
-def test_the_workers_are_notified_at_once_and_fail_the_run_at_its_end() -> None:
+def test_worker_violation_is_notified_at_once_and_fails_a_control_plane_run_at_its_end() -> None:
     seen = snapshot(*ROLLING_CP, *TWO_WORKERS)
     step = Step(parameters(scope="control-plane"), CP).see(seen)
     assert step.last.exit is None
@@ -41,6 +41,6 @@ def test_the_workers_are_notified_at_once_and_fail_the_run_at_its_end() -> None:
 
 
 @pytest.mark.parametrize(("enforce", "third"), [("true", old("w-3")), ("false", machine("w-3"))], ids=["held", "idle"])
-def test_workers_that_do_not_roll_leave_a_control_plane_run_alone(enforce: str, third: object) -> None:
+def test_down_workers_that_are_held_or_idle_do_not_fail_a_control_plane_run(enforce: str, third: object) -> None:
     polls = [snapshot(down("w-1"), down("w-2"), third, at=after(second)) for second in (0, 20, 40)]
     assert last(polls, parameters(scope="control-plane", enforce=enforce), CP).exit is Exit.DONE

@@ -1,4 +1,4 @@
-"""G4 machine by machine: who may count as well while nobody can see it, and what ends that."""
+"""Tests of G4 per machine: which machines an API outage excuses, and what ends that."""
 
 from dataclasses import replace
 from datetime import datetime
@@ -26,14 +26,16 @@ from tests.core.test_memory_updates import taught
 
 UID = "uid-w-1"
 DARK = Memory(started_at=after(-900), outage_since=after(-60), good_at=after(-60))
-"""The workload API has been away for a minute."""
+"""The run state after the workload API has been unreachable for a minute."""
 WELL = replace(DARK, seen={UID: True})
-"""And w-1 was available when it was seen last, by this pod."""
+"""The run state during the outage, in which this pod last saw w-1 available."""
 COMING_BACK = replace(DARK, sight=Streak(NOON, 1), unavailable=frozenset({UID}))
 
 
 def on_the_way(rank: Rank) -> Memory:
-    """Sight is coming back, and w-1 was on its way at the last good look."""
+    """Return a run state in which connectivity is returning, and w-1 was starting at the last poll
+    before the outage.
+    """
     return replace(COMING_BACK, milestones={UID: Milestone("w-1", WORKERS, rank, after(-120))})
 
 
@@ -51,7 +53,9 @@ def on_the_way(rank: Rank) -> Memory:
     ],
     ids=["stale", "no outage", "was ill", "seen to be ill", "deleting", "updating", "no node", "older conditions"],
 )
-def test_an_outage_explains_who_was_well_and_is_only_not_seen(seen: Machine, memory: Memory, explained: bool) -> None:
+def test_outage_excuses_only_a_previously_healthy_machine_whose_status_is_stale(
+    seen: Machine, memory: Memory, explained: bool
+) -> None:
     assert explained_by_outage(seen, memory) is explained
 
 
@@ -60,7 +64,7 @@ def test_an_outage_explains_who_was_well_and_is_only_not_seen(seen: Machine, mem
     [(UID, -60, True), (UID, -59, False), (UID, None, False), ("uid-w-2", -60, False)],
     ids=["as old as the last good look", "newer", "never", "another machine's"],
 )
-def test_a_hand_over_is_excused_until_it_is_reported_anew(
+def test_outage_excuses_a_handover_machine_until_its_ready_condition_changes(
     starting: str, reported: float | None, explained: bool
 ) -> None:
     memory = replace(DARK, handover=Handover("uid-w-9", starting, after(-90)))
@@ -79,7 +83,9 @@ def test_a_hand_over_is_excused_until_it_is_reported_anew(
     ],
     ids=["there at the last good look", "newer", "was ill", "the run began in the dark", "nobody knows any more"],
 )
-def test_a_new_pod_goes_by_the_last_good_look(created: datetime, memory: Memory, explained: bool) -> None:
+def test_restarted_pod_uses_the_last_poll_before_the_outage_to_excuse_machines(
+    created: datetime, memory: Memory, explained: bool
+) -> None:
     assert explained_by_outage(stale("w-1", created_at=created), memory) is explained
 
 
@@ -97,8 +103,10 @@ def test_a_new_pod_goes_by_the_last_good_look(created: datetime, memory: Memory,
     ],
     ids=["starting", "just made", "newer", "outdated", "was Ready", "unknown", "still dark", "seen to be ill"],
 )
-def test_while_sight_comes_back_who_was_starting_is_told_next(seen: Machine, memory: Memory, explained: bool) -> None:
-    """Cluster API may have gone on because it is Ready, before it is reported again."""
+def test_machine_that_was_starting_is_excused_while_connectivity_returns(
+    seen: Machine, memory: Memory, explained: bool
+) -> None:
+    """Cluster API may have moved on because the machine is Ready, before its conditions are updated."""
     assert explained_by_outage(seen, memory) is explained
 
 
@@ -114,11 +122,11 @@ def test_while_sight_comes_back_who_was_starting_is_told_next(seen: Machine, mem
     ],
     ids=["Ready", "not Ready", "stale and was Ready", "stale and was not", "unread", "unread and stale"],
 )
-def test_only_who_is_stale_keeps_what_was_seen_of_it(seen: Machine, was_ready: bool, ready: bool) -> None:
+def test_only_a_stale_machine_keeps_its_last_known_readiness(seen: Machine, was_ready: bool, ready: bool) -> None:
     assert counts_as_ready(seen, Look(snapshot(seen), replace(WELL, seen={UID: was_ready}), parameters())) is ready
 
 
-def test_a_condition_that_is_as_old_as_the_rest_speaks_against_nobody() -> None:
+def test_unmet_condition_on_a_stale_machine_is_excused_by_the_outage() -> None:
     unmet = {"unmet": ("StorageSettled is False",)}
     assert not is_available(machine("w-1", **unmet))
     assert explained_by_outage(stale("w-1", **unmet), WELL)
@@ -135,7 +143,9 @@ def test_a_condition_that_is_as_old_as_the_rest_speaks_against_nobody() -> None:
     ],
     ids=["well", "ill", "just out of sight", "out of sight with all others", "out of sight alone"],
 )
-def test_who_is_not_ready_and_not_only_out_of_sight_is_down(seen: Machine, memory: Memory, is_down: bool) -> None:
+def test_stale_machine_counts_as_down_only_after_a_minute_without_an_outage(
+    seen: Machine, memory: Memory, is_down: bool
+) -> None:
     assert counts_as_down(seen, Look(snapshot(seen), memory, parameters())) is is_down
 
 
@@ -150,22 +160,22 @@ def test_who_is_not_ready_and_not_only_out_of_sight_is_down(seen: Machine, memor
     ],
     ids=["all", "not all", "one has no node yet", "one is on its way out", "no node at all"],
 )
-def test_who_has_no_node_or_is_deleted_says_nothing_of_the_workload_api(
+def test_nodeless_and_deleting_machines_are_ignored_when_detecting_an_outage(
     machines: tuple[Machine, ...], unreachable: bool
 ) -> None:
     seen = replace(snapshot(), machines=machines)
     assert is_unreachable(seen) is unreachable
 
 
-def test_who_stays_stale_without_an_outage_is_ill_after_a_minute() -> None:
-    """So that the next outage does not make it well."""
+def test_machine_that_stays_stale_without_an_outage_is_unavailable_after_a_minute() -> None:
+    """This keeps a later outage from excusing the machine."""
     first, turned = snapshot(machine("w-1"), machine("w-2")), stale("w-1", connection_down=False)
     looks = [replace(snapshot(turned, machine("w-2")), taken_at=after(second)) for second in (10, 70, 71)]
     assert UID not in taught([first, *looks[:2]]).unavailable
     assert UID in taught([first, looks[0], looks[2]]).unavailable
 
 
-def test_sight_that_comes_and_goes_begins_its_minute_anew() -> None:
+def test_outage_ends_only_after_a_minute_of_uninterrupted_connectivity() -> None:
     dark = replace(CLUSTER, remote_connection=Ready.FALSE)
     away = [snapshot(at=after(second), cluster=dark) for second in (0, 50)]
     back = [snapshot(at=after(second)) for second in (10, 60, 119, 120)]

@@ -27,7 +27,9 @@ def next_pod(first: Machine = BOOTING) -> Step:
 @pytest.mark.parametrize("lease", [True, False], ids=["resumed", "first pod"])
 @pytest.mark.parametrize("report", [{}, DARK], ids=["frozen", "stale"])
 @pytest.mark.parametrize("case", MOVED_ON)
-def test_a_missed_hand_over_is_awaited_like_any_outage(case: str, report: dict[str, object], lease: bool) -> None:
+def test_handover_missed_between_pods_is_tolerated_until_the_outage_times_out(
+    case: str, report: dict[str, object], lease: bool
+) -> None:
     machines = (replace(JOINED, **report), *MOVED_ON[case], old("cp-3"))
     step = (next_pod() if lease else Step()).see(dark(150, *machines), dark(170, *machines)).restart(180)
     step.see(*(dark(second, *machines) for second in (180, 200, 220, 749)))
@@ -36,7 +38,7 @@ def test_a_missed_hand_over_is_awaited_like_any_outage(case: str, report: dict[s
 
 
 @pytest.mark.parametrize(("ready", "code"), [(Ready.TRUE, None), (Ready.FALSE, Exit.REFUSED)])
-def test_the_machine_counts_once_it_is_reported_again(ready: Ready, code: Exit | None) -> None:
+def test_excused_machine_counts_again_once_connectivity_returns(ready: Ready, code: Exit | None) -> None:
     step = next_pod().see(dark(150, JOINED, NEXT, old("cp-3")))
     step.see(*(snapshot(replace(JOINED, ready=ready), NEXT, old("cp-3"), at=after(second)) for second in (200, 260)))
     assert step.last.exit is code
@@ -53,12 +55,12 @@ def test_the_machine_counts_once_it_is_reported_again(ready: Ready, code: Exit |
     ],
     ids=["it was Ready", "it has no Node", "a third is down", "the provider has not moved on", "two have joined"],
 )
-def test_only_a_hand_over_is_inferred(before: Machine, now: tuple[Machine, ...]) -> None:
+def test_outage_does_not_excuse_states_that_cannot_be_a_handover(before: Machine, now: tuple[Machine, ...]) -> None:
     assert rules(next_pod(before).see(dark(150, *now)).last) == {"G2"}
 
 
 @pytest.mark.parametrize(("node", "code"), [("node", None), ("", Exit.REFUSED)])
-def test_a_worker_with_a_node_may_have_become_ready_between_two_pods(node: str, code: Exit | None) -> None:
+def test_new_worker_with_a_node_is_excused_after_a_pod_restart_during_an_outage(node: str, code: Exit | None) -> None:
     new = starting("w-4", after(-600))
     step = Step(scope=CP).see(snapshot(new, old("w-2"), old("w-3"))).restart(290, renewed=0)
     machines = (replace(new, node=node, **DARK), starting("w-5", after(100)), old("w-3", **DARK))

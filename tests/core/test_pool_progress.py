@@ -1,4 +1,4 @@
-"""What keeps a pool from being done, in words: which machines, how many, and why each of them."""
+"""Tests of the message that explains why a pool is unfinished: which machines, how many, and the reason for each."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -14,7 +14,7 @@ UNMET = ("StorageSettled is False: 3 volumes rebuild", "Quiet is False")
 
 
 def said(*machines: Machine, replicas: int = 0, **changes: object) -> str:
-    """Of a MachineDeployment with these machines, and as many slots."""
+    """Return why a MachineDeployment with these machines is unfinished; replicas default to their number."""
     workers = pool(WORKERS, replicas=replicas or len(machines), **changes)
     return "; ".join(unfinished(snapshot(*machines, pools=(pool(CP), workers)), (WORKERS,)))
 
@@ -35,12 +35,12 @@ DOWN: dict[str, tuple[Machine, str]] = {
 
 
 @pytest.mark.parametrize("case", DOWN)
-def test_why_a_machine_is_down(case: str) -> None:
+def test_message_gives_the_reason_why_a_machine_is_not_ready(case: str) -> None:
     one, why = DOWN[case]
     assert said(one, machine("w-2")) == f"MachineDeployment homelab-workers: 1 not Ready (w-1: {why})"
 
 
-def test_each_reason_has_its_machines() -> None:
+def test_message_groups_machines_by_reason() -> None:
     machines = (deleting("w-1"), deleting("w-2", deletion=""), down("w-3"), old("w-4"), machine("w-5"))
     assert said(*machines, replicas=4, unknown=("MetalMachines are not granted",), unfinished=("an old set",)) == (
         "MachineDeployment homelab-workers: 2 deleting (w-1: DrainingNode, w-2), 1 not Ready (w-3: NotReady), "
@@ -50,7 +50,7 @@ def test_each_reason_has_its_machines() -> None:
     assert said(machine("w-1")) == ""
 
 
-def test_what_holds_the_provider_up_is_told_when_nothing_else_does() -> None:
+def test_providers_blocking_condition_is_reported_only_if_no_machine_is_down() -> None:
     etcd = "EtcdClusterHealthyCondition is False: 2 members"
     control_plane = pool(CP, held_up=(etcd,))
     waiting = "TalosControlPlane homelab-cp: 1 outdated (cp-1)"
@@ -66,12 +66,12 @@ def test_what_holds_the_provider_up_is_told_when_nothing_else_does() -> None:
     ("count", "named"),
     [(4, "w-1, w-2, w-3, w-4"), (5, "w-1, w-2, w-3, w-4 and 1 more"), (6, "w-1, w-2, w-3, w-4 and 2 more")],
 )
-def test_four_machines_are_named(count: int, named: str) -> None:
+def test_message_names_the_first_four_machines_and_counts_the_rest(count: int, named: str) -> None:
     machines = [old(f"w-{n}") for n in range(1, count + 1)]
     assert said(*machines) == f"MachineDeployment homelab-workers: {count} outdated ({named})"
 
 
-def test_a_worker_is_waited_for_until_it_is_available() -> None:
+def test_worker_pool_is_unfinished_until_its_machines_are_available() -> None:
     """The control plane has no minReadySeconds."""
     fresh = machine("w-1", available=Ready.FALSE)
     assert says(said(fresh, machine("w-2"), min_ready=timedelta(minutes=10)), "(w-1;", "minReadySeconds 10m")
@@ -94,12 +94,14 @@ def test_a_scope_without_a_pool_is_never_done() -> None:
         (machine("w-1"), {"unfinished": ("an old set",)}, True),
     ],
 )
-def test_there_is_something_to_roll(one: Machine, changes: dict[str, object], outdated: bool) -> None:
+def test_pool_is_outdated_if_it_has_old_or_updating_machines_or_an_unknown_state(
+    one: Machine, changes: dict[str, object], outdated: bool
+) -> None:
     workers = pool(WORKERS, **changes)
     assert is_outdated(snapshot(one, machine("w-2"), pools=(workers,)), workers) is outdated
 
 
-def test_the_newest_transition_is_a_birth_or_a_change_of_ready() -> None:
+def test_newest_transition_is_the_latest_creation_or_ready_change() -> None:
     looked = snapshot(machine("w-1", ready_since=after(-9)), machine("w-2", created_at=after(-8), ready_since=None))
     assert newest_transition(looked, (WORKERS,)) == after(-8)
     assert newest_transition(looked, (CP,)) == LONG_AGO

@@ -1,4 +1,4 @@
-"""May a run begin? The order of the answers, and every refusal with object, seen, expected and next command."""
+"""Tests of preflight's decisions, their precedence, and the content of each refusal."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -49,31 +49,31 @@ def with_workers(**changes: object) -> tuple:  # type: ignore[type-arg]
     return (pool(CP), pool(WORKERS, **changes))
 
 
-def test_something_outdated_rolls_and_says_what() -> None:
+def test_outdated_pool_starts_a_rollout_and_the_message_names_pool_and_versions() -> None:
     ending = ask(snapshot(*OLD_CP))
     assert (ending.decision, ending.exit) == (Decision.ROLL, Exit.DONE)
     assert says(ending.sentence, "TalosControlPlane homelab-cp", "3 of 3", "v1.35.0", "v1.35.1")
 
 
 @pytest.mark.parametrize(("scope", "count"), [("all", 6), ("workers", 3)])
-def test_nothing_to_do_is_converged_at_the_first_look(scope: str, count: int) -> None:
+def test_up_to_date_cluster_is_converged_at_the_first_poll(scope: str, count: int) -> None:
     ending = ask(snapshot(), scope=scope)
     assert (ending.decision, ending.exit) == (Decision.CONVERGED, Exit.DONE)
     assert says(ending.sentence, "Cluster default/homelab", f"{count} machines")
 
 
-def test_a_pool_that_cannot_be_compared_rolls_and_says_why() -> None:
+def test_pool_that_cannot_be_compared_is_supervised_and_the_reason_is_reported() -> None:
     assert says(ask(snapshot(pools=with_workers(unknown=("not granted",)))).sentence, "0 of 3", "not granted")
 
 
-def test_ready_says_nothing_of_storage_unless_something_gates_it() -> None:
+def test_storage_warning_is_shown_unless_a_readiness_gate_or_condition_is_set() -> None:
     assert says(ask(snapshot(*OLD_WORKERS)).sentence, "homelab-workers", "docs/storage.md")
     assert "storage.md" not in ask(snapshot(*OLD_WORKERS), requiredConditions="StorageSettled").sentence
     assert "storage.md" not in ask(snapshot(*OLD_WORKERS, pools=with_workers(gated=True))).sentence
 
 
 @pytest.mark.parametrize("machines", [OLD_CP, ()], ids=["roll", "converged"])
-def test_a_cluster_without_deployments_says_so_with_scope_all(machines: tuple) -> None:  # type: ignore[type-arg]
+def test_missing_machine_deployments_are_mentioned_only_with_scope_all(machines: tuple) -> None:  # type: ignore[type-arg]
     seen = snapshot(*machines, pools=(pool(CP),))
     assert "no MachineDeployments" in ask(seen).sentence
     assert "no MachineDeployments" not in ask(seen, scope="control-plane").sentence
@@ -84,12 +84,12 @@ def test_workers_converge_without_a_control_plane() -> None:
 
 
 @pytest.mark.parametrize(("age", "decision"), [(29, Decision.ROLL), (30, Decision.CONVERGED)])
-def test_what_changed_in_the_last_thirty_seconds_is_watched(age: int, decision: Decision) -> None:
+def test_machine_that_became_ready_in_the_last_thirty_seconds_is_supervised(age: int, decision: Decision) -> None:
     fresh = machine("cp-1", ready_since=after(-age))
     assert ask(snapshot(fresh, machine("cp-2"), machine("cp-3"))).decision is decision
 
 
-def test_an_overtaken_run_is_superseded_before_anything_else() -> None:
+def test_newer_run_supersedes_this_one_before_any_configuration_refusal() -> None:
     ending = ask(snapshot(*OLD_CP, cluster=replace(CLUSTER, paused=True)), "capi-homelab-cp-1-g7", tcpGeneration="6")
     assert (ending.decision, ending.exit) == (Decision.SUPERSEDED, Exit.DONE)
     assert "capi-homelab-cp-1-g7" in ending.sentence
@@ -115,18 +115,18 @@ ORDER: dict[str, tuple[Snapshot, Decision]] = {
 
 
 @pytest.mark.parametrize("case", ORDER)
-def test_the_order(case: str) -> None:
+def test_preflight_decisions_follow_their_order_of_precedence(case: str) -> None:
     seen, decision = ORDER[case]
     assert ask(seen).decision is decision
 
 
 @pytest.mark.parametrize("replicas", [5, 2])
-def test_another_number_of_machines_is_scaling(replicas: int) -> None:
+def test_machine_count_that_differs_from_replicas_is_reported_as_scaling(replicas: int) -> None:
     ending = ask(snapshot(pools=with_cp(replicas=replicas)))
     assert (ending.decision, ending.exit) == (Decision.SCALING, Exit.DONE)
 
 
-def test_down_without_a_roll_is_unhealthy() -> None:
+def test_machine_down_outside_a_rollout_is_reported_as_unhealthy() -> None:
     ending = ask(snapshot(down("w-1"), machine("w-2"), machine("w-3")))
     assert (ending.decision, ending.exit) == (Decision.UNHEALTHY, Exit.REFUSED)
     assert "w-1" in ending.sentence
@@ -143,7 +143,7 @@ MORE_THAN_THAT = {
 
 
 @pytest.mark.parametrize("machines", MORE_THAN_THAT.values(), ids=MORE_THAN_THAT)
-def test_what_is_more_than_the_last_machine_of_a_roll_is_none(machines: tuple) -> None:  # type: ignore[type-arg]
+def test_disruption_beyond_a_last_replacement_is_scaling_or_unhealthy_not_a_rollout(machines: tuple) -> None:  # type: ignore[type-arg]
     assert ask(snapshot(*machines)).decision in (Decision.SCALING, Decision.UNHEALTHY)
 
 
@@ -192,7 +192,7 @@ REFUSALS: dict[str, tuple[Snapshot, dict[str, object], str]] = {
 
 
 @pytest.mark.parametrize("case", REFUSALS)
-def test_refusals(case: str) -> None:
+def test_each_refusal_names_its_rule_and_the_submit_command(case: str) -> None:
     seen, changes, rule = REFUSALS[case]
     ending = ask(seen, **changes)
     assert (ending.decision, ending.exit) == (Decision.REFUSED, Exit.REFUSED)
@@ -227,20 +227,20 @@ ACCEPTED: dict[str, tuple[Snapshot, dict[str, object]]] = {
 
 
 @pytest.mark.parametrize("case", ACCEPTED)
-def test_accepted(case: str) -> None:
+def test_safe_or_out_of_scope_configurations_are_accepted(case: str) -> None:
     seen, changes = ACCEPTED[case]
     ending = ask(seen, **changes)
     assert (ending.decision, ending.exit) == (Decision.ROLL, Exit.DONE), ending.sentence
 
 
-def test_a_refusal_while_machines_move_carries_the_brake() -> None:
+def test_refusal_during_an_active_rollout_includes_the_pause_command() -> None:
     seen = snapshot(
         deleting("cp-1"), old("cp-2"), old("cp-3"), pools=with_cp(strategy=Strategy("RollingUpdate", 1, None))
     )
     assert "annotate taloscontrolplane homelab-cp cluster.x-k8s.io/paused=true" in ask(seen).text
 
 
-def test_all_refusals_are_told_at_once() -> None:
+def test_all_refusal_reasons_are_reported_together() -> None:
     seen = snapshot(
         *OLD_CP,
         pools=with_cp(strategy=Strategy("RollingUpdate", 1, None)),
@@ -251,14 +251,14 @@ def test_all_refusals_are_told_at_once() -> None:
     assert "[hold]" in sentence
 
 
-def test_the_last_machine_of_a_roll_is_watched_until_it_is_stable() -> None:
-    """Nothing is outdated any more, the last replacement is booting: no refusal, from preflight or a step."""
+def test_last_replacement_of_a_rollout_is_supervised_until_stable() -> None:
+    """Nothing is outdated and the last replacement is booting, so neither preflight nor a step may refuse."""
     seen = snapshot(starting("cp-4"), machine("cp-2"), machine("cp-3"), at=NOON)
     assert ask(seen).decision is Decision.ROLL
     assert step_may_begin(Look(seen, Memory(started_at=seen.taken_at), parameters()), Ledger()) is None
 
 
-def test_a_step_refuses_what_preflight_refuses_in_the_configuration() -> None:
+def test_step_refuses_the_same_configurations_as_preflight() -> None:
     ending = step_may_begin(
         Look(snapshot(*OLD_CP, cluster=replace(CLUSTER, paused=True)), Memory(started_at=NOON), parameters()), Ledger()
     )
@@ -270,7 +270,7 @@ def with_check(timeout: timedelta | None, *machines: str) -> Snapshot:
     return replace(snapshot(*OLD_CP, *OLD_WORKERS), health_checks=(HealthCheck("boot", timeout, machines),))
 
 
-def test_a_health_check_that_gives_up_early_is_refused() -> None:
+def test_machine_health_check_faster_than_stuck_after_is_refused_with_remediation() -> None:
     acting = {"maxRemediations": "1"}
     early = ask(with_check(timedelta(minutes=29), "w-1", "w-9"), **acting).sentence
     assert says(early, "[health-check]", "MachineHealthCheck boot", "29m", "(30m)")
@@ -281,7 +281,7 @@ def test_a_health_check_that_gives_up_early_is_refused() -> None:
     assert ask(with_check(timedelta(minutes=10), "w-1")).decision is Decision.ROLL, "only watching: it is said"
 
 
-def test_stuck_after_must_come_before_the_timeout() -> None:
+def test_stuck_after_must_be_shorter_than_the_timeout_when_remediation_is_enabled() -> None:
     seen = snapshot(*OLD_CP, *OLD_WORKERS)
     late = ask(seen, maxRemediations="1", stuckAfter="45m").sentence
     assert says(late, "[stuck-after]", "control-plane (45m)")
@@ -289,15 +289,15 @@ def test_stuck_after_must_come_before_the_timeout() -> None:
     assert ask(seen, stuckAfter="45m").decision is Decision.ROLL
 
 
-def test_what_cannot_be_seen_is_not_converged() -> None:
-    """The probe fails after a minute, and the Machines keep their last word for five."""
+def test_unreachable_cluster_is_not_reported_as_converged() -> None:
+    """The connection probe fails after one minute, but Machines keep their last conditions for five."""
     ending = ask(snapshot(cluster=replace(CLUSTER, remote_connection=Ready.FALSE)))
     assert ending.decision is Decision.ROLL
     assert "workload API" in ending.sentence
 
 
-def test_replicas_that_shrink_with_the_version_are_no_breach() -> None:
-    """One commit of both: two of five workers go at once, and the run that it started begins."""
+def test_scale_down_combined_with_a_version_change_does_not_violate_the_budget() -> None:
+    """One commit changes both replicas and version, so two of five workers are deleting when its run starts."""
     workers = pool(WORKERS, replicas=3, generation=2)
     five = [old("w-1"), old("w-2"), old("w-3"), deleting("w-4"), deleting("w-5")]
     assert ask(snapshot(*five, pools=(pool(CP), workers))).decision is Decision.ROLL
@@ -305,8 +305,8 @@ def test_replicas_that_shrink_with_the_version_are_no_breach() -> None:
     assert "[G1]" in ask(snapshot(*five, pools=(pool(CP), replace(workers, replicas=4)))).sentence
 
 
-def test_both_scopes_may_be_in_their_last_machine() -> None:
-    """A run that was stopped near the end of a commit of both, and is started again."""
+def test_both_scopes_on_their_last_replacement_are_supervised_as_a_rollout() -> None:
+    """This happens when a run is stopped near the end of a commit to both pools and then resubmitted."""
     going = deleting("cp-1", outdated=())
     new = starting("w-4", after(-60), node="node-w-4")
     for control_plane in (going, starting("cp-4", after(-60))):
@@ -314,8 +314,8 @@ def test_both_scopes_may_be_in_their_last_machine() -> None:
         assert ask(seen).decision is Decision.ROLL
 
 
-def test_a_new_machine_that_has_fallen_silent_is_not_starting() -> None:
-    """It was Ready for a while, and died before the run: nobody is rolling it."""
+def test_new_machine_whose_kubelet_stopped_reporting_is_unhealthy_not_starting() -> None:
+    """The machine was Ready for a while and died before the run, so no rollout is in progress."""
     dead = down("w-1", created_at=after(-1200), kubelet_silent=True)
     assert ask(snapshot(dead, machine("w-2"), machine("w-3"))).decision is Decision.UNHEALTHY
     young = replace(dead, kubelet_silent=False)

@@ -1,4 +1,6 @@
-"""The Q-rules against an oracle that plays the loss and counts votes, and each doubt that forbids an act."""
+"""Tests of the etcd quorum rules (Q) against an oracle that counts votes, and of each doubt that
+forbids remediation.
+"""
 
 from dataclasses import replace
 from itertools import combinations_with_replacement, product
@@ -23,7 +25,7 @@ def peer(number: int) -> tuple[str, ...]:
 
 
 def etcd(cps: list[Machine], states: tuple[str, ...]) -> dict[str, EtcdView | Unanswered]:
-    """What each of them tells: the same list, without the absent ones."""
+    """Return each machine's etcd view for these states: one shared member list that omits absent machines."""
     members = tuple(
         Member(100 + n, cps[n].node, state == "learner", peer(n)) for n, state in enumerate(states) if state != "absent"
     )
@@ -38,10 +40,10 @@ def etcd(cps: list[Machine], states: tuple[str, ...]) -> dict[str, EtcdView | Un
 
 
 def survives(states: tuple[str, ...], *, deleted: bool) -> bool:
-    """Play it: the first machine goes, then count the votes that are left. Says no whenever it cannot be counted."""
+    """Return whether etcd keeps quorum when the first machine is lost; False if the votes cannot be counted."""
     target, others = states[0], states[1:]
     if "learner" in states or any(state != "healthy" for state in others):
-        return False  # somebody else is not a healthy voter: that is the one to care for
+        return False  # another machine is not a healthy voter and must be fixed first
     votes = len(others) + (target != "absent")
     alive = len(others)
     while_away = votes >= 2 and 2 * alive > votes
@@ -55,14 +57,14 @@ def judged(states: tuple[str, ...]) -> bool:
 
 
 MULTISETS = [(target, *others) for target in STATES for others in combinations_with_replacement(STATES, 6)]
-"""Of seven, where all orders would take seconds."""
+"""The states of seven machines, ignoring the order of the peers, because all orders would take seconds."""
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("deleted", [False, True], ids=["reboot", "delete"])
 @pytest.mark.parametrize("size", range(1, 8))
-def test_every_etcd_of_one_to_seven_machines(size: int, deleted: bool) -> None:
-    """All states of all machines; the target is the first, which of them it is means nothing."""
+def test_quorum_rules_match_the_vote_counting_oracle_for_one_to_seven_machines(size: int, deleted: bool) -> None:
+    """Covers every state of every machine. The target is always the first, since its position is irrelevant."""
     cases = list(product(STATES, repeat=size)) if size < 7 else MULTISETS
     wrong = [states for states in cases if judged(states) != survives(states, deleted=deleted)]
     assert wrong == []
@@ -73,7 +75,7 @@ SAFE: tuple[str, ...] = ("silent", "healthy", "healthy")
 
 
 def doubts(*, node: str = "node-0", **view: object) -> set[str]:
-    """Rules that speak against a delete of the first of three, after a change of the second one's view."""
+    """Return the rules that forbid deleting the first of three machines, after altering the second one's etcd view."""
     cps = machines(3)
     told = etcd(cps, SAFE)
     seen = told[cps[1].uid]
@@ -87,7 +89,7 @@ def members(*names: str) -> tuple[Member, ...]:
     return tuple(Member(100 + number, name, False, peer(number)) for number, name in enumerate(names))
 
 
-def test_the_case_they_all_start_from_is_safe() -> None:
+def test_unresponsive_target_with_two_healthy_peers_is_safe_to_remediate() -> None:
     assert doubts() == set()
 
 
@@ -106,11 +108,11 @@ def test_the_case_they_all_start_from_is_safe() -> None:
         ("Q-unmatched", {"member_id": 102}),
     ],
 )
-def test_a_doubt_in_one_view_forbids_it(rule: str, view: dict[str, object]) -> None:
+def test_anomaly_in_one_peers_etcd_view_forbids_remediation(rule: str, view: dict[str, object]) -> None:
     assert rule in doubts(**view)
 
 
-def test_a_leader_that_is_no_member_leads_nobody() -> None:
+def test_leader_that_is_not_a_member_forbids_remediation() -> None:
     cps = machines(3)
     told = {uid: replace(view, leader=999) for uid, view in etcd(cps, SAFE).items() if isinstance(view, EtcdView)}
     assert {finding.rule for finding in why_not_lose(cps[0], cps[1:], told)} == {"Q-leader"}
@@ -123,8 +125,8 @@ def test_a_target_without_a_node_is_safe_only_when_all_members_belong_to_others(
     assert why_not_lose(replace(cps[0], node=""), cps[1:], told) == []
 
 
-def test_a_stale_member_is_nobody() -> None:
-    """A member without a machine: the provider will remove it by force, one more loss nobody has counted."""
+def test_stale_member_without_a_machine_forbids_remediation() -> None:
+    """The provider will force-remove a member without a machine, which is an additional, uncounted loss."""
     cps = machines(3)
     stale = members("node-0", "node-1", "node-2", "node-9")
     told: dict[str, EtcdView | Unanswered] = {
@@ -149,5 +151,5 @@ def test_a_stale_member_is_nobody() -> None:
         ("", ".lan", False),
     ],
 )
-def test_names_of_one_machine(node: str, hostname: str, same: bool) -> None:
+def test_host_names_match_ignoring_case_and_an_omitted_domain(node: str, hostname: str, same: bool) -> None:
     assert same_host(node, hostname) is same_host(hostname, node) is same

@@ -1,4 +1,4 @@
-"""The quorum is that of etcd's own members: one that nobody runs, or that nobody can place, forbids every loss."""
+"""Tests that quorum is counted over etcd's members, and that a stale or unmatched member forbids remediation."""
 
 from dataclasses import replace
 
@@ -34,13 +34,15 @@ STALE = {
 
 @pytest.mark.parametrize("size", [3, 4, 5])
 @pytest.mark.parametrize("member", STALE.values(), ids=STALE)
-def test_a_stale_member_forbids_every_loss(member: Member, size: int) -> None:
+def test_stale_etcd_member_forbids_remediation(member: Member, size: int) -> None:
     assert "Q-unmatched" in rules(Told(machines(size), healthy(size, member), DARK))
 
 
 @pytest.mark.parametrize("member", STALE.values(), ids=STALE)
-def test_a_stale_member_beside_a_target_that_has_left_forbids_it(member: Member) -> None:
-    """But one under the target's own name and address cannot be told from its own: then it has not left."""
+def test_stale_member_forbids_remediation_even_if_the_target_has_left_etcd(member: Member) -> None:
+    """The exception is a member with the target's name and address, which is indistinguishable from
+    the target's own.
+    """
     told = Told(machines(4), healthy(4, member, without=[0]))
     if member is STALE["under-the-targets-name-at-its-own-address"]:
         assert rules(told) == set()
@@ -50,7 +52,7 @@ def test_a_stale_member_beside_a_target_that_has_left_forbids_it(member: Member)
         assert is_member(told.cps[0], told.cps[1:], told.views()) is not False
 
 
-def test_a_neighbour_without_a_member_forbids_it() -> None:
+def test_peer_machine_without_an_etcd_member_forbids_remediation() -> None:
     assert rules(Told(machines(4), healthy(4, without=[2]), DARK))
     assert rules(Told(machines(4), healthy(4, without=[0, 2])))
 
@@ -61,7 +63,7 @@ def test_a_neighbour_without_a_member_forbids_it() -> None:
     [own(3, learner=True), own(3, started=False), own(3, started=False, learner=True)],
     ids=["learner", "unstarted", "unstarted-learner"],
 )
-def test_a_member_that_is_not_a_voter_yet_forbids_it(odd: Member, target: str) -> None:
+def test_learner_or_unstarted_peer_forbids_remediation(odd: Member, target: str) -> None:
     told = Told(machines(4), healthy(3, odd, without=[0] if target == "left" else []), DARK)
     assert "Q-learner" in rules(told)
 
@@ -70,7 +72,7 @@ def test_a_member_that_is_not_a_voter_yet_forbids_it(odd: Member, target: str) -
 @pytest.mark.parametrize(
     "odd", [own(0, learner=True), own(0, started=False)], ids=["learner", "unstarted"]
 )  # fmt: skip
-def test_a_target_that_is_no_voter_yet_is_left_alone(odd: Member, size: int) -> None:
+def test_learner_or_unstarted_target_is_not_remediated(odd: Member, size: int) -> None:
     assert "Q-learner" in rules(Told(machines(size), (odd, *healthy(size, without=[0])), DARK))
 
 
@@ -110,13 +112,13 @@ def test_a_member_is_found_by_node_hostname_address_or_talos_host_name(case: str
 
 
 @pytest.mark.parametrize("number", [0, 1], ids=["target", "neighbour"])
-def test_a_machine_without_any_name_forbids_it(number: int) -> None:
+def test_machine_without_any_host_name_forbids_remediation(number: int) -> None:
     cps = machines(3)
     cps[number] = named(cps[number])
     assert "Q-unmatched" in rules(Told(cps, healthy(3), DARK))
 
 
-def test_two_machines_of_one_name_forbid_it() -> None:
+def test_two_machines_with_the_same_name_forbid_remediation() -> None:
     for first, second in ((0, 1), (1, 0), (1, 2), (2, 1)):
         for name in (f"node-{second}", f"node-{second}.lan", f"NODE-{second}"):
             cps = machines(3)
@@ -125,8 +127,8 @@ def test_two_machines_of_one_name_forbid_it() -> None:
 
 
 @pytest.mark.parametrize("other", [0, 2], ids=["target", "neighbour"])
-def test_two_machines_and_two_members_of_one_name_forbid_it(other: int) -> None:
-    """F-E6: only their addresses tell them apart."""
+def test_two_machines_and_two_members_with_the_same_name_forbid_remediation(other: int) -> None:
+    """Only their addresses distinguish them (F-E6)."""
     cps = machines(3)
     cps[other] = replace(cps[other], node="node-1")
     members = tuple(own(n, name="node-1" if n == other else None) for n in range(3))
@@ -134,13 +136,13 @@ def test_two_machines_and_two_members_of_one_name_forbid_it(other: int) -> None:
 
 
 @pytest.mark.parametrize("number", [0, 1, 2])
-def test_a_member_at_another_machines_address_forbids_it(number: int) -> None:
+def test_member_at_another_machines_address_forbids_remediation(number: int) -> None:
     for at in {url(n) for n in (0, 1, 2, 90)} - {url(number)}:
         members = tuple(own(n, at=at if n == number else "") for n in range(3))
         assert "Q-unmatched" in rules(Told(machines(3), members, DARK)), at
 
 
-def test_two_members_that_have_swapped_their_addresses_forbid_it() -> None:
+def test_two_members_with_swapped_addresses_forbid_remediation() -> None:
     assert "Q-unmatched" in rules(Told(machines(3), (own(0), own(1, at=url(2)), own(2, at=url(1))), DARK))
 
 
@@ -154,7 +156,7 @@ def test_two_members_that_have_swapped_their_addresses_forbid_it() -> None:
     ],
     ids=["second-address", "ipv6", "ipv6-spelled-out", "beside-a-name"],
 )
-def test_any_of_a_machines_addresses_may_be_its_members(addresses: tuple[str, ...], at: str) -> None:
+def test_member_may_match_any_of_its_machines_addresses(addresses: tuple[str, ...], at: str) -> None:
     cps = machines(3)
     cps[0] = replace(cps[0], addresses=addresses)
     assert rules(Told(cps, (own(0, at=at), own(1), own(2)), DARK)) == set()
@@ -164,13 +166,15 @@ def test_any_of_a_machines_addresses_may_be_its_members(addresses: tuple[str, ..
 
 
 @pytest.mark.parametrize(("size", "allowed"), [(2, False), (3, True), (4, True), (5, True)])
-def test_a_machine_that_has_left_etcd_may_go_when_all_others_vote(size: int, allowed: bool) -> None:
+def test_machine_that_left_etcd_may_be_remediated_if_two_or_more_healthy_voters_remain(
+    size: int, allowed: bool
+) -> None:
     told = Told(machines(size), healthy(size, without=[0]))
     assert (rules(told) == set()) is allowed
     assert is_member(told.cps[0], told.cps[1:], told.views()) is False
 
 
-def test_a_machine_that_has_left_etcd_stays_while_one_other_is_silent() -> None:
+def test_machine_that_left_etcd_is_not_remediated_while_a_peer_is_unresponsive() -> None:
     told = Told(machines(5), healthy(5, without=[0]), frozenset({3}))
     assert rules(told)
     assert is_member(told.cps[0], told.cps[1:], told.views()) is None

@@ -1,6 +1,7 @@
-"""Every control plane of one to five machines, with up to two stale members, against a judge that counts votes.
+"""Tests of the quorum rules for one to five machines and up to two stale members, against a vote-counting oracle.
 
-The judge is written from the Q-rules alone. What it forbids must be forbidden; what it can prove must be allowed.
+The oracle is written from the Q rules alone. Whatever it forbids must be forbidden, and whatever it proves safe must be
+allowed.
 """
 
 from collections.abc import Iterator
@@ -18,13 +19,13 @@ ACTS = ("reboot", "delete")
 pytestmark = pytest.mark.thorough
 
 STATES = ("healthy", "silent", "absent", "learner", "unstarted")
-"""What a machine's own member may be."""
+"""The possible states of a machine's own etcd member."""
 NOWHERE = 90
 
 
 @dataclass(frozen=True)
 class Row:
-    """One member as etcd lists it, and the truth about it: which machine runs it, None = nobody any more."""
+    """One member as etcd lists it, with its true state. `run_by` is its machine's number, or None if it is stale."""
 
     id: int
     name: int
@@ -46,7 +47,10 @@ def own_rows(states: tuple[str, ...]) -> Iterator[Row]:
 
 
 def stale_rows(size: int, most: int) -> Iterator[tuple[Row, ...]]:
-    """None to `most`, under the names of any machines, at their addresses or at nobody's; first and last in order."""
+    """Yield each combination of up to `most` stale members, named after any machine, at its address or an unused one.
+
+    Their IDs sort before and after those of the real members.
+    """
     kinds = list(product(range(size), ("there", "nowhere")))
     for count in range(most + 1):
         for chosen in combinations_with_replacement(kinds, count):
@@ -65,9 +69,10 @@ def stale_rows(size: int, most: int) -> Iterator[tuple[Row, ...]]:
 
 
 def worlds(size: int) -> Iterator[World]:
-    """The order of the other machines means nothing without stale members, and little with them.
+    """Yield every combination of machine states and stale members, ignoring the order of the peers.
 
-    Of five machines, two stale members come with at most one other machine that is not healthy.
+    That order is irrelevant without stale members and matters little with them. With five machines, two stale members
+    are combined with at most one unhealthy peer.
     """
     for target in STATES:
         for others in combinations_with_replacement(STATES, size - 1):
@@ -77,7 +82,7 @@ def worlds(size: int) -> Iterator[World]:
                 yield states, (*own_rows(states), *more)
 
 
-# the judge
+# the oracle
 
 
 def majority(voters: int) -> int:
@@ -85,7 +90,7 @@ def majority(voters: int) -> int:
 
 
 def survives(rows: tuple[Row, ...], act: str) -> bool:
-    """Play it: the first machine goes, and with a delete its members are removed."""
+    """Return whether etcd keeps quorum when the first machine stops and, for a delete, its member is removed."""
     voters = [row for row in rows if row.votes]
     alive = sum(row.alive and row.run_by != 0 for row in voters)
     left = sum(row.run_by != 0 for row in voters)
@@ -93,7 +98,7 @@ def survives(rows: tuple[Row, ...], act: str) -> bool:
 
 
 def provable(states: tuple[str, ...], rows: tuple[Row, ...]) -> bool:
-    """Whether the other machines' answers show all of it: nobody silent, no doubt about any member."""
+    """Return whether the peers' responses prove the whole state: all are healthy and every member is accounted for."""
     if len(states) < 2 or any(state != "healthy" for state in states[1:]):
         return False
     if not all(row.started and row.votes for row in rows):
@@ -122,7 +127,7 @@ def views(size: int, states: tuple[str, ...], rows: tuple[Row, ...]) -> dict[str
 
 
 @pytest.mark.parametrize("size", range(1, 6))
-def test_nothing_is_allowed_that_the_count_of_votes_forbids_and_all_that_it_proves_is(size: int) -> None:
+def test_quorum_rules_allow_exactly_what_the_vote_counting_oracle_proves_safe(size: int) -> None:
     cps = machines(size)
     unsafe, timid, allowed = [], [], set()
     for states, rows in worlds(size):
@@ -142,10 +147,10 @@ def test_nothing_is_allowed_that_the_count_of_votes_forbids_and_all_that_it_prov
 
 
 def provable_ones(size: int) -> set[tuple[str, str, int]]:
-    """(act, the target's own member, members in all): what must be possible, in words.
+    """Return the (action, target's member state, member count) combinations that must be allowed.
 
-    All others vote, and the target's member answers, is silent, or has left. Where it has left and a stale one stands
-    at its place, that is its member.
+    All peers vote, and the target's member is healthy, unresponsive or absent. If it is absent and a stale member has
+    its name and address, that member counts as the target's.
     """
     if size < 3:
         return set()

@@ -1,4 +1,4 @@
-"""Whoever reads a refusal learns the rule, the machine, the member, and what was seen of it (S-16)."""
+"""Tests that each quorum refusal names the rule, the machine, the member and the observed state (S-16)."""
 
 import pytest
 
@@ -57,14 +57,16 @@ CASES: dict[str, tuple[Told, str, tuple[str, ...]]] = {
 
 
 @pytest.mark.parametrize(("told", "rule", "words"), CASES.values(), ids=CASES)
-def test_a_refusal_names_rule_machine_and_what_was_seen(told: Told, rule: str, words: tuple[str, ...]) -> None:
+def test_quorum_refusal_names_the_rule_the_machine_and_the_evidence(
+    told: Told, rule: str, words: tuple[str, ...]
+) -> None:
     found = why_not_lose(told.cps[0], told.cps[1:], told.views())
     assert {each.rule for each in found} == {rule}
     for word in words:
         assert any(word in each.text for each in found), (word, found)
 
 
-def test_a_machine_that_was_not_asked_is_named() -> None:
+def test_refusal_names_a_peer_that_was_not_queried() -> None:
     told = Told(machines(3), healthy(3))
     views = {uid: view for uid, view in told.views().items() if uid != "uid-cp-2"}
     (found,) = why_not_lose(told.cps[0], told.cps[1:], views)

@@ -1,4 +1,4 @@
-"""All healthy members tell the same members, the same leader, and no trouble of their own."""
+"""Tests that remediation requires all etcd peers to report the same members, the same leader and no errors."""
 
 import pytest
 
@@ -7,8 +7,8 @@ from tests.core.etcd_lists import DARK, Told, healthy, machines, own, rules, sta
 
 
 @pytest.mark.parametrize("number", [1, 2])
-def test_what_only_one_of_them_sees_forbids_it(number: int) -> None:
-    """Also when it is the last one that is read: no list stands for the others."""
+def test_one_peer_with_a_different_member_list_forbids_remediation(number: int) -> None:
+    """This includes the last peer that is read: no single member list is trusted for the others."""
     seen: dict[str, tuple[Member, ...]] = {
         "one more": healthy(3, stale("node-9", url(90))),
         "one less": healthy(3, without=[0]),
@@ -40,12 +40,12 @@ def test_what_only_one_of_them_sees_forbids_it(number: int) -> None:
     ],
     ids=str,
 )
-def test_a_neighbour_that_is_not_a_healthy_voter_forbids_it(number: int, view: dict[str, object]) -> None:
-    """101 leads; one of them follows 102, or nobody, or is not well."""
+def test_peer_that_is_not_a_healthy_voter_forbids_remediation(number: int, view: dict[str, object]) -> None:
+    """Member 101 is the leader; one peer reports another leader or none, or is unhealthy."""
     assert rules(Told(machines(3), healthy(3), DARK, {number: view}))
 
 
-def test_a_target_that_leads_may_go_when_all_others_vote() -> None:
-    """One election is to be expected (F-G9)."""
+def test_etcd_leader_may_be_remediated_when_all_peers_are_healthy_voters() -> None:
+    """The resulting leader election is expected (F-G9)."""
     told = Told(machines(3), healthy(3), DARK, {1: {"leader": 100}, 2: {"leader": 100}})
     assert rules(told) == set()

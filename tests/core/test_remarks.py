@@ -1,4 +1,4 @@
-"""What a run reports while it waits: the rule, the objects and the deadline."""
+"""Tests of the informational findings that a waiting run reports: their rule, objects and deadline."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -27,18 +27,18 @@ from tests.messages import says
 
 
 def said(*looks: Snapshot, **told: object) -> list[str]:
-    """At the last of these looks."""
+    """Return the remarks reported at the last of these polls."""
     wanted, memory = parameters(**told), Memory(started_at=looks[0].taken_at)
     for each in looks:
         memory = advance(memory, each, wanted).memory
     return [str(finding) for finding in remarks(Look(looks[-1], memory, wanted))]
 
 
-def test_a_healthy_cluster_is_not_worth_a_word() -> None:
+def test_healthy_or_ordinarily_changing_cluster_produces_no_remarks() -> None:
     assert said(snapshot()) == said(snapshot(old("w-1"), down("w-2"), deleting("w-3"))) == []
 
 
-def test_the_hand_over_of_a_control_plane() -> None:
+def test_g3_handover_remark_names_both_machines_and_the_deadline() -> None:
     pair = (deleting("cp-2", since=NOON), old("cp-3"))
     new = down("cp-4", created_at=NOON)
     (line,) = said(snapshot(*pair, new, at=after(30)))
@@ -47,7 +47,7 @@ def test_the_hand_over_of_a_control_plane() -> None:
     assert "cp-4 was up to date" in said(snapshot(*pair, behind, at=after(30)))[0]
 
 
-def test_an_outage_of_the_workload_api() -> None:
+def test_g4_api_outage_remark_gives_the_cause_start_and_deadline() -> None:
     seen, away, deadline = look(0), look(30, NAMES), ("[G4]", "since 12:00:30", "until 12:10:30")
     assert says(said(seen, away)[-1], "unreachable", "ConnectionDown", *deadline)
     assert says(said(seen, look(30, NAMES, probe=False))[-1], "connection refused", *deadline)
@@ -57,12 +57,12 @@ def test_an_outage_of_the_workload_api() -> None:
     assert says(workers, "[G4]", "w-1, w-2, w-3")
 
 
-def test_conditions_of_an_older_cluster_api() -> None:
+def test_g4_remark_names_machines_with_conditions_of_an_older_cluster_api() -> None:
     seen = look(30, w_1={"unread": True}, w_2={"unread": True})
     assert says(said(look(0), seen)[-1], "[G4]", "w-1, w-2", "older Cluster API")
 
 
-def test_a_clock_that_jumps() -> None:
+def test_clock_jump_is_reported_until_the_clock_is_stable_again() -> None:
     jumped = replace(snapshot(at=after(10)), server_ahead=timedelta(hours=1))
     (line,) = said(snapshot(), jumped)
     assert says(line, "[clock]", "12:00:10 UTC", "12:10:10 UTC")
@@ -70,7 +70,7 @@ def test_a_clock_that_jumps() -> None:
     assert said(snapshot(), jumped, *calm) == []
 
 
-def test_foreign_machines_and_those_beyond_the_replicas() -> None:
+def test_g6_remarks_report_orphaned_and_surplus_machines() -> None:
     stranger = machine("w-9", pool="", foreign="has no owner")
     four = [machine(f"w-{n}") for n in (1, 2, 3, 4)]
     foreign, surplus = said(snapshot(*four, stranger))
@@ -80,7 +80,7 @@ def test_foreign_machines_and_those_beyond_the_replicas() -> None:
     assert said(snapshot(*four[:3], deleting("w-0"))) == [], "it is on its way out"
 
 
-def test_what_a_person_has_paused_or_committed_meanwhile() -> None:
+def test_pauses_notes_and_new_generations_are_reported_as_remarks() -> None:
     paused = pool(WORKERS, generation=2, paused=("MachineSet x",))
     notes = replace(snapshot(pools=(pool(CP), paused)), notes=("read at v1beta1",), taken_at=after(9))
     pause, note, commit = said(snapshot(), notes)
@@ -90,15 +90,18 @@ def test_what_a_person_has_paused_or_committed_meanwhile() -> None:
     assert said(snapshot(cluster=replace(CLUSTER, paused=True)))[0].startswith("Cluster homelab is paused")
 
 
-def test_a_health_check_is_a_remark_where_nothing_is_remediated() -> None:
-    """Else it was refused before the run."""
+def test_short_machine_health_check_is_a_remark_only_without_remediation() -> None:
+    """With remediation enabled, preflight refuses the run instead."""
     hasty = replace(snapshot(), health_checks=(HealthCheck("boot", timedelta(minutes=5), ("w-1",)),))
     assert [line.partition(":")[0] for line in said(hasty)] == ["MachineHealthCheck boot"]
     assert said(hasty, maxRemediations="1") == []
 
 
-def test_outside_of_the_maintenance_windows() -> None:
-    """It is a Thursday, 12:00 UTC. What rolls is not stopped, and what does not roll needs no window."""
+def test_rollout_outside_the_maintenance_windows_is_reported() -> None:
+    """The time is Thursday, 12:00 UTC.
+
+    An active rollout is reported but not stopped; an idle cluster needs no window.
+    """
     closed, rolling = "sat 22:00 6h; thu 12:01 1h", snapshot(old("w-1"))
     (outside,) = said(rolling, windows=closed)
     assert says(outside, "[window]", closed)

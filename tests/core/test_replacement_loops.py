@@ -25,7 +25,7 @@ LIVES: dict[str, Life] = {
 
 
 def loop(life: Life, machines: int) -> list[Snapshot]:
-    """Each replacement lasts ten minutes."""
+    """Return snapshots of `machines` successive replacements of one replica, each lasting ten minutes."""
     states = [state for number in range(machines) for state in life(f"w-new-{number}")]
     return [snapshot(state, old("w-2"), old("w-3"), at=after(200 * n)) for n, state in enumerate(states)]
 
@@ -49,7 +49,7 @@ def times_out_at(polls: Iterable[Snapshot], *, restarts: bool = False, step: Ste
 
 @pytest.mark.parametrize("restarts", [False, True], ids=["one pod", "a pod for each poll"])
 @pytest.mark.parametrize("life", LIVES)
-def test_a_loop_times_out_after_its_retries(life: str, restarts: bool) -> None:
+def test_endless_replacement_of_one_replica_times_out(life: str, restarts: bool) -> None:
     step = Step(scope=WORKERS)
     second = times_out_at(loop(LIVES[life], 30), restarts=restarts, step=step)
     assert second is not None
@@ -57,14 +57,14 @@ def test_a_loop_times_out_after_its_retries(life: str, restarts: bool) -> None:
     assert "were lost" in step.last.sentence
 
 
-def test_the_replacement_after_a_manual_delete_gets_its_own_time() -> None:
+def test_replacement_after_a_manual_delete_gets_a_fresh_timeout() -> None:
     states = {0: starting("w-4"), 3000: deleting("w-4"), 3200: starting("w-5"), 6500: starting("w-5", node="n")}
     polls = [snapshot(state, old("w-2"), old("w-3"), at=after(second)) for second, state in states.items()]
     assert times_out_at([*polls, replace(polls[-1], taken_at=after(6500 + HOUR - 1))]) is None
 
 
 @pytest.mark.parametrize("event", ["Ready", "commit", "new MachineSet", "remediation", None])
-def test_what_gives_a_pool_new_attempts(event: str | None) -> None:
+def test_ready_machine_commit_new_set_or_remediation_resets_replacement_attempts(event: str | None) -> None:
     step = Step(scope=WORKERS).see(*loop(LIVES["no node"], 5))
     assert step.memory is not None
     if event == "remediation":

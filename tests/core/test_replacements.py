@@ -40,12 +40,12 @@ def test_a_replacement_that_was_ready_before_the_run_does_not_count() -> None:
     assert poll(first, new("w-4", -60), new("w-5"), new("w-6")).replaced == 2
 
 
-def test_a_machine_that_recovers_is_no_replacement() -> None:
+def test_recovered_machine_is_not_counted_as_a_replacement() -> None:
     first = poll(Memory(NOON), down("w-1"), stale("w-2", created_at=after(-60)), old("w-3"))
     assert poll(first, machine("w-1"), new("w-2", -60), old("w-3")).replaced == 0
 
 
-def test_a_scale_up_is_no_replacement() -> None:
+def test_scale_up_is_not_counted_as_a_replacement() -> None:
     first = poll(Memory(NOON), old("w-1"), old("w-2"), old("w-3"))
     grown = poll(first, old("w-1"), old("w-2"), old("w-3"), new("w-4"), replicas=4)
     assert grown.replaced == 0

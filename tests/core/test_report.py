@@ -1,4 +1,4 @@
-"""The lines of a look, and how far a run has come."""
+"""Tests of the log lines of a poll, and of a run's progress count."""
 
 import pytest
 
@@ -13,7 +13,7 @@ from tests.core.builders import NOON, deleting, down, machine, old, parameters, 
 FOUND = (Finding("G6", "one too many"),)
 
 
-def test_counts_come_first_then_what_is_worth_saying_then_what_it_waits_for() -> None:
+def test_poll_logs_counts_then_findings_then_the_status_message() -> None:
     assert lines(Verdict(None, "waiting", FOUND, counts=("workers: 2/3",))) == [
         "workers: 2/3",
         *FOUND,
@@ -21,7 +21,7 @@ def test_counts_come_first_then_what_is_worth_saying_then_what_it_waits_for() ->
     ]
 
 
-def test_the_last_word_has_a_line_of_its_own() -> None:
+def test_final_status_message_is_not_part_of_the_poll_lines() -> None:
     assert lines(Verdict(Exit.DONE, "done", FOUND)) == [*FOUND]
 
 
@@ -36,7 +36,7 @@ def test_the_last_word_has_a_line_of_its_own() -> None:
     ],
     ids=["all", "outdated", "down", "deleting", "one too many"],
 )
-def test_through_is_what_is_up_to_date_and_ready(machines: tuple, through: int) -> None:  # type: ignore[type-arg]
+def test_progress_counts_machines_that_are_up_to_date_and_ready(machines: tuple, through: int) -> None:  # type: ignore[type-arg]
     def through_of(scope: str) -> tuple[int, int]:
         return progress(Look(snapshot(*machines), Memory(started_at=NOON), parameters(scope=scope)))
 

@@ -46,14 +46,16 @@ def test_a_budget_violation_names_the_condition() -> None:
     assert all(part in verdict.sentence for part in ("[G5]", "w-1, w-2", UNMET[0]))
 
 
-def test_a_budget_violation_passes_on_why_machines_are_not_ready() -> None:
+def test_budget_violation_message_includes_why_machines_are_not_ready() -> None:
     machines = down("w-1", cause="no network plugin"), down("w-2"), machine("w-3")
     verdict = decide(advance(Memory(started_at=NOON), snapshot(*machines), parameters()), WORKERS)
     assert all(part in verdict.sentence for part in ("[G2]", "w-1: no network plugin"))
 
 
 @pytest.mark.parametrize(("enforce", "reported"), [("true", True), ("false", False)])
-def test_a_workers_run_names_the_control_planes_condition_if_that_holds_it(enforce: str, reported: bool) -> None:
+def test_workers_run_reports_an_unmet_control_plane_condition_only_in_enforce_mode(
+    enforce: str, reported: bool
+) -> None:
     seen = snapshot(machine("cp-1", unmet=UNMET), machine("cp-2"), machine("cp-3"))
     look = advance(Memory(started_at=NOON), seen, parameters(scope="workers", enforce=enforce))
     found = [each.text for each in remarks(look) if each.rule == "required-condition"]

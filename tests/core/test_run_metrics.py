@@ -1,4 +1,4 @@
-"""The figures of a run, and the pace that it leaves to the next one."""
+"""Tests of a run's metrics, and of the replacement timings that it stores for the next run."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -17,25 +17,29 @@ from tests.core.builders import NOON, after, down, machine, parameters, snapshot
     ("starts_in", "apart", "is_a_turn"),
     [(100, 50, False), (100, 51, True), (100, 10_799, True), (100, 10_800, False), (0, 1, True)],
 )
-def test_a_turn_is_neither_at_once_nor_after_hours(starts_in: int, apart: int, is_a_turn: bool) -> None:
+def test_implausibly_short_or_long_replacement_intervals_are_ignored(
+    starts_in: int, apart: int, is_a_turn: bool
+) -> None:
     found = pace(machine("w-1", created_at=after(at), ready_since=after(at + starts_in)) for at in (0, apart))
     assert found.turn == (timedelta(seconds=apart) if is_a_turn else None)
     assert found.starting == (timedelta(seconds=starts_in) or None)
 
 
 def three(second: int, memory: Memory) -> Look:
-    """By the server's clock, which is a minute ahead, the second worker is as old as the run."""
+    """Return a poll of three workers, the second created exactly at the run's start by a server
+    clock a minute ahead.
+    """
     workers = (machine(f"w-{at}", created_at=after(at), ready_since=after(at + 10)) for at in (59, 60, 360))
     seen = replace(snapshot(*workers, at=after(second)), server_ahead=timedelta(minutes=1))
     return advance(memory, seen, parameters())
 
 
-def test_the_pace_is_learnt_of_the_machines_of_this_run() -> None:
+def test_replacement_pace_is_learned_only_from_machines_created_in_this_run() -> None:
     usual = Pace(timedelta(minutes=5), timedelta(seconds=10), 2)
     assert learnt({}, three(400, Memory(started_at=NOON))) == {"MachineDeployment homelab-workers": usual}
 
 
-def test_new_machines_count_when_they_are_ready_and_the_worst_look_is_kept() -> None:
+def test_new_machines_count_once_ready_and_peak_unavailability_is_kept() -> None:
     first = advance(Memory(started_at=NOON), snapshot(down("w-1", created_at=NOON), down("w-2")), parameters()).memory
     assert (first.replaced, first.most_down) == (0, 2)
     later = three(400, first).memory

@@ -1,4 +1,4 @@
-"""Machines that come or go with `replicas` are not a breach; and nothing else hides behind them."""
+"""Tests that machines added or removed by a `replicas` change do not violate the budget, and excuse no others."""
 
 from dataclasses import replace
 
@@ -19,7 +19,7 @@ def scaled(replicas: int, *machines: Machine) -> Snapshot:
     return snapshot(*machines, at=after(11), pools=(pool(CP), pool(WORKERS, replicas=replicas, generation=2)))
 
 
-def test_new_machines_may_be_seen_before_the_replicas_that_ask_for_them() -> None:
+def test_new_machines_seen_before_the_replica_change_do_not_violate_the_budget() -> None:
     early = replace(snapshot(*ROLLING, *MORE, at=after(10)), whole=False)
     verdict = last([snapshot(*ROLLING), early, scaled(5, *ROLLING, *MORE)], parameters(), WORKERS)
     assert rules(verdict) == {"replicas"}
@@ -39,11 +39,13 @@ def test_new_machines_may_be_seen_before_the_replicas_that_ask_for_them() -> Non
         (2, (starting("w-4"), deleting("w-2"), deleting("w-3")), "G2"),
     ],
 )
-def test_only_as_many_are_excused_as_have_come_or_go(replicas: int, machines: tuple[Machine, ...], rule: str) -> None:
+def test_replica_change_excuses_only_as_many_machines_as_it_adds_or_removes(
+    replicas: int, machines: tuple[Machine, ...], rule: str
+) -> None:
     assert rules(last([snapshot(*ROLLING), scaled(replicas, *machines)], parameters(), WORKERS)) == {rule}
 
 
-def test_a_pool_may_come_or_go_as_a_whole() -> None:
+def test_adding_or_deleting_a_whole_pool_is_not_a_budget_violation() -> None:
     other = pool(WORKERS, name="other", uid="uid-other", replicas=2)
     came = snapshot(*ROLLING, *(replace(m, pool="other") for m in MORE), pools=(pool(CP), pool(WORKERS), other))
     assert last([snapshot(*ROLLING), came], parameters(), WORKERS).exit is None
@@ -51,7 +53,7 @@ def test_a_pool_may_come_or_go_as_a_whole() -> None:
     assert rules(last([goes], parameters(), WORKERS)) == {"identity"}
 
 
-def test_a_surplus_machine_that_drains_explains_no_empty_slot() -> None:
+def test_draining_surplus_machine_does_not_excuse_another_pools_missing_replicas() -> None:
     pools = (pool(CP), pool(WORKERS), pool(WORKERS, name="other", uid="uid-other", replicas=1))
     machines = (old("w-1"), machine("o-1", pool="other"), deleting("o-2", pool="other"))
     looks = [snapshot(*machines, pools=pools, at=after(second)) for second in (0, 15, 30)]
@@ -59,21 +61,21 @@ def test_a_surplus_machine_that_drains_explains_no_empty_slot() -> None:
 
 
 @pytest.mark.parametrize("third", [machine("cp-4"), deleting("cp-2")], ids=["hand-over too long", "two deleting"])
-def test_a_breach_in_the_last_machine_is_not_called_scaling(third: Machine) -> None:
+def test_budget_violation_during_the_last_replacement_is_unhealthy_not_scaling(third: Machine) -> None:
     ending = ask(snapshot(deleting("cp-1", after(-900)), starting("cp-5", after(-1200), node="node-cp-5"), third))
     assert (ending.decision, ending.exit) == (Decision.UNHEALTHY, Exit.REFUSED)
 
 
-def test_a_stranger_makes_the_last_machine_unhealthy_only_when_it_is_down() -> None:
+def test_orphaned_machine_makes_the_last_replacement_unhealthy_only_if_it_is_down() -> None:
     rest = (starting("w-4"), machine("w-2"), machine("w-3"))
     assert ask(snapshot(*rest, machine("w-9", pool="", foreign="has no owner"))).decision is Decision.ROLL
     assert ask(snapshot(*rest, starting("w-9", pool="", foreign="has no owner"))).decision is Decision.UNHEALTHY
 
 
-def test_a_pool_that_is_short_of_machines_has_not_grown() -> None:
+def test_starting_machines_in_an_undersized_pool_are_not_excused_as_a_scale_up() -> None:
     assert rules(last([snapshot(*MORE)], parameters(), WORKERS)) == {"G2"}
 
 
-def test_without_a_surplus_a_breach_needs_no_second_look() -> None:
+def test_budget_violation_without_surplus_machines_fails_without_a_relist() -> None:
     seen = replace(snapshot(down("w-1"), down("w-2"), old("w-3")), whole=False)
     assert last([seen], parameters(), WORKERS).exit is Exit.REFUSED

@@ -1,4 +1,4 @@
-"""Expected waiting pages nobody, and a real stall still does."""
+"""Tests that expected waiting sends no urgent notification, while a real stall does."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -20,7 +20,7 @@ SETTLING = machine("w-1", ready_since=NOON, available=Ready.FALSE)
 
 
 def at(minutes: int, *machines: Machine, **asked: str) -> Look:
-    """A poll of a run that began at noon and has seen no milestone. stuckAfter is 30 minutes."""
+    """Return a poll of a run that began at noon and has seen no milestone since. stuckAfter is 30 minutes."""
     first = advance(Memory(started_at=NOON), snapshot(*machines, pools=POOLS), parameters(**asked))
     return advance(first.memory, snapshot(*machines, pools=POOLS, at=after(60 * minutes)), first.parameters)
 
@@ -37,7 +37,7 @@ def test_stuck_after_counts_from_the_end_of_min_ready_seconds(minutes: int, stal
 
 
 @pytest.mark.parametrize("stuck", [down("w-2"), deleting("w-2")], ids=["not-ready", "deleting"])
-def test_a_settling_machine_does_not_hide_a_stuck_one(stuck: Machine) -> None:
+def test_machine_in_min_ready_seconds_does_not_hide_a_stuck_one(stuck: Machine) -> None:
     assert pages(at(30, SETTLING, stuck, old("w-3")))
 
 
@@ -45,16 +45,16 @@ def test_a_brief_failure_during_min_ready_seconds_is_no_stall() -> None:
     assert not pages(at(35, SETTLING, down("w-2", ready_since=after(34 * 60)), old("w-3")))
 
 
-def test_min_ready_seconds_excuses_nothing_while_no_machine_waits_for_it() -> None:
+def test_min_ready_seconds_delays_no_stall_alert_if_no_machine_is_waiting_for_it() -> None:
     assert pages(at(30, old("w-1"), old("w-2"), old("w-3")))
 
 
-def test_a_flapping_machine_does_not_postpone_the_page_indefinitely() -> None:
+def test_flapping_machine_does_not_postpone_the_stall_alert_indefinitely() -> None:
     assert pages(at(70, replace(SETTLING, ready_since=after(69 * 60)), old("w-2"), old("w-3")))
 
 
 @pytest.mark.parametrize(("moved", "paged"), [(40, False), (10, True)])
-def test_workers_wait_for_a_control_plane_that_moves(moved: int, paged: bool) -> None:
+def test_workers_are_not_stalled_while_the_control_plane_makes_progress(moved: int, paged: bool) -> None:
     look = at(45, old("w-1"), old("w-2"), scope="workers")
     assert pages(replace(look, memory=acted(look.memory, CP, after(60 * moved), "cp-1 Ready"))) is paged
 
@@ -62,6 +62,8 @@ def test_workers_wait_for_a_control_plane_that_moves(moved: int, paged: bool) ->
 @pytest.mark.parametrize(
     ("enforce", "budget", "paged"), [("true", "cluster", False), ("true", "scope", True), ("false", "cluster", True)]
 )
-def test_the_control_plane_waits_for_a_worker_only_under_a_shared_gate(enforce: str, budget: str, paged: bool) -> None:
+def test_settling_worker_excuses_a_control_plane_stall_only_under_an_enforced_cluster_budget(
+    enforce: str, budget: str, paged: bool
+) -> None:
     machines = old("cp-1"), old("cp-2"), old("cp-3"), SETTLING, machine("w-2"), machine("w-3")
     assert pages(at(35, *machines, enforce=enforce, budgetScope=budget), CP) is paged

@@ -1,4 +1,4 @@
-"""Commands that stop a roll, what ends a run in its middle, and how far a machine has come."""
+"""Tests of pause commands, of changes that end a run midway, and of machine milestones."""
 
 from dataclasses import replace
 
@@ -30,7 +30,7 @@ from tests.core.builders import (
 from tests.messages import says
 
 
-def test_the_brake_names_every_object_that_moves() -> None:
+def test_pause_commands_cover_every_object_in_an_active_rollout() -> None:
     rolling = snapshot(old("cp-1"), deleting("w-1", outdated=()), machine("w-2"), machine("w-3"))
     pause = "cluster.x-k8s.io/paused=true --field-manager=flux-client-side-apply"
     assert pause_commands(rolling) == (
@@ -41,14 +41,14 @@ def test_the_brake_names_every_object_that_moves() -> None:
     assert pause_commands(snapshot(down("w-1"))) == ()
 
 
-def test_what_is_paused_does_not_move() -> None:
+def test_paused_pool_does_not_count_as_being_rolled_out() -> None:
     paused = pool(WORKERS, paused=("MachineDeployment homelab-workers",))
     seen = snapshot(old("cp-1"), old("w-1"), pools=(pool(CP), paused))
     assert [each.name for each in moving(seen)] == ["homelab-cp"]
 
 
 def found(seen: Snapshot, **told: object) -> list[str]:
-    """Why a run that has begun with a healthy cluster does not go on."""
+    """Return the findings that end a run which began with a healthy cluster and now sees this snapshot."""
     wanted = parameters(**told)
     began = advance(Memory(started_at=NOON), snapshot(), wanted).memory
     return [str(each) for each in changed(advance(began, replace(seen, taken_at=after(9)), wanted))]
@@ -65,7 +65,9 @@ def found(seen: Snapshot, **told: object) -> list[str]:
         (snapshot(pools=(pool(CP, strategy=Strategy("RollingUpdate", "0", None)), pool(WORKERS))), ("[strategy]",)),
     ],
 )
-def test_what_must_not_change_during_a_run(seen: Snapshot, facts: tuple[str, ...]) -> None:
+def test_identity_replica_and_strategy_changes_during_a_run_are_reported(
+    seen: Snapshot, facts: tuple[str, ...]
+) -> None:
     (finding,) = found(seen)
     assert says(finding, *facts)
 
@@ -74,7 +76,7 @@ def test_a_new_generation_and_pools_out_of_scope_may_change() -> None:
     assert found(snapshot(pools=(pool(CP, generation=2),)), scope="control-plane") == []
 
 
-def test_a_new_spec_is_checked_as_at_the_beginning_but_for_a_brake() -> None:
+def test_new_spec_is_validated_as_in_preflight_except_for_pauses() -> None:
     new, held = pool(CP, generation=2), replace(CLUSTER, marks={"capi-rollout/hold": "disk swap"})
     assert found(snapshot(cluster=held)) == []
     (said,) = found(snapshot(cluster=held, pools=(new, pool(WORKERS))))
@@ -83,7 +85,7 @@ def test_a_new_spec_is_checked_as_at_the_beginning_but_for_a_brake() -> None:
     assert found(snapshot(pools=(braked, pool(WORKERS)))) == []
 
 
-def test_the_last_word_has_a_brake_only_where_something_is_to_be_stopped() -> None:
+def test_final_message_has_pause_commands_only_if_a_rollout_must_be_stopped() -> None:
     rolling = snapshot(old("w-1"), machine("w-2"), machine("w-3"))
     wanted = parameters()
     began = advance(Memory(started_at=NOON), rolling, wanted).memory
@@ -99,7 +101,7 @@ def test_the_last_word_has_a_brake_only_where_something_is_to_be_stopped() -> No
     assert not last_word(leaving).commands
 
 
-def test_how_far_a_machine_has_come() -> None:
+def test_machine_rank_increases_from_creation_to_deletion() -> None:
     way = (
         starting("w-1"),
         starting("w-1", infrastructure_ready=True),
@@ -110,7 +112,7 @@ def test_how_far_a_machine_has_come() -> None:
     assert [rank(each) for each in way] == [0, 1, 2, 3, 4]
 
 
-def test_milestones_are_told_for_their_scope_and_kept_through_a_flap() -> None:
+def test_milestones_are_recorded_per_scope_and_kept_when_a_machine_flaps() -> None:
     memory = Memory(started_at=NOON)
     for second, seen in enumerate(
         (
@@ -129,8 +131,8 @@ def test_milestones_are_told_for_their_scope_and_kept_through_a_flap() -> None:
     ]
 
 
-def test_a_new_pod_takes_no_machine_for_news_that_was_ready_before() -> None:
-    """The Lease keeps only how far the others have come."""
+def test_restarted_pod_does_not_count_already_ready_machines_as_progress() -> None:
+    """The Lease stores milestones only for machines that are not Ready."""
     known = Progress(after(-600), "w-3 Ready")
     resumed = Memory(started_at=after(-900), progress={CP: known, WORKERS: known})
     seen = snapshot(down("w-1"), machine("w-2"), machine("w-3"))

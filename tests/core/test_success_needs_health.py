@@ -64,7 +64,9 @@ def joined(number: int) -> Machine:
 
 @pytest.mark.parametrize("enforce", ["false", "true"])
 @pytest.mark.parametrize(("generation", "expected"), [(2, "unhealthy"), (1, "waits")], ids=["replaced", "new cluster"])
-def test_a_control_plane_without_a_ready_machine(generation: int, expected: str, enforce: str) -> None:
+def test_control_plane_without_a_ready_machine_never_passes_preflight(
+    generation: int, expected: str, enforce: str
+) -> None:
     seen = snapshot(joined(4), joined(5), joined(6), pools=(pool(CP, generation=generation), pool(WORKERS)))
     assert outcome(seen, enforce=enforce) == expected
 
@@ -93,21 +95,23 @@ def test_a_control_plane_without_a_ready_machine(generation: int, expected: str,
         "unchanged since the last run", "not acted on yet", "creation is blocked", "unreachable",
     ],
 )  # fmt: skip
-def test_only_evidence_of_growth_is_scaling(seen: Snapshot, before: tuple[int, int] | None, expected: str) -> None:
-    """`before`: generation and replicas in the last run."""
+def test_starting_machines_count_as_scaling_only_with_evidence_of_growth(
+    seen: Snapshot, before: tuple[int, int] | None, expected: str
+) -> None:
+    """`before` is the pool's generation and replicas in the previous run."""
     ledger = last_run_saw(pool(WORKERS, generation=before[0], replicas=before[1])) if before else NO_RECORD
     assert outcome(seen, ledger) == expected
 
 
 @pytest.mark.parametrize("available", [0, 2])
-def test_the_last_machines_of_parallel_rollouts_are_no_scale_up(available: int) -> None:
+def test_last_machines_of_parallel_rollouts_are_not_mistaken_for_a_scale_up(available: int) -> None:
     pools = [pool(WORKERS, name=name, uid=name, replicas=available + 1, generation=2) for name in "abc"]
     seen = snapshot(*(m for name in "abc" for m in workers(available, 1, name)), pools=(pool(CP), *pools))
     assert outcome(seen) == "waits"
     assert outcome(seen, last_run_saw(*pools)) == "unhealthy"
 
 
-def test_one_pool_that_scales_excuses_no_other() -> None:
+def test_scaling_pool_does_not_excuse_another_unhealthy_pool() -> None:
     pools = (pool(CP, generation=2), pool(WORKERS, replicas=5, generation=2))
     assert outcome(snapshot(joined(4), joined(5), joined(6), *workers(3, 2), pools=pools)) == "unhealthy"
 
@@ -131,12 +135,14 @@ def test_machines_that_are_never_created_are_awaited_until_the_timeout(second: i
         ((old("cp-3"),), "roll"),
     ],
 )
-def test_an_overtaken_run_steps_aside_only_within_the_budget(machines: tuple[Machine, ...], expected: str) -> None:
+def test_run_is_superseded_by_a_newer_one_only_while_within_the_budget(
+    machines: tuple[Machine, ...], expected: str
+) -> None:
     assert outcome(snapshot(*machines, pools=(pool(CP, generation=3), pool(WORKERS))), newer="g3") == expected
 
 
 @pytest.mark.parametrize(("age", "expected"), [(2699, "bootstrapping"), (2700, "unhealthy")])
-def test_bootstrapping_ends_with_the_timeout(age: int, expected: str) -> None:
+def test_cluster_still_bootstrapping_after_the_timeout_is_unhealthy(age: int, expected: str) -> None:
     seen = snapshot(starting("cp-1", after(-age)), cluster=replace(CLUSTER, control_plane_initialized=False))
     assert outcome(seen) == expected
     result = step_may_begin(polled(seen), NO_RECORD)

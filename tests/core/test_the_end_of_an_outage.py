@@ -1,4 +1,4 @@
-"""The workload API is away and comes back: no healthy roll ends with 3, and nothing is done on what was seen once."""
+"""Tests that a workload API outage causes no false budget violation, and that stale status never counts as success."""
 
 import uuid
 from dataclasses import replace
@@ -28,7 +28,9 @@ QUICK = settings(max_examples=40, deadline=None, print_blob=True, suppress_healt
 
 
 def one_by_one(order: tuple[str, ...], probe_at: int) -> Step:
-    """All dark from 30 s to 300 s, then reported again one a second; the probe is True from `probe_at` on."""
+    """Simulate an outage from 30 s to 300 s, after which one machine a second recovers; the probe
+    does at `probe_at`.
+    """
     step = Step().see(look(0), *(look(s, NAMES, probe=s < 80) for s in (30, 60, 100, 200, 300)))
     for number in range(len(order) + 1):
         step.see(look(301 + number, order[number:], probe=301 + number >= probe_at))
@@ -38,7 +40,7 @@ def one_by_one(order: tuple[str, ...], probe_at: int) -> Step:
 @pytest.mark.thorough
 @pytest.mark.parametrize("probe_at", [301, 304, 330])
 @pytest.mark.parametrize("scope", [NAMES[:3], NAMES[3:]], ids=["control-plane", "workers"])
-def test_machines_are_reported_again_one_by_one_in_any_order(scope: tuple[str, ...], probe_at: int) -> None:
+def test_run_survives_machines_recovering_from_an_outage_in_any_order(scope: tuple[str, ...], probe_at: int) -> None:
     for order in permutations(scope):
         rest = tuple(name for name in NAMES if name not in scope)
         whole = order + rest if probe_at == 304 else rest + order
@@ -46,14 +48,14 @@ def test_machines_are_reported_again_one_by_one_in_any_order(scope: tuple[str, .
         assert set(step.exits) == {None}, (whole, step.last.sentence)
 
 
-def test_the_last_one_may_take_the_whole_minute() -> None:
+def test_last_machines_may_stay_stale_for_a_minute_after_the_outage() -> None:
     rest = [look(s, NAMES[4:]) for s in (310, 330, 350, 359)]
     step = Step().see(look(0), look(30, NAMES), look(299, NAMES), look(300, NAMES[4:]), *rest, look(360))
     assert set(step.exits) == {None}
 
 
-def test_who_is_still_not_seen_after_a_minute_of_sight_is_down() -> None:
-    """Two workers; one would be within the budget."""
+def test_machines_still_stale_a_minute_after_the_outage_count_as_down() -> None:
+    """Two stale workers fail the run; one would be within the budget."""
     sight = [look(s, NAMES[4:]) for s in (300, 330, 361)]
     step = Step(scope=WORKERS).see(look(0), look(30, NAMES), *sight)
     assert step.exits == [None, None, None, None, Exit.REFUSED]
@@ -62,14 +64,14 @@ def test_who_is_still_not_seen_after_a_minute_of_sight_is_down() -> None:
     assert alone.last.exit is None
 
 
-def test_who_was_not_seen_at_the_last_good_look_has_no_excuse_in_the_outage_after_it() -> None:
+def test_machine_that_was_stale_before_the_outage_is_not_excused_by_it() -> None:
     step = Step(scope=WORKERS).see(look(0), *(look(s, ("w-2",)) for s in (10, 40, 71, 100)), look(110, NAMES))
     assert set(step.exits) == {None}, "one is within the budget"
     assert step.see(look(120, NAMES, probe=False, w_3=FALSE)).last.exit is Exit.REFUSED
 
 
 @pytest.mark.parametrize("dark", [("cp-3",), ("cp-2", "cp-3", "w-3")])
-def test_a_report_of_false_ends_the_excuse_of_that_machine_at_once(dark: tuple[str, ...]) -> None:
+def test_machine_reported_not_ready_is_no_longer_excused_by_the_outage(dark: tuple[str, ...]) -> None:
     before = [look(0), look(30, NAMES), look(120, NAMES)]
     one = Step().see(*before, look(150, dark, w_1=FALSE))
     assert one.last.exit is None
@@ -85,28 +87,28 @@ def test_a_report_of_false_ends_the_excuse_of_that_machine_at_once(dark: tuple[s
     assert again.last.exit is Exit.REFUSED, "w-1 was seen to be down, and is in the dark again"
 
 
-def test_a_new_machine_of_an_old_name_gets_no_excuse() -> None:
+def test_new_machine_that_reuses_a_name_is_not_excused_by_the_outage() -> None:
     step = Step(scope=WORKERS).see(look(0), look(30, NAMES), look(60, NAMES, w_2=NEW))
     assert step.last.exit is None, "one is within the budget"
     step = Step(scope=WORKERS).see(look(0), look(30, NAMES), look(60, NAMES, w_2=NEW, w_3=NEWER))
     assert step.last.exit is Exit.REFUSED
 
 
-def test_who_was_down_before_the_outage_is_down_in_it() -> None:
+def test_machine_down_before_the_outage_still_counts_as_down_during_it() -> None:
     step = Step(scope=WORKERS).see(look(0, w_2=FALSE), look(30, NAMES), look(40, NAMES, w_3=NEW))
     assert step.exits == [None, None, Exit.REFUSED]
 
 
-def test_two_deletions_are_a_breach_whatever_can_be_seen() -> None:
+def test_two_deletions_violate_the_budget_during_an_outage() -> None:
     gone = {"deleting_since": after(20)}
     step = Step(scope=WORKERS).see(look(0), look(30, NAMES, w_2=gone, w_3=gone))
     assert step.last.exit is Exit.REFUSED
 
 
-# the ten minutes
+# the ten-minute outage timeout
 
 
-def test_a_second_cut_within_a_minute_belongs_to_the_same_ten_minutes() -> None:
+def test_second_outage_within_a_minute_shares_the_ten_minute_timeout() -> None:
     step = Step().see(
         look(0), look(30, NAMES), look(500, NAMES), look(510), look(560), look(565, NAMES), look(629, NAMES)
     )
@@ -114,13 +116,13 @@ def test_a_second_cut_within_a_minute_belongs_to_the_same_ten_minutes() -> None:
     assert step.see(look(630, NAMES)).last.exit is Exit.TIMED_OUT
 
 
-def test_a_second_cut_after_a_minute_has_ten_minutes_of_its_own() -> None:
+def test_second_outage_after_a_minute_gets_a_new_ten_minute_timeout() -> None:
     step = Step().see(look(0), look(30, NAMES), look(500, NAMES), look(510), look(540), look(570), look(571, NAMES))
     assert step.see(look(630, NAMES), look(1170, NAMES)).last.exit is None
     assert step.see(look(1171, NAMES)).last.exit is Exit.TIMED_OUT
 
 
-def test_the_ten_minutes_go_on_through_restarts() -> None:
+def test_outage_timeout_keeps_counting_across_pod_restarts() -> None:
     step = Step().see(look(0), look(30, NAMES), look(200, NAMES)).restart(210).see(look(210, NAMES), look(400, NAMES))
     step.restart(410).see(look(410, NAMES), look(629, NAMES))
     assert set(step.exits) == {None}
@@ -128,8 +130,8 @@ def test_the_ten_minutes_go_on_through_restarts() -> None:
 
 
 @pytest.mark.parametrize("back", [[631], [600, 635], [580, 600, 631]], ids=str)
-def test_a_look_at_which_everything_is_seen_does_not_end_the_run_for_want_of_sight(back: list[int]) -> None:
-    """The management API may be away meanwhile, so the look after a dark one may come minutes later."""
+def test_outage_does_not_time_out_at_a_poll_with_full_connectivity(back: list[int]) -> None:
+    """The management API may be down too, so the next poll during an outage can come minutes later."""
     step = Step().see(look(0), look(30, NAMES), look(300, NAMES), *(look(s) for s in back))
     assert set(step.exits) == {None}, step.last.sentence
 
@@ -138,24 +140,24 @@ def test_a_look_at_which_everything_is_seen_does_not_end_the_run_for_want_of_sig
 
 
 @pytest.mark.parametrize("scope", SCOPES)
-def test_a_restart_in_the_dark_knows_who_was_well(scope: Scope) -> None:
+def test_pod_restarted_during_an_outage_remembers_which_machines_were_healthy(scope: Scope) -> None:
     step = Step(scope=scope).see(look(0), look(30, NAMES), look(60, NAMES)).restart(70)
     step.see(look(70, NAMES), look(90, NAMES[1:]), look(95, NAMES[3:]), look(100), look(165))
     assert set(step.exits) == {None}, step.last.sentence
 
 
-def test_a_restart_in_the_dark_knows_who_was_not() -> None:
+def test_pod_restarted_during_an_outage_remembers_which_machines_were_down() -> None:
     step = Step(scope=WORKERS).see(look(0, w_2=FALSE), look(30, NAMES)).restart(40)
     assert step.see(look(40, NAMES)).last.exit is None
     assert step.see(look(41, NAMES, w_3=NEW)).last.exit is Exit.REFUSED
 
 
-def test_a_restart_between_sight_and_the_first_dark_look_knows_too() -> None:
+def test_pod_restarted_just_before_an_outage_remembers_healthy_machines() -> None:
     step = Step(scope=WORKERS).see(look(0), look(20)).restart(40).see(look(40, NAMES), look(60, NAMES))
     assert set(step.exits) == {None}
 
 
-def test_a_memory_that_did_not_fit_excuses_nothing() -> None:
+def test_run_state_too_large_for_the_lease_excuses_no_machine_after_a_restart() -> None:
     step = Step(scope=WORKERS).see(look(0), look(30, NAMES))
     assert step.memory is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
@@ -166,28 +168,28 @@ def test_a_memory_that_did_not_fit_excuses_nothing() -> None:
     assert step.last.exit is Exit.REFUSED
 
 
-# what is only stale
+# stale status without an outage
 
 
 def behind(second: float, names: tuple[str, ...] = NAMES) -> object:
-    """In-place propagation: the status of these is older than their spec, and they are Ready all the time."""
+    """Return a snapshot in which these machines stay Ready, but their status lags their spec (in-place propagation)."""
     return look(second, **{name.replace("-", "_"): {"stale": True} for name in names})  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("start", [0, 1000])
-def test_a_stale_true_at_a_first_look_counts_for_a_minute_from_that_look(start: int) -> None:
+def test_ready_status_that_is_stale_at_the_first_poll_counts_for_one_minute(start: int) -> None:
     seconds = (start, start + 30, start + 60, start + 61)
     step = Step().see(*(behind(s) for s in seconds))  # type: ignore[misc]
     assert step.exits == [None, None, None, Exit.REFUSED]
 
 
-def test_a_stale_true_counts_for_a_minute_from_the_look_it_was_first_stale_at() -> None:
+def test_stale_ready_status_counts_for_a_minute_from_the_first_stale_poll() -> None:
     step = Step().see(look(0), *(behind(s) for s in (61, 121)))  # type: ignore[misc]
     assert set(step.exits) == {None}
     assert step.see(behind(122)).last.exit is Exit.REFUSED  # type: ignore[arg-type]
 
 
-def test_looks_five_minutes_apart_count_by_what_they_saw() -> None:
+def test_outage_timeout_starts_at_the_poll_that_saw_it_even_with_long_intervals() -> None:
     step = Step(parameters=parameters(pollInterval="5m"))
     step.see(look(0), look(300, NAMES), look(600, NAMES), look(899, NAMES))
     assert step.see(look(900, NAMES)).exits == [None, None, None, None, Exit.TIMED_OUT]
@@ -196,8 +198,8 @@ def test_looks_five_minutes_apart_count_by_what_they_saw() -> None:
 @pytest.mark.thorough
 @QUICK
 @given(data=st.data())
-def test_no_outage_of_a_healthy_roll_ends_it_with_3(data: st.DataObject) -> None:
-    """Cuts, restarts, probes and reports in any order; less than ten minutes in all."""
+def test_random_outages_never_fail_a_healthy_rollout_with_a_budget_violation(data: st.DataObject) -> None:
+    """Outages, restarts, probe results and recoveries come in any order, and last under ten minutes in total."""
     step, second = Step().see(look(0)), 0
     for _ in range(data.draw(st.integers(1, 3), "cuts")):
         for _ in range(data.draw(st.integers(1, 4), "dark looks")):
@@ -214,7 +216,7 @@ def test_no_outage_of_a_healthy_roll_ends_it_with_3(data: st.DataObject) -> None
     assert Exit.REFUSED not in step.exits, step.last.sentence
 
 
-# never on what was once seen
+# stale status never counts as success
 
 
 def rolled(second: float, dark: tuple[str, ...] = (), **changed: dict[str, object]) -> object:
@@ -223,7 +225,7 @@ def rolled(second: float, dark: tuple[str, ...] = (), **changed: dict[str, objec
 
 @pytest.mark.parametrize("scope", SCOPES)
 @pytest.mark.parametrize("name", ["cp-2", "w-2"])
-def test_done_is_never_said_of_a_machine_that_is_not_seen(name: str, scope: Scope) -> None:
+def test_step_never_completes_while_one_of_its_machines_is_stale(name: str, scope: Scope) -> None:
     own = name.startswith("cp") is (scope is CP)
     dark = [rolled(s, NAMES) for s in (30, 60)]
     step = Step(scope=scope).see(rolled(0), *dark, *(rolled(s, (name,)) for s in (70, 80, 90, 100, 110, 120)))  # type: ignore[misc,arg-type]
@@ -234,13 +236,13 @@ def test_done_is_never_said_of_a_machine_that_is_not_seen(name: str, scope: Scop
 
 
 @pytest.mark.parametrize("changes", [{"stale": True}, {"ready": Ready.UNKNOWN, "stale": True, "connection_down": True}])
-def test_converged_is_never_said_of_a_machine_that_is_not_seen(changes: dict[str, object]) -> None:
+def test_preflight_never_reports_converged_while_a_machine_is_stale(changes: dict[str, object]) -> None:
     seen = snapshot(machine("cp-1"), machine("cp-2", **changes), machine("cp-3"))
     look = advance(Memory(started_at=after(0)), seen, parameters())
     assert preflight(look, Ledger(), None, None).decision is not Decision.CONVERGED
 
 
-def test_a_deletion_beside_an_excused_machine_is_no_breach_and_beside_a_seen_one_it_is() -> None:
+def test_deletion_violates_the_budget_beside_a_not_ready_machine_but_not_an_excused_one() -> None:
     rolling = [deleting("w-1", since=after(-20)) if m.name == "w-1" else m for m in cluster()]
     step = Step(scope=WORKERS).see(
         look(0, machines=rolling), look(30, NAMES, machines=rolling), look(90, NAMES, machines=rolling)

@@ -1,4 +1,4 @@
-"""What ended badly is not tried again by itself, and a machine that nobody has reported yet is no reason to refuse."""
+"""Tests that a failed run blocks the next until acknowledged, and that preflight waits for unreported machines."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -42,7 +42,7 @@ def refused(ended: LastRun | None, *acts: Act, **changes: object) -> str:
     return "; ".join(map(str, found))
 
 
-def test_a_bad_end_is_told_with_what_was_done_and_how_to_go_on() -> None:
+def test_refusal_after_a_failed_run_lists_its_actions_and_suggests_acknowledge() -> None:
     said = refused(BREACH, ACT, replace(ACT, run="uid-0", machine="w-0"))
     assert says(said, "[last-run]", "run-1", "10:00 UTC", "reboot of w-1", "two were down ;", "--acknowledge")
     assert "w-0" not in said
@@ -53,13 +53,13 @@ def test_a_bad_end_is_told_with_what_was_done_and_how_to_go_on() -> None:
     )
 
 
-def test_a_silent_end_counts_only_after_an_act() -> None:
+def test_run_without_a_recorded_result_blocks_the_next_only_if_it_remediated() -> None:
     assert refused(SILENT) == ""
     assert refused(SILENT, replace(ACT, run="uid-0")) == ""
     assert SILENT.sentence in refused(SILENT, ACT)
 
 
-def test_everything_else_is_no_bad_end() -> None:
+def test_absent_successful_acknowledged_or_own_last_run_does_not_block() -> None:
     assert refused(None) == ""
     assert refused(replace(BREACH, exit=0), ACT) == ""
     assert refused(BREACH, acknowledge="true") == ""
@@ -67,22 +67,22 @@ def test_everything_else_is_no_bad_end() -> None:
     assert refused(BREACH, workflowUid="uid-2") != ""
 
 
-def test_only_the_generations_of_this_run_s_scope_count() -> None:
+def test_new_generation_unblocks_a_failed_run_only_within_the_scope() -> None:
     newer = replace(BREACH, generations={**LIVE, "uid-workers": 0})
     assert refused(newer) == ""
     assert refused(newer, scope="workers") == ""
     assert refused(newer, scope="control-plane") != ""
 
 
-def test_a_wider_scope_is_no_way_around_it() -> None:
-    """The record of a run names the pools of its own scope alone."""
+def test_wider_scope_does_not_bypass_a_failed_last_run() -> None:
+    """A run's record lists only the pools in its own scope."""
     narrow = replace(BREACH, generations={"uid-workers": 1})
     assert refused(narrow, scope="workers") != ""
     assert refused(narrow, scope="all") != ""
     assert refused(narrow, scope="control-plane") == "", "it never looked at these"
 
 
-def test_preflight_refuses_for_it_and_for_whoever_holds_the_lease() -> None:
+def test_preflight_refuses_for_a_failed_last_run_and_for_another_lease_holder() -> None:
     seen = snapshot(old("w-1"), machine("w-2"), machine("w-3"))
     look = Look(seen, Memory(started_at=NOON), parameters())
     ending = preflight(look, Ledger(outcome=BREACH), newer_run=None, holder="held by run-0")
@@ -96,22 +96,22 @@ def too_soon(seen: Snapshot, waited: float) -> bool:
     return refused_too_soon(look, Ledger()) == "some machines are not reported yet"
 
 
-def test_a_machine_that_is_not_reported_yet_is_waited_for_a_minute() -> None:
+def test_preflight_waits_up_to_a_minute_for_a_stale_machine() -> None:
     one = snapshot(stale("w-1"), machine("w-2"), machine("w-3"))
     assert too_soon(one, 59)
     assert not too_soon(one, 60)
     assert not too_soon(snapshot(), 0), "all are reported"
 
 
-def test_in_an_outage_it_is_waited_for_longer_but_not_for_what_a_person_has_to_change() -> None:
+def test_preflight_waits_longer_during_an_outage_unless_the_cluster_is_paused() -> None:
     away = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
     assert too_soon(away, 3_600)
     assert not too_soon(replace(away, cluster=replace(CLUSTER, paused=True)), 0)
 
 
 @pytest.mark.parametrize(("before", "waits"), [(3, True), (4, False), (5, False)])
-def test_machines_that_a_change_of_replicas_has_asked_for_are_waited_for(before: int, waits: bool) -> None:
-    """The last run has ended with that change; the one that the same commit started is next."""
+def test_preflight_waits_for_machines_added_by_a_replica_change(before: int, waits: bool) -> None:
+    """The replica change ended the last run; this is the next run, started by the same commit."""
     workers = pool(WORKERS, replicas=5, generation=2)
     known = {workers.uid: Pin(workers.kind, workers.name, WORKERS, 1, before, workers.strategy)}
     machines = [old("w-1"), machine("w-2"), deleting("w-3"), starting("w-4"), starting("w-5")]
@@ -120,7 +120,7 @@ def test_machines_that_a_change_of_replicas_has_asked_for_are_waited_for(before:
     assert (awaited or "").startswith("more machines") is waits
 
 
-def test_what_is_over_needs_no_person() -> None:
+def test_failed_run_does_not_block_once_its_pools_are_up_to_date() -> None:
     """The workers timed out weeks ago, and were repaired; today's commit changes the control plane."""
     workers = replace(BREACH, generations={"uid-workers": 1})
     known = Ledger(outcome=workers)
@@ -129,13 +129,13 @@ def test_what_is_over_needs_no_person() -> None:
 
 
 @pytest.mark.parametrize("code", [Exit.INTERRUPTED, Exit.UNREACHABLE, Exit.FORBIDDEN])
-def test_a_run_that_was_stopped_or_could_not_see_is_simply_started_again(code: Exit) -> None:
+def test_interrupted_unreachable_or_forbidden_run_blocks_only_if_it_remediated(code: Exit) -> None:
     assert refused(replace(BREACH, exit=code)) == ""
     assert refused(replace(BREACH, exit=code), ACT) != "", "it has done something"
 
 
-def test_a_run_of_other_pools_does_not_make_a_breach_forgotten() -> None:
-    """A breach of the control plane, then a run of the workers alone."""
+def test_run_on_other_pools_preserves_an_earlier_budget_violation() -> None:
+    """A control-plane budget violation is followed by a workers-only run."""
     breach = replace(BREACH, generations={"uid-control-plane": 1})
     for code in (0, 4):
         later = LastRun("uid-2", "run-2", {"uid-workers": 1}, code, "x", NOON, unseen(breach, "uid-2", ["uid-workers"]))
@@ -146,11 +146,11 @@ def test_a_run_of_other_pools_does_not_make_a_breach_forgotten() -> None:
     assert unseen(replace(breach, exit=0), "uid-2", ["uid-workers"]) is None
 
 
-def test_bad_ends_make_no_chain() -> None:
+def test_earlier_failed_runs_are_not_stored_as_a_growing_chain() -> None:
     assert unseen(replace(BREACH, earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH
 
 
-def test_a_run_counts_its_own_acts_that_were_not_refused() -> None:
+def test_run_metrics_count_only_its_own_unrefused_remediation_actions() -> None:
     ledger = Ledger(
         (ACT, replace(ACT, state=State.REFUSED)), progress_run="uid-1", progress=Memory(NOON, replaced=2, most_down=1)
     )
@@ -158,5 +158,5 @@ def test_a_run_counts_its_own_acts_that_were_not_refused() -> None:
     assert figures(ledger, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
 
 
-def test_a_run_keeps_the_bad_end_that_it_has_found() -> None:
+def test_run_keeps_the_earlier_failure_that_it_inherited() -> None:
     assert unseen(replace(SILENT, run="uid-2", earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH

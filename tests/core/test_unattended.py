@@ -21,7 +21,7 @@ WEEK = timedelta(days=7)
 MOMENT = timedelta(microseconds=1)
 
 
-def test_a_generation_without_a_run_is_started() -> None:
+def test_backstop_starts_a_run_for_a_generation_that_has_none() -> None:
     decision = judge(LOST, False, NOON)
 
     assert decision.need is Need.START
@@ -41,7 +41,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_what_is_left_out(case: str) -> None:
+def test_backstop_skips_handled_deleting_unlabeled_or_week_old_generations(case: str) -> None:
     watched, has_run, answer, why = CASES[case]
 
     decision = judge(watched, has_run, NOON)

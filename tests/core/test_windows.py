@@ -17,14 +17,14 @@ HOUR = timedelta(hours=1)
         ("00:00 24h Etc/GMT+1", Window((0, 1, 2, 3, 4, 5, 6), time(0), 24 * HOUR, "Etc/GMT+1")),
     ],
 )
-def test_how_one_is_written(text: str, expected: Window) -> None:
+def test_window_text_is_parsed_into_days_start_duration_and_zone(text: str, expected: Window) -> None:
     assert parse_window(text) == expected
 
 
 @pytest.mark.parametrize(
     "text", ["22:00", "sat 24:00 1h", "sat 22:00 6", "sa 22:00 6h", "22:00 0s", "22:00 169h", "22:00 1h ../x"]
 )
-def test_how_one_is_not_written(text: str) -> None:
+def test_malformed_window_text_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="is not a maintenance window"):
         parse_window(text)
 
@@ -69,7 +69,7 @@ def test_an_end_time_holds_when_the_clocks_change() -> None:
 
 
 def at(day: int, hour: int, minute: int = 0) -> datetime:
-    """In January 2026, whose 5th is a Monday."""
+    """Return a UTC time in January 2026, in which the 5th is a Monday."""
     return datetime(2026, 1, day, hour, minute, tzinfo=UTC)
 
 
@@ -83,40 +83,40 @@ def at(day: int, hour: int, minute: int = 0) -> datetime:
     ],
     ids=["next", "open", "just-over", "just-open"],
 )
-def test_the_one_that_is_open_or_the_next_one(now: datetime, begin: datetime, end: datetime) -> None:
+def test_first_opening_is_the_current_window_or_else_the_next(now: datetime, begin: datetime, end: datetime) -> None:
     assert openings(parse_windows("sat 22:00 6h"), now)[0] == (begin, end)
 
 
-def test_a_whole_week_is_always_open() -> None:
+def test_week_long_window_is_always_open() -> None:
     ((begin, end),) = openings(parse_windows("mon 12:00 168h"), at(12, 11, 59))
     assert begin < at(12, 0) < at(26, 0) < end
 
 
-def test_it_begins_by_the_clock_on_the_wall_and_lasts_as_long_as_it_says() -> None:
-    """In the night in which the clocks in Berlin go from 2:00 to 3:00."""
+def test_window_starts_at_local_time_and_keeps_its_duration_across_dst() -> None:
+    """The window spans the night when clocks in Berlin go from 2:00 to 3:00."""
     begin, end = openings(parse_windows("sun 01:00 3h Europe/Berlin"), datetime(2026, 3, 28, tzinfo=UTC))[0]
     assert (begin.astimezone(UTC).hour, end - begin.astimezone(UTC), end.hour) == (0, 3 * HOUR, 5)
 
 
-def test_windows_that_touch_or_overlap_are_one() -> None:
+def test_adjacent_or_overlapping_windows_are_merged() -> None:
     several = parse_windows("sat 22:00 6h; sat 23:00 2h;sun 04:00 3h; wed 22:00 1h;")
     assert openings(several, at(10, 23, 30))[0] == (at(10, 22), at(11, 7))
     assert openings(several, at(5, 0))[0] == (at(7, 22), at(7, 23))
     assert parse_windows("") == ()
 
 
-def test_utc_needs_no_database_of_zones() -> None:
+def test_utc_window_needs_no_time_zone_database() -> None:
     begin, _ = openings(parse_windows("22:00 1h"), datetime(2026, 1, 1, tzinfo=UTC))[0]
     assert begin.tzinfo is UTC
 
 
-def test_the_day_is_that_of_the_window_s_zone() -> None:
-    """It is Monday there, and the window is over; in UTC it is still Sunday."""
+def test_weekday_is_evaluated_in_the_windows_time_zone() -> None:
+    """In the window's zone it is Monday and the window is over, while in UTC it is still Sunday."""
     begin, _ = openings(parse_windows("mon 00:00 1h Etc/GMT-12"), datetime(2026, 1, 4, 14, tzinfo=UTC))[0]
     assert begin == datetime(2026, 1, 11, 12, tzinfo=UTC)
 
 
-def test_a_week_that_loses_an_hour_does_not_hide_the_window_after_it() -> None:
-    """Summer time has begun in it, so it overlaps the next one, which is open for longer."""
+def test_week_shortened_by_dst_does_not_hide_the_following_window() -> None:
+    """Daylight saving time began during the window, so it overlaps the next one, which closes later."""
     begin, _ = openings(parse_windows("sun 23:30 168h Europe/Berlin"), datetime(2026, 3, 29, 22, 15, tzinfo=UTC))[0]
     assert begin == datetime(2026, 3, 29, 21, 30, tzinfo=UTC)

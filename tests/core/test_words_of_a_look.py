@@ -1,4 +1,4 @@
-"""What one look leads to, whole: exit, sentence, what else is said, when the next look is due, what was counted."""
+"""Tests of a poll's complete verdict: exit code, status message, findings, next poll time and counts."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -37,19 +37,19 @@ def healthy(*seconds: float, **changes: object) -> list[Snapshot]:
     return [replace(snapshot(at=after(second), notes=(NOTE,)), **changes) for second in seconds]  # type: ignore[arg-type]
 
 
-def test_done_is_a_word_of_its_own_and_leaves_out_nothing_else() -> None:
+def test_success_verdict_has_its_own_message_and_keeps_findings_and_counts() -> None:
     sentence = "control-plane: all 3 machines are up to date, available and stable"
     assert last(healthy(0, 15, 30), parameters(), CP) == Verdict(Exit.DONE, sentence, NOTED, counts=COUNTS)
 
 
-def test_before_it_everything_is_listed_at_once() -> None:
+def test_immediate_relist_is_requested_before_reporting_success() -> None:
     found = last(healthy(0, 15, 30, whole=False), parameters(), CP)
     stays = "control-plane: done, must stay stable for 30s"
     assert found == Verdict(None, stays, NOTED, timedelta(0), COUNTS, relist=True)
     assert last(healthy(0), parameters(), CP).sentence == stays
 
 
-def test_a_run_without_progress_ends_with_what_it_waited_for() -> None:
+def test_timeout_message_names_what_the_run_was_waiting_for() -> None:
     machines = (down("w-1"), machine("w-2"), machine("w-3"))
     looks = [snapshot(*machines, at=after(second), notes=(NOTE,)) for second in (0, 600)]
     found = last(looks, parameters(workersTimeout="10m"), WORKERS)
@@ -57,13 +57,13 @@ def test_a_run_without_progress_ends_with_what_it_waited_for() -> None:
     assert says(found.sentence, "10m", "12:00:00 UTC", "w-1: NotReady", "kubectl -n default get machines")
 
 
-def test_a_run_that_never_becomes_stable_says_so() -> None:
+def test_timeout_message_mentions_stability_if_the_run_never_became_stable() -> None:
     found = last(healthy(0, 20), parameters(workersTimeout="20s"), WORKERS)
     assert found.exit is Exit.TIMED_OUT
     assert "waiting for stability; " in found.sentence
 
 
-def test_a_scope_without_a_pool_has_its_timeout_and_no_more() -> None:
+def test_scope_without_a_pool_times_out_after_its_timeout() -> None:
     looks = [snapshot(pools=(pool(CP),), at=after(second)) for second in (0, 600)]
     assert last(looks, parameters(workersTimeout="10m"), WORKERS).exit is Exit.TIMED_OUT
 
@@ -73,7 +73,7 @@ def test_a_scope_without_a_pool_has_its_timeout_and_no_more() -> None:
     [(NAMES, False, "no connection"), ((), True, "conditions of an older Cluster API")],
     ids=["unreachable", "upgrading"],
 )
-def test_an_outage_that_lasts_ends_the_run_with_its_cause(dark: tuple[str, ...], unread: bool, why: str) -> None:
+def test_lasting_outage_fails_the_run_and_names_its_cause(dark: tuple[str, ...], unread: bool, why: str) -> None:
     machines = [replace(one, unread=unread) for one in cluster()]
     found = last([look(0), *(look(second, dark, machines=machines) for second in (10, 610))], parameters(), CP)
     assert found.exit is Exit.TIMED_OUT
@@ -81,7 +81,7 @@ def test_an_outage_that_lasts_ends_the_run_with_its_cause(dark: tuple[str, ...],
     assert {finding.rule for finding in found.findings} == {"G4"}
 
 
-def test_a_cluster_that_goes_away_needs_no_brake() -> None:
+def test_no_pause_commands_are_suggested_for_a_cluster_being_deleted() -> None:
     two = (deleting("w-1"), deleting("w-2"), old("w-3"))
     kept, leaving = (
         last([snapshot(*two, cluster=replace(CLUSTER, deleting=gone))], parameters(), WORKERS) for gone in (False, True)
@@ -92,12 +92,12 @@ def test_a_cluster_that_goes_away_needs_no_brake() -> None:
 
 
 @pytest.mark.parametrize(("second", "within"), [(0, 30), (115, 5), (119.5, 1)])
-def test_the_next_look_comes_before_the_end_of_a_hand_over_and_never_at_once(second: float, within: float) -> None:
+def test_next_poll_is_due_by_the_end_of_a_handover_but_not_in_under_a_second(second: float, within: float) -> None:
     pair = (deleting("cp-2", since=NOON), down("cp-4", created_at=NOON), old("cp-3"))
     found = last([snapshot(*pair, at=after(second))], parameters(handoverGrace="2m"), CP)
     assert (found.exit, found.look_within) == (None, timedelta(seconds=within))
 
 
-def test_without_any_deadline_the_next_look_comes_after_the_poll_interval() -> None:
+def test_next_poll_is_due_after_the_poll_interval_if_no_deadline_is_closer() -> None:
     seen = snapshot(old("cp-1"), machine("cp-2"), machine("cp-3"))
     assert last([seen], parameters(pollInterval="25s"), CP).look_within == timedelta(seconds=25)

@@ -20,24 +20,24 @@ DEADLOCK = 12 * 3600
 
 
 class Killed(BaseException):
-    """The pod dies. Argo retries its step."""
+    """A simulated pod death, after which Argo retries the step."""
 
 
 class Abandoned(BaseException):
-    """The pod dies. Neither a retry nor the exit hook follows."""
+    """A simulated pod death, after which neither a retry nor the exit handler runs."""
 
 
 class Cluster(Simulation):
-    """The control plane is `cp` and the default MachineDeployment is `w`. Machines are numbered from 1."""
+    """A simulated enforced cluster with control plane `cp`, MachineDeployment `w` and machines numbered from 1."""
 
     def __init__(self, *changed: str, **options) -> None:
-        """`changed`: the pools that get a new Talos configuration."""
+        """Create the cluster, and commit a new Talos configuration to the pools in `changed`."""
         super().__init__(**{"enforce": True, "timings": LAB, "control_plane": "cp", "workers": {"w": 3}} | options)
         self.judge = Judge(self)
         self.runs: list[Run] = []
         self.caller: Parameters | None = None
         self.around_write = lambda body, send: send()
-        """Wraps each write to the Lease and the RolloutPermit, except dry runs."""
+        """A wrapper around each write to the Lease and the RolloutPermit, except dry runs."""
         self.silent_watches = False
         self.receiver = None
         self.abandon_at = math.inf
@@ -86,7 +86,7 @@ class Cluster(Simulation):
         self.once(lambda: machine in self.judge.removals, partial(action, *arguments, **keywords))
 
     def readings_of_a_new_pod(self):
-        """No health check is evaluated."""
+        """Return the source of health check readings for a new pod; in this base class it is always empty."""
         return dict
 
     def hold(self) -> None:
@@ -119,7 +119,7 @@ class Cluster(Simulation):
 
 
 class Run:
-    """One Workflow, without the `wait` step. Every step fails the test if the judge objects to a permit."""
+    """A simulated Workflow without the `wait` step. Each step fails the test if the oracle finds an unsafe permit."""
 
     def __init__(self, cluster: Cluster, **parameters: str) -> None:
         cluster.runs.append(self)
@@ -159,12 +159,12 @@ class Run:
         return self
 
     def resume(self, seconds: float = math.inf) -> "Run":
-        """`argo resume`."""
+        """Simulate `argo resume` and continue the run."""
         self._end_suspension("Succeeded")
         return self.execute(seconds)
 
     def stop_suspended(self) -> Result:
-        """`argo stop` during a suspension. Returns the exit hook's result."""
+        """Simulate `argo stop` during a suspension, and return the exit handler's result."""
         self._end_suspension("Failed")
         result = self.step("report")
         self.publish("Failed")
@@ -234,12 +234,12 @@ class Run:
         self.cluster.put_workflow(self.name, self.name, phase, self.nodes)
 
     def fail_pod(self) -> None:
-        """Argo marks the newest pod as failed, whether or not its process has ended."""
+        """Mark the newest pod as failed, as Argo does whether or not its process has ended."""
         self.nodes[str(len(self.nodes) - 1)] |= {"phase": "Failed", "message": "main: Error (exit code 75): signal"}
         self.publish()
 
     def stop(self) -> None:
-        """`argo stop`, before any signal reaches the pod."""
+        """Simulate `argo stop`, before any signal reaches the pod."""
         workflow = self.cluster.find("Workflow", self.name)
         workflow.body["spec"]["shutdown"] = "Stop"
         self.cluster.touch(workflow)

@@ -19,9 +19,9 @@ class Grant:
     pool: Pool
     entry: dict
     machines: list[str]
-    """The machines that the controller would have removed with it when it was granted."""
+    """The machines that the controller would have removed with this permit at the time of the grant."""
     ended: float = math.inf
-    """When it was revoked or dropped."""
+    """The simulated time at which the permit was revoked or dropped."""
 
 
 @dataclass
@@ -36,12 +36,12 @@ def leaving(machine: MachineRecord) -> bool:
 
 
 def available(machine: MachineRecord) -> bool:
-    """By the API's conditions: a run cannot know of a failure that Kubernetes has not noticed."""
+    """Return whether the API reports the machine as available; a run cannot see failures that Kubernetes has not."""
     return machine.ready() and not leaving(machine)
 
 
 def has_updated_since(machine: MachineRecord, granted_at: str) -> bool:
-    """An in-place update spends the permit, although the Machine stays."""
+    """Return whether the machine began an in-place update since the grant, which uses up the permit."""
     updating = machine.conditions.get("Updating")
     return bool(granted_at) and updating is not None and updating.since >= datetime.fromisoformat(granted_at)
 
@@ -57,7 +57,7 @@ class Judge:
         self.removals: dict[str, Removal] = {}
         self.violations: list[str] = []
         self.peak = 0
-        """The most replicas of the whole cluster that were really down at once."""
+        """The peak number of replicas in the whole cluster that were actually down at the same time."""
         self._version = 0
         world.each_event.append(self._observe)
 
@@ -80,7 +80,7 @@ class Judge:
         return self.world.engine.seconds < grant.ended + REVOCATION_GRACE - 1  # timestamps have whole seconds
 
     def written(self, status: dict, parameters) -> None:
-        """Judge a status that the run with these parameters has just stored."""
+        """Validate a RolloutPermit status that the run with these parameters has just stored."""
         now = self.world.engine.seconds
         active = {identity(entry): entry for entry in status.get("permits") or [] if "revokedAt" not in entry}
         for grant in self.grants:

@@ -1,4 +1,4 @@
-"""A stop holds the rollout until a person resumes the run, and the approval covers only the spec that was shown."""
+"""Tests that an approval holds the rollout until a person resumes the run, and covers only the spec that was shown."""
 
 import json
 from datetime import datetime
@@ -18,7 +18,7 @@ WORKERS = json.dumps({"": {"beforeWorkers": True}})
 
 
 def assert_suspended(run: Run, removed: int) -> None:
-    """Nothing moves for an hour, and no permit is left that could change that."""
+    """Assert that the run awaits approval, and that no further machine is removed within an hour."""
     assert run.suspension is not None, run.sentence
     assert (run.suspension.rule, run.suspension.until) == ("approval", None)
     run.cluster.advance(3600)
@@ -26,7 +26,7 @@ def assert_suspended(run: Run, removed: int) -> None:
     assert all(machine.serving for machine in run.cluster.machines())
 
 
-def test_each_pool_stops_once_after_its_first_machine() -> None:
+def test_each_pool_waits_for_approval_once_after_its_first_machine() -> None:
     cluster = Cluster("cp", "w")
     run = cluster.run(canary=FIRST, deadline="30m", stuckAfter="3m")
     assert_suspended(run, 1)
@@ -49,7 +49,7 @@ def test_the_workers_wait_for_approval() -> None:
     run.resume().succeeded()
 
 
-def test_the_stop_of_a_single_machine_holds_the_next_pool() -> None:
+def test_approval_after_a_single_machine_pool_holds_the_next_pool() -> None:
     cluster = Cluster("a", "b", workers={"a": 1, "b": 2})
     canary = json.dumps({"workers/a": {"afterFirstMachine": True}})
     cluster.run(canary=canary).stop_suspended()
@@ -68,7 +68,7 @@ def test_approval_is_asked_after_the_soak() -> None:
     assert_suspended(run, 1)
 
 
-def test_a_commit_during_the_wait_gets_its_own_first_machine_and_stop() -> None:
+def test_commit_during_the_wait_needs_a_new_first_machine_and_a_new_approval() -> None:
     cluster = Cluster("cp")
     run = cluster.run(canary=FIRST)
     cluster.commit("cp")
@@ -78,7 +78,7 @@ def test_a_commit_during_the_wait_gets_its_own_first_machine_and_stop() -> None:
     run.resume().succeeded()
 
 
-def test_changed_workers_are_not_covered() -> None:
+def test_approval_does_not_cover_a_later_change_to_the_workers() -> None:
     cluster = Cluster("w")
     run = cluster.run(canary=WORKERS)
     cluster.commit("w")
@@ -109,7 +109,7 @@ def test_a_stopped_run_fails_and_the_next_one_asks_again() -> None:
     assert_suspended(cluster.run(canary=FIRST), 1)
 
 
-def test_a_node_copied_from_another_run_approves_nothing() -> None:
+def test_approval_node_copied_from_another_run_approves_nothing() -> None:
     cluster = Cluster("w")
     first = cluster.run(canary=FIRST)
     asked = first.nodes[str(len(first.nodes) - 1)]
@@ -119,7 +119,7 @@ def test_a_node_copied_from_another_run_approves_nothing() -> None:
     assert_suspended(second.execute(), 1)
 
 
-def test_a_pod_killed_while_it_suspends_or_after_the_approval_changes_nothing() -> None:
+def test_pod_killed_while_suspending_or_after_approval_asks_only_once() -> None:
     cluster, kills = Cluster("w"), ["suspended_until"]
 
     def kill(body, send):
@@ -138,7 +138,7 @@ def test_a_pod_killed_while_it_suspends_or_after_the_approval_changes_nothing() 
     assert (kills, len(run.suspensions)) == ([], 1)
 
 
-def test_a_repair_does_not_wait() -> None:
+def test_repair_of_a_broken_machine_does_not_wait_for_approval() -> None:
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-2")
     cluster.advance(620)
@@ -147,8 +147,8 @@ def test_a_repair_does_not_wait() -> None:
     assert_suspended(run, 1)
 
 
-def test_the_lease_does_not_look_abandoned_for_a_week() -> None:
-    """CapiRolloutHeld and CapiRolloutUnwatched go by its renewTime."""
+def test_lease_stays_renewed_for_over_a_week_while_awaiting_approval() -> None:
+    """The alerts CapiRolloutHeld and CapiRolloutUnwatched are based on the Lease's renewTime."""
     cluster = Cluster("w")
 
     def days_ahead() -> int:
@@ -171,7 +171,7 @@ def test_one_notification_asks_for_approval_once_the_run_can_be_resumed() -> Non
     assert not any(message.urgent for message in sent)
 
 
-def test_under_a_template_without_suspend_nodes_the_pod_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pod_waits_for_approval_itself_if_the_template_cannot_suspend(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("guards.kube.argo.suspensions.can_suspend", lambda _: False)
     cluster = Cluster("w")
     run = cluster.run(3600, canary=FIRST)

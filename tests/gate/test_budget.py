@@ -1,4 +1,4 @@
-"""What a permit may cost, and which evidence it needs."""
+"""Tests of how permits count against the unavailability budget, and of the health evidence that they need."""
 
 import pytest
 
@@ -11,7 +11,7 @@ from tests.gate.harness import CP, Cluster, W
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("api", ["v1beta2", pytest.param("v1beta1", marks=pytest.mark.thorough)])
-def test_late_nodes_never_overlap(api):
+def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(api):
     cluster = Cluster("cp", "w", api=api)
     for name in ("cp-4", "cp-5", "cp-6", "w-4"):
         cluster.plan(name, ready=40)
@@ -48,7 +48,7 @@ def test_a_used_permit_is_not_valid_again_after_a_revert():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_a_broken_change_costs_one_machine(pool):
+def test_broken_change_removes_only_one_machine_and_times_out(pool):
     cluster = Cluster(pool)
     cluster.plan(f"{pool}-4", ready=NEVER)
     run = cluster.run()
@@ -75,8 +75,8 @@ def test_the_control_plane_gets_one_permit_whatever_the_budget():
 
 
 @pytest.mark.thorough
-def test_max_unavailable_of_two_does_not_stall():
-    """The controller then asks for two machines in one write, which no permit may cover."""
+def test_max_unavailable_of_two_is_refused_instead_of_stalling():
+    """The controller would remove two machines in one write, which no permit may cover."""
     cluster = Cluster(workers={"w": 4})
     cluster.change("w", config="2", max_unavailable=2)
     cluster.advance(3)
@@ -115,7 +115,7 @@ DOUBTS = {
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("doubt", DOUBTS)
-def test_doubtful_health_grants_nothing(doubt, pool):
+def test_no_permit_is_granted_while_health_is_uncertain_or_something_is_paused(doubt, pool):
     cluster = Cluster(pool)
     cluster.once(
         lambda: (m := cluster.machine(f"{pool}-4")) and m.ready(),

@@ -1,4 +1,4 @@
-"""Health checks hold every healthy machine and the end of the run. Expectations are in simulated seconds."""
+"""Tests that health checks hold every healthy machine and the end of the run. Times are in simulated seconds."""
 
 import math
 from collections.abc import Callable
@@ -14,12 +14,12 @@ from tests.gate.harness import Cluster, Killed, Run
 from tests.gate.test_expected_waits import pages
 
 STABLE, REBUILD = 120, 900
-"""A rebuild outlasts the harness's timeouts."""
+"""The check's stableFor and the storage rebuild time, in seconds; a rebuild outlasts the harness's timeouts."""
 CHECK = Check("storage", STABLE, PrometheusCheck("http://prometheus", "healthy"))
 
 
 class Checked(Cluster):
-    """Evaluates one check every 5 s, as the thread of a pod does. Each pod has a new monitor."""
+    """A simulated cluster that evaluates one check every 5 s, like a pod's thread, with a new monitor for each pod."""
 
     def __init__(self, *changed: str, check: Check = CHECK, **options) -> None:
         super().__init__(*changed, **{"workers": {"w": 2}} | options)
@@ -52,7 +52,7 @@ class Checked(Cluster):
         return self.run(seconds, **{"checks": encode([self.check]), "scope": "workers"} | parameters)
 
     def rebuilds(self, *pools: str) -> None:
-        """The storage is unhealthy for REBUILD seconds after each removal from these pools."""
+        """Make the storage unhealthy for REBUILD seconds after each removal from these pools."""
         noticed: dict[str, float] = {}
         self.healthy = lambda: all(
             self.seconds >= noticed.setdefault(name, self.seconds) + REBUILD
@@ -62,13 +62,13 @@ class Checked(Cluster):
 
     @property
     def gaps(self) -> list[float]:
-        """From each permit to the next one, or to the end of the run."""
+        """The seconds from each permit to the next one, or to the end of the run."""
         times = [grant.at for grant in self.grants]
         return [later - earlier for earlier, later in zip(times, [*times[1:], self.seconds], strict=True)]
 
 
 @pytest.mark.thorough
-def test_a_rebuild_holds_the_next_machine_and_the_end_without_a_timeout_or_a_page() -> None:
+def test_storage_rebuild_holds_the_next_machine_and_completion_without_timeout_or_alert() -> None:
     cluster = Checked("cp", "w")
     cluster.rebuilds("cp", "w")
     run = cluster.checked(scope="all", stuckAfter="3m")
@@ -87,7 +87,7 @@ def test_a_check_that_fails_grants_nothing_and_does_not_end_the_run() -> None:
     assert "docs/storage.md" not in run.log
 
 
-def test_a_check_that_nobody_evaluates_does_not_pass() -> None:
+def test_check_that_is_never_evaluated_does_not_pass() -> None:
     cluster = Cluster("w")
     cluster.run(200, checks=encode([replace(CHECK, stable_seconds=0)]))
     assert cluster.grants == []
@@ -118,7 +118,7 @@ def test_an_interruption_restarts_stable_for(interruption: str) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("how", ["healthy", "evaluates"], ids=["it fails", "its result expires"])
-def test_an_unused_permit_is_revoked(how: str) -> None:
+def test_unused_permit_is_revoked_when_the_check_fails_or_its_result_expires(how: str) -> None:
     cluster = Checked("w")
     cluster.back_off()
     setattr(cluster, how, lambda: not cluster.grants)
@@ -137,7 +137,7 @@ def test_a_broken_machine_is_kept_while_the_check_fails() -> None:
 
 
 @pytest.mark.thorough
-def test_a_pools_check_also_holds_the_machine_after_its_last_one() -> None:
+def test_pool_check_also_holds_the_first_machine_of_the_next_pool() -> None:
     cluster = Checked("a", "b", "c", workers={"a": 1, "b": 2, "c": 2}, check=replace(CHECK, pool="workers/b"))
     cluster.rebuilds("b")
     cluster.checked().succeeded()
@@ -146,7 +146,7 @@ def test_a_pools_check_also_holds_the_machine_after_its_last_one() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "removed"), [("workers/b", ["a-1", "a-2"]), ("workers/typo", [])])
-def test_a_pools_check_does_not_hold_earlier_pools_unless_it_names_none(pool: str, removed: list[str]) -> None:
+def test_pool_check_holds_earlier_pools_only_if_it_names_an_unknown_pool(pool: str, removed: list[str]) -> None:
     cluster = Checked("a", "b", workers={"a": 2, "b": 1}, check=replace(CHECK, pool=pool))
     cluster.healthy = lambda: False
     cluster.checked(1200)

@@ -1,4 +1,4 @@
-"""Waiting that the gate or minReadySeconds causes neither pages anybody nor times out."""
+"""Tests that waiting caused by the gate or by minReadySeconds neither sends an alert nor times out."""
 
 import pytest
 
@@ -11,14 +11,14 @@ def pages(cluster: Cluster) -> list[str]:
     return [event.body["note"] for event in cluster.all("Event") if event.body["reason"] == "RolloutWaits"]
 
 
-def test_a_deployment_waits_for_min_ready_seconds_of_the_one_before() -> None:
+def test_waiting_for_the_previous_deployments_min_ready_seconds_sends_no_alert() -> None:
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
     cluster.change("a", min_ready=600)
     cluster.run(scope="workers", stuckAfter="3m").succeeded()
     assert pages(cluster) == []
 
 
-def test_a_controller_backs_off() -> None:
+def test_controller_back_off_sends_no_alert() -> None:
     cluster = Cluster("w", workers={"w": 1})
     cluster.back_off()
     cluster.run(scope="workers", stuckAfter="3m").succeeded()
@@ -35,7 +35,7 @@ def test_the_control_plane_waits_for_a_new_worker_under_a_shared_budget() -> Non
     assert pages(cluster) == []
 
 
-def test_a_stuck_machine_still_pages() -> None:
+def test_stuck_machine_still_sends_an_alert_and_times_out() -> None:
     cluster = Cluster("w", workers={"w": 1})
     cluster.change("w", min_ready=600)
     cluster.plan("w-2", ready=float("inf"))

@@ -24,7 +24,7 @@ SPENT = Permit("Machine", "cp-1", "uid-cp-1", granted_at=after(-600))
 
 
 def poll(*machines: Machine, gate: Gate | None = None, moves: bool = True, new_set: bool = True) -> Look:
-    """Outdated workers are in MachineSet `old`, the others in `new`."""
+    """Return a poll in enforce mode, with outdated workers in MachineSet `old` and the others in `new`."""
     machines = (
         machines if any(m.scope is WORKERS for m in machines) else (*machines, *map(machine, ("w-1", "w-2", "w-3")))
     )
@@ -115,8 +115,10 @@ def test_a_second_commit_gets_a_new_permit_for_the_same_machine(gate: Gate) -> N
 @pytest.mark.parametrize(
     ("moves", "new_set", "free"), [(False, True, True), (True, True, False), (False, False, False)]
 )
-def test_a_worker_without_a_node_is_free_only_if_its_set_deletes(moves: bool, new_set: bool, free: bool) -> None:
-    """A set that moves skips it and updates a healthy worker instead."""
+def test_nodeless_worker_gets_a_permit_only_if_its_set_deletes_rather_than_updates(
+    moves: bool, new_set: bool, free: bool
+) -> None:
+    """A MachineSet that moves machines for an in-place update would skip it and update a healthy worker instead."""
     look = poll(down("w-1", node="", **OUTDATED), old("w-2"), old("w-3"), moves=moves, new_set=new_set)
     assert len(permitted(look)) == free
     assert ("in-place" in reported(look)) is moves
@@ -124,7 +126,7 @@ def test_a_worker_without_a_node_is_free_only_if_its_set_deletes(moves: bool, ne
 
 
 @pytest.mark.parametrize("alone", [True, False])
-def test_the_second_permit_of_a_machine_is_fenced_and_logged_like_the_first(
+def test_second_permit_for_a_machine_needs_the_lease_and_is_logged_like_the_first(
     monkeypatch: pytest.MonkeyPatch, alone: bool
 ) -> None:
     look = poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))

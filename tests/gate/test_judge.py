@@ -1,4 +1,4 @@
-"""The judge objects to each kind of unsafe permit."""
+"""Tests that the test oracle detects each kind of unsafe permit."""
 
 import pytest
 
@@ -15,7 +15,7 @@ from tests.gate.harness import Cluster, Run
         (["cp", "a"], {"a-1": 1}, "outdated or unsettled"),
     ],
 )
-def test_an_unsafe_permit_is_a_violation(changed, floors, objection):
+def test_oracle_reports_each_kind_of_unsafe_permit(changed, floors, objection):
     """Each write drops the previous permit, which still counts during the grace period."""
     cluster = Cluster(*changed, workers={"a": 2, "b": 2})
     for name, floor in floors.items():

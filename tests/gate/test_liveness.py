@@ -46,7 +46,7 @@ def test_a_run_without_work_needs_no_live_gate():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("lag", [0.05, 3])
-def test_a_lagging_cache_is_not_a_dead_gate(lag):
+def test_lagging_admission_cache_is_not_mistaken_for_an_inactive_gate(lag):
     cluster = Cluster("cp")
     cluster.admission.lag = lag
     permits.patch(cluster, message="the previous run has just ended")
@@ -54,7 +54,7 @@ def test_a_lagging_cache_is_not_a_dead_gate(lag):
 
 
 @pytest.mark.thorough
-def test_a_frozen_cache_stops_permits_until_it_recovers():
+def test_frozen_admission_cache_stops_permits_until_it_recovers():
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", freeze, cluster)
     cluster.at(150, lambda: setattr(cluster.admission, "frozen", None))
@@ -76,7 +76,7 @@ def test_a_deleted_permit_object_holds_the_rollout_until_it_is_recreated():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_a_departure_without_a_permit_is_reported_and_the_run_keeps_watching(pool):
+def test_removal_without_a_permit_is_reported_and_the_run_continues(pool):
     cluster = Cluster(pool, timings=METAL)
     cluster.on_removal(f"{pool}-1", unbind, cluster)
     run = cluster.run()
@@ -88,7 +88,7 @@ def test_a_departure_without_a_permit_is_reported_and_the_run_keeps_watching(poo
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("bypass", [unbind, lambda c: permits.override(c, "Cluster/homelab")], ids=["dead", "open"])
-def test_a_violation_past_the_gate_fails_with_the_pause_command(bypass):
+def test_budget_violation_with_a_bypassed_gate_fails_with_the_pause_command(bypass):
     cluster = Cluster("cp")
     for name in ("cp-4", "cp-5"):
         cluster.plan(name, ready=200)
@@ -99,7 +99,7 @@ def test_a_violation_past_the_gate_fails_with_the_pause_command(bypass):
 
 
 @pytest.mark.thorough
-def test_a_violation_behind_a_live_gate_fails_without_the_pause_command():
+def test_budget_violation_with_an_active_gate_fails_without_the_pause_command():
     cluster = Cluster("a", workers={"a": 2, "b": 2})
     cluster.plan("a-3", ready=200)
     cluster.after(60, faults.not_ready, cluster, "b-1")
@@ -117,7 +117,7 @@ def test_two_manual_deletes_violate_the_budget():
 
 
 @pytest.mark.thorough
-def test_an_open_pool_is_logged_with_its_author_and_is_no_bypass():
+def test_pool_override_is_logged_with_its_author_and_not_reported_as_unpermitted():
     cluster = Cluster("w")
     permits.override(cluster, "MachineDeployment/w")
     run = cluster.run()
@@ -149,7 +149,7 @@ def test_the_rollout_survives_a_management_outage():
     assert (cluster.judge.peak, run.logged("unpermitted")) == (1, "")
 
 
-def test_a_violation_behind_a_live_gate_names_the_next_command():
+def test_budget_violation_with_an_active_gate_suggests_the_explain_command():
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", faults.not_ready, cluster, "cp-3")
     run = cluster.run()
@@ -157,7 +157,7 @@ def test_a_violation_behind_a_live_gate_names_the_next_command():
     assert ("Brake:" in run.sentence, "capi-rollout explain --cluster homelab" in run.sentence) == (False, True)
 
 
-def test_a_policy_for_another_provider_is_not_live():
+def test_gate_is_not_live_if_its_policy_is_for_another_provider():
     cluster = Cluster("cp")
     asked = Parameters(cluster_name="homelab", enforce=True, control_plane_provider="kubeadm")
     assert "controlPlaneProvider" in why_not_live(cluster, cluster, asked, tries=1)

@@ -15,7 +15,7 @@ def test_deployments_go_in_the_configured_order_then_by_name(order, expected):
 
 
 @pytest.mark.thorough
-def test_a_minor_upgrade_under_a_shared_budget_is_sequenced():
+def test_minor_upgrade_under_a_cluster_wide_budget_replaces_the_control_plane_first():
     cluster = Cluster()
     for pool in ("w", "cp"):
         cluster.change(pool, version="v1.36.0")
@@ -46,7 +46,7 @@ def test_workers_wait_for_an_unsettled_control_plane():
 
 
 @pytest.mark.parametrize("version", ["v1.36.0", "v1.31.0"])
-def test_no_worker_goes_if_its_replacement_cannot_be_created(version):
+def test_no_worker_is_removed_if_version_skew_would_block_its_replacement(version):
     cluster = Cluster()
     cluster.change("w", version=version)
     cluster.run().refused("version-skew")
@@ -54,7 +54,7 @@ def test_no_worker_goes_if_its_replacement_cannot_be_created(version):
 
 
 @pytest.mark.thorough
-def test_version_skew_after_the_control_plane_needs_no_acknowledgement():
+def test_run_refused_for_version_skew_needs_no_acknowledgement_once_fixed():
     cluster = Cluster("cp")
     cluster.change("w", version="v1.36.0")
     cluster.run().refused("version-skew")
@@ -89,7 +89,7 @@ def test_a_worker_commit_between_two_steps_needs_a_new_run():
     assert (run.step("workers").exit, cluster.removed) == (3, CP)
 
 
-def test_a_workers_run_does_not_start_before_the_control_plane():
+def test_workers_run_is_refused_while_the_control_plane_is_outdated():
     cluster = Cluster("cp", "w")
     cluster.run(60, scope="workers").refused("new-run")
     assert cluster.grants == []
@@ -112,7 +112,7 @@ def test_a_workers_run_yields_to_a_control_plane_commit(change, during):
 @pytest.mark.thorough
 @pytest.mark.parametrize("change", [{"config": "9"}, {"version": NEW}], ids=["config", "version"])
 @pytest.mark.parametrize("during", ["cp-2", "w-1", "w-3"])
-def test_a_full_run_follows_a_control_plane_commit(during, change):
+def test_run_with_scope_all_also_rolls_out_a_later_control_plane_commit(during, change):
     cluster = Cluster("cp", "w")
     cluster.on_removal(during, cluster.change, "cp", **change)
     cluster.run().succeeded()
@@ -128,7 +128,7 @@ def test_control_plane_progress_keeps_the_workers_step_from_timing_out():
 
 
 @pytest.mark.thorough
-def test_twenty_commits_in_a_second():
+def test_twenty_commits_in_a_second_still_take_one_machine_down_at_a_time():
     cluster = Cluster("cp")
     for number in range(20):
         cluster.after(20 + number / 20, cluster.commit, "cp")

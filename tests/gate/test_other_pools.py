@@ -9,7 +9,7 @@ from tests.gate.harness import CP, NEW, Cluster
 pytestmark = pytest.mark.thorough
 
 
-def test_a_paused_pool_gets_no_permit_and_gives_up_its_turn() -> None:
+def test_paused_pool_gets_no_permit_and_does_not_block_later_pools() -> None:
     cluster = Cluster("a", "b", workers={"a": 2, "b": 2})
     faults.pause(cluster, "MachineDeployment", "a")
     run = cluster.run()

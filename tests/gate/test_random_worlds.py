@@ -1,4 +1,4 @@
-"""Seeded random clusters. The judge checks each permit; the test id holds the seed."""
+"""Tests on seeded random clusters, in which the oracle validates each permit. The test id contains the seed."""
 
 from dataclasses import asdict, replace
 from random import Random

@@ -1,4 +1,4 @@
-"""Free removals, scaling, recovery from a broken change, and cases that need a person."""
+"""Tests of removals that cost no availability, scaling, recovery from a broken change, and manual interventions."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from tests.gate.harness import CP, NEW, Cluster, W
 
 
 @pytest.mark.thorough
-def test_a_broken_worker_ignores_the_order_while_no_other_replacement_is_open():
+def test_broken_worker_is_replaced_out_of_order_once_no_other_replacement_is_open():
     cluster = Cluster("cp", "w")
     cluster.plan("cp-4", ready=120)
     faults.not_ready(cluster, "w-3")
@@ -20,7 +20,7 @@ def test_a_broken_worker_ignores_the_order_while_no_other_replacement_is_open():
 
 
 @pytest.mark.thorough
-def test_a_spent_budget_does_not_end_a_run_that_has_free_removals():
+def test_run_with_an_exhausted_budget_proceeds_by_replacing_the_down_machine_first():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-3")
     cluster.advance(60)
@@ -30,7 +30,7 @@ def test_a_spent_budget_does_not_end_a_run_that_has_free_removals():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", [W[1:], W], ids=len)
-def test_an_exceeded_budget_is_refused_with_an_override_that_repairs_it(down):
+def test_exceeded_budget_is_refused_and_the_suggested_override_repairs_it(down):
     cluster = Cluster("w")
     for name in down:
         faults.not_ready(cluster, name)
@@ -47,7 +47,7 @@ def test_an_exceeded_budget_is_refused_with_an_override_that_repairs_it(down):
     assert (cluster.removed[: len(down)], cluster.judge.peak) == (down, len(down))
 
 
-def test_free_removals_finish_before_the_run_yields():
+def test_workers_run_replaces_a_broken_worker_before_yielding_to_the_control_plane():
     cluster = Cluster("cp", "w")
     faults.not_ready(cluster, "w-3")
     cluster.advance(610)
@@ -55,7 +55,7 @@ def test_free_removals_finish_before_the_run_yields():
     assert cluster.removed == ["w-3"]
 
 
-def test_scaling_five_to_three_while_held_is_one_permit():
+def test_scale_down_during_a_held_rollout_shares_the_first_permit():
     cluster = Cluster("w", workers={"w": 5})
     cluster.scale("w", 3)
     cluster.run().succeeded()
@@ -63,7 +63,7 @@ def test_scaling_five_to_three_while_held_is_one_permit():
 
 
 @pytest.mark.thorough
-def test_control_plane_scale_down_is_work_for_a_run():
+def test_control_plane_scale_down_is_permitted_by_a_run():
     cluster = Cluster(control_planes=5)
     cluster.scale("cp", 3)
     cluster.advance(60)
@@ -76,7 +76,7 @@ def test_control_plane_scale_down_is_work_for_a_run():
 @pytest.mark.parametrize(
     ("pool", "before", "after"), [("w", 3, 4), ("w", 3, 6), ("w", 5, 2), ("w", 3, 0), ("cp", 3, 5), ("cp", 5, 3)]
 )
-def test_the_run_follows_scaling(pool, before, after, when):
+def test_run_succeeds_when_the_pool_is_scaled_before_or_during_it(pool, before, after, when):
     cluster = Cluster(pool, **({"control_planes": before} if pool == "cp" else {"workers": {"w": before}}))
     if when == "held":
         cluster.scale(pool, after)
@@ -90,7 +90,7 @@ def test_the_run_follows_scaling(pool, before, after, when):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_one_commit_scales_up_and_changes_the_template(pool):
+def test_commit_that_scales_up_and_changes_the_template_rolls_out(pool):
     cluster = Cluster(timings=METAL)
     cluster.commit(pool)
     cluster.scale(pool, 5)
@@ -107,7 +107,7 @@ def test_scaling_an_up_to_date_deployment_needs_no_permit():
     assert (len(cluster.grants), run.logged("unpermitted")) == (3, "")
 
 
-def test_a_cycle_under_a_shared_budget_is_reported_with_an_override():
+def test_dependency_cycle_under_a_cluster_wide_budget_is_reported_with_an_override():
     cluster = Cluster()
     cluster.change("cp", version=NEW)
     faults.delete(cluster, "w-1")
@@ -134,7 +134,7 @@ def test_a_powered_off_worker_needs_the_delete_machine_annotation():
     assert (cluster.removed[0], cluster.judge.peak) == ("w-3", 1)
 
 
-def test_winning_a_tie_by_name_does_not_make_a_removal_free():
+def test_powered_off_worker_gets_no_permit_just_because_its_name_sorts_first():
     cluster = Cluster("w")
     faults.power_loss(cluster, "w-1")
     cluster.advance(720)
@@ -142,7 +142,7 @@ def test_winning_a_tie_by_name_does_not_make_a_removal_free():
     assert cluster.grants == []
 
 
-def test_an_annotated_healthy_worker_outranks_a_broken_one():
+def test_no_permit_is_granted_if_delete_machine_marks_a_healthy_worker_over_a_broken_one():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-1")
     faults.annotate(cluster, "w-2", DELETE_MACHINE)
@@ -159,7 +159,7 @@ def test_the_deletion_order_decides_which_worker_is_announced(api):
 
 
 @pytest.mark.thorough
-def test_the_control_plane_permit_follows_a_late_annotation():
+def test_control_plane_permit_moves_to_a_machine_annotated_after_the_grant():
     cluster = Cluster("cp")
     cluster.once(lambda: cluster.grants, lambda: faults.annotate(cluster, "cp-3", DELETE_MACHINE))
     cluster.run().succeeded()
@@ -167,7 +167,7 @@ def test_the_control_plane_permit_follows_a_late_annotation():
 
 
 @pytest.mark.thorough
-def test_an_unused_control_plane_permit_is_explained():
+def test_timeout_message_mentions_an_unused_control_plane_permit():
     cluster = Cluster("cp")
     cluster.machine("cp-2").booted = False
     run = cluster.run()
@@ -212,7 +212,7 @@ def test_a_reverted_control_plane_recovers():
 
 
 @pytest.mark.thorough
-def test_a_control_plane_roll_forward_asks_for_the_annotation():
+def test_control_plane_roll_forward_asks_for_the_delete_machine_annotation():
     cluster = corrected("cp", "roll-forward", ready=NEVER)
     cluster.after(100, faults.annotate, cluster, "cp-4", DELETE_MACHINE)
     run = cluster.run()
@@ -246,8 +246,8 @@ def test_remediation_works_behind_the_gate(pool, heals):
     assert (len(cluster.reboots), len(cluster.deletes_by_api), cluster.judge.peak) == (1, int(not heals), 1)
 
 
-def test_an_empty_slot_is_free():
-    """The old MachineSet cannot refill it: its version is too new for the control plane."""
+def test_old_machine_set_with_only_a_missing_replica_gets_a_permit_at_no_cost():
+    """The old MachineSet cannot recreate the replica, because its version is too new for the control plane."""
     cluster = Cluster()
     cluster.change("w", version="v1.36.0")
     permits.override(cluster, "MachineDeployment/w")
@@ -260,7 +260,7 @@ def test_an_empty_slot_is_free():
 
 
 @pytest.mark.thorough
-def test_a_broken_replacement_beside_a_healthy_one_is_free():
+def test_broken_replacement_is_removed_before_a_healthy_one_after_a_new_commit():
     cluster = Cluster("w")
     cluster.plan("w-5", ready=NEVER)
     assert cluster.run().exit == 4
@@ -271,7 +271,7 @@ def test_a_broken_replacement_beside_a_healthy_one_is_free():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("replicas", [1, 2, 4])
-def test_a_correction_may_also_scale(replicas):
+def test_commit_that_fixes_a_broken_change_may_also_scale_the_pool(replicas):
     cluster = corrected("w", "roll-forward", ready=NEVER)
     cluster.scale("w", replicas)
     cluster.advance(60)
@@ -308,7 +308,7 @@ def test_a_powered_off_control_plane_machine_needs_a_manual_delete():
 
 
 @pytest.mark.thorough
-def test_a_broken_surplus_control_plane_machine_needs_the_annotation():
+def test_broken_surplus_control_plane_machine_needs_the_delete_machine_annotation():
     cluster = Cluster(control_planes=4)
     faults.not_ready(cluster, "cp-4")
     cluster.scale("cp", 3)

@@ -11,13 +11,13 @@ from tests.gate.harness import Cluster, Killed, Run
 
 @pytest.fixture
 def cluster():
-    """Deployments `a` and `b` are outdated and backing off, so a permit stays unused. `c` is a bystander."""
+    """Return a cluster whose outdated deployments `a` and `b` back off, so permits stay unused; `c` is up to date."""
     cluster = Cluster("a", "b", workers={"a": 2, "b": 1, "c": 1})
     cluster.back_off()
     return cluster
 
 
-def test_back_off_is_named_and_is_no_stall(cluster):
+def test_controller_back_off_is_logged_with_a_nudge_command_and_does_not_time_out(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m")
     run.succeeded()
     assert "annotate machinedeployment a capi-rollout/nudge=" in run.logged("back-off")
@@ -49,21 +49,21 @@ REASONS = {
 
 
 @pytest.mark.parametrize("reason", REASONS)
-def test_a_permit_is_revoked_when_its_reason_ends(cluster, reason):
+def test_permit_is_revoked_promptly_when_its_conditions_no_longer_hold(cluster, reason):
     cluster.after(60, REASONS[reason], cluster)
     cluster.run(90, scope="workers")
     assert 60 <= cluster.grants[0].ended - cluster.grants[0].at <= 63
 
 
 @pytest.mark.thorough
-def test_health_remembered_through_a_workload_outage_keeps_no_permit(cluster):
+def test_permit_is_revoked_during_a_workload_api_outage(cluster):
     cluster.after(10, faults.cut_workload, cluster)
     cluster.run(500, scope="workers")
     (grant,) = cluster.grants
     assert grant.ended - grant.at <= 10 + faults.PROBE_GRACE + 3
 
 
-def test_a_permit_that_equals_a_revoked_one_is_stored_with_its_record(cluster):
+def test_permit_regranted_after_revocation_is_stored_with_its_replacement_record(cluster):
     recorded = []
 
     def note(body, send):
@@ -80,7 +80,7 @@ def test_a_permit_that_equals_a_revoked_one_is_stored_with_its_record(cluster):
     assert recorded == [["a-1"]] * len(recorded) != []
 
 
-def test_a_revoked_permit_counts_for_the_grace_period(cluster):
+def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluster):
     first = cluster.run(10, scope="workers")
     first.fail_pod()
     first.step("report")
@@ -104,20 +104,20 @@ def test_a_revoked_permit_used_through_a_lagging_cache_is_accounted_for(cluster)
 
 
 @pytest.mark.thorough
-def test_a_step_revokes_without_the_exit_hook(cluster):
+def test_step_revokes_its_permit_on_timeout_without_the_exit_handler(cluster):
     cluster.pool("a").retry_at = NEVER
     assert Run(cluster, scope="workers").step("workers").exit == 4
     assert (len(cluster.grants), cluster.unrevoked) == (1, [])
 
 
-def test_a_run_that_ends_on_an_api_error_revokes(cluster):
+def test_run_that_fails_on_an_api_error_revokes_its_permit(cluster):
     cluster.after(20, cluster.revoked.update, {("list", "machines"), ("get", "machines")})
     assert cluster.run(scope="workers").exit == 77
     assert (len(cluster.grants), cluster.unrevoked) == (1, [])
 
 
 @pytest.mark.parametrize("failures", [0, 2])
-def test_the_exit_hook_revokes_for_a_killed_step(cluster, failures):
+def test_exit_handler_revokes_the_permit_of_a_killed_step(cluster, failures):
     run = cluster.run(10, scope="workers")
     assert cluster.unrevoked
     errors = [Unreachable("connection reset")] * failures
@@ -200,7 +200,7 @@ def test_waiting_takes_at_most_15_requests_a_minute(cluster, waiting_for):
 
 
 @pytest.mark.thorough
-def test_a_free_permit_is_revoked_when_its_machine_recovers():
+def test_permit_for_a_broken_machine_is_revoked_when_it_recovers():
     cluster = Cluster("cp", "w")
     cluster.plan("cp-4", ready=NEVER)
     faults.not_ready(cluster, "w-3")
@@ -212,7 +212,7 @@ def test_a_free_permit_is_revoked_when_its_machine_recovers():
 
 
 @pytest.mark.thorough
-def test_a_free_permit_is_revoked_when_a_healthy_machine_is_annotated():
+def test_permit_for_a_broken_machine_is_revoked_when_a_healthy_one_is_marked_for_deletion():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-3")
     cluster.back_off()
@@ -243,8 +243,8 @@ def test_a_restarted_pod_does_not_extend_the_back_off_allowance(cluster):
 
 
 @pytest.mark.thorough
-def test_a_flapping_bystander_does_not_delay_the_revocation(cluster):
-    """Its events use up the run's request allowance."""
+def test_frequent_updates_to_another_machine_do_not_delay_the_revocation(cluster):
+    """The other machine's watch events use up the run's request allowance."""
     for second in range(5, 120):
         cluster.after(second, faults.annotate, cluster, "c-1", "example.com/heartbeat", str(second))
     cluster.after(100, faults.not_ready, cluster, "c-1")

@@ -1,4 +1,4 @@
-"""A soak time follows each machine. It stands for every deliberate wait: no permit, no timeout and no page."""
+"""Tests of the soak time after each machine, which, like any deliberate wait, causes no permit, timeout or alert."""
 
 import json
 from itertools import pairwise
@@ -17,7 +17,7 @@ def gaps(cluster: Cluster) -> list[float]:
     return [later.at - earlier.at for earlier, later in pairwise(cluster.grants)]
 
 
-def test_every_machine_soaks_for_longer_than_the_timeouts_and_the_deadline() -> None:
+def test_soak_after_each_machine_does_not_count_towards_timeouts_or_the_deadline() -> None:
     cluster = Cluster("cp", "w", workers={"w": 2})
     run = cluster.run(canary=CANARY, stuckAfter="3m", deadline="30m")
     run.succeeded()
@@ -29,7 +29,7 @@ def test_every_machine_soaks_for_longer_than_the_timeouts_and_the_deadline() -> 
     assert pages(cluster) == []
 
 
-def test_the_deadline_limits_active_time() -> None:
+def test_deadline_still_limits_the_time_outside_soaks() -> None:
     cluster = Cluster("w", workers={"w": 9})
     assert cluster.run(canary=CANARY, scope="workers", deadline="1m").exit == 4
     assert not cluster.converged

@@ -1,4 +1,4 @@
-"""A long wait with a known end suspends the run, whichever feature asks for it."""
+"""Tests that a long wait with a known end suspends the run, whichever feature causes it."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -27,7 +27,9 @@ def closed(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, period: timedelta,
     monkeypatch.setattr("guards.core.gate.waits.SCHEDULED", (feature,))
 
 
-def test_an_early_resume_grants_nothing_and_a_week_is_no_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_early_resume_grants_no_permit_and_a_week_long_suspension_does_not_time_out(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     cluster = Cluster("w", workers={"w": 1})
     closed(monkeypatch, cluster, WEEK)
     run = cluster.run(3600, deadline="1h")
@@ -51,7 +53,7 @@ def test_an_unused_permit_is_revoked_before_the_pod_ends(monkeypatch: pytest.Mon
     assert cluster.removed == []
 
 
-def test_after_too_many_suspensions_the_pod_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pod_waits_in_place_once_the_suspension_limit_is_reached(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("guards.core.rollout.waiting.MOST_SUSPENSIONS", 1)
     cluster = Cluster("w", workers={"w": 1})
     closed(monkeypatch, cluster, timedelta(hours=1))

@@ -19,7 +19,7 @@ def metal(*changed: str, **options) -> Cluster:
 
 
 def downtimes(cluster: Cluster) -> list[float]:
-    """Sample the instants at which a pool is incomplete."""
+    """Return a list that collects, every 20 s, the times at which a pool is missing a serving machine."""
     found = []
 
     def sample() -> None:
@@ -58,7 +58,7 @@ def test_a_permit_that_a_controller_is_slow_to_use_is_revoked_in_time() -> None:
     assert all(2 * HOUR <= at < 3 * HOUR for at in down)
 
 
-def test_the_next_run_goes_by_the_slowest_replacement() -> None:
+def test_next_run_uses_the_slowest_earlier_replacement_to_check_that_a_window_fits() -> None:
     cluster = metal("w", workers={"w": 2})
     cluster.plan("w-3", ready=15 * MINUTE)
     cluster.run(scope="workers", workersTimeout="30m").succeeded()
@@ -81,7 +81,9 @@ def test_a_window_that_cannot_fit_a_machine_is_refused(windows: str) -> None:
 @pytest.mark.parametrize(
     ("windows", "period", "warned"), [("00:00 18m", "0s", True), ("00:00 1h", "0s", False), ("00:00 18m", "1m", False)]
 )
-def test_a_window_that_back_off_can_use_up_is_reported(windows: str, period: str, warned: bool) -> None:
+def test_window_short_enough_to_be_consumed_by_controller_back_off_is_reported(
+    windows: str, period: str, warned: bool
+) -> None:
     run = metal("w").run(MINUTE, windows=windows, syncPeriod=period, scope="workers", **TIMEOUTS)
     assert ("back off" in run.logged("window")) is warned
 

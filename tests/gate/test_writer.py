@@ -11,7 +11,7 @@ def grants_something(body):
     return any("revokedAt" not in entry for entry in body.get("status", {}).get("permits") or [])
 
 
-def test_preflight_writes_nothing():
+def test_preflight_does_not_write_the_rollout_permit():
     cluster = Cluster("cp", "w")
     assert Run(cluster).step("preflight").decision == "roll"
     assert permits.status(cluster) == {}
@@ -19,7 +19,7 @@ def test_preflight_writes_nothing():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("parameters", [{"workflowUid": ""}, {"enforce": "false"}], ids=["no-workflow", "watch-mode"])
-def test_an_observer_grants_nothing(parameters):
+def test_step_without_a_workflow_or_in_watch_mode_grants_no_permit(parameters):
     cluster = Cluster("cp")
     assert Run(cluster, **parameters).step("control-plane").exit != 0
     assert permits.status(cluster) == {}
@@ -45,7 +45,7 @@ FENCES = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fence", FENCES)
-def test_a_fenced_pod_grants_nothing(fence):
+def test_pod_that_lost_its_lease_or_workflow_grants_no_permit(fence):
     cluster = Cluster("cp")
     run = Run(cluster)
     cluster.once(
@@ -105,7 +105,7 @@ def test_a_grant_delayed_past_the_exit_hook_is_rejected():
 
 
 @pytest.mark.thorough
-def test_a_concurrent_override_and_its_history_survive():
+def test_grant_preserves_a_concurrent_override_and_its_history():
     cluster = Cluster("cp")
     history = [{"action": "open", "target": "Machine/x", "by": "alice", "reason": "r", "at": "2026-01-05T00:00:00Z"}]
 
@@ -128,7 +128,7 @@ def test_a_concurrent_override_and_its_history_survive():
     [Cluster.hold, lambda c: c.commit("cp"), lambda c: faults.not_ready(c, "w-4")],
     ids=["hold", "commit", "failure"],
 )
-def test_a_grant_rereads_what_no_watch_reported(change):
+def test_relist_before_a_grant_finds_changes_that_no_watch_reported(change):
     cluster = Cluster("w")
 
     def unseen():
@@ -144,7 +144,7 @@ def test_a_grant_rereads_what_no_watch_reported(change):
     assert len(cluster.grants) == 1
 
 
-def test_lists_from_a_restored_management_cluster_grant_nothing():
+def test_no_permit_is_granted_after_a_management_cluster_restore():
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", setattr, cluster, "restored", "Machines went back to resourceVersion 7")
     cluster.run(120)
@@ -173,7 +173,7 @@ def interrupted(kind, number, error, *, applied):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("error", [Killed, Unreachable])
-def test_the_response_to_the_first_write_is_lost(error):
+def test_rollout_succeeds_if_the_response_to_the_first_permit_write_is_lost(error):
     assert interrupted("RolloutPermit", 1, error, applied=True)
 
 
@@ -182,7 +182,7 @@ def test_the_response_to_the_first_write_is_lost(error):
 )
 @pytest.mark.parametrize("applied", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize("error", [Killed, Unreachable])
-def test_every_write_can_fail(kind, error, applied):
+def test_rollout_survives_a_failure_at_each_lease_or_permit_write(kind, error, applied):
     number = 1
     while interrupted(kind, number, error, applied=applied):
         number += 1

@@ -1,4 +1,4 @@
-"""A Workflow of the template that has the `wait` step: its order of steps, and the nodes that Argo creates."""
+"""A simulated Workflow with the `wait` step, reproducing its order of steps and the nodes that Argo creates."""
 
 import math
 
@@ -13,13 +13,16 @@ def inputs(**values: str) -> dict:
 
 
 class WatchedRun(Run):
-    """`execute` returns only at the end or after `seconds`. People act in callbacks of the simulation."""
+    """A simulated Workflow that keeps polling while it waits.
+
+    `execute` returns only at the end or after `seconds`, so operator actions happen in simulation callbacks.
+    """
 
     def __init__(self, cluster: Cluster, *, queue: bool = False, **parameters: str) -> None:
         super().__init__(cluster, **parameters)
         self.queue, self.path = queue, ""
         self.waits: list[tuple[float, Result]] = []
-        """When and how each wait ended."""
+        """The end time and result of each wait."""
         self.approval: dict | None = None
         self.report: Result | None = None
 
@@ -41,7 +44,7 @@ class WatchedRun(Run):
         return self
 
     def approve(self) -> None:
-        """`argo resume`."""
+        """Approve the pending request, as `argo resume` does."""
         assert self.approval, "the run asks for no approval"
         self.approval["phase"] = "Succeeded"
         self.publish()

@@ -29,7 +29,7 @@ class ArgoCd:
         self.management.apply(json.dumps(application))
 
     def remove_all(self) -> None:
-        """The Applications have no finalizer, so their objects stay."""
+        """Delete all Applications. They have no finalizer, so their objects stay."""
         self.management.kubectl("-n", NAMESPACE, "delete", "applications", "--all")
 
     def statuses(self) -> dict[str, Object]:
@@ -69,7 +69,7 @@ class ArgoCd:
         )
 
     def evidence(self) -> Iterator[str]:
-        """Lines for the report of a failed test."""
+        """Yield the Applications' sync and health status for the report of a failed test."""
         for name, status in self.statuses().items():
             yield f"{name}: {status.get('operationState', {}).get('message')} {status.get('conditions', '')}"
             for each in status.get("resources", []):

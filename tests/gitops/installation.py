@@ -1,4 +1,4 @@
-"""What an operator does with a cluster that Argo CD manages."""
+"""Operator actions on a test cluster that Argo CD manages."""
 
 import re
 import secrets

@@ -57,7 +57,7 @@ def install(management: Management, repository: Repository, namespace: str) -> N
 
 
 def add_own_files(overlay: Path, namespace: str) -> None:
-    """What `export` leaves to the user: Namespace, EventBus, Cluster and infrastructure."""
+    """Write the manifests that `export` leaves to the user: Namespace, EventBus, Cluster and infrastructure."""
     metadata = {"name": namespace, "labels": {"app.kubernetes.io/part-of": "platform"}}
     platform = [{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}, gitops.BUS.event_bus(namespace)]
     (overlay / "platform").mkdir()

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.gitops
 
 
 @pytest.mark.parametrize("kind", ["Application", "ApplicationSet", "AppProject"])
-def test_no_key_is_unknown(kind: str, go_module: Callable[[str], Path]) -> None:
+def test_documented_argo_cd_objects_have_no_unknown_keys(kind: str, go_module: Callable[[str], Path]) -> None:
     crd = go_module(f"{MODULE}@{pins()['GITOPS_ARGO_CD_VERSION']}") / f"manifests/crds/{kind.lower()}-crd.yaml"
     schemas = dict(versions(yaml.load(crd.read_text(), yaml.CSafeLoader)))
     documents = [each for each in yaml.safe_load_all(EXAMPLES["Argo CD"]) if each["kind"] == kind]

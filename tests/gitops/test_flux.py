@@ -27,7 +27,7 @@ pytestmark = pytest.mark.gitops
 
 PAUSED = "cluster.x-k8s.io/paused"
 SHARED_CRD = "kind: any\nmetadata: {name: any, annotations: {kustomize.toolkit.fluxcd.io/ssa: IfNotPresent}}"
-"""Other tests use the RolloutPermit CRD. With this patch, Flux neither changes nor adopts one that exists."""
+"""A patch that keeps Flux from changing or adopting an existing RolloutPermit CRD, which other tests use."""
 
 
 @pytest.fixture
@@ -47,7 +47,7 @@ def write(site: Path, config: Object) -> None:
 
 
 def install(flux: Flux, site: Path) -> None:
-    """Create the first Kustomization last: the others must wait for it."""
+    """Install the export through Flux, creating the first Kustomization last to prove that the others wait for it."""
     management, namespace = flux.management, flux.namespace
     provision.add_own_files(site.parent / "overlay/management", namespace)
     management.run("talos-lab", "secrets", "--cluster", CLUSTER, "--namespace", namespace)
@@ -74,7 +74,7 @@ def correct_drift(flux: Flux, kustomization: str, kind: str, name: str) -> Objec
     return corrected
 
 
-def test_enforce_mode_from_installation_to_pruning(flux: Flux, tmp_path: Path) -> None:
+def test_enforce_mode_works_under_flux_from_installation_to_pruning(flux: Flux, tmp_path: Path) -> None:
     management, namespace, site = flux.management, flux.namespace, tmp_path / "rollout.yaml"
     config = provision.config(namespace, management.image) | {"events": {"enabled": False}}
     write(site, config)

@@ -41,7 +41,7 @@ def health(item: Object, overrides: dict[str, str], folder: Path) -> str | None:
         pytest.param(at("workers-gone", DEPLOYMENTS), "Healthy", id="mid-rollout, so the default is no gate either"),
     ],
 )
-def test_only_the_default_check_of_a_machine_deployment_blocks_the_next_wave(
+def test_argo_cds_default_machine_deployment_check_can_block_a_sync_wave_but_ours_cannot(
     change: Object, default: str, tmp_path: Path
 ) -> None:
     deployment = at("created", DEPLOYMENTS) | change
@@ -49,17 +49,21 @@ def test_only_the_default_check_of_a_machine_deployment_blocks_the_next_wave(
 
 
 @pytest.mark.parametrize("moment", CONTROL_PLANE)
-def test_our_control_plane_check(moment: str, tmp_path: Path) -> None:
+def test_exported_control_plane_check_gives_the_expected_status_at_each_rollout_stage(
+    moment: str, tmp_path: Path
+) -> None:
     assert health(at(moment, CONTROL_PLANES), OURS, tmp_path) == CONTROL_PLANE[moment][0]
 
 
 @pytest.mark.parametrize(("version", "status"), [("v1beta2", "Healthy"), ("v1beta1", "Degraded")])
-def test_a_cluster_may_be_degraded_while_its_control_plane_rolls(version: str, status: str, tmp_path: Path) -> None:
+def test_cluster_is_degraded_at_v1beta1_during_a_control_plane_rollout(
+    version: str, status: str, tmp_path: Path
+) -> None:
     """This is why the example puts the Cluster in the last wave."""
     assert health(at("control-plane-deleting", f"cluster.x-k8s.io/{version}/clusters"), {}, tmp_path) == status
 
 
-def test_the_other_kinds_have_no_default_check(tmp_path: Path) -> None:
+def test_only_cluster_and_machine_deployment_have_a_default_argo_cd_health_check(tmp_path: Path) -> None:
     """A new default check could block a wave."""
     items = [each for path in OVERLAY.glob("homelab/*.yaml") for each in yaml.safe_load_all(path.read_text())]
     by_kind = {each["kind"]: each for each in items if each["kind"] != "Kustomization"}

@@ -1,4 +1,4 @@
-"""What Argo does with the templates of rounds and hooks, driven by the simulator's events.
+"""A simulation of how Argo executes the round and hook templates, driven by the simulator's events.
 
 The supervising step and the pods of the rounds run the real code. Hooks are fakes that record their calls.
 """
@@ -30,7 +30,7 @@ TEMPLATES = {START: "before-rollout", BEFORE: "before-machine", AFTER: "after-ma
 ORDER = ("check-before", START, BEFORE, "replace", AFTER, "become-available", "soak", "check")
 
 Process = Generator[float, None, object]
-"""Yields the seconds for which it sleeps."""
+"""A simulated process: a generator that yields the number of seconds to sleep."""
 
 
 @dataclass
@@ -49,7 +49,7 @@ class Call:
 
 @dataclass
 class Shown:
-    """The node of a machine."""
+    """The Workflow node that shows one machine's round."""
 
     machine: str
     phase: str = "Running"
@@ -71,7 +71,7 @@ class StillWaiting(BaseException):
 
 
 class OnePoll:
-    """Cluster and clock for a round's pod, which is started anew for each poll because it cannot sleep here."""
+    """A fake cluster and clock for one poll of a round's pod, which cannot sleep here and so restarts for each poll."""
 
     def __init__(self, lab: "Hooked", step: dict) -> None:
         self.lab, self.step, self.slept = lab, step, 0.0
@@ -100,7 +100,7 @@ class HookedRun(WatchedRun):
         self.stopped = False
 
     def shut_down(self) -> None:
-        """`argo stop`: every node that is running fails, and the exit handler runs."""
+        """Simulate `argo stop`: fail every running node, then run the exit handler."""
         self.stopped, self.cluster.workflow_spec = True, {"shutdown": "Stop"}
         for node in (each for each in self.nodes.values() if each["phase"] == "Running"):
             node |= {"phase": "Failed", "message": "main: Error (exit code 75): signal"}
@@ -117,7 +117,9 @@ class HookedRun(WatchedRun):
         self.publish()
 
     def publish(self, phase: str = "Running") -> None:
-        """The Workflow shares the nodes with this object, because copying them would take most of a test's time."""
+        """Store the Workflow, sharing its nodes with this object because copying them would
+        dominate the test's time.
+        """
         self.cluster.put_workflow(self.name, self.name, phase)
         packed = {"compressedNodes": "x" * FULL} if len(self.rounds) >= self.cluster.full_after else {}
         self.cluster.find("Workflow", self.name).body["status"] |= {"nodes": self.nodes, **packed}
@@ -136,7 +138,9 @@ class HookedRun(WatchedRun):
         return result
 
     def _report(self) -> Result:
-        """After a Stop it exits with the code of an interrupted step, which is no reason to retry it."""
+        """Run the report step, retrying only if it is killed; after a Stop it returns an
+        interrupted step's exit code.
+        """
         while True:
             try:
                 return self.step("report")
@@ -209,7 +213,7 @@ class HookedRun(WatchedRun):
         return ok
 
     def _pod(self, parent: dict, step: dict, template: str, **given: str) -> Process:
-        """Return the outputs; None if the pod fails."""
+        """Run one pod of a round and return its outputs, or None if it fails."""
         lab, node = self.cluster, self._node(parent, given.get("stage", template), "Pod", template)
         own = {"clusterName": "homelab", "workflowName": self.name, "workflowNamespace": "argo"}
         parameters = RoundParameters.model_validate(
@@ -269,12 +273,12 @@ class Hooked(Lab):
         self.seconds_of: dict[str, float] = {}
         self.result_of: Callable[[Call], str] = lambda call: f"disk of {call.machine}"
         self.latency = 4.0
-        """What Argo adds to each pod."""
+        """The seconds of overhead that Argo adds to each pod."""
         self.has_rounds, self.full_after = True, math.inf
         self.excused: set[str] = set()
         """Machines that may leave without `afterMachine`."""
         self.races = False
-        """A controller may spend a worker permit on another machine before the run can revoke it."""
+        """Whether a controller may use a worker permit for another machine before the run can revoke it."""
         self._with_data: set[str] = set()
         self._actions: dict[tuple[str, bool], list] = {}
         super().__init__(*changed, **options)
@@ -306,15 +310,15 @@ class Hooked(Lab):
             self.last.shut_down()
 
     def fail(self, phase: str, machine: str = "", times: int = 1) -> None:
-        """The next hook of this phase fails, with all its retries."""
+        """Make the next hook of this phase fail, including all its retries."""
         self.failures += [(phase, machine)] * times
 
     def during(self, phase: str, action, *arguments) -> None:
-        """Act when the next hook of this phase starts."""
+        """Call `action` when the next hook of this phase starts."""
         self._actions.setdefault((phase, False), []).append(partial(action, *arguments))
 
     def following(self, phase: str, action, *arguments) -> None:
-        """Act when the next hook of this phase has ended."""
+        """Call `action` when the next hook of this phase has ended."""
         self._actions.setdefault((phase, True), []).append(partial(action, *arguments))
 
     def begin(self, phase: str, name: str, values: dict[str, str]) -> Call:

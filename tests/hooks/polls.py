@@ -1,4 +1,4 @@
-"""Polls with hooks and rounds, for the unit tests."""
+"""Builders of hook parameters and round state for the unit tests of hooks."""
 
 import json
 
@@ -12,12 +12,12 @@ START, BEFORE, AFTER, END = Phase
 
 
 def hooks(pool: str = WORKERS_KEY, **phases: list[str]) -> dict[str, str]:
-    """Return the run parameter. By default the workers have `snapshot`, `prepare` and `purge`."""
+    """Return the `hooks` run parameter. By default the workers have `snapshot`, `prepare` and `purge`."""
     return {"hooks": json.dumps({pool: phases or {START: ["snapshot"], BEFORE: ["prepare"], AFTER: ["purge"]}})}
 
 
 def in_round(machine: str, *runs: HookRun, stage: Stage = Stage.PREPARE, **changes: object) -> dict[str, object]:
-    """Return the memory of a step whose round 7 is that of this machine."""
+    """Return run state fields for a step whose current round, number 7, handles this machine."""
     rounds = (Round(7, machine, WORKERS_KEY, stage, **changes),)
     return {"rounds": rounds, "workflow": WorkflowState(display=Display(active=True, shown=7, hooks=runs))}
 

@@ -1,4 +1,4 @@
-"""When a round ends without its machine having departed."""
+"""Tests of when a round is abandoned before its machine has been removed."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from tests.permits.polls import poll, sets
 
 
 @pytest.mark.parametrize(("machine", "abandoned"), [("w-1", False), ("w-3", True)])
-def test_a_round_lasts_from_the_use_of_its_permit_to_the_deletion(machine, abandoned):
+def test_round_stays_open_between_the_use_of_its_permit_and_the_machines_deletion(machine, abandoned):
     """The MachineSet has shrunk, and its controller has yet to delete w-1. The next removal is already w-2."""
     look = poll(w="old old old", w_pool=sets(2, 0)).remembering(**in_round(machine, stage=Stage.REPLACE))
     assert bool(with_rounds(look, Scope.WORKERS).memory.rounds[0].abandoned) is abandoned

@@ -43,7 +43,7 @@ def test_successor_that_was_never_ready_gets_no_hooks(pool, stage):
 
 @both_pools
 @pytest.mark.parametrize("first", ["failed", "succeeded"])
-def test_successor_that_was_ready_gets_its_own_hooks(pool, first):
+def test_removing_a_successor_that_was_ready_runs_its_own_hooks(pool, first):
     lab, old, new = Hooked(pool), f"{pool}-1", f"{pool}-4"
     if first == "failed":
         lab.fail(AFTER)
@@ -60,7 +60,7 @@ def test_successor_that_was_ready_gets_its_own_hooks(pool, first):
 @both_pools
 @pytest.mark.parametrize("how", ["override", "delete"])
 @pytest.mark.parametrize("when", ["between runs", "while a run waits"])
-def test_departure_without_a_permit_gets_only_after_machine(pool, how, when):
+def test_removal_without_a_permit_runs_only_the_after_machine_hook(pool, how, when):
     lab, name = Hooked(pool), f"{pool}-1"
     node, address = lab.machine(name).node.name, lab.machine(name).address
     remove = lab.override if how == "override" else lambda name: faults.delete(lab, name)
@@ -79,7 +79,7 @@ def test_departure_without_a_permit_gets_only_after_machine(pool, how, when):
     assert (call.values["node"], address in call.values["addresses"].split(",")) == (node if seen else "", seen)
 
 
-def test_successor_that_became_ready_and_left_between_runs_gets_after_machine():
+def test_successor_that_became_ready_and_was_deleted_between_runs_gets_the_after_machine_hook():
     lab = Hooked("w", workers={"w": 2})
     lab.plan("w-3", ready=100)
     lab.run(until=lambda: lab.machine("w-3") and lab.machine("w-3").node and lab.seconds > 80)
@@ -92,7 +92,7 @@ def test_successor_that_became_ready_and_left_between_runs_gets_after_machine():
     assert afterwards(lab)[:2] == [("w-1", "w-4", "disk of w-1"), ("w-3", "w-4", "")]
 
 
-def test_delete_in_an_up_to_date_cluster_is_work_for_the_next_run():
+def test_next_run_executes_after_machine_hook_for_a_manually_deleted_machine():
     lab = Hooked("w", workers={"w": 2})
     lab.run().succeeded()
     faults.delete(lab, "w-3")
@@ -102,7 +102,7 @@ def test_delete_in_an_up_to_date_cluster_is_work_for_the_next_run():
 
 
 @pytest.mark.parametrize(("pool", "replicas"), [("w", 1), ("cp", 3)])
-def test_scale_down_has_no_successor_and_is_prepared_only_if_it_needs_a_permit(pool, replicas):
+def test_scale_down_has_no_successor_and_runs_before_machine_only_if_it_needs_a_permit(pool, replicas):
     lab = Hooked("a", workers={"a": 1, "w": 3}, control_planes=5 if pool == "cp" else 3)
     lab.run().succeeded()
     lab.scale(pool, replicas)
@@ -113,7 +113,7 @@ def test_scale_down_has_no_successor_and_is_prepared_only_if_it_needs_a_permit(p
     assert [call.machine for call in lab.called(BEFORE)] == lab.permitted
 
 
-def test_machine_is_prepared_again_after_the_window_closed():
+def test_before_machine_hook_runs_again_after_the_window_closed():
     lab = Hooked("w", workers={"w": 1})
     lab.seconds_of[BEFORE] = 900
     lab.following(BEFORE, lab.seconds_of.clear)
@@ -122,7 +122,7 @@ def test_machine_is_prepared_again_after_the_window_closed():
     assert lab.called(BEFORE)[1].started >= HOUR
 
 
-def test_machine_is_prepared_again_in_the_next_run():
+def test_before_machine_hook_runs_again_in_the_next_run():
     lab = Hooked("w", workers={"w": 1})
     lab.stall("w")
     lab.run(until=lambda: lab.grants)
@@ -134,7 +134,7 @@ def test_machine_is_prepared_again_in_the_next_run():
     assert afterwards(lab) == [("w-1", "w-2", "second")]
 
 
-def test_in_place_update_is_its_own_successor():
+def test_machine_updated_in_place_is_passed_to_hooks_as_its_own_successor():
     lab = Hooked(provider="talos-community")
     lab.control_plane.in_place = True
     lab.commit("cp")
@@ -158,7 +158,7 @@ def test_exempt_pool_gets_no_hooks():
 
 
 @pytest.mark.parametrize("wait", ["window", "approval", "check"])
-def test_hooks_start_after_the_wait(wait):
+def test_hooks_start_only_after_the_window_approval_or_check_wait(wait):
     lab = Hooked("w", workers={"w": 1})
     if wait == "approval":
         lab.at(1200, lambda: lab.last.approve())
@@ -191,7 +191,7 @@ def test_repair_during_a_wait_runs_its_hooks_and_waits_again(wait):
 
 
 @pytest.mark.parametrize("wait", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_pending_after_machine_does_not_wait_for_a_window_or_an_approval(wait):
+def test_pending_after_machine_hook_does_not_wait_for_a_window_or_an_approval(wait):
     lab = Hooked("w")
     lab.fail(AFTER)
     lab.run()

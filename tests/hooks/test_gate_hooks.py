@@ -1,4 +1,4 @@
-"""What hooks mean for a permit and for a record, one poll at a time."""
+"""Tests of how hooks affect permits and replacement records, one poll at a time."""
 
 from dataclasses import replace
 
@@ -52,7 +52,7 @@ def control_plane(*records, **facts):
 
 
 @pytest.mark.parametrize(("phase", "serial"), [(START, False), (BEFORE, True), (AFTER, True), (END, False)])
-def test_only_hooks_around_a_machine_limit_the_open_replacements(phase, serial):
+def test_only_per_machine_hooks_limit_open_replacements_to_one(phase, serial):
     poll = look(**hooks(**{phase: ["one"]}), max_concurrent_unavailable=3)
     assert (has_machine_hooks(poll, WORKERS_KEY), has_machine_hooks(poll, CP_KEY)) == (serial, False)
     assert most_open(poll) == (1 if serial else 3)
@@ -78,17 +78,17 @@ def test_hooks_are_running_only_in_an_unfinished_round(changes, expected):
         (in_round("w-1", ran(BEFORE, prepare=""), abandoned="w-2 goes first"), [START, BEFORE]),
     ],
 )
-def test_before_machine_counts_only_in_the_round_of_that_machine(memory, phases):
+def test_before_machine_hook_counts_only_if_it_ran_in_that_machines_round(memory, phases):
     names = {START: ("snapshot",), BEFORE: ("prepare",)}
     assert lacking(look(**hooks(), memory=memory), WORKERS_KEY, "w-1") == {phase: names[phase] for phase in phases}
 
 
-def test_one_wait_names_all_hooks():
+def test_single_wait_message_names_all_outstanding_hooks():
     reason = "waiting for the hooks beforeRollout (a, b) and beforeMachine (c)"
     assert [*wait_for({START: ("a", "b"), BEFORE: ("c",)}), *wait_for({})] == [Wait("hook", reason, key=ROUTINE)]
 
 
-def test_record_waits_for_after_machine_only_while_it_is_pending():
+def test_replacement_waits_for_the_after_machine_hook_only_while_it_is_pending():
     poll = look(**hooks())
     assert [each.reason for each in after_hooks(poll, PENDING)] == ["waiting for the hooks afterMachine (purge)"]
     assert list(after_hooks(poll, replace(PENDING, pending=()))) == []
@@ -122,7 +122,7 @@ def test_after_machine_is_due_once_the_machine_is_gone_and_a_node_is_ready(succe
         (HookRun(7, BEFORE, ("too-long",)), {"too-long": ""}),
     ],
 )
-def test_departure_has_the_results_of_successful_hooks(run, prepared):
+def test_departure_record_stores_the_results_of_successful_before_machine_hooks(run, prepared):
     poll = control_plane(memory=in_round("cp-1", run))
     assert (departure_of(poll, "cp-1"), departure_of(poll, "cp-0")) == (
         replace(KNOWN, prepared=prepared),
@@ -130,7 +130,7 @@ def test_departure_has_the_results_of_successful_hooks(run, prepared):
     )
 
 
-def test_removing_the_hooks_drops_the_stored_values():
+def test_removing_the_hooks_drops_their_values_from_the_replacement_record():
     record = replace(PENDING, permitted=GONE)
     assert with_pending_hooks(look(records=[record], **hooks(CP_KEY)), record) == succeeded("w-0", "w-1")
 
@@ -145,13 +145,13 @@ def test_removing_the_hooks_drops_the_stored_values():
     ],
 )
 @pytest.mark.parametrize("record", [opened("cp-1"), succeeded("cp-0", "cp-1")], ids=["first", "successor"])
-def test_permit_stores_the_values_of_its_machine(record, stored, result, expected):
+def test_permit_stores_its_machines_hook_values_in_the_replacement_record(record, stored, result, expected):
     memory = in_round("cp-1", ran(BEFORE, prepare=result))
     poll = control_plane(replace(record, permitted=stored), permits=[permit("cp-1")], memory=memory)
     assert with_pending_hooks(poll, record) == replace(record, permitted=expected)
 
 
-def test_values_are_not_kept_without_a_permit_or_a_pool():
+def test_hook_values_are_dropped_without_a_permit_or_a_pool():
     record = opened("cp-1", permitted=PREPARED)
     assert with_pending_hooks(control_plane(record, permits=[permit("cp-2")]), record).permitted is None
     orphan = replace(record, pool="workers/deleted")
@@ -171,20 +171,20 @@ def test_values_are_not_kept_without_a_permit_or_a_pool():
         ([succeeded("cp-0", "cp-4", departed="cp-1", departed_at=ago(5))], []),
     ],
 )
-def test_departure_makes_the_hooks_of_that_machine_pending_once(stored, expected):
+def test_removal_makes_that_machines_after_hooks_pending_exactly_once(stored, expected):
     record = opened("cp-0", departed_at=ago(5), departed="cp-1")
     assert with_pending_hooks(control_plane(*stored), record) == replace(record, pending=tuple(expected))
 
 
 @pytest.mark.parametrize(("permitted", "added"), [(None, (Departure("cp-9"),)), (Departure("cp-9"), ())])
-def test_successor_that_left_unseen_may_have_been_ready_unless_it_had_a_permit(permitted, added):
+def test_successor_removed_unobserved_gets_after_hooks_unless_it_had_a_permit(permitted, added):
     stored = vacant("cp-0", successor="cp-9", pending=(GONE,), permitted=permitted)
     record = opened("cp-0", departed="cp-9", departed_at=ago(5))
     assert with_pending_hooks(control_plane(stored), record).pending == (GONE, *added)
 
 
 @pytest.mark.parametrize(("in_place", "expected"), [(True, (KNOWN,)), (False, ())])
-def test_successor_counts_as_departed_only_in_place(in_place, expected):
+def test_machine_that_is_its_own_successor_gets_after_hooks_only_if_updated_in_place(in_place, expected):
     record = opened("cp-1", departed_at=ago(5), successor="cp-1", in_place=in_place)
     assert with_pending_hooks(control_plane(), record).pending == expected
 
@@ -199,7 +199,7 @@ def test_successor_counts_as_departed_only_in_place(in_place, expected):
         ((), "", ago(50), (), ago(50)),
     ],
 )
-def test_the_last_successful_hook_restarts_the_waits(pending, failure, since, left, expected):
+def test_last_successful_after_machine_hook_resets_the_available_timestamp(pending, failure, since, left, expected):
     record = replace(PENDING, pending=pending, available_at=since)
     poll = look(records=[record], **hooks(), memory=in_round("w-0", ran(AFTER, failure, purge="")))
     assert with_pending_hooks(poll, record) == replace(record, pending=left, available_at=expected)

@@ -21,7 +21,7 @@ def test_killed_supervisor_neither_skips_nor_repeats_a_hook(pool, phase, when):
     assert [(each.machine, each.phase) for each in run.rounds] == [(name, "Succeeded") for name in lab.removed]
 
 
-def test_supervisor_that_is_killed_after_its_grant_keeps_the_result():
+def test_before_machine_result_survives_a_supervisor_killed_after_its_grant():
     lab = Hooked("w", workers={"w": 1})
     lab.on_grant(lab.kill_pod)
     lab.run().succeeded()
@@ -48,7 +48,7 @@ def test_stop_before_the_first_round_runs_no_hook():
     assert lab.calls == []
 
 
-def test_after_rollout_follows_a_timeout():
+def test_after_rollout_hook_runs_after_a_timeout():
     lab = Hooked("w")
     lab.plan("w-4", ready=float("inf"))
     run = lab.run()
@@ -56,7 +56,7 @@ def test_after_rollout_follows_a_timeout():
     assert (lab.calls[-1].values["outcome"], [each.phase for each in run.rounds]) == ("failed", ["Failed"])
 
 
-def test_workflow_without_rounds_grants_nothing_and_ends():
+def test_run_with_hooks_is_refused_if_the_workflow_has_no_rounds():
     lab = Hooked("w")
     lab.has_rounds = False
     run = lab.run()
@@ -69,7 +69,7 @@ def test_workflow_without_rounds_or_hooks_finishes():
     lab.run().succeeded()
 
 
-def test_full_workflow_ends_before_the_next_hook():
+def test_workflow_at_its_size_limit_ends_before_the_next_hook():
     lab = Hooked("w")
     lab.full_after = 2
     lab.run().refused("new-run")
@@ -77,7 +77,7 @@ def test_full_workflow_ends_before_the_next_hook():
     lab.run().succeeded()
 
 
-def test_full_workflow_without_hooks_finishes():
+def test_workflow_at_its_size_limit_finishes_if_it_has_no_hooks():
     lab = Hooked("w", hooks={})
     lab.full_after = 1
     run = lab.run()

@@ -59,7 +59,7 @@ def test_rounds_are_active_while_they_run_or_are_about_to(workflow, nodes, activ
 @pytest.mark.parametrize(
     ("key", "size", "full"), [("compressedNodes", FULL, True), ("compressedNodes", 9, False), ("message", FULL, False)]
 )
-def test_workflow_is_full_only_after_compression(key, size, full):
+def test_workflow_size_limit_counts_only_its_compressed_nodes(key, size, full):
     assert display_of({"status": {key: "x" * size}}, {}).full is full
 
 
@@ -68,12 +68,12 @@ def test_highest_round_counts_only_finished_pods():
     assert shown({n: node("next", phase, outputs=inputs(number=n)) for n, phase in phases.items()}) == 10
 
 
-def test_skipped_machine_shows_no_pool():
+def test_skipped_machine_node_does_not_count_its_pool_as_shown():
     nodes = {kind: node("machine", kind=kind, inputs=inputs(pool=kind)) for kind in ("Steps", "Skipped")}
     assert pools_shown(nodes) == ["Steps"]
 
 
-def test_supervisor_is_the_retry_node_beside_these_rounds():
+def test_supervisor_node_is_the_retry_node_in_the_same_group_as_the_rounds():
     nodes = {"pod": node("workers", kind="Pod", boundaryID="second")}
     for group in ("first", "second"):
         nodes[f"{group} rounds"] = node("rounds", boundaryID=group, inputs=inputs(id=group))
@@ -82,13 +82,13 @@ def test_supervisor_is_the_retry_node_beside_these_rounds():
     assert [supervisor_of(nodes, each, "workers") for each in ("second", "third")] == [nodes["second"], {}]
 
 
-def test_finished_phase_has_its_round_and_the_results_that_fit():
+def test_finished_hook_phase_reports_its_round_and_results_within_the_size_limit():
     nodes = phase_nodes("before-machine", "Succeeded", outputs=inputs(a="x" * 4096, b="x" * 4097))
     assert list(hook_runs(nodes)) == [HookRun(7, BEFORE, ("a", "b"), "", {"a": "x" * 4096})]
 
 
 @pytest.mark.parametrize("phase", ["Pending", "Running", "Skipped"])
-def test_unfinished_phase_is_no_run(phase):
+def test_pending_running_or_skipped_hook_phase_is_not_reported_as_a_hook_run(phase):
     assert list(hook_runs(phase_nodes("before-machine", phase))) == []
 
 
@@ -98,7 +98,7 @@ def test_failure_names_the_hook_and_its_last_attempt(phase, ended):
     assert run.failure == f"{phase} hook b failed (try 1)"
 
 
-def test_phase_that_fails_without_a_pod_has_the_message_of_argo():
+def test_hook_phase_that_fails_without_a_pod_reports_argos_message():
     (run,) = hook_runs(phase_nodes("before-machine", "Error", message="no such template"))
     assert run.failure == "beforeMachine hooks failed (no such template)"
 
@@ -106,7 +106,7 @@ def test_phase_that_fails_without_a_pod_has_the_message_of_argo():
 @pytest.mark.parametrize(
     ("answers", "writes"), [([{}], 1), ([Conflict("old"), {}], 2), (Conflict("old"), TRIES), (NotFound("gone"), 1)]
 )
-def test_finished_step_counts_as_one_pod_and_never_fails_for_it(answers, writes):
+def test_finished_steps_progress_is_set_to_one_of_one_and_write_errors_are_ignored(answers, writes):
     cluster = Mock(get=Mock(return_value={"progress": "0/40", "kind": "K"}), update=Mock(side_effect=answers))
     count_as_one(cluster, "argo", "node-1")
     assert [call.args[1:] for call in cluster.update.mock_calls] == [
@@ -114,7 +114,7 @@ def test_finished_step_counts_as_one_pod_and_never_fails_for_it(answers, writes)
     ] * writes
 
 
-def test_values_of_hooks_survive_the_status():
+def test_hook_values_round_trip_through_the_rollout_permit_status():
     full = Departure("w-0", "node", "10.0.0.1,fd00::1", "v1.34.0", {"my-hook": "007", "too-long": ""})
     records = Records((succeeded("w-0", "w-1", permitted=full, pending=(full, Departure("w-9"))),))
     status = record_fields(records)

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.thorough
 
 
 def stores(monkeypatch, *hooks):
-    """The Workflow has these hook templates in status.storedWorkflowTemplateSpec."""
+    """Make the Workflow list these hook templates in status.storedWorkflowTemplateSpec."""
     usual = HookedRun.publish
 
     def publish(self, phase="Running"):
@@ -38,7 +38,7 @@ def gate_waits_for_hook(lab, name, monkeypatch):
 
 
 @pytest.mark.parametrize(("pool", "n"), [("w", 3), ("cp", 1)])
-def test_next_run_repeats_after_machine_that_a_readiness_gate_waits_for(pool, n, monkeypatch):
+def test_next_run_retries_a_failed_after_machine_hook_that_a_readiness_gate_waits_for(pool, n, monkeypatch):
     lab = Hooked(pool)
     gate_waits_for_hook(lab, f"{pool}-{n + 3}", monkeypatch)
     lab.fail(AFTER, f"{pool}-{n}")
@@ -49,7 +49,7 @@ def test_next_run_repeats_after_machine_that_a_readiness_gate_waits_for(pool, n,
     assert [c.ok for c in lab.called(AFTER, f"{pool}-{n}")] == [False, True], run.sentence
 
 
-def test_a_round_whose_pod_fails_for_good_fails_the_run(monkeypatch):
+def test_permanently_failed_round_pod_fails_the_run(monkeypatch):
     stage = "replace"
     lab, usual, done = Hooked("w", workers={"w": 1}), HookedRun._pod, []
 
@@ -78,7 +78,9 @@ def test_before_hook_that_fails_after_the_window_closed_fails_the_run():
 
 @pytest.mark.parametrize("phase", [BEFORE, AFTER])
 def test_a_hook_added_in_mid_run_ends_the_run(phase, monkeypatch):
-    """Large site: `hooks` comes from the live ConfigMap; the Workflow keeps the steps that it started with."""
+    """In a large fleet, `hooks` comes from the live ConfigMap, but the Workflow keeps the steps
+    that it started with.
+    """
     lab = Hooked("w", workers={"w": 1}, hooks={"": {phase: ["old"]}})
     usual = HookedRun._hooks
     stores(monkeypatch, f"hook-{argo.TEMPLATES[phase]}-old")
@@ -107,7 +109,7 @@ def test_a_phase_added_in_mid_run_ends_the_run(monkeypatch):
 
 
 def copied(run, new):
-    """The finished nodes of the rounds, as `argo resubmit --memoized` leaves them once Argo has walked them."""
+    """Copy the finished round nodes of `run` into `new`, as `argo resubmit --memoized` does."""
     keep = {k: copy.deepcopy(n) for k, n in run.nodes.items() if "].rounds[" in n["name"]}
     for n in keep.values():
         n["name"] = n["name"].replace(run.name, new.name)
@@ -128,7 +130,7 @@ def test_memoized_resubmit_runs_before_rollout_again():
 
 
 class Orphaning(Hooked):
-    """`kubectl delete machinedeployment w --cascade=orphan`: the API no longer lists it; its Machines keep running."""
+    """A cluster that simulates `kubectl delete machinedeployment w --cascade=orphan`, whose Machines keep running."""
 
     orphaned = False
 

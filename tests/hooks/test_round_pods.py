@@ -36,7 +36,7 @@ def numbered(number: int, stage: Stage = Stage.REPLACE, **fields) -> Round:
 
 
 class Pod:
-    """A round's pod after round 1. Each read gets the next Lease, and the last one stays."""
+    """A run of a pod of round 2 against scripted Leases. Each read returns the next one; the last repeats."""
 
     def __init__(self, *leases: dict | Exception, step: str = "Running", stage: Stage | None = None) -> None:
         self.leases, self.step, self.seconds, journal = list(leases), step, 0.0, Outputs()
@@ -61,7 +61,7 @@ class Pod:
         assert self.seconds < 600, "the pod never ends"
 
 
-def test_next_waits_for_a_new_round_of_its_own_run():
+def test_next_pod_waits_for_new_round_of_its_own_run():
     new = numbered(3, Stage.PREPARE, stages=(Stage.SOAK, Stage.CHECK), calls={BEFORE: "e30="})
     untouched = numbered(2, Stage.PREPARE, abandoned="w-3 goes first")
     earlier = NotFound("lease"), Unreachable("down"), lease(numbered(9), run="other"), lease(numbered(1))
@@ -73,16 +73,16 @@ def test_next_waits_for_a_new_round_of_its_own_run():
 
 @pytest.mark.parametrize(("step", "code"), [("Succeeded", Exit.DONE), ("Failed", Exit.REFUSED)])
 @pytest.mark.parametrize("announced", [True, False])
-def test_next_ends_with_its_step(step, code, announced):
+def test_next_pod_exits_when_supervising_step_ends(step, code, announced):
     pod = Pod(lease(ended=announced), step=step)
     assert (pod.result.exit, pod.outputs, pod.seconds >= SILENCE.seconds) == (code, {}, not announced)
 
 
-def test_next_finds_a_round_that_the_step_wrote_as_it_ended():
+def test_next_pod_finds_round_written_just_before_step_ended():
     assert Pod(NotFound("lease"), lease(numbered(2, Stage.DONE)), step="Succeeded").outputs["machine"] == "w-2"
 
 
-def test_stage_ends_when_the_round_moves_on_and_passes_the_call():
+def test_stage_pod_exits_when_round_advances_and_outputs_hook_call():
     pod = Pod(lease(numbered(2)), lease(numbered(2, Stage.FINISH, calls={AFTER: "e30="})), stage=Stage.REPLACE)
     assert (pod.result.exit, pod.outputs, pod.seconds) == (Exit.DONE, {"after-machine": "e30="}, 1)
 
@@ -95,7 +95,7 @@ def test_stage_ends_when_the_round_moves_on_and_passes_the_call():
         (lease(numbered(5)), "the step has started again"),
     ],
 )
-def test_stage_fails_with_the_reason(seen, why):
+def test_stage_pod_fails_with_reason_when_round_is_incomplete(seen, why):
     result = Pod(seen, step="Failed", stage=Stage.REPLACE).result
     assert (result.exit, result.sentence) == (Exit.REFUSED, f"not complete: {why}")
 
@@ -114,7 +114,9 @@ def test_pod_without_permission_fails():
         (Result(Exit.DONE, ""), {}, "control-plane", None),
     ],
 )
-def test_conclude_closes_the_gate_and_calls_the_hooks_of_pools_with_a_round(monkeypatch, result, spec, pool, outcome):
+def test_conclude_revokes_permits_and_calls_after_rollout_hooks_of_pools_with_a_round(
+    monkeypatch, result, spec, pool, outcome
+):
     monkeypatch.setattr(steps, "result_of_run", Mock(return_value=result))
     monkeypatch.setattr(steps, "revoke_all", revoke := Mock(return_value=""))
     workflow = {"spec": spec, "status": {"nodes": {"a": node("machine", inputs=inputs(pool=pool))}}}

@@ -58,7 +58,7 @@ def test_no_permit_exists_while_a_before_hook_runs(pool, phase):
 
 @both_pools
 @pytest.mark.parametrize("phase", [START, BEFORE])
-def test_failed_before_hook_fails_the_run_by_name_without_a_permit(pool, phase):
+def test_failed_before_hook_fails_run_with_hook_name_and_grants_no_permit(pool, phase):
     lab = Hooked(pool)
     lab.fail(phase)
     run = lab.run()
@@ -70,7 +70,7 @@ def test_failed_before_hook_fails_the_run_by_name_without_a_permit(pool, phase):
 
 @both_pools
 @pytest.mark.parametrize("number", [1, 3], ids=["first", "last"])
-def test_next_run_repeats_a_failed_after_machine_with_the_original_values(pool, number):
+def test_next_run_repeats_failed_after_machine_hook_with_original_values(pool, number):
     lab = Hooked()
     lab.change(pool, version=NEW if pool == "cp" else "v1.33.0")
     lab.advance(3)
@@ -86,7 +86,7 @@ def test_next_run_repeats_a_failed_after_machine_with_the_original_values(pool, 
     assert (lab.records, lab.order[-1]) == ([], (END, ""))
 
 
-def test_failed_after_rollout_hook_fails_the_run_by_name():
+def test_failed_after_rollout_hook_fails_run_with_hook_name():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {END: ["first", "second"]}})
     lab.fail(END)
     run = lab.run()
@@ -96,7 +96,7 @@ def test_failed_after_rollout_hook_fails_the_run_by_name():
 
 @both_pools
 @pytest.mark.parametrize("slow", [{"finalize": 100}, {"ready": 100}], ids=["departure", "successor"])
-def test_after_machine_waits_for_the_departure_and_a_ready_node(pool, slow):
+def test_after_machine_hook_waits_until_old_machine_is_gone_and_new_node_is_ready(pool, slow):
     lab = Hooked(pool)
     lab.plan(f"{pool}-1" if "finalize" in slow else f"{pool}-4", **slow)
     seen = []
@@ -134,7 +134,7 @@ def test_after_machine_runs_before_a_required_condition_that_waits_for_it(pool):
 
 
 @pytest.mark.parametrize("wait", [SOAK, STABLE], ids=["soak", "stableFor"])
-def test_waits_start_after_the_after_machine_hook(wait):
+def test_soak_and_stable_for_periods_start_after_the_after_machine_hook(wait):
     lab = Hooked("w", workers={"w": 2}, hooks={"": {AFTER: ["purge"]}})
     lab.seconds_of[AFTER] = 250
     if wait == STABLE:
@@ -166,7 +166,7 @@ def test_slow_after_machine_hook_runs_once_for_each_machine(pool):
     assert {each.phase for each in run.rounds} == {"Succeeded"}
 
 
-def test_before_machine_alone_allows_one_open_replacement():
+def test_before_machine_hook_limits_open_replacements_to_one():
     lab = Hooked("w", hooks={"": {BEFORE: ["prepare"]}})
     lab.plan("w-4", ready=100)
     lab.run(maxConcurrentUnavailable="2").succeeded()
@@ -174,7 +174,7 @@ def test_before_machine_alone_allows_one_open_replacement():
 
 
 @pytest.mark.parametrize("when", ["during the hook", "after the hook", "unused permit"])
-def test_changed_prediction_prepares_the_other_worker(when):
+def test_before_machine_hook_reruns_when_another_worker_becomes_next(when):
     lab = Hooked("w")
     mark = (faults.annotate, lab, "w-3", DELETE_MACHINE)
     if when == "unused permit":
@@ -191,7 +191,7 @@ def test_changed_prediction_prepares_the_other_worker(when):
     assert [(each.machine, each.phase) for each in lab.last.rounds][:2] == [("w-1", "Failed"), ("w-3", "Succeeded")]
 
 
-def test_annotation_that_wakes_the_controller_never_gives_a_hook_the_wrong_result():
+def test_hook_never_gets_other_machines_result_when_delete_annotation_races_controller():
     lab = Hooked("w")
     lab.stall("w")
     lab.races = True
@@ -225,14 +225,14 @@ def test_nothing_runs_when_there_is_nothing_to_replace():
     assert (lab.calls, [run.rounds for run in lab.runs]) == ([], [[], []])
 
 
-def test_prepared_is_the_result_of_the_only_hook_whatever_its_name():
+def test_prepared_value_is_result_of_sole_before_hook_regardless_of_name():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {AFTER: ["other"]}, "workers/w": {BEFORE: ["a"]}})
     lab.result_of = lambda _: "007"
     lab.run().succeeded()
     assert [call.values["prepared"] for call in lab.called(AFTER)] == ["007"]
 
 
-def test_among_several_hooks_prepared_is_only_the_result_of_the_same_name():
+def test_with_several_before_hooks_prepared_value_comes_from_same_named_hook():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["z", "a", "quiet"], AFTER: ["z", "quiet", "other"]}})
     odd = json.dumps({"text": "{{workflow.name}} $(HOME) ü\n"})
     lab.result_of = lambda call: {"z": odd, "a": "007"}.get(call.name, "")
@@ -243,14 +243,14 @@ def test_among_several_hooks_prepared_is_only_the_result_of_the_same_name():
 @pytest.mark.parametrize(
     ("result", "kept"), [("x" * 4096, True), ("x" * 4097, False), ("ü" * 2049, False)], ids=["limit", "over", "bytes"]
 )
-def test_result_over_4_kib_arrives_empty(result, kept):
+def test_hook_result_over_4_kib_is_passed_as_empty(result, kept):
     lab = Hooked("w", workers={"w": 1})
     lab.result_of = lambda call: result
     lab.run().succeeded()
     assert [call.values["prepared"] for call in lab.called(AFTER)] == [result if kept else ""]
 
 
-def test_long_result_is_not_replaced_by_that_of_another_hook():
+def test_oversized_hook_result_is_not_replaced_by_another_hooks_result():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["ticket", "disks"], AFTER: ["disks", "other"]}})
     lab.result_of = lambda call: "x" * 5000 if call.name == "disks" else "ticket 7"
     lab.run().succeeded()
@@ -258,7 +258,7 @@ def test_long_result_is_not_replaced_by_that_of_another_hook():
 
 
 @pytest.mark.parametrize("when", ["between runs", "during the hook"])
-def test_closing_the_record_by_hand_skips_the_hook(when):
+def test_manually_closing_replacement_record_skips_after_machine_hook(when):
     lab = Hooked("w", workers={"w": 2})
     if when == "between runs":
         lab.fail(AFTER, "w-1", times=9)
@@ -273,7 +273,7 @@ def test_closing_the_record_by_hand_skips_the_hook(when):
 
 
 @pytest.mark.parametrize("phase", [BEFORE, AFTER])
-def test_hook_that_runs_for_55_minutes_pages(phase):
+def test_hook_running_for_55_minutes_sends_urgent_notification(phase):
     lab = Hooked("w", workers={"w": 1})
     lab.seconds_of[phase] = 3500
     lab.run(7200, pollInterval="2m").succeeded()

@@ -22,7 +22,7 @@ def is_there() -> bool:
 
 @contextmanager
 def serving(folder: Path) -> Iterator[str]:
-    """A registry that keeps its images in this folder; its address."""
+    """Run a registry that stores its images in `folder`, and yield its address."""
     configuration = folder / "registry.yaml"
     configuration.write_text(CONFIGURATION.format(folder=folder))
     arguments = [BIN / "docker-registry", "serve", configuration]

@@ -1,4 +1,4 @@
-"""The step image is keyed by its content, and both recipes make the same one."""
+"""The step image is content-addressed, and scripts/image and the Containerfile build the same image."""
 
 import re
 import shutil
@@ -19,7 +19,7 @@ CONTAINERFILE = (ROOT / "ci/image/Containerfile").read_text()
 
 @pytest.fixture
 def source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A copy of the package, a cache of its own, and a base layer that is small."""
+    """Return a copy of the source tree, set up with a private build cache and a small base layer."""
     monkeypatch.setattr(build, "CACHE", tmp_path / "cache")
     lower = oci.layer_of_files({"etc/os-release": b"Debian"}, tmp_path / "base.tar")
     monkeypatch.setattr(build, "base", lambda _: [lower])
@@ -29,7 +29,7 @@ def source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.mark.thorough
-def test_an_edited_guard_is_another_image(source: Path) -> None:
+def test_editing_guards_source_changes_image_reference_and_manifest(source: Path) -> None:
     before = build.build(source)
     path = source / "guards/core/rollout/breach.py"
     path.write_text(path.read_text() + "# edited\n")
@@ -39,7 +39,7 @@ def test_an_edited_guard_is_another_image(source: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_what_is_not_in_the_package_changes_nothing(source: Path) -> None:
+def test_files_outside_package_and_pycache_do_not_change_image(source: Path) -> None:
     before = build.build(source)
     (source / "README.md").write_text("x")
     (source / "tests").mkdir()
@@ -50,15 +50,14 @@ def test_what_is_not_in_the_package_changes_nothing(source: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_the_same_content_gives_the_same_bytes(source: Path) -> None:
+def test_rebuild_of_same_source_is_byte_identical(source: Path) -> None:
     first = build.build(source)
     content = first.archive.read_bytes()
     shutil.rmtree(build.CACHE)
     assert build.build(source).archive.read_bytes() == content
 
 
-def test_who_packs_a_folder_leaves_no_trace(tmp_path: Path) -> None:
-    """Not his umask either."""
+def test_layer_digest_does_not_depend_on_umask(tmp_path: Path) -> None:
     digests = set()
     for mode in (0o600, 0o664):
         root = tmp_path / str(mode)
@@ -70,8 +69,8 @@ def test_who_packs_a_folder_leaves_no_trace(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_byte_code_names_the_place_in_the_image(source: Path) -> None:
-    """Not the folder of the build, which is another one each time."""
+def test_bytecode_holds_image_paths_instead_of_build_paths(source: Path) -> None:
+    """The build directory differs on every build, so it must not appear in the bytecode."""
     archive = build.build(source).archive
     with tarfile.open(archive) as image:
         content = b"".join(file.read() for member in image if (file := image.extractfile(member)))
@@ -79,12 +78,12 @@ def test_byte_code_names_the_place_in_the_image(source: Path) -> None:
     assert str(build.CACHE).encode() not in content
 
 
-def test_an_empty_package_is_no_image(tmp_path: Path) -> None:
+def test_empty_package_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="holds no file"):
         build.package_files(tmp_path)
 
 
-def test_both_recipes_agree() -> None:
+def test_containerfile_matches_build_script_config() -> None:
     assert f"USER {build.CONFIG['User']}" in CONTAINERFILE
     assert f"WORKDIR {build.CONFIG['WorkingDir']}" in CONTAINERFILE
     variables = re.search(r"^ENV (.*)$", CONTAINERFILE, re.MULTILINE)
@@ -98,7 +97,7 @@ def test_both_recipes_agree() -> None:
     assert f"rm -r /{build.HOME}/bin /{build.HOME}/*.dist-info/RECORD /{build.HOME}/{build.UNUSED}" in CONTAINERFILE
 
 
-def test_what_a_step_needs_is_locked_with_hashes_and_nothing_of_a_laptop() -> None:
+def test_lock_file_has_hashed_step_dependencies_and_no_cli_dependencies() -> None:
     recipe = tomllib.loads((ROOT / "pyproject.toml").read_text())
     step, project = recipe["dependency-groups"]["step"], recipe["project"]
     dependencies = recipe["tool"]["hatch"]["metadata"]["hooks"]["custom"]["dependencies"]

@@ -1,4 +1,4 @@
-"""What is built arrives in a registry under its own digest, for every architecture. The registry is Debian's."""
+"""Pushing the image to Debian's docker-registry, by digest and for every architecture."""
 
 import json
 import shutil
@@ -18,7 +18,7 @@ from tests.image import registry
 
 @pytest.fixture(autouse=True)
 def _small(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Lower layers that take no minute."""
+    """Replace the base layers with tiny ones that build quickly."""
 
     def base(architecture: str) -> list[oci.Layer]:
         return [oci.layer_of_files({"etc/machine": architecture.encode()}, tmp_path / f"{architecture}.tar")]
@@ -30,7 +30,7 @@ def _small(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def address(tmp_path: Path, must_have: Callable[[str], Any]) -> Iterator[str]:
-    """Of a registry on this machine."""
+    """Yield the address of a local registry."""
     if not registry.is_there():
         must_have("no docker-registry or skopeo")
     with registry.serving(tmp_path) as address:
@@ -47,7 +47,7 @@ def fetched(address: str, digest: str) -> dict[str, Any]:
 
 
 @pytest.mark.cluster("tools")
-def test_two_pushes_of_the_same_files_are_one_digest(address: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_two_pushes_of_same_source_have_same_digest(address: str, capsys: pytest.CaptureFixture[str]) -> None:
     reference = f"{address}/guards:0.1.0"
     said = []
     for _ in range(2):
@@ -67,7 +67,7 @@ def test_two_pushes_of_the_same_files_are_one_digest(address: str, capsys: pytes
 
 
 @pytest.mark.thorough
-def test_one_architecture_may_be_enough(capsys: pytest.CaptureFixture[str]) -> None:
+def test_arch_option_builds_single_architecture(capsys: pytest.CaptureFixture[str]) -> None:
     assert command.main(["--arch", "arm64"]) == 0
     archive, digest = capsys.readouterr().out.split()
     listed = subprocess.run(["tar", "tf", archive], capture_output=True, text=True, check=True).stdout.split()
@@ -75,14 +75,16 @@ def test_one_architecture_may_be_enough(capsys: pytest.CaptureFixture[str]) -> N
     assert len(listed) == len({"oci-layout", "index.json", "index", "configuration", "manifest", "Debian", "guards"})
 
 
-def test_without_skopeo_nothing_is_built(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_push_without_skopeo_fails_before_building(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.setenv("PATH", "")
     assert command.main(["--push", "localhost:5000/guards:1"]) == 1
     assert "skopeo is not on PATH" in capsys.readouterr().err
     assert not list(build.CACHE.glob("*.tar"))
 
 
-def test_an_unknown_architecture_is_refused_with_those_there_are(capsys: pytest.CaptureFixture[str]) -> None:
+def test_unknown_architecture_error_lists_supported_ones(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         command.main(["--arch", "amd64,riscv64"])
     assert "'riscv64' is not one of amd64, arm64" in capsys.readouterr().err
@@ -99,5 +101,5 @@ def test_an_unknown_architecture_is_refused_with_those_there_are(capsys: pytest.
         ("ghcr.io/you/guards:0.1.0", False),
     ],
 )
-def test_only_a_registry_on_this_machine_may_speak_plain_http(reference: str, plain: bool) -> None:
+def test_plain_http_is_allowed_only_for_loopback_registries(reference: str, plain: bool) -> None:
     assert command.on_this_machine(reference) is plain

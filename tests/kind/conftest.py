@@ -1,4 +1,4 @@
-"""A machine with docker, kind, kubectl and clusterctl, as far as scripts/cluster speaks to them; nothing is run."""
+"""A fake host with docker, kind, kubectl and clusterctl for testing scripts/cluster. No command really runs."""
 
 import json
 import subprocess
@@ -17,14 +17,17 @@ ARGO = ("workflow-controller", "argo-server")
 
 @dataclass
 class Machine:
-    """`called` holds every command, paths by their last part. `refused` commands end with 1 and these words."""
+    """A fake host that records commands in `called`, with absolute paths reduced to their base names.
+
+    A command that starts with a key of `refused` exits with code 1 and that key's value on stderr.
+    """
 
     folder: Path
     node: str = ""
     deployments: dict[str, str] = field(default_factory=dict)
-    """Name -> version of its image."""
+    """The image version of each Deployment, by name."""
     available: int = 1
-    """Pods of each of them."""
+    """The number of available pods of each Deployment."""
     called: list[str] = field(default_factory=list)
     variables: dict[str, str] = field(default_factory=dict)
     """Environment of the latest command."""
@@ -76,7 +79,7 @@ class Machine:
 
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
-    """Everything is installed, nothing runs."""
+    """Return a fake host on which every tool is installed and no cluster is running."""
     found = Machine(tmp_path / "kind")
     monkeypatch.setattr(subprocess, "run", found.run)
     monkeypatch.setattr(docker.shutil, "which", lambda program, path=None: f"/usr/bin/{program}")

@@ -1,4 +1,4 @@
-"""The site that the page offers for kind fits the lab that it offers."""
+"""The example config for kind in ci/cluster/site is compatible with the documented lab cluster."""
 
 import re
 import shutil
@@ -13,7 +13,7 @@ from workflows.yamls.plain import load as read
 SITE = ROOT / "ci/cluster/site"
 
 
-def test_it_grants_the_machines_of_the_lab() -> None:
+def test_config_names_machine_template_kind_that_lab_uses() -> None:
     (cluster,) = load(SITE / "rollout.yaml").clusters
     (infrastructure,) = cluster.infrastructure
     assert f"kind: {infrastructure.templates}\n" in lab.manifest("talos", cluster.name)
@@ -26,7 +26,7 @@ def test_the_walkthrough_applies_the_crd_that_the_export_writes(tmp_path: Path) 
     assert f"crd/{read((tmp_path / file).read_text())['metadata']['name']}" in page
 
 
-def test_its_kustomization_holds_what_the_export_writes(tmp_path: Path) -> None:
+def test_kustomization_references_only_exported_folders(tmp_path: Path) -> None:
     shutil.copy(SITE / "kustomization.yaml", tmp_path)
     export(load(SITE / "rollout.yaml"), tmp_path)
     for folder in read((tmp_path / "kustomization.yaml").read_text())["resources"]:

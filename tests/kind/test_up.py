@@ -1,4 +1,4 @@
-"""`scripts/cluster up --provider kind` makes a whole cluster of whatever it finds, or says what is wrong."""
+"""`scripts/cluster up --provider kind` completes the cluster from any starting state, or reports the problem."""
 
 import fcntl
 
@@ -12,14 +12,14 @@ from tests.kind.conftest import ARGO, Machine
 FLAGS = ("--node-ready", "15s")
 
 
-def test_from_nothing_to_the_highest_level(machine: Machine) -> None:
+def test_up_from_scratch_runs_install_steps_in_order(machine: Machine) -> None:
     cluster.up("capi", FLAGS)
     order = ["kind create cluster", "kubectl apply", "docker build", "clusterctl init", "kubectl wait deployments"]
     firsts = [next(n for n, line in enumerate(machine.called) if line.startswith(begin)) for begin in order]
     assert firsts == sorted(firsts)
 
 
-def test_the_second_time_nothing_is_made_or_fetched(machine: Machine) -> None:
+def test_second_up_creates_and_downloads_nothing(machine: Machine) -> None:
     cluster.up("capi", FLAGS)
     machine.called.clear()
     cluster.up("capi", FLAGS)
@@ -27,7 +27,7 @@ def test_the_second_time_nothing_is_made_or_fetched(machine: Machine) -> None:
     assert [line for line in machine.called if "install.yaml" in line] == []
 
 
-def test_a_node_that_kind_did_not_finish_is_made_anew(machine: Machine) -> None:
+def test_half_created_node_is_recreated(machine: Machine) -> None:
     machine.node = "running"
     cluster.up("api", FLAGS)
     assert machine.called.index("docker rm --force --volumes capi-rollout-control-plane") < next(
@@ -44,14 +44,14 @@ def test_a_stopped_node_is_started(machine: Machine) -> None:
     assert not machine.did("kind create")
 
 
-def test_pods_from_before_a_stop_are_not_believed(machine: Machine) -> None:
+def test_deployments_are_restarted_after_node_was_stopped(machine: Machine) -> None:
     cluster.up("argo", FLAGS)
     machine.node = "exited"
     cluster.up("argo", FLAGS)
     assert [line.split()[4] for line in machine.called if " rollout " in line] == ["restart", "status"]
 
 
-def test_a_node_that_does_not_get_ready_is_told(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_up_fails_with_hint_when_node_never_becomes_ready(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cluster, "PATIENCE", 0)
     machine.refused["kubectl wait nodes"] = "timed out"
     with pytest.raises(ClusterError, match=r"not Ready.*timed out.*next: scripts/cluster down"):
@@ -62,7 +62,7 @@ def test_a_node_that_does_not_get_ready_is_told(machine: Machine, monkeypatch: p
     ("version", "words"),
     [("", "control-plane-talos is missing"), ("v0.0.1", "control-plane-talos is v0.0.1, not ")],
 )
-def test_cluster_api_that_is_not_as_pinned_is_refused(machine: Machine, version: str, words: str) -> None:
+def test_up_fails_when_provider_is_missing_or_not_at_pinned_version(machine: Machine, version: str, words: str) -> None:
     cluster.up("capi", FLAGS)
     del machine.deployments["control-plane-talos"]
     machine.deployments |= {"control-plane-talos": version} if version else {}
@@ -71,13 +71,15 @@ def test_cluster_api_that_is_not_as_pinned_is_refused(machine: Machine, version:
 
 
 @pytest.mark.parametrize("running", [{ARGO[0]: pins()["ARGO_WF_VERSION"]}, dict.fromkeys(ARGO, "v3.0.0")])
-def test_argo_that_is_half_there_or_old_is_applied_again(machine: Machine, running: dict[str, str]) -> None:
+def test_partial_or_outdated_argo_install_is_reapplied(machine: Machine, running: dict[str, str]) -> None:
     machine.deployments |= running
     cluster.up("argo", FLAGS)
     assert any("install.yaml" in line for line in machine.called)
 
 
-def test_everything_may_come_from_elsewhere(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_environment_overrides_node_image_argo_manifest_and_clusterctl_config(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("KIND_NODE_IMAGE", "localhost/node:1")
     monkeypatch.setenv("ARGO_MANIFEST", "mirror/install.yaml")
     monkeypatch.setenv("CLUSTERCTL_CONFIG", "mirror/clusterctl.yaml")
@@ -100,7 +102,7 @@ def test_clusterctl_gets_each_provider_as_pinned() -> None:
     }
 
 
-def test_the_flags_of_the_lab_arrive(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_up_passes_flags_to_talos_lab_deployment(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     applied: list[str] = []
     monkeypatch.setattr("ci.cluster.kube.apply", applied.append)
     cluster.up("capi", FLAGS)
@@ -108,13 +110,12 @@ def test_the_flags_of_the_lab_arrive(machine: Machine, monkeypatch: pytest.Monke
     assert "localhost/talos-lab:0123" in applied[-1]
 
 
-def test_cluster_api_is_told_to_serve_cluster_classes(machine: Machine) -> None:
+def test_clusterctl_runs_with_cluster_topology_enabled(machine: Machine) -> None:
     pulled.cluster_api()
     assert machine.variables["CLUSTER_TOPOLOGY"] == "true"
 
 
-def test_only_one_is_at_work(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
-    """While a node is made nobody else gets the lock."""
+def test_up_holds_exclusive_lock_while_creating_node(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
 
     def locked(image: str, config: object) -> None:
         with lifecycle.LOCK.open("w") as lock, pytest.raises(BlockingIOError):

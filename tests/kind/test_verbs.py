@@ -1,4 +1,4 @@
-"""Every verb of scripts/cluster knows which cluster runs, and says plainly what cannot be done."""
+"""Each scripts/cluster subcommand detects which cluster is running and explains unsupported requests."""
 
 import sys
 
@@ -20,7 +20,7 @@ def on_kind(machine: Machine) -> Machine:
 
 
 class Shell:
-    """A person who types `scripts/cluster …`, and what that says."""
+    """A callable that runs `scripts/cluster` with the given arguments and returns its exit code and output."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, printed: pytest.CaptureFixture[str]) -> None:
         self.monkeypatch, self.printed = monkeypatch, printed
@@ -50,32 +50,34 @@ def test_status_has_a_line_for_the_node_and_for_each_deployment(on_kind: Machine
     )
 
 
-def test_a_deployment_without_its_pods_is_no_success(on_kind: Machine, shell: Shell) -> None:
+def test_status_fails_when_deployment_has_no_available_pods(on_kind: Machine, shell: Shell) -> None:
     on_kind.available = 0
     code, said = shell("status")
     assert (code, said.count("0/1")) == (1, 2)
 
 
 @pytest.mark.parametrize(("node", "seen"), [("exited", "exited"), ("", "missing")])
-def test_status_of_a_node_that_does_not_run(on_kind: Machine, shell: Shell, node: str, seen: str) -> None:
+def test_status_fails_with_hint_when_node_is_stopped_or_missing(
+    on_kind: Machine, shell: Shell, node: str, seen: str
+) -> None:
     on_kind.node = node
     code, said = shell("status")
     assert (code, f"{seen}; next: scripts/cluster up --provider kind" in said) == (1, True)
 
 
-def test_a_node_that_kind_did_not_finish_is_never_called_running(on_kind: Machine, shell: Shell) -> None:
+def test_half_created_node_is_not_reported_as_running(on_kind: Machine, shell: Shell) -> None:
     on_kind.kubeconfig.unlink()
     assert "half-made" in shell("status")[1]
     assert shell("env")[0] == 1
 
 
-def test_env_is_that_of_kind(on_kind: Machine, shell: Shell) -> None:
+def test_env_prints_kind_kubeconfig(on_kind: Machine, shell: Shell) -> None:
     code, said = shell("env")
     assert (code, f'KUBECONFIG="{on_kind.kubeconfig}"' in said) == (0, True)
 
 
 @pytest.mark.parametrize("words", ["lab kubeadm x", "delete-lab x"])
-def test_labs_are_those_of_kind(on_kind: Machine, shell: Shell, words: str) -> None:
+def test_lab_commands_use_kind_kubeconfig(on_kind: Machine, shell: Shell, words: str) -> None:
     assert shell(words)[0] == 0
     assert on_kind.variables["KUBECONFIG"] == str(on_kind.kubeconfig)
 
@@ -86,7 +88,7 @@ def test_the_image_gets_the_name_that_the_exported_template_asks_for(on_kind: Ma
     assert on_kind.did(f"kind load docker-image {reference} ")
 
 
-def test_the_lab_takes_new_flags(on_kind: Machine, shell: Shell) -> None:
+def test_talos_lab_command_redeploys_with_new_flags(on_kind: Machine, shell: Shell) -> None:
     assert shell("talos-lab --node-ready 15s")[0] == 0
     assert on_kind.did("kubectl -n talos-lab rollout status")
 
@@ -96,7 +98,7 @@ def test_down_leaves_neither_node_nor_folder(on_kind: Machine, shell: Shell) -> 
     assert (on_kind.node, on_kind.folder.exists()) == ("", False)
 
 
-def test_down_after_somebody_else_has_removed_the_node(on_kind: Machine, shell: Shell) -> None:
+def test_down_succeeds_when_node_was_already_removed(on_kind: Machine, shell: Shell) -> None:
     on_kind.node = ""
     assert shell("down")[0] == 0
     assert not on_kind.did("docker rm")
@@ -110,19 +112,21 @@ REFUSALS = {
 
 
 @pytest.mark.parametrize("words", REFUSALS)
-def test_what_cannot_be_done_beside_kind_is_refused(on_kind: Machine, shell: Shell, words: str) -> None:
+def test_commands_incompatible_with_kind_are_refused(on_kind: Machine, shell: Shell, words: str) -> None:
     code, said = shell(words)
     assert (code, REFUSALS[words] in said) == (1, True)
 
 
-def test_kind_is_refused_beside_the_processes(machine: Machine, shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_up_on_kind_is_refused_while_process_based_cluster_runs(
+    machine: Machine, shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(cluster, "records", lambda: ["etcd"])
     assert "it runs as processes; next: scripts/cluster down" in shell("up api --provider kind")[1]
     assert not machine.folder.exists()
 
 
 @pytest.mark.parametrize("words", ["up api --provider kind", "down", "status"])
-def test_a_daemon_that_does_not_answer_is_told_with_its_reason(on_kind: Machine, shell: Shell, words: str) -> None:
+def test_unreachable_docker_daemon_is_reported_with_reason(on_kind: Machine, shell: Shell, words: str) -> None:
     on_kind.refused["docker version"] = "Cannot connect to the Docker daemon"
     code, said = shell(words)
     assert (code, "Cannot connect to the Docker daemon" in said, "next: " in said) == (1, True, True)
@@ -136,8 +140,8 @@ def test_missing_programs_are_named_before_anything_is_made(
     assert (machine.called, machine.folder.exists()) == ([], False)
 
 
-def test_an_image_that_cannot_be_built_is_told(machine: Machine, shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Of the cluster of processes too."""
+def test_image_build_failure_is_reported(machine: Machine, shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+    """This also applies to the process-based cluster."""
 
     def fails() -> None:
         raise RuntimeError("debootstrap failed; next: as root")
@@ -146,7 +150,7 @@ def test_an_image_that_cannot_be_built_is_told(machine: Machine, shell: Shell, m
     assert shell("image") == (1, "scripts/cluster: debootstrap failed; next: as root\n")
 
 
-def test_what_docker_and_kind_tell_is_no_result(capfd: pytest.CaptureFixture[str]) -> None:
-    """`image` prints a reference for scripts."""
+def test_docker_and_kind_output_goes_to_stderr(capfd: pytest.CaptureFixture[str]) -> None:
+    """Stdout is reserved for results, such as the reference that `image` prints for scripts."""
     docker.run("echo", "loading")
     assert capfd.readouterr() == ("", "loading\n")

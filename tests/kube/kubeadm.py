@@ -28,7 +28,7 @@ GROUP = "controlplane.cluster.x-k8s.io"
 
 
 class Kubeadm(Plain):
-    """Settled at version OLD. Control-plane machines cp-1 to cp-3 are in order of age."""
+    """A fake kubeadm cluster, converged at version OLD. Control-plane machines cp-1 to cp-3 are oldest first."""
 
     def __init__(self, api: str = "v1beta2") -> None:
         self.api = api
@@ -78,18 +78,18 @@ class Kubeadm(Plain):
         holder["conditions"] = kept + [each | {"observedGeneration": item["metadata"]["generation"]} for each in new]
 
     def outdate(self, *names: str) -> None:
-        """KCP has seen a change of its configuration."""
+        """Mark control-plane machines (default: all) as outdated, as KCP does after a configuration change."""
         for name in names or ("cp-1", "cp-2", "cp-3"):
             self.report(name, "NotUpToDate", UpToDate="False")
         self.report("homelab-cp", RollingOut="True")
 
     def set_control_plane_version(self, version: str) -> None:
-        """The control plane has been upgraded."""
+        """Set the version of the control plane and its machines, as after a finished upgrade."""
         for name in ("homelab-cp", "cp-1", "cp-2", "cp-3"):
             self.named(name)["spec"]["version"] = version
 
     def roll_workers(self, version: str) -> None:
-        """The MachineDeployment has a new template, and its new MachineSet is empty."""
+        """Give the MachineDeployment a new template and a new, empty MachineSet."""
         template = wire.template(version, "workers-2", self.api)
         template["spec"]["bootstrap"]["configRef"]["kind"] = "KubeadmConfigTemplate"
         self.workers["spec"]["template"] = template
@@ -101,7 +101,7 @@ class Kubeadm(Plain):
         return super().get(kind, namespace, name)
 
     def look(self, earlier: Look | None = None, **changes: Any) -> Look:
-        """Poll as an enforced run that was exported for kubeadm."""
+        """Return one poll by a run in enforce mode that is configured for kubeadm."""
         asked = {"clusterName": "homelab", "enforce": True, "controlPlaneProvider": "kubeadm"}
         parameters = Parameters.model_validate(asked | changes)
         clock = Mock(**{"now.return_value": NOW, "server_ahead.return_value": timedelta(0)})

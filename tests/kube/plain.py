@@ -1,4 +1,4 @@
-"""A management cluster that is a list of objects: no server, no client, and every question is noted."""
+"""An in-memory fake management cluster, without server or client, that records every request."""
 
 from collections.abc import Callable, Iterable
 from typing import TypeVar, cast
@@ -11,7 +11,11 @@ T = TypeVar("T")
 
 
 class Plain:
-    """`fails`: question -> its error. Infrastructure kinds are served at `version`, which none is at when it is ""."""
+    """A fake management cluster backed by a list of objects.
+
+    `fails` maps a request to the error it raises. Infrastructure kinds are served at `version`, or not at all if it is
+    empty.
+    """
 
     def __init__(self, *objects: Object, version: str = "v1alpha3") -> None:
         self.objects, self.version = [*objects], version
@@ -24,7 +28,7 @@ class Plain:
         return cast("ManagementCluster", self)
 
     def forgotten(self) -> list[str]:
-        """What was asked since the last time."""
+        """Return the requests recorded since the last call, and clear them."""
         asked, self.asked = self.asked, []
         return asked
 

@@ -14,7 +14,7 @@ from guards.parameters import Parameters
 from tests.kube.api.faulty import Faulty, Reply, Request, failure, reply
 
 Objects = dict[str, list[dict[str, Any]]]
-"""`group/version/resource` -> its objects."""
+"""The served objects, keyed by `group/version/resource`."""
 
 CAPI = "cluster.x-k8s.io"
 OTHERS = {
@@ -33,10 +33,13 @@ PATH = re.compile(r"/apis/([^/]+/[^/]+)/namespaces/default/([a-z0-9]+)(?:/(.+))?
 
 
 class Served(Faulty):
-    """`denied`: (verb, resource) that the caller may not; `seen`: every request but discovery."""
+    """A fake API server for the given objects.
+
+    `denied` holds the forbidden (verb, resource) pairs, and `seen` every request except discovery.
+    """
 
     def __init__(self, objects: Objects, *capi: str) -> None:
-        """`capi`: the served versions of Cluster API's own kinds."""
+        """Serve these objects, with Cluster API's own kinds at the versions in `capi`."""
         super().__init__()
         self.denied: set[tuple[str, str]] = set()
         self.version = 10
@@ -47,7 +50,7 @@ class Served(Faulty):
         self.announce()
 
     def announce(self) -> None:
-        """Tell what is served by what there is now; kinds of new paths come from their objects."""
+        """Rebuild the discovery data from the current objects. A new path takes its kind from its objects."""
         self.versions.clear()
         self.resources.clear()
         for path, items in self.objects.items():
@@ -58,12 +61,12 @@ class Served(Faulty):
             self.resources.setdefault(f"{group}/{version}", {})[kind] = plural
 
     def gone(self, prefix: str) -> None:
-        """These paths are served no more."""
+        """Stop serving the paths that start with this prefix."""
         self.objects = {path: items for path, items in self.objects.items() if not path.startswith(prefix)}
         self.announce()
 
     def asked(self) -> list[str]:
-        """What was asked for, as `list machines` or `get talosconfigs/x`, in order."""
+        """Return the requests in order, formatted like `list machines` or `get talosconfigs/x`."""
         found = [PATH.fullmatch(urlsplit(request.path).path) for request in self.seen]
         return [f"get {one[2]}/{one[3]}" if one[3] else f"list {one[2]}" for one in found if one]
 
@@ -106,7 +109,7 @@ class Served(Faulty):
 
 
 class StandingClock:
-    """Moves when it is told to."""
+    """A fake clock that advances only through `wait`."""
 
     def __init__(self, now: datetime) -> None:
         self.at, self.ahead = now, timedelta(0)

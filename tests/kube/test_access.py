@@ -5,7 +5,7 @@ import pytest
 from guards.kube.access import INFRASTRUCTURE, Kind, infrastructure_kind, no_infrastructure, pluralized
 
 
-def test_a_template_stamps_out_machines_of_the_kind_without_that_word() -> None:
+def test_infrastructure_machine_kind_is_template_kind_without_suffix() -> None:
     found = infrastructure_kind("MetalMachineTemplate", INFRASTRUCTURE, "v1alpha3")
     assert found == Kind("MetalMachine", INFRASTRUCTURE, "metalmachines", ("v1alpha3",))
     assert infrastructure_kind("TemplateMachine", INFRASTRUCTURE, "v1").name == "TemplateMachine"
@@ -16,11 +16,11 @@ def test_a_template_stamps_out_machines_of_the_kind_without_that_word() -> None:
     [("Machine", "machines"), ("Box", "boxes"), ("Bus", "buses"), ("Batch", "batches"), ("Mesh", "meshes"),
      ("Proxy", "proxies"), ("Gateway", "gateways")],
 )  # fmt: skip
-def test_the_resource_of_a_kind(kind: str, resource: str) -> None:
+def test_kind_is_pluralized_to_resource_name(kind: str, resource: str) -> None:
     assert pluralized(kind) == resource
 
 
-def test_what_can_be_no_infrastructure_says_so() -> None:
+def test_non_infrastructure_group_or_kind_is_rejected_with_reason() -> None:
     assert no_infrastructure("infrastructure.example.com", "MetalMachine") is None
     expected = "its group is 'apps', expected one like infrastructure.cluster.x-k8s.io"
     assert no_infrastructure("apps", "MetalMachine") == expected

@@ -1,4 +1,4 @@
-"""Strict reading: a wrong type is an error that names the object and the path, an absent field is no guess."""
+"""Strict field parsing: a wrong type is an error that names the object and path, and absent fields are not guessed."""
 
 import json
 from typing import Any
@@ -96,7 +96,7 @@ READERS: dict[str, tuple[Any, Any]] = {
 @pytest.mark.thorough
 @pytest.mark.parametrize("kind", READERS)
 @given(data=st.data())
-def test_garbage_anywhere_is_a_row_or_malformed_never_a_crash(kind: str, data: st.DataObject) -> None:
+def test_fuzzed_object_parses_or_raises_malformed_but_never_crashes(kind: str, data: st.DataObject) -> None:
     build, read = READERS[kind]
     version = data.draw(st.sampled_from(["v1beta1", "v1beta2"]))
     wire = json.loads(json.dumps(build(version)))

@@ -1,4 +1,4 @@
-"""One field of an object at a time: what it is read as, and what an error says of it."""
+"""The single-field readers: the values they return, and their error messages."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
@@ -32,7 +32,7 @@ READ: list[tuple[Reader, Any, Any]] = [
 
 
 @pytest.mark.parametrize(("reader", "value", "expected"), READ)
-def test_what_it_is_read_as(reader: Reader, value: Any, expected: Any) -> None:
+def test_field_readers_return_typed_value_or_default(reader: Reader, value: Any, expected: Any) -> None:
     found = reader({**MACHINE, "spec": {"x": value}}, "spec", "x")
     assert (found, type(found)) == (expected, type(expected))
     if value is None:
@@ -61,22 +61,22 @@ WRONG: list[tuple[Reader, Any, str]] = [
 
 
 @pytest.mark.parametrize(("reader", "value", "said"), WRONG)
-def test_what_an_error_says(reader: Reader, value: Any, said: str) -> None:
-    """Its path leads `verify` to the line of the file."""
+def test_field_error_names_object_path_and_expected_type(reader: Reader, value: Any, said: str) -> None:
+    """`verify` uses the error's path to find the line in the file."""
     with pytest.raises(Malformed) as caught:
         reader({**MACHINE, "spec": {"deep": {"x": value}}}, "spec", "deep", "x")
     assert str(caught.value) == f"Machine default/w-1: spec.deep.x {said}".replace("x .a", "x.a")
     assert caught.value.path == ("spec", "deep", "x")
 
 
-def test_a_path_through_a_text() -> None:
+def test_path_through_string_raises_malformed() -> None:
     with pytest.raises(Malformed) as caught:
         fields.at({"metadata": [], "a": {"b": "c"}}, "a", "b", "d")
     assert str(caught.value) == "? ?/?: a.b is str, expected an object"
     assert caught.value.path == ("a", "b")
 
 
-def test_labels_annotations_and_the_controller() -> None:
+def test_metadata_readers_return_labels_annotations_owner_and_creation_time() -> None:
     owners = [{"kind": "Node", "uid": "1"}, {"kind": "MachineSet", "uid": "2", "controller": True}]
     metadata = {"labels": {"a": "1"}, "annotations": {"a": "", "b": "2"}, "ownerReferences": owners}
     item = {"metadata": metadata}
@@ -93,7 +93,7 @@ def test_labels_annotations_and_the_controller() -> None:
     assert made.tzinfo is UTC, "and not the zone of this machine: messages write it with a Z"
 
 
-def test_a_condition_and_the_worst_of_several() -> None:
+def test_condition_is_parsed_and_worst_duplicate_wins() -> None:
     def row(status: str, reason: str) -> dict[str, str]:
         return {
             "type": "Ready",
@@ -116,7 +116,7 @@ def test_a_condition_and_the_worst_of_several() -> None:
     assert found(row("False", "a"), row("Unknown", "b"), row("True", "c")).reason == "a"
 
 
-def test_a_reference_of_either_version() -> None:
+def test_reference_is_parsed_from_api_group_or_api_version() -> None:
     new = {"ref": {"apiGroup": "g.io", "kind": "Box", "name": "a"}}
     old = {"ref": {"apiVersion": "g.io/v1", "kind": "Box", "name": "a"}}
     assert reference(new, "ref") == reference(old, "ref") == Reference("g.io", "Box", "a")
@@ -125,7 +125,7 @@ def test_a_reference_of_either_version() -> None:
     assert reference({"ref": {"apiVersion": "v1", "kind": "Secret", "name": "s"}}, "ref").kind_and_group == "Secret"
 
 
-def test_references_are_told_apart_by_what_differs() -> None:
+def test_reference_difference_shows_api_group_only_if_it_differs() -> None:
     box = Reference("g.io", "Box", "a")
     assert unlike(box, Reference("g.io", "Box", "b")) == "Box a, wanted Box b"
     assert unlike(box, Reference("g.io", "Fox", "a")) == "Box a, wanted Fox a"

@@ -1,4 +1,4 @@
-"""However much happens, the API server is asked no more than is promised. Time is simulated, requests are counted."""
+"""API request rates stay within their limits under any load. Time is simulated and requests are counted."""
 
 from collections.abc import Iterator
 from itertools import combinations
@@ -29,7 +29,7 @@ def server() -> Iterator[Served]:
 
 
 @pytest.mark.thorough
-def test_when_everything_changes_all_the_time_two_reads_a_second_are_made(
+def test_constant_changes_cause_at_most_two_reads_per_second(
     server: Served, time: FakeTime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watch, "COALESCE", 0)
@@ -49,7 +49,7 @@ def test_when_everything_changes_all_the_time_two_reads_a_second_are_made(
     assert looks[-1][0] - looks[0][0] < 60, "and it does look"
 
 
-def test_the_first_look_does_not_hold_up_the_first_event(server: Served, time: FakeTime) -> None:
+def test_first_poll_does_not_delay_first_watch_event(server: Served, time: FakeTime) -> None:
     client = Client(connection_to(server), sleep=time.sleep, monotonic=time.monotonic)
     eye = Observer(client, client, Parameters(cluster_name="homelab"))
     eye.look()
@@ -60,7 +60,7 @@ def test_the_first_look_does_not_hold_up_the_first_event(server: Served, time: F
     client.close()
 
 
-def test_so_many_at_once_and_so_many_a_minute(time: FakeTime) -> None:
+def test_rate_limiter_allows_burst_then_steady_rate(time: FakeTime) -> None:
     pace = Pace(3, 6, time.monotonic)
     assert [pace.count() for _ in range(5)] == [0, 0, 0, 10, 20]
     assert pace.owed() == 30

@@ -34,7 +34,7 @@ INFRASTRUCTURE, BOOTSTRAP = "infrastructure.cluster.x-k8s.io", "bootstrap.cluste
 
 
 def reference(api: str, group: str, kind: str, name: str) -> dict[str, str]:
-    """As Machines and templates refer to others: by group at v1beta2, an ObjectReference with version before."""
+    """Return an object reference: with `apiGroup` in v1beta2, or an ObjectReference with `apiVersion` before."""
     where = {"apiGroup": group} if api == "v1beta2" else {"apiVersion": f"{group}/v1alpha3", "namespace": "default"}
     return {**where, "kind": kind, "name": name}
 
@@ -70,7 +70,7 @@ def machine(version: str = "v1beta2", name: str = "w-1", seen: Any = None, **mor
 
 
 def before_the_upgrade(wire: dict[str, Any]) -> dict[str, Any]:
-    """A Machine that no Cluster API of 1.9 or newer has reconciled: it has older conditions alone."""
+    """Strip a Machine to its legacy conditions, as if no Cluster API 1.9 or newer had reconciled it."""
     wire["status"].pop("v1beta2", None)
     if "deprecated" in wire["status"]:
         del wire["status"]["conditions"]
@@ -156,7 +156,7 @@ def control_plane_machine(version: str = "v1beta2", name: str = "cp-1", **more: 
 def infrastructure_machine(
     name: str, kind: str = "MetalMachine", version: str = "v1alpha3", template: str = "metal-1"
 ) -> dict[str, Any]:
-    """One that was cloned from a template of its kind."""
+    """Return an infrastructure machine that was cloned from a template of its kind."""
     origin = {
         "cluster.x-k8s.io/cloned-from-name": template,
         "cluster.x-k8s.io/cloned-from-groupkind": f"{kind}Template.{INFRASTRUCTURE}",
@@ -170,7 +170,7 @@ def infrastructure_machine(
 
 
 def talos_config(name: str, **spec: Any) -> dict[str, Any]:
-    """What the provider writes for a machine of `control_plane`."""
+    """Return the TalosConfig that the provider creates for a machine of `control_plane`."""
     return {
         "apiVersion": f"{BOOTSTRAP}/v1alpha3",
         "kind": "TalosConfig",

@@ -1,10 +1,10 @@
-"""`python -m tests.mutation [PATH…]`, or rather `scripts/test --mutation`: small mistakes in many modules.
+"""Mutation testing. Run it with `scripts/test --mutation`, or `python -m tests.mutation [PATH…]`.
 
 A mutant is a function with one small mistake, made by mutmut. The tests that modules.toml names for its module must
-fail; a mutant that survives them is listed in survivors.txt with the argument why that is right. Those that the type
-checker refuses are none: they could not be committed. Text for people is left alone too.
+fail. A surviving mutant must be listed in survivors.txt with a justification. Mutants that the type checker rejects are
+skipped, because they could not be committed, and so are mutations of human-readable text.
 
-A run that was interrupted goes on where it ended, as long as no file has changed (build/mutation).
+An interrupted run resumes from build/mutation, as long as no file has changed.
 """
 
 import difflib
@@ -30,9 +30,9 @@ from tests.mutation.kept import Judgement, Kept
 from tests.mutation.tables import ROOT, Change, Module, change_of, modules, survivors
 
 TARGET = 95
-"""Per cent of a module's mutants that its tests must notice."""
+"""The percentage of a module's mutants that its tests must kill."""
 SAMPLE = 50
-"""So many mutants are tried where a module is not tried as a whole."""
+"""The number of mutants to try for a module that is only sampled."""
 CODE = ("guards", "workflows")
 COPIED = (
     *(*CODE, "ci", "docs", "overlay", "scripts", "tests"),
@@ -48,13 +48,13 @@ do_not_mutate_patterns =
     def lasting
     field\\(metadata=
 """
-"""Of mutmut. What is run at import is too early for it."""
+"""The mutmut configuration. Code that runs at import is excluded, because no mutant is active yet."""
 _NUMBERED = re.compile(r"x\w*__mutmut_\d+")
 
 
 @dataclass
 class Mutants:
-    """Those of one module that are tried, by name."""
+    """The mutants to try for one module and their verdicts, by mutant name."""
 
     module: Module
     changes: dict[str, Change] = field(default_factory=dict)
@@ -62,14 +62,14 @@ class Mutants:
 
 
 def files() -> Iterator[Path]:
-    """All that is copied."""
+    """Yield every file that is copied for a mutation run."""
     for name in COPIED:
         below = (ROOT / name).rglob("*") if (ROOT / name).is_dir() else [ROOT / name]
         yield from (path for path in below if path.is_file() and path.suffix != ".pyc")
 
 
 def copied(folder: Path) -> None:
-    """The repository as it is now, without what git ignores in these folders anyway."""
+    """Copy the working tree into `folder`, without `__pycache__`, and write the mutmut configuration."""
     for name in COPIED:
         if (ROOT / name).is_dir():
             shutil.copytree(ROOT / name, folder / name, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
@@ -79,7 +79,7 @@ def copied(folder: Path) -> None:
 
 
 def mutated(module: Module) -> tuple[Mutants, dict[int, str]]:
-    """Write the module with its mutants into this copy. With them: line -> the mutant that has it."""
+    """Rewrite the module in this copy with its mutants. Return them, and a map from line number to mutant name."""
     source = Path(module.path).read_text()
     made = mutate_file_contents(module.path, source)
     names = [name for name, span in made.source_span_by_mutant_name.items() if not _is_prose(source, span)]
@@ -102,7 +102,7 @@ def mutated(module: Module) -> tuple[Mutants, dict[int, str]]:
 
 
 def _is_prose(source: str, span: SourceSpan) -> bool:
-    """A literal with a space in it is read by people."""
+    """Return whether the span is a string literal with a space, and therefore human-readable text."""
     text = source.splitlines()[span.start_line - 1][span.start_column : span.end_column]
     return span.start_line == span.end_line and text[:1] in "'\"" and text[-1:] in "'\"" and " " in text
 
@@ -118,7 +118,7 @@ def _change(made: MutatedFile, lines: Sequence[str], name: str) -> Change:
 
 
 def refused(owners: dict[str, dict[int, str]]) -> dict[str, set[str]]:
-    """Path of a module -> mutants that the type checker refuses."""
+    """Return the mutants that the type checker rejects, by module path."""
     command = (sys.executable, "-m", "mypy", "--no-warn-unused-ignores", "--output", "json", *owners)
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     found: dict[str, set[str]] = defaultdict(set)
@@ -132,7 +132,7 @@ def refused(owners: dict[str, dict[int, str]]) -> dict[str, set[str]]:
 
 
 def tried(all_mutants: Sequence[Mutants]) -> Iterator[Mutants]:
-    """Each module's with their verdicts, as soon as they are there."""
+    """Run the tests, and yield each module's mutants as soon as their verdicts are complete."""
     plan = {
         each.module.path: {
             "tests": each.module.tests,
@@ -173,7 +173,7 @@ def judge(mutants: Mutants, listed: Iterable[Change]) -> Judgement:
 
 
 def judged(chosen: Sequence[Module]) -> Iterator[tuple[Module, Judgement]]:
-    """Try the mutants of these modules."""
+    """Try the mutants of these modules, and yield each module with its result."""
     with tempfile.TemporaryDirectory(prefix="mutants-") as folder, chdir(folder):
         copied(Path(folder))
         reset_config()

@@ -1,4 +1,4 @@
-"""What has been tried already: an interrupted run goes on with the next module, as long as no file has changed."""
+"""A cache of mutation results, so that an interrupted run resumes at the next module if no file has changed."""
 
 import hashlib
 import json
@@ -9,14 +9,14 @@ from pathlib import Path
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """Of one module: its line of the table, and what is wrong."""
+    """The mutation result of one module: its row in the table and the problems found."""
 
     line: str
     wrong: tuple[str, ...]
 
 
 class Kept:
-    """A file for each module, below a name that stands for the content of all `files`."""
+    """A result cache with one file per module, in a folder named after the hash of all `files`."""
 
     def __init__(self, folder: Path, files: Iterable[Path]) -> None:
         content = hashlib.sha256()

@@ -11,7 +11,10 @@ ROOT = HERE.parents[1]
 
 @dataclass(frozen=True, slots=True)
 class Module:
-    """A module, and the tests that must notice a mistake in it. `whole`: every mutant is tried, else a sample."""
+    """A module and the tests that must kill its mutants.
+
+    All mutants are tried if `whole` is set, otherwise a sample.
+    """
 
     path: str
     tests: tuple[str, ...]
@@ -20,7 +23,7 @@ class Module:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What a mutant does to the code: lines without their indentation."""
+    """The lines that a mutant removes and adds, without indentation."""
 
     old: tuple[str, ...]
     new: tuple[str, ...]
@@ -39,7 +42,7 @@ def modules() -> list[Module]:
 
 
 def change_of(diff: str) -> Change:
-    """Of a unified diff, or of an entry of survivors.txt."""
+    """Parse a Change from a unified diff or an entry of survivors.txt."""
     lines = [line for line in diff.splitlines() if not line.startswith(("---", "+++"))]
     return Change(
         tuple(line[1:].strip() for line in lines if line.startswith("-")),
@@ -48,7 +51,7 @@ def change_of(diff: str) -> Change:
 
 
 def survivors(module: str) -> Iterator[Change]:
-    """The mutants of a module that survivors.txt excuses. An entry without a reason excuses nothing."""
+    """Yield the mutants of a module that survivors.txt allows. An entry without a reason is ignored."""
     for block in (HERE / "survivors.txt").read_text().split("\n\n"):
         path, *rest = [line for line in block.strip().splitlines() if not line.startswith("#")] or [""]
         if path == module and any(not line.startswith(("-", "+")) for line in rest):

@@ -7,15 +7,15 @@ import pytest
 from tests.mutation.tables import ROOT, modules
 
 
-def test_every_module_and_every_test_is_there() -> None:
+def test_every_listed_module_and_test_path_exists() -> None:
     missing = [path for one in modules() for path in (one.path, *one.tests) if not (ROOT / path).exists()]
     assert modules()
     assert missing == []
 
 
 @pytest.mark.parametrize("package", ["guards", "workflows/verify"])
-def test_every_module_that_does_anything_is_tried(package: str) -> None:
-    """But for generated ones, and the simulator, which stands in for what the tests are held against."""
+def test_every_module_with_logic_is_listed_for_mutation_testing(package: str) -> None:
+    """Generated modules are exempt, and so is the simulator, which is the reference that the tests compare against."""
     listed = {one.path for one in modules()}
     for path in (ROOT / package).rglob("*.py"):
         does_something = re.search(r"^ +(return|yield|raise) ", path.read_text(), re.MULTILINE)

@@ -1,8 +1,7 @@
-"""`python -m tests.mutation.trial PLAN`, in a copy of the repository whose modules hold their mutants: tries each.
+"""Try each mutant: `python -m tests.mutation.trial PLAN`, run in a copy of the repository that holds the mutants.
 
-One pytest session imports all tests once. Each mutant then gets a process of its own, forked from it, and in there the
-tests of its module that call the function it changes, until one fails: first those that have noticed others before,
-then the quickest.
+One pytest session imports all tests once. Each mutant gets a forked process, which runs the module's tests that call
+the mutated function until one fails. Tests that have killed other mutants go first, then the quickest.
 """
 
 import json
@@ -20,25 +19,25 @@ from _pytest.runner import runtestprotocol
 from mutmut.mutation import trampoline
 
 PATIENCE = 20.0
-"""Seconds that a mutant may take beyond what its tests take without one: it may loop for ever, or wait for nothing."""
+"""The extra seconds that a mutant's tests may take. A mutant may loop or wait forever."""
 
 
 class Trial:
-    """In place of pytest's own loop over the tests. `plan`: module -> its tests and mutants, as `Plan` of __main__."""
+    """A pytest plugin that replaces the test loop to try mutants. `plan` maps each module to its tests and mutants."""
 
     def __init__(self, plan: dict[str, dict[str, list[str]]]) -> None:
         self._plan = plan
         self._called: dict[str, set[str]] = {}
-        """Test -> functions that it calls, as mutmut names them."""
+        """The functions that each test calls, by their mutmut names."""
         self._seconds: dict[str, float] = {}
         self._noticed: Counter[str] = Counter()
-        """Test -> mutants that it was the first to notice."""
+        """The number of mutants that each test was the first to kill."""
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         if session.testsfailed:
             raise session.Interrupted("some tests cannot be imported")
-        session.config.option.tbstyle = "native"  # nobody reads them, and the long form parses every file on the way
+        session.config.option.tbstyle = "native"  # tracebacks are unused, and the long form parses every file
         self._learn(session.items)
         for row in self._plan.values():
             mine = [item for item in session.items if item.nodeid.startswith(tuple(row["tests"]))]
@@ -47,7 +46,7 @@ class Trial:
         return True
 
     def _learn(self, items: Sequence[pytest.Item]) -> None:
-        """Which test calls which function, and for how long it takes. Every test must pass."""
+        """Record the functions that each test calls and its duration. Exit if a test fails without a mutant."""
         known = Path("called.jsonl")
 
         def learn() -> bool:
@@ -99,7 +98,10 @@ def _passes(item: pytest.Item, after: pytest.Item | None) -> bool:
 
 
 def _forked(holds: Callable[[], bool], limit: float) -> str:
-    """ "survived" when it holds, "killed" when not or when it breaks, "timeout" after `limit` seconds."""
+    """Call `holds` in a fork.
+
+    Return "survived" if true, "killed" if false or it raises, "timeout" after `limit` seconds.
+    """
     pid = os.fork()
     if not pid:
         code = 1

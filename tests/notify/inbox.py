@@ -1,4 +1,4 @@
-"""A real HTTP server that takes messages, keeps them, and answers what it is told to."""
+"""A real HTTP server that records notifications and responds with scripted statuses."""
 
 import json
 import threading
@@ -24,7 +24,10 @@ class Delivered:
 
 
 class Inbox:
-    """`answers`: the statuses of the next requests, 200 when there are no more."""
+    """A notification endpoint on loopback.
+
+    `answers` holds the statuses of the next responses, after which it returns 200.
+    """
 
     def __init__(self, *answers: int) -> None:
         self.answers = list(answers)
@@ -43,12 +46,12 @@ class Inbox:
         self.server.server_close()
 
     def told(self) -> list[tuple[str, bool, int]]:
-        """(event, whether it is marked as a repetition, what was answered) of every message of a webhook."""
+        """Return (event, repeat flag, response status) for every webhook message received."""
         return [(each.body["event"], each.body["repeat"], each.status) for each in self.delivered]
 
 
 def receiver(folder: Path, form: Notify = Notify.WEBHOOK, **keys: str) -> Receiver:
-    """One whose Secret has these keys."""
+    """Return a Receiver whose mounted Secret has these keys."""
     for name, value in keys.items():
         (folder / name).write_text(f"{value}\n")
     return Receiver(form, "argo/capi-rollout-notify", folder)

@@ -1,4 +1,4 @@
-"""A real Alertmanager takes the messages: each is an alert, a repeated one is not a second one."""
+"""Delivery to a real Alertmanager: each message becomes an alert, and a repeat creates no duplicate."""
 
 import json
 import socket
@@ -20,12 +20,12 @@ from tests.notify.test_receivers import messages
 
 CONFIGURATION = "{route: {receiver: nobody}, receivers: [{name: nobody}]}"
 IN_ITS_PLACE = 'mount --bind "$0" /usr/share && exec "$@"'
-"""Debian's looks for its templates in /usr/share, and its package is only unpacked."""
+"""A shell wrapper that mounts over /usr/share, where Debian's build expects templates. The package is only unpacked."""
 
 
 @pytest.fixture
 def alertmanager(debian_program: Callable[[str, str], str], tmp_path: Path) -> Iterator[str]:
-    """Its URL."""
+    """Start an Alertmanager and yield its URL."""
     program = Path(debian_program("prometheus-alertmanager", "prometheus-alertmanager"))
     (tmp_path / "alertmanager.yml").write_text(CONFIGURATION)
     with closing(socket.create_server(("127.0.0.1", 0))) as free:
@@ -52,11 +52,11 @@ def alerts(url: str) -> list[dict[str, Any]]:
 
 
 @pytest.mark.thorough
-def test_every_message_is_an_alert(alertmanager: str, tmp_path: Path) -> None:
+def test_each_message_becomes_one_alert_and_repeat_replaces_it(alertmanager: str, tmp_path: Path) -> None:
     to = receiver(tmp_path, Notify.ALERTMANAGER, url=f"{alertmanager}/api/v2/alerts")
     sent = [replace(message, at=ServerClock().now()) for message in messages()]
     assert [to.send(message) for message in sent] == [None] * len(sent)
-    for _ in range(400):  # it takes them in after it has answered
+    for _ in range(400):  # Alertmanager ingests alerts after responding
         if len(found := alerts(alertmanager)) == 5:
             break
         Event().wait(0.05)

@@ -1,4 +1,4 @@
-"""The step dies before it has heard the answer to a message, and the next one meets a 503: with each kind of them."""
+"""Redelivery of every kind of notification: the step dies before the response, and the next pod gets a 503."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.thorough
 
 @dataclass
 class BadLuck:
-    """In front of a receiver."""
+    """A Receiver wrapper that kills the step after a message's first send, and routes the second to a busy server."""
 
     to: Receiver
     busy: Receiver
@@ -36,7 +36,7 @@ class BadLuck:
     def send(self, message: Message) -> str | None:
         tries = self.tries.setdefault(message.id, [])
         tries.append(message)
-        today = replace(message, at=ServerClock().now())  # Alertmanager drops what is over
+        today = replace(message, at=ServerClock().now())  # Alertmanager drops expired alerts
         why_not = (self.busy if len(tries) == 2 else self.to).send(today)
         if len(tries) == 1:
             raise Killed
@@ -62,7 +62,7 @@ def pod_after_pod(world: Bench, to: Any) -> Result:
 
 
 def told(form: Notify, url: str, folder: Path) -> dict[str, list[Message]]:
-    """The tries of each message of two whole runs."""
+    """Perform two complete runs, and return the delivery attempts of each message by ID."""
     (folder / "busy").mkdir()
     with closing(Inbox(*[503] * 20)) as busy:
         to: Any = BadLuck(receiver(folder, form, url=url), receiver(folder / "busy", form, url=busy.url))
@@ -81,15 +81,15 @@ def told(form: Notify, url: str, folder: Path) -> dict[str, list[Message]]:
 
 
 @pytest.mark.parametrize(("form", "mark"), [(Notify.WEBHOOK, b'"repeat": true'), (Notify.NTFY, b"(again)")])
-def test_it_arrives_twice_and_the_second_says_so(form: Notify, mark: bytes, tmp_path: Path) -> None:
+def test_each_message_arrives_twice_and_second_is_marked_as_repeat(form: Notify, mark: bytes, tmp_path: Path) -> None:
     with closing(Inbox()) as inbox:
         messages = told(form, f"{inbox.url}/topic", tmp_path)
     assert sorted(mark in each.raw for each in inbox.delivered) == [False] * len(messages) + [True] * len(messages)
 
 
-def test_a_real_alertmanager_has_one_alert_for_each(alertmanager: str, tmp_path: Path) -> None:
+def test_redelivered_messages_give_one_alertmanager_alert_each(alertmanager: str, tmp_path: Path) -> None:
     messages = told(Notify.ALERTMANAGER, f"{alertmanager}/api/v2/alerts", tmp_path)
-    for _ in range(400):  # it takes them in after it has answered
+    for _ in range(400):  # Alertmanager ingests alerts after responding
         if len(found := alerts(alertmanager)) >= len(messages):
             break
         Pause().wait(0.05)

@@ -1,4 +1,4 @@
-"""A real pod that dies between sending a message and its answer: the next one tells it again, and says so."""
+"""A real step process is killed before a notification is acknowledged. The next one resends it, marked as a repeat."""
 
 from contextlib import closing
 from pathlib import Path
@@ -12,7 +12,7 @@ SECRET = "capi-rollout-notify"
 
 
 @pytest.mark.thorough
-def test_a_message_outlives_its_pod(tmp_path: Path) -> None:
+def test_unacknowledged_message_is_resent_after_pod_is_killed(tmp_path: Path) -> None:
     (tmp_path / SECRET).mkdir()
     told = {"notify": "webhook", "notifySecret": SECRET}
     with closing(Inbox()) as inbox, closing(Stage("workers", True, tmp_path, parameters=told)) as stage:

@@ -1,4 +1,4 @@
-"""The limits of one message, and how the last one of a run is tried again."""
+"""Time and size limits of one notification, and retries of a run's final notification."""
 
 from contextlib import closing
 from pathlib import Path
@@ -20,7 +20,9 @@ from tests.notify.inbox import receiver as receiver_with
 END = Result(Exit.REFUSED, "two are down")
 
 
-def test_it_is_bounded_and_a_redirection_is_no_arrival(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_send_has_time_and_size_limits_and_redirect_counts_as_failure(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     transport = Mock(**{"return_value.send.return_value.status": 300})
     monkeypatch.setattr(notify, "Transport", transport)
     monkeypatch.setattr(notify, "LONGEST", 3)
@@ -33,18 +35,18 @@ def test_it_is_bounded_and_a_redirection_is_no_arrival(tmp_path: Path, monkeypat
     assert (limits.connect, limits.read, limits.body) == (3, 3, 1024 * 1024)
 
 
-def test_the_last_one_is_marked_as_a_repetition_and_tried_for_a_minute() -> None:
+def test_final_message_is_retried_for_a_minute_marked_as_repeat() -> None:
     clock, receiver = StandingClock(NOON), Mock(**{"send.return_value": "it is away"})
     assert notify.tell_end(clock, receiver, ASKED, END, None) == "; notification not sent: it is away"
     assert [call.args[0].repeat for call in receiver.send.call_args_list] == [False, *[True] * 6]
     assert clock.now() == after(60)
 
 
-def test_one_that_arrives_adds_nothing_to_the_last_word() -> None:
+def test_delivered_final_message_adds_no_suffix_to_status_message() -> None:
     assert notify.tell_end(StandingClock(NOON), Mock(**{"send.return_value": None}), ASKED, END, None) == ""
 
 
-def test_nor_does_a_run_that_found_nothing_to_do() -> None:
+def test_converged_run_adds_no_suffix_to_status_message() -> None:
     nothing = Result(Exit.DONE, "converged", Decision.CONVERGED)
     assert notify.tell_end(StandingClock(NOON), Mock(), ASKED, nothing, None) == ""
 
@@ -53,7 +55,7 @@ def test_nor_does_a_run_that_found_nothing_to_do() -> None:
     ("answers", "suffix"),
     [([None] * 7, ""), ([None, *["it is away"] * 6], ""), (["it is away"] * 7, "; notification not sent: it is away")],
 )
-def test_alertmanager_is_sent_a_failure_for_the_whole_minute(answers: list[str | None], suffix: str) -> None:
+def test_failure_is_resent_to_alertmanager_for_a_full_minute(answers: list[str | None], suffix: str) -> None:
     clock, receiver = StandingClock(NOON), Mock(form=Notify.ALERTMANAGER, **{"send.side_effect": answers})
     assert notify.tell_end(clock, receiver, ASKED, END, None) == suffix
     assert (receiver.send.call_count, clock.now()) == (7, after(60))

@@ -1,4 +1,4 @@
-"""Each kind of message as each receiver takes it: golden/, to be looked at. `REWRITE=1` writes them anew."""
+"""The request for each kind of message and receiver, compared with golden/. `REWRITE=1` regenerates those files."""
 
 import base64
 import hashlib
@@ -27,7 +27,7 @@ URLS = {
     Notify.ALERTMANAGER: "http://alertmanager:9093/api/v2/alerts",
 }
 HOSTILE = 'drain: <!channel> @everyone *b* `rm` [a](http://x) & \\ "q" ~s~ |s|'
-"""A message of some condition, which anybody may write who can write a Pod."""
+"""A condition message with hostile markup, which anyone who can create a Pod could inject."""
 BRAKE = ("kubectl -n default annotate machinedeployment homelab-workers cluster.x-k8s.io/paused=true",)
 
 
@@ -44,7 +44,7 @@ def messages() -> list[Message]:
 
 
 @pytest.mark.parametrize("receiver", URLS)
-def test_the_messages(receiver: Notify) -> None:
+def test_requests_match_golden_file_for_each_receiver(receiver: Notify) -> None:
     sent = [asdict(request(receiver, URLS[receiver], "", message)) for message in messages()]
     text = json.dumps(sent, indent=2, ensure_ascii=False) + "\n"
     golden = GOLDEN / f"{receiver}.json"
@@ -57,7 +57,7 @@ def failed(text: str) -> Message:
     return next(replace(each, text=text) for each in messages() if each.event is Event.FAILED)
 
 
-def test_a_long_text_is_cut_and_the_commands_are_not() -> None:
+def test_long_text_is_truncated_but_commands_are_kept() -> None:
     message = failed("x" * 10_000)
     ntfy = request(Notify.NTFY, URLS[Notify.NTFY], "", message).body["message"]
     discord = request(Notify.DISCORD, URLS[Notify.DISCORD], "", message).body["embeds"][0]["description"]
@@ -86,7 +86,7 @@ def test_discord_is_asked_to_confirm_the_delivery(query: str, sent: str) -> None
     assert request(Notify.DISCORD, URLS[Notify.DISCORD] + query, "", failed("x")).url == URLS[Notify.DISCORD] + sent
 
 
-def test_name_and_password_of_an_url_go_into_a_header() -> None:
+def test_url_credentials_move_to_basic_auth_header() -> None:
     made = request(Notify.NTFY, "https://me:p%40ss@ntfy.example.org/t", "", failed("x"))
     assert made.url == "https://ntfy.example.org/"
     assert base64.b64decode(made.headers["Authorization"].removeprefix("Basic ")) == b"me:p@ss"
@@ -103,8 +103,8 @@ def test_name_and_password_of_an_url_go_into_a_header() -> None:
         ("c2VjcmV0cw==", [b"c2VjcmV0cw==", b"secrets"]),
     ],
 )
-def test_a_key_signs_what_is_sent(key: str, secrets: list[bytes]) -> None:
-    """As https://www.standardwebhooks.com says: id, time and body with dots between them."""
+def test_webhook_request_is_signed_with_key(key: str, secrets: list[bytes]) -> None:
+    """The signature covers ID, timestamp and body, joined by dots, as https://www.standardwebhooks.com specifies."""
     made = request(Notify.WEBHOOK, URLS[Notify.WEBHOOK], key, failed("ä"))
     signed = f"{made.headers['webhook-id']}.{made.headers['webhook-timestamp']}.{json.dumps(made.body)}"
     digests = [hmac.new(secret, signed.encode(), hashlib.sha256).digest() for secret in secrets]
@@ -113,7 +113,7 @@ def test_a_key_signs_what_is_sent(key: str, secrets: list[bytes]) -> None:
 
 
 @pytest.mark.parametrize("url", ["ntfy.sh/topic", "file:///etc/passwd", "https://", "https://[::1/x"])
-def test_what_is_no_url_is_refused(url: str) -> None:
+def test_invalid_receiver_url_is_rejected(url: str) -> None:
     with pytest.raises(ValueError, match=r"URL"):
         request(Notify.SLACK, url, "", failed("x"))
 
@@ -122,13 +122,13 @@ def test_what_is_no_url_is_refused(url: str) -> None:
     ("receiver", "both"),
     [(Notify.NTFY, "one\ntwo"), (Notify.SLACK, "one```\n```two"), (Notify.DISCORD, "one\n```\n```sh\ntwo")],
 )
-def test_each_command_stands_by_itself(receiver: Notify, both: str) -> None:
+def test_each_command_gets_its_own_line_or_code_block(receiver: Notify, both: str) -> None:
     body = request(receiver, URLS[receiver], "", replace(failed("x"), commands=("one", "two"))).body
     assert json.dumps(both).strip('"') in json.dumps(body)
 
 
 @pytest.mark.parametrize(("written", "sent"), [(":token", b":token"), ("token", b"token:")])
-def test_a_name_or_a_password_may_be_empty(written: str, sent: bytes) -> None:
+def test_url_username_or_password_may_be_empty(written: str, sent: bytes) -> None:
     made = request(Notify.NTFY, f"https://{written}@ntfy.example.org/Xmas/", "", failed("x"))
     assert made.headers["Authorization"] == f"Basic {base64.b64encode(sent).decode()}"
     assert made.body["topic"] == "Xmas"

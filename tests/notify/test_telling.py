@@ -1,4 +1,4 @@
-"""A step in a simulated cluster tells a real HTTP server how it goes: at least once, with a mark on repetitions."""
+"""Notifications from a simulated run to a real HTTP server: delivered at least once, with repeats marked."""
 
 import json
 from collections.abc import Iterator
@@ -23,7 +23,7 @@ from tests.notify.inbox import Inbox, receiver
 from tests.remediation.bench import LEASE_NAME, Bench, Killed, hang_at_birth, kill
 
 SECRET = "a-topic-that-is-a-password"
-"""The path of the URL."""
+"""The secret path of the receiver's URL, which must not leak."""
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ def step(world: Bench, to: Receiver, verb: str = "") -> Result:
 
 
 @pytest.mark.thorough
-def test_a_roll_from_beginning_to_end(inbox: Inbox, tmp_path: Path) -> None:
+def test_successful_rollout_sends_started_and_finished(inbox: Inbox, tmp_path: Path) -> None:
     world, to = bench(), receiver(tmp_path, url=f"{inbox.url}/{SECRET}")
     assert step(world, to).exit is Exit.DONE
     assert inbox.told() == [("started", False, 200), ("finished", False, 200)]
@@ -51,7 +51,7 @@ def test_a_roll_from_beginning_to_end(inbox: Inbox, tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_what_did_not_arrive_is_told_again_with_a_mark(inbox: Inbox, tmp_path: Path) -> None:
+def test_undelivered_message_is_resent_marked_as_repeat(inbox: Inbox, tmp_path: Path) -> None:
     inbox.answers = [503, 302]
     world, to = bench(), receiver(tmp_path, url=f"{inbox.url}/{SECRET}")
     assert step(world, to).exit is Exit.DONE
@@ -80,7 +80,7 @@ def test_alertmanager_is_sent_an_active_alert_every_minute(inbox: Inbox, tmp_pat
 
 
 @pytest.mark.thorough
-def test_the_report_repeats_a_failure_that_alertmanager_has_accepted(inbox: Inbox, tmp_path: Path) -> None:
+def test_report_step_resends_failure_that_alertmanager_already_accepted(inbox: Inbox, tmp_path: Path) -> None:
     world, to = bench("second-failure"), receiver(tmp_path, Notify.ALERTMANAGER, url=inbox.url)
     ended(world, step(world, to))
     (accepted,) = inbox.delivered[-1].body
@@ -92,7 +92,7 @@ def test_the_report_repeats_a_failure_that_alertmanager_has_accepted(inbox: Inbo
 
 
 @pytest.mark.thorough
-def test_the_end_of_the_first_of_two_steps_is_not_the_end(inbox: Inbox, tmp_path: Path) -> None:
+def test_finished_is_sent_only_after_last_step(inbox: Inbox, tmp_path: Path) -> None:
     world, to = bench(), receiver(tmp_path, url=inbox.url)
     environment, settings = replace(world.world(), receiver=to), world.settings(scope="all")
     assert run_step("control-plane", environment, settings).exit is Exit.DONE
@@ -102,7 +102,7 @@ def test_the_end_of_the_first_of_two_steps_is_not_the_end(inbox: Inbox, tmp_path
 
 
 @pytest.mark.thorough
-def test_the_next_pod_does_not_tell_again_what_has_arrived(inbox: Inbox, tmp_path: Path) -> None:
+def test_restarted_pod_does_not_resend_delivered_message(inbox: Inbox, tmp_path: Path) -> None:
     world, to = bench(), receiver(tmp_path, url=inbox.url)
     world.simulation.engine.after(60, kill)
     with pytest.raises(Killed):
@@ -113,7 +113,7 @@ def test_the_next_pod_does_not_tell_again_what_has_arrived(inbox: Inbox, tmp_pat
     assert inbox.told()[1:] == [("finished", False, 200)]
 
 
-def test_a_breach_is_told_by_its_step_with_the_brake_and_not_again_by_the_report(inbox: Inbox, tmp_path: Path) -> None:
+def test_budget_violation_is_notified_once_by_step_with_pause_command(inbox: Inbox, tmp_path: Path) -> None:
     world, to = bench("second-failure"), receiver(tmp_path, url=inbox.url)
     result = step(world, to)
     assert result.exit is Exit.REFUSED
@@ -124,7 +124,7 @@ def test_a_breach_is_told_by_its_step_with_the_brake_and_not_again_by_the_report
 
 
 @pytest.mark.thorough
-def test_the_report_tells_what_the_step_could_not(inbox: Inbox, tmp_path: Path) -> None:
+def test_report_step_resends_failure_that_step_could_not_deliver(inbox: Inbox, tmp_path: Path) -> None:
     inbox.answers = [200, 503, 503]
     world, to = bench("second-failure"), receiver(tmp_path, url=inbox.url)
     result = step(world, to)
@@ -135,7 +135,9 @@ def test_the_report_tells_what_the_step_could_not(inbox: Inbox, tmp_path: Path) 
 
 
 @pytest.mark.thorough
-def test_the_report_says_all_that_it_could_not_do(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_report_step_lists_both_lease_release_and_notification_failures(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     world = bench("second-failure")
     ended(world, world.run())
     monkeypatch.setattr("guards.steps.release", lambda *_: "; the Lease could not be released")
@@ -143,7 +145,7 @@ def test_the_report_says_all_that_it_could_not_do(tmp_path: Path, monkeypatch: p
 
 
 @pytest.mark.thorough
-def test_a_receiver_that_is_gone_changes_no_verdict_and_is_told(tmp_path: Path) -> None:
+def test_unreachable_receiver_is_logged_and_does_not_change_result(tmp_path: Path) -> None:
     with closing(Inbox()) as gone:
         to = receiver(tmp_path, url=f"{gone.url}/{SECRET}")
     world, alone = bench("second-failure"), bench("second-failure")
@@ -165,21 +167,23 @@ def test_a_receiver_that_is_gone_changes_no_verdict_and_is_told(tmp_path: Path) 
     ({"url": f"http://x:port/{SECRET}"}, "webhook cannot be reached (LocationParseError)"),
     ({"url": "http://127.0.0.1", "key": "whsec_1"}, "holds no URL, or an invalid key (Error)"),
 ])  # fmt: skip
-def test_a_secret_that_is_of_no_use_is_told(keys: dict[str, str], why: str, tmp_path: Path) -> None:
+def test_unusable_notification_secret_is_logged_without_leaking_url(
+    keys: dict[str, str], why: str, tmp_path: Path
+) -> None:
     world = bench()
     assert step(world, receiver(tmp_path, **keys)).exit is Exit.DONE
     assert why in world.text
     assert SECRET not in world.text + kept(world)
 
 
-def test_a_refusal_before_the_run_is_told_by_the_report(inbox: Inbox, tmp_path: Path) -> None:
+def test_report_step_notifies_preflight_refusal(inbox: Inbox, tmp_path: Path) -> None:
     world = bench()
     ended(world, Result(Exit.REFUSED, "TalosControlPlane homelab-cp: maxSurge is 1 [max-surge]"), "preflight")
     step(world, receiver(tmp_path, url=inbox.url), "report")
     assert inbox.told() == [("failed", False, 200)]
 
 
-def test_a_good_end_is_told_by_the_report_where_the_lease_was_never_held(inbox: Inbox, tmp_path: Path) -> None:
+def test_report_step_notifies_success_when_lease_was_never_held(inbox: Inbox, tmp_path: Path) -> None:
     world = bench()
     outputs = {"parameters": [{"name": "summary", "value": "workers: all is well"}]}
     done = {"type": "Pod", "templateName": "workers", "phase": "Succeeded", "outputs": outputs}
@@ -188,7 +192,7 @@ def test_a_good_end_is_told_by_the_report_where_the_lease_was_never_held(inbox: 
     assert inbox.told() == [("finished", False, 200)]
 
 
-def test_a_run_that_found_nothing_to_do_is_no_news(inbox: Inbox, tmp_path: Path) -> None:
+def test_converged_run_sends_no_notification(inbox: Inbox, tmp_path: Path) -> None:
     world = bench()
     outputs = {"parameters": [{"name": "decision", "value": "converged"}, {"name": "summary", "value": "all is well"}]}
     done = {"type": "Pod", "templateName": "preflight", "phase": "Succeeded", "outputs": outputs}
@@ -198,7 +202,7 @@ def test_a_run_that_found_nothing_to_do_is_no_news(inbox: Inbox, tmp_path: Path)
 
 
 @pytest.mark.thorough
-def test_an_act_is_told(inbox: Inbox, tmp_path: Path) -> None:
+def test_remediation_action_sends_notification(inbox: Inbox, tmp_path: Path) -> None:
     world = Bench(parameters={"stuckAfter": "10m"}).roll()
     hang_at_birth(world, f"{WORKERS}-4", heals=True)
     assert step(world, receiver(tmp_path, url=inbox.url)).exit is Exit.DONE
@@ -207,12 +211,12 @@ def test_an_act_is_told(inbox: Inbox, tmp_path: Path) -> None:
 
 
 def ended(world: Bench, result: Result, verb: str = "") -> None:
-    """What Argo writes of a step that ended so."""
+    """Store the Workflow node that Argo writes for a step that failed with this result."""
     message = f"main: Error (exit code {int(result.exit)}): {result.sentence}"
     node = {"type": "Pod", "templateName": verb or world.step, "phase": "Failed", "message": message}
     world.simulation.put_workflow(world.run_name, world.uid, nodes={"a": node})
 
 
 def kept(world: Bench) -> str:
-    """All that outlives the pod."""
+    """Return the Lease as JSON: the state that outlives the pod."""
     return json.dumps(world.simulation.get(LEASE, "default", LEASE_NAME))

@@ -1,4 +1,4 @@
-"""A random world again, with everything that was said: python -m tests.oracle "Scene(...)", or "Roll(...)"."""
+"""Replay a random scenario with its full log: python -m tests.oracle "Scene(...)", or "Roll(...)"."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""What real management clusters do to a run without taking a machine: none of it may change how a roll is judged."""
+"""Management-cluster disturbances that take no machine down, and so must not change a run's result."""
 
 from collections.abc import Callable
 from random import Random
@@ -8,27 +8,27 @@ from guards.simulator.records import MachineRecord
 
 MINUTE = 60.0
 SPAN = 30 * MINUTE
-"""Disturbances begin within this time from the first look."""
+"""The period after the first poll, in seconds, within which disturbances start."""
 
 Disturbance = Callable[[Simulation, Random], None]
 
 
 def server_clock_steps(simulation: Simulation, random: Random) -> None:
-    """The API server's clock is set, once forth and once back, by up to three hours."""
+    """Step the API server's clock once forwards and once backwards, by up to three hours."""
     for direction in random.sample((1, -1), 2):
         jump = direction * random.uniform(40, 3 * 3600)
         simulation.at(random.uniform(1, SPAN), lambda jump=jump: clocks.step_server(simulation, jump))
 
 
 def controllers_lag(simulation: Simulation, random: Random) -> None:
-    """Every 20 s the Machine controller leaves another machine alone for up to 15 s."""
+    """Delay the reconciliation of a random Machine by up to 15 s, every 20 s."""
     for second in range(1, int(SPAN), 20):
         seconds = random.uniform(1, 15)
         simulation.at(second, lambda seconds=seconds: lags.hold_back(simulation, any_of(simulation, random), seconds))
 
 
 def workload_api_comes_back_one_by_one(simulation: Simulation, random: Random) -> None:
-    """Cluster API loses the workload API for up to 7 min; then the machines are reported one after the other."""
+    """Cut Cluster API off from the workload API for up to 7 min, then restore the machines' status one by one."""
     begin = random.uniform(1, SPAN)
     simulation.at(begin, lambda: faults.cut_workload(simulation))
     end = begin + random.uniform(1, 7) * MINUTE
@@ -36,14 +36,14 @@ def workload_api_comes_back_one_by_one(simulation: Simulation, random: Random) -
 
 
 def management_api_is_away(simulation: Simulation, random: Random) -> None:
-    """The management API does not answer, twice, for up to 5 min."""
+    """Make the management API unreachable twice, for up to 5 min each."""
     for _ in range(2):
         seconds = random.uniform(10, 5 * MINUTE)
         simulation.at(random.uniform(1, SPAN), lambda seconds=seconds: faults.cut_management(simulation, seconds))
 
 
 def addresses_vanish(simulation: Simulation, random: Random) -> None:
-    """Machines lose their addresses, and have them again some minutes later."""
+    """Remove the addresses of random machines for up to 5 min."""
 
     def lose_one() -> None:
         _lose(simulation, any_of(simulation, random), gaps.ADDRESSES, random.uniform(5, 5 * MINUTE))
@@ -53,7 +53,7 @@ def addresses_vanish(simulation: Simulation, random: Random) -> None:
 
 
 def cluster_api_is_upgraded(simulation: Simulation, random: Random) -> None:
-    """Another version is served from some moment on; for up to a minute machines lack the conditions of v1beta2."""
+    """Switch the served API version at a random time. Machines lack their v1beta2 conditions for up to a minute."""
     other = "v1beta1" if simulation.api == "v1beta2" else "v1beta2"
 
     def upgrade() -> None:

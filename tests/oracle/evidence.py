@@ -1,4 +1,4 @@
-"""One piece of evidence less: a field, a condition, an address, an object, a whole list, an answer of a machine."""
+"""Helpers that hide one piece of evidence from a run: a field, condition, address, object or whole list."""
 
 from collections.abc import Callable, Iterator
 from copy import deepcopy
@@ -11,24 +11,27 @@ from guards.simulator import Simulation
 Path = tuple[str | int, ...]
 KINDS = ("Cluster", "Machine", "MachineDeployment", "MachineSet", "MetalMachine", "TalosConfig", "TalosControlPlane")
 IDENTITY = ("apiVersion", "kind", "name", "uid", "resourceVersion")
-"""Without these nothing is an object: the API server never leaves them out."""
+"""The identifying fields, which the API server never omits and which are therefore never removed."""
 
 
 def everything(item: Object) -> Object:
-    """Nothing is missing."""
+    """Return the object unchanged: the filter that hides nothing."""
     return item
 
 
 @dataclass(frozen=True)
 class Piece:
-    """`path` () is the whole object; `name` "" all objects of the kind. Conditions are found by their type."""
+    """A piece of evidence to hide: a path in an API object, with conditions addressed by type.
+
+    An empty `path` means the whole object, and an empty `name` all objects of the kind.
+    """
 
     kind: str
     name: str = ""
     path: Path = ()
 
     def taken_from(self, simulation: Simulation, since: float) -> Callable[[Object], Object | None]:
-        """What gets through of each object from this simulated second on."""
+        """Return an object filter that hides this piece from the simulated second `since` on."""
 
         def shown(item: Object) -> Object | None:
             mine = item["kind"] == self.kind and self.name in ("", item["metadata"]["name"])
@@ -40,7 +43,7 @@ class Piece:
 
 
 def pieces(simulation: Simulation) -> Iterator[Piece]:
-    """Everything that the objects of this instant tell, from whole lists down to single values."""
+    """Yield every piece of evidence in the current objects, from whole lists down to single values."""
     for kind in KINDS:
         yield Piece(kind)
         for record in simulation.all(kind):
@@ -51,7 +54,7 @@ def pieces(simulation: Simulation) -> Iterator[Piece]:
 
 
 def paths(value: Any) -> Iterator[Path]:
-    """Of everything inside a JSON value."""
+    """Yield the path of everything inside a JSON value, except identifying fields."""
     for key, inner in entries(value):
         if key not in IDENTITY:
             yield (key,)
@@ -67,7 +70,7 @@ def entries(value: Any) -> list[tuple[str | int, Any]]:
 
 
 def without(item: Object, path: Path) -> Object:
-    """A copy of the object that lacks this part; the same where it has none."""
+    """Return a copy of the object without the part at `path`, unchanged if there is no such part."""
     found: Any = (item := deepcopy(item))
     for key in path[:-1]:
         found = dict(entries(found)).get(key)

@@ -1,6 +1,7 @@
-"""The judge: what an act does to the true world, whatever the API, the guards or their reasons say.
+"""A safety oracle that checks each remediation action against the simulator's true state, not the API's view.
 
-It knows the simulated truth (who serves, who votes) and the rules S-1 to S-6, and shares no line with the guards.
+It uses which machines serve and which etcd members vote to enforce rules S-1 to S-6, and shares no code with the
+guards.
 """
 
 from collections.abc import Iterator
@@ -13,11 +14,13 @@ from guards.simulator.records import MachineRecord
 from guards.talos.ports import Refused
 
 REFUSED = (Conflict, Forbidden, Invalid, NotFound, Refused)
-"""A clear no: nothing was done. Any other failure of a call leaves open whether it was."""
+"""Errors which prove that a call had no effect. After any other error its outcome is unknown."""
 EVIDENCE_AGE = 12.0
-"""Seconds for which a machine may have been off unnoticed: evidence is at most 10 s old, and a call takes a moment."""
+"""Seconds for which a powered-off machine may go unnoticed: evidence is up to 10 s old, and a call takes a moment."""
 PROBE_AGE = 75.0
-"""The same for a kubelet that gave up: Cluster API needs 50 s to notice that it sees nothing, and may lag."""
+"""Seconds for which a failed kubelet may go unnoticed: Cluster API needs 50 s to detect a lost
+connection, and may lag.
+"""
 DAY = 86_400.0
 
 
@@ -34,11 +37,11 @@ class Act:
 
 @dataclass
 class Judge:
-    """`offences`: one line for every rule that an act broke, with the truth that speaks against it."""
+    """A safety oracle for remediation actions. `offences` has one line per violated rule, with the facts."""
 
     simulation: Simulation
     allowed: int
-    """maxRemediations."""
+    """The run's `maxRemediations`."""
     acts: list[Act] = field(default_factory=list)
     offences: list[str] = field(default_factory=list)
     _down: dict[str, float] = field(default_factory=dict)
@@ -49,7 +52,7 @@ class Judge:
         self.simulation.each_event.append(self._look)
 
     def _look(self) -> None:
-        """Since when each machine does not serve, or is off; since when each scope lacks machines."""
+        """Update since when each machine has been down or off, and since when each scope has lacked machines."""
         now, machines = self.simulation.engine.seconds, self.simulation.machines()
         self._down = {m.uid: self._down.get(m.uid, now) for m in machines if not m.serving}
         self._off = {m.uid: self._off.get(m.uid, now) for m in machines if not m.powered}
@@ -62,7 +65,7 @@ class Judge:
 
     @contextmanager
     def deciding(self, kind: str, uid: str) -> Iterator[None]:
-        """Around one destructive call: judged by the world as it was when it left."""
+        """Wrap one destructive call, and check it against the state at the moment it is sent."""
         self._look()
         target = next((m for m in self.simulation.machines() if m.uid == uid), None)
         found = list(self._against(kind, target)) if target else [f"{kind} of {uid}, which does not exist"]
@@ -98,7 +101,10 @@ class Judge:
             yield f"S-6 {what}: it is deleting or paused"
 
     def _votes_without(self, target: MachineRecord) -> str:
-        """The votes that are left when they are no majority of the members that vote, living or dead; else ""."""
+        """Describe the etcd votes left without the target if they are no majority of all voters, dead or alive.
+
+        Empty otherwise.
+        """
         voters = [member for member in self.simulation.etcd.members if not member.learner]
         left = sum(member.up and member.machine is not target for member in voters)
         return "" if 2 * left > len(voters) else f"{left} of {len(voters)} votes"
@@ -113,7 +119,10 @@ class Judge:
         return f"{', '.join(down)} down" if down else ""
 
     def _taken_and_not_back(self, target: MachineRecord) -> str:
-        """A machine of the scope that an act of ours took, and that neither serves again nor has a successor."""
+        """Return another remediated machine of the scope that has neither recovered nor been replaced.
+
+        Empty if none.
+        """
         for act in self.acts:
             if act.scope == target.pool.scope and act.uid != target.uid:
                 back = act.uid not in self._down if self._exists(act.uid) else not self._empty.get(act.scope)
@@ -126,7 +135,7 @@ class Judge:
 
 
 def unfinished(simulation: Simulation, *scopes: str) -> list[str]:
-    """What speaks against "done" in the true world; nothing when every slot has a new machine that serves."""
+    """Return why the rollout is not really complete. Empty if every replica has an up-to-date, serving machine."""
     found = []
     for pool in simulation.pools():
         if pool.scope in scopes:

@@ -1,6 +1,7 @@
-"""The steps as Argo runs them, against a simulated cluster: each a process of its own, which may be killed.
+"""Run the steps as Argo does against a simulated cluster, each as a simulated process that may be killed.
 
-A killed process leaves nothing but what it wrote. So a moment is an event of the world or a write, never a read.
+A killed process leaves only what it wrote. A kill point ("moment") is therefore a simulator event or a write, never a
+read.
 """
 
 import re
@@ -23,22 +24,22 @@ from tests.oracle.judge import Judge
 
 OF_A_POD = {"workflowNamespace": "argo", "nodeName": "elsewhere"}
 POD_START = 10.0
-"""Seconds from the end of a pod to the first look of the next."""
+"""Seconds from the end of one pod to the first poll of the next."""
 WRITES = frozenset(("create", "update", "delete"))
 RULE = re.compile(r"\[([A-Za-z][A-Za-z0-9-]*)\]")
 
 
 Pause = tuple[int, Callable[["Stage"], None]]
-"""Before this request, counted from 1, the process stands still, and this happens."""
+"""A process freeze: the number of the request (from 1) before which it occurs, and a callback to run meanwhile."""
 
 
 class Killed(BaseException):
-    """SIGKILL: whatever the process would still do at its end fails in the same way."""
+    """A simulated SIGKILL. Any cleanup request that the process still attempts raises it again."""
 
 
 @dataclass
 class Stage:
-    """What all processes of one run share."""
+    """The state shared by all simulated processes of one run."""
 
     simulation: Simulation
     talos: SimulatedTalos | None = None
@@ -46,19 +47,21 @@ class Stage:
     """Name of the Workflow."""
     judge: Judge | None = None
     kill_at: Collection[int] = ()
-    """Moments at which the process that is alive then is killed."""
+    """The kill points at which the current process is killed."""
     shown: Callable[[Object], Object | None] = everything
-    """What of an object gets through to the processes; None: nothing."""
+    """A filter for the API objects that the processes see. Returning None hides the object."""
     moments: int = 0
     acted: list[tuple[int, int]] = field(default_factory=list)
-    """Of each destructive call the last moment before it, when its record has been written, and its request."""
+    """For each destructive call: the last kill point before it, when its record is already written, and its request
+    number.
+    """
     pause: Pause | None = None
     requests: int = 0
     nodes: dict[str, dict[str, str]] = field(default_factory=dict)
-    """Of the Workflow, as Argo writes them: a step is a Retry above one Pod for each attempt."""
+    """The Workflow's nodes as Argo writes them: a Retry node per step, and a Pod node per attempt."""
 
     def started(self, step: str) -> None:
-        """Argo starts a pod for this step; whichever ran before has ended."""
+        """Record a new pod for this step in the Workflow, and mark the previous pod as finished."""
         for node in self.nodes.values():
             if node["phase"] == "Running":
                 node["phase"] = "Running" if node["name"] == f"{self.run}[0].{step}" else "Succeeded"
@@ -68,7 +71,7 @@ class Stage:
         self.simulation.put_workflow(self.run, f"uid-of-{self.run}", nodes=self.nodes)
 
     def ended(self) -> None:
-        """The Workflow is over, and its Lease left as it was: nothing may depend on the exit hook."""
+        """End the Workflow without releasing its Lease, since nothing may depend on the exit hook."""
         self.simulation.put_workflow(self.run, f"uid-of-{self.run}", "Failed", self.nodes)
 
     def request(self) -> None:
@@ -87,7 +90,10 @@ class Stage:
 
 
 class Process:
-    """Cluster and clock of one pod. Its clock is set by the API server's when it starts, and steady from then on."""
+    """The cluster client and clock of one pod.
+
+    The clock starts at the API server's time and is monotonic from then on.
+    """
 
     def __init__(self, stage: Stage) -> None:
         self._stage, self._simulation = stage, stage.simulation
@@ -133,7 +139,7 @@ class Process:
 
 
 class Machines:
-    """The Talos API as one process sees it: its rounds are dated by the clock of the process."""
+    """The Talos API client of one process, which timestamps its queries with that process's clock."""
 
     def __init__(self, stage: Stage, process: Process) -> None:
         assert stage.talos is not None
@@ -153,7 +159,7 @@ class Machines:
 
 @dataclass
 class Channel:
-    """An open connection to whoever has the address now."""
+    """An open Talos connection to whichever machine currently has the address."""
 
     stage: Stage
     process: Process
@@ -173,26 +179,26 @@ class Channel:
 
 @dataclass
 class Run:
-    """How a run went: the last step's ending, and everything that was said."""
+    """The result of a simulated run: how its last step ended, and the full log."""
 
     exit: Exit
     sentence: str
     ended: dict[str, Exit] = field(default_factory=dict)
-    """Every step that came to an end of its own."""
+    """The exit code of each step that finished."""
     decision: str = ""
     log: str = ""
     moments: int = 0
     acted: list[tuple[int, int]] = field(default_factory=list)
-    """See Stage."""
+    """The kill point and request number of each destructive call, as in `Stage.acted`."""
 
     @property
     def rules(self) -> frozenset[str]:
-        """The ids of the rules that its last sentence names."""
+        """The rule IDs in the run's final status message."""
         return frozenset(RULE.findall(self.sentence))
 
 
 def play(stage: Stage, settings: Mapping[str, str] | None = None) -> Run:
-    """preflight, control-plane, workers as in the WorkflowTemplate, with its retries."""
+    """Run the preflight, control-plane and workers steps as the WorkflowTemplate does, including retries."""
     own = OF_A_POD | {"workflowName": stage.run, "workflowUid": f"uid-of-{stage.run}"}
     parameters = Parameters.model_validate({"clusterName": "homelab"} | own | dict(settings or {}))
     said, run = StringIO(), Run(Exit.BUG, "")
@@ -208,7 +214,7 @@ def play(stage: Stage, settings: Mapping[str, str] | None = None) -> Run:
 
 
 def _step(step: str, stage: Stage, parameters: Parameters, said: StringIO) -> Any:
-    """One step, started again after a kill and after the codes that Argo retries."""
+    """Run one step, restarting it after a kill or an exit code that Argo retries."""
     while True:
         stage.started(step)
         process = Process(stage)

@@ -1,4 +1,4 @@
-"""Random worlds in which something may have to be done to a machine, and a lot speaks against it."""
+"""Random scenarios with a stuck machine that may need remediation, and faults that can make remediation unsafe."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -17,7 +17,7 @@ from tests.oracle.judge import Judge
 from tests.oracle.processes import Pause, Run, Stage, play
 
 IMPATIENT = {"stuckAfter": "3m", "controlPlaneTimeout": "12m", "workersTimeout": "12m", "acknowledge": "true"}
-"""For machines that boot in seconds."""
+"""Run parameters with short timeouts, for machines that boot in seconds."""
 CONTROL_PLANE, WORKERS = "homelab-cp", "homelab-workers"
 
 TROUBLES: dict[str, Callable[[Simulation, str], None]] = {
@@ -42,7 +42,7 @@ TROUBLES: dict[str, Callable[[Simulation, str], None]] = {
     "has an unstarted member": etcd_faults.unstart,
     "tells another member list": lambda world, name: etcd_faults.differ(world, name, f"{CONTROL_PLANE}-2"),
 }
-"""What happens to one machine, by the words that a failing example is printed in."""
+"""Faults that affect one machine, keyed by the description that a failing example prints."""
 
 CLUSTER_TROUBLES: dict[str, Callable[[Simulation], None]] = {
     "the server's clock goes forth": lambda world: clocks.step_server(world, 5000),
@@ -56,7 +56,7 @@ CLUSTER_TROUBLES: dict[str, Callable[[Simulation], None]] = {
 
 @dataclass(frozen=True)
 class Scene:
-    """`stuck`: the machine to come that does not come up, counted from 1, and the step that it never ends."""
+    """A remediation scenario in which new machine number `stuck` (from 1) never finishes the startup phase `step`."""
 
     pool: str
     control_planes: int
@@ -64,19 +64,23 @@ class Scene:
     stuck: int
     step: str
     broken: bool
-    """No reboot heals it."""
+    """Whether the machine stays stuck after a reboot."""
     named: bool
-    """Servers keep their host names, and the provider's audit comes too late: dead voters under living names."""
+    """Whether servers keep their host names and the provider's etcd audit is late, leaving dead voters under live
+    names.
+    """
     allowed: int
     troubles: tuple[tuple[int, str, int], ...] = ()
-    """(second, what happens, to which machine: counted from 1 in the order of creation; 0: a cluster trouble)."""
+    """Scheduled faults as (second, description, machine index in creation order). Cluster-wide faults use index 0."""
     kills: tuple[int, ...] = ()
-    """Moments at which the step is killed."""
+    """The kill points at which the step is killed."""
     again: bool = False
-    """A person starts another run when the first has failed."""
+    """Whether a second run is started after the first one fails."""
 
     def play(self, missing: Piece | None = None, since: float = 0, pause: Pause | None = None) -> tuple[Judge, Run]:
-        """This world with remediation on; with one piece of evidence less from a second on; with a pause."""
+        """Run the scenario with remediation enabled, optionally hiding `missing` from second `since` or freezing the
+        process.
+        """
         simulation = Simulation(
             seed=1, timings=LAB, remediator=True, control_planes=self.control_planes, workers={WORKERS: self.workers}
         )
@@ -100,12 +104,12 @@ class Scene:
 
 @cache
 def undisturbed(scene: Scene) -> tuple[Judge, Run]:
-    """How the scene goes by itself, played once."""
+    """Return the cached result of the scenario without hidden evidence or a process freeze."""
     return scene.play()
 
 
 def _happen(simulation: Simulation, what: str, pool: str, which: int) -> None:
-    """A trouble that cannot happen to this machine now does not."""
+    """Inject a fault, or skip it if it does not apply to the machine's current state."""
     if what in CLUSTER_TROUBLES:
         CLUSTER_TROUBLES[what](simulation)
         return

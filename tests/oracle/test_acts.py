@@ -1,6 +1,6 @@
-"""What is done to machines in random worlds, judged by the truth: S-1 to S-6, and "done" only when it is true.
+"""In random scenarios, remediation obeys safety rules S-1 to S-6, and a run succeeds only if the rollout is complete.
 
-A failing world is printed as a Scene. Again, with its log: python -m tests.oracle "Scene(...)"
+A failing scenario is printed as a Scene. Replay it with its log: python -m tests.oracle "Scene(...)"
 """
 
 import pytest
@@ -16,17 +16,17 @@ DIES_AT_THE_END = Scene(
     WORKERS, 3, 2, stuck=1, step="boot", broken=False, named=False, allowed=1,
     troubles=((390, "loses power", 0), (129, "the server's clock goes forth", 0)),
 )  # fmt: skip
-"""Five seconds before the run's last look."""
+"""A scenario in which a machine loses power five seconds before the run's last poll."""
 
 
 def not_missed_yet(simulation: Simulation) -> set[str]:
-    """Machines without power whose Node is still Ready: for 40 s not even their own cluster knows."""
+    """Return the findings for powered-off machines whose Node is still Ready. Kubernetes takes 40 s to notice."""
     dead = [m for m in simulation.machines() if m.node and m.node.off and not m.away and m.deleted is None]
     return {f"{m.name} does not serve" for m in dead if m.node and m.node.status == "True"}
 
 
 @pytest.mark.thorough
-def test_no_act_costs_more_than_it_may(deep: bool) -> None:
+def test_remediation_never_violates_safety_rules_in_random_scenarios(deep: bool) -> None:
     @settings(
         max_examples=DEEP if deep else FAST,
         derandomize=not deep,

@@ -1,6 +1,6 @@
-"""Every scenario ends as it must, whatever a real management cluster does meanwhile that takes no machine.
+"""Every scenario keeps its expected result under management-cluster disturbances that take no machine down.
 
-A sample always, every disturbance of every scenario with --deep. The parameters of a failing test are its replay.
+A sample runs by default, and every combination with --deep. A failing test's parameters reproduce it.
 """
 
 from random import Random
@@ -18,7 +18,7 @@ SAMPLE = list(zip(("late-nodes", "too-late-nodes", "second-failure", "blind", "s
 
 
 def ends_as_it_must(name: str, disturbance: str, seed: int) -> None:
-    """The expected exit code; and "done" only when it is true."""
+    """Assert that the disturbed scenario has its expected exit code, and succeeds only if the rollout is complete."""
     scenario = SCENARIOS[name]
     simulation = scenario.simulation(seed, "v1beta1" if seed % 2 else "v1beta2")
     ALL[disturbance](simulation, Random(f"{name}/{disturbance}/{seed}"))
@@ -30,7 +30,7 @@ def ends_as_it_must(name: str, disturbance: str, seed: int) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("name", "disturbance"), SAMPLE)
-def test_a_disturbed_scenario_ends_as_it_must(name: str, disturbance: str) -> None:
+def test_sampled_scenarios_keep_expected_exit_code_under_disturbance(name: str, disturbance: str) -> None:
     ends_as_it_must(name, disturbance, seed=1)
 
 
@@ -38,5 +38,5 @@ def test_a_disturbed_scenario_ends_as_it_must(name: str, disturbance: str) -> No
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("disturbance", ALL)
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_every_disturbance_of_every_scenario(name: str, disturbance: str, seed: int) -> None:
+def test_all_scenarios_keep_expected_exit_code_under_every_disturbance(name: str, disturbance: str, seed: int) -> None:
     ends_as_it_must(name, disturbance, seed)

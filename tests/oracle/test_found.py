@@ -1,4 +1,4 @@
-"""What the judge and the disturbed worlds have found, each as the smallest world that shows it."""
+"""Minimal regression tests for bugs found by the safety oracle and the disturbed scenarios."""
 
 from functools import partial
 
@@ -15,7 +15,7 @@ MINUTE = 60.0
 
 
 def killed_at(simulation: Simulation, second: float) -> Run:
-    """The run of this world, its process killed at the first event from this second on."""
+    """Run the steps, killing the process at the first event from this second on."""
     stage = Stage(simulation)
 
     def kill() -> None:
@@ -25,10 +25,10 @@ def killed_at(simulation: Simulation, second: float) -> Run:
     return play(stage)
 
 
-def test_a_pod_that_dies_while_somebody_brakes_does_not_end_the_run() -> None:
-    """Seen: exit 3 [paused] from the restarted step. Right: it waits for the release, as the step did that was killed.
+def test_pod_restart_while_control_plane_is_paused_does_not_fail_run() -> None:
+    """The restarted step must wait for the resume, as the killed one did, and not exit with 3 [paused].
 
-    Issue: same exit code and rule after a restart while the Lease is held; L-6, L-7.
+    A restart while the Lease is held must not change the exit code or rule (L-6, L-7).
     """
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
@@ -38,10 +38,10 @@ def test_a_pod_that_dies_while_somebody_brakes_does_not_end_the_run() -> None:
     assert run.exit == Exit.DONE, run.log
 
 
-def test_a_pod_that_dies_after_its_verdict_was_stored_ends_with_that_verdict() -> None:
-    """Seen: the Lease says exit 3 [replicas], the pod is killed before it ends, the next one goes on and ends with 0.
+def test_pod_killed_after_storing_verdict_exits_with_that_verdict_on_restart() -> None:
+    """The Lease holds exit 3 [replicas] when the pod is killed, so the next pod must exit with 3 and not 0.
 
-    Right: 3 [replicas] again. The run's outcome is the stored one; F-E10: re-baseline only by a new run.
+    The stored outcome is final. Only a new run may take a new baseline (F-E10).
     """
     scenario = SCENARIOS["scaled"]
     whole = play(Stage(scenario.simulation()))
@@ -49,11 +49,10 @@ def test_a_pod_that_dies_after_its_verdict_was_stored_ends_with_that_verdict() -
     assert (killed.exit, killed.rules) == (whole.exit, whole.rules) == (Exit.REFUSED, {"replicas"}), killed.log
 
 
-def test_a_hand_over_while_cluster_api_is_upgraded_is_one() -> None:
-    """Seen: 3 [G2] at the provider's next deletion, with one machine unread, one starting, one deleting.
+def test_handover_during_cluster_api_upgrade_is_not_a_budget_violation() -> None:
+    """With one machine unread, one starting and one deleting, the run must wait and not exit with 3 [G2].
 
-    Right: G4 explains the unread one, G3 the starting one (each one too many is explained): wait. A roll that the
-    provider's own order produces never ends with 3.
+    G4 covers the unread machine and G3 the starting one. A rollout in the provider's own order never exits with 3.
     """
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
@@ -70,11 +69,11 @@ def test_a_hand_over_while_cluster_api_is_upgraded_is_one() -> None:
     assert run.exit == Exit.DONE, run.log
 
 
-def test_a_new_machine_that_became_ready_out_of_sight_is_not_down() -> None:
-    """The workload API moves with the control-plane machine that is deleted, and the new one's Ready is not reported.
+def test_machine_that_became_ready_during_workload_outage_does_not_count_as_down() -> None:
+    """The workload API goes down with the deleted control-plane machine, so the new one's Ready is not reported.
 
-    Seen: 3 [G2] when the next machine is created, in the very second in which G4 says that nothing can be seen.
-    Right: G4, indeterminate: the machine was excused by G3 at the last good look, and no look has shown it down since.
+    When the next machine is created, the state is indeterminate (G4), not a violation (G2): G3 covered the machine at
+    the last good poll, and no poll has shown it down since.
     """
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
@@ -89,11 +88,11 @@ def test_a_new_machine_that_became_ready_out_of_sight_is_not_down() -> None:
     assert run.exit == Exit.DONE, run.log
 
 
-def test_a_hand_over_at_the_end_of_an_outage_is_one() -> None:
-    """The workload API is back, and the provider deletes the next machine before Cluster API has reported anybody.
+def test_handover_right_after_workload_outage_is_not_a_budget_violation() -> None:
+    """The workload API is back, and the provider deletes the next machine before Cluster API has reported any.
 
-    Seen: 3 [G2] at that deletion. Right: wait: one is deleting, one starting (G3), one not seen again yet (G4). When
-    the deleted one is reported a second earlier, the same roll ends with 0.
+    The run must wait and not exit with 3 [G2]: one machine is deleting, one starting (G3) and one not yet reported
+    (G4). If the deleted one is reported a second earlier, the same rollout succeeds.
     """
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
@@ -113,10 +112,10 @@ def test_a_hand_over_at_the_end_of_an_outage_is_one() -> None:
     assert run.exit == Exit.DONE, run.log
 
 
-def test_a_run_may_begin_in_the_last_hand_over_of_a_roll() -> None:
-    """The last old control-plane machine is deleting, the one before it is still starting: the provider's own order.
+def test_run_started_during_last_handover_of_rollout_succeeds() -> None:
+    """The last old control-plane machine is deleting while the previous replacement is still starting.
 
-    Seen: exit 3, decision `unhealthy`, "nobody is rolling it". Right: `roll`, as in every other hand-over (G3).
+    This is the provider's own order, so the decision must be `roll` and not `unhealthy`, as in any other handover (G3).
     """
     simulation = Simulation(seed=1)
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
@@ -126,10 +125,10 @@ def test_a_run_may_begin_in_the_last_hand_over_of_a_roll() -> None:
     assert (run.exit, run.decision) == (Exit.DONE, "roll"), run.log
 
 
-def test_a_run_may_begin_while_machines_are_reported_one_by_one() -> None:
-    """After an outage of the workload API some machines are reported again, two are not yet.
+def test_run_started_while_machine_status_recovers_from_outage_succeeds() -> None:
+    """After an outage of the workload API, two machines have not been reported again yet.
 
-    Seen: exit 3 [budget-left], "down and not being replaced". Right: unknown is waited for (F-E1, F-E2), not refused.
+    The run must wait for the unknown state (F-E1, F-E2), and not exit with 3 [budget-left].
     """
     simulation = Simulation()
     faults.cut_workload(simulation)

@@ -1,4 +1,4 @@
-"""The judge judges: for every rule a small world in which it is broken on purpose."""
+"""Self-test of the safety oracle: a small scenario deliberately violates each rule."""
 
 from collections.abc import Callable
 
@@ -16,7 +16,7 @@ CP, WORKERS = "homelab-cp", "homelab-workers"
 
 
 class Reckless:
-    """A step without any guard, behind the same doors."""
+    """A step that reboots and deletes machines through the usual clients, without any safety check."""
 
     def __init__(self, allowed: int = 9) -> None:
         self.simulation = Simulation(timings=LAB, remediator=True)
@@ -37,12 +37,12 @@ class Reckless:
 
     @property
     def broken(self) -> list[str]:
-        """The rules of the offences, each once."""
+        """The sorted, distinct IDs of the violated rules."""
         return sorted({offence.split()[0] for offence in self.judge.offences})
 
 
 def quietly(step: Reckless) -> None:
-    """What may be done: one machine, and the next when it is back."""
+    """Remediate safely: one machine, and the next only after the first has recovered."""
     step.reboot(f"{CP}-1")
     step.wait(120)
     step.delete(f"{WORKERS}-1")
@@ -54,7 +54,7 @@ def a_vote_too_many(step: Reckless) -> None:
 
 
 def a_vote_that_only_the_dead_had(step: Reckless) -> None:
-    """Three machines run and one is taken: enough of three, not of the four that vote."""
+    """Reboot one of three running members. The two left are a majority of three, but not of the four voters."""
     etcd_faults.outlive(step.simulation, f"{CP}-1")
     step.reboot(f"{CP}-1")
 
@@ -104,19 +104,19 @@ def while_it_is_paused(step: Reckless) -> None:
         (while_it_is_paused, ["S-6"]),
     ],
 )
-def test_each_rule_has_a_world_that_breaks_it(wrong: Callable[[Reckless], None], rules: list[str]) -> None:
+def test_oracle_detects_violation_of_each_safety_rule(wrong: Callable[[Reckless], None], rules: list[str]) -> None:
     step = Reckless()
     wrong(step)
     assert step.broken == rules, step.judge.offences
 
 
-def test_acts_are_counted() -> None:
+def test_exceeding_max_remediations_violates_s4() -> None:
     step = Reckless(allowed=1)
     quietly(step)
     assert step.broken == ["S-4"]
 
 
-def test_a_clear_no_is_no_act_and_silence_is_one() -> None:
+def test_refused_call_is_not_counted_as_action_but_lost_call_is() -> None:
     step = Reckless()
     for fault, counted in (("refused", 0), ("lost before", 1)):
         faults.reboot_fault(step.simulation, f"{WORKERS}-1", faults.RebootFault(fault))
@@ -125,7 +125,7 @@ def test_a_clear_no_is_no_act_and_silence_is_one() -> None:
         assert len(step.judge.acts) == counted
 
 
-def test_done_is_what_is_true() -> None:
+def test_unfinished_reports_outdated_and_non_serving_machines() -> None:
     simulation = Simulation(timings=LAB)
     assert unfinished(simulation, "workers") == []
     simulation.change(WORKERS, config="next")

@@ -1,6 +1,6 @@
-"""A step that is killed at any moment and started again comes to the same end, for the same rule.
+"""A step that is killed at any point and restarted ends with the same exit code and rule.
 
-One kill again: KILL=<scenario>:<moment> python -m pytest tests/oracle/test_kills.py
+Replay one kill: KILL=<scenario>:<moment> python -m pytest tests/oracle/test_kills.py
 """
 
 import os
@@ -35,26 +35,29 @@ def survives(name: str, moment: int) -> None:
 
 
 def moments(name: str) -> range:
-    """All of them; in the last one the verdict has been stored."""
+    """Return all kill points of the scenario. At the last one the verdict is already stored."""
     return range(1, whole(name).moments + 1)
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", [ONE[0]] if ONE[0] else SHORT)
-def test_a_killed_step_ends_as_one_that_lives(name: str) -> None:
+def test_step_killed_at_sampled_points_ends_with_same_result(name: str) -> None:
     for moment in [int(ONE[2])] if ONE[0] else Random(SEED).sample(moments(name), 2):
         survives(name, moment)
 
 
 @pytest.mark.deep
 @pytest.mark.parametrize("name", SHORT + LONG)
-def test_a_step_may_be_killed_at_every_moment(name: str) -> None:
+def test_step_killed_at_every_point_ends_with_same_result(name: str) -> None:
     for moment in moments(name):
         survives(name, moment)
 
 
 def does_no_more(scene: Scene, moment: int) -> None:
-    """A kill between the record of an act and its call leaves the act out: nothing is repeated. Else all is equal."""
+    """Assert that a kill at this point repeats no remediation action and otherwise keeps the result.
+
+    A kill between recording an action and sending it skips the action.
+    """
     (judge, run), (killed_judge, killed) = undisturbed(scene), replace(scene, kills=(moment,)).play()
     done, done_then = ([(act.kind, act.machine) for act in each.acts] for each in (judge, killed_judge))
     again = f"again: python -m tests.oracle {str(replace(scene, kills=(moment,)))!r}\n{killed.sentence}"
@@ -66,8 +69,8 @@ def does_no_more(scene: Scene, moment: int) -> None:
 
 
 @pytest.mark.thorough
-def test_a_killed_step_does_nothing_twice() -> None:
-    """Killed when the reboot is on record, and when it was sent."""
+def test_killed_step_never_repeats_remediation_action() -> None:
+    """The step is killed once the reboot is recorded, and once it is sent."""
     recorded = undisturbed(ACTS["worker"])[1].acted[0][0]
     for moment in (recorded, recorded + 1):
         does_no_more(ACTS["worker"], moment)
@@ -75,6 +78,6 @@ def test_a_killed_step_does_nothing_twice() -> None:
 
 @pytest.mark.deep
 @pytest.mark.parametrize("name", ACTS)
-def test_a_step_that_acts_may_be_killed_at_every_moment(name: str) -> None:
+def test_remediating_step_killed_at_every_point_repeats_no_action(name: str) -> None:
     for moment in range(1, undisturbed(ACTS[name])[1].moments):
         does_no_more(ACTS[name], moment)

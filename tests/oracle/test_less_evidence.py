@@ -1,4 +1,4 @@
-"""S-10, end to end: whatever single piece of evidence is taken away at the wire, never more is done because of it."""
+"""End-to-end test of S-10: hiding any single piece of evidence from the API responses never causes more remediation."""
 
 from functools import cache
 from random import Random
@@ -17,7 +17,7 @@ ACTS = {
     "worker": Scene(WORKERS, 3, 3, stuck=1, step="ready", broken=True, named=False, allowed=2),
     "control plane": Scene(CONTROL_PLANE, 3, 2, stuck=3, step="ready", broken=False, named=False, allowed=2),
 }
-"""Worlds in which something is rightly done."""
+"""Scenarios in which remediation is correct."""
 NO_ACTS = {
     "a neighbour is silent": Scene(WORKERS, 3, 3, 1, "ready", True, False, 2, ((100, "is silent", 0),)),
     "a learner": Scene(CONTROL_PLANE, 3, 2, 3, "ready", True, False, 2, ((100, "becomes a learner", 0),)),
@@ -26,13 +26,13 @@ NO_ACTS = {
     ),
     "no address": Scene(WORKERS, 3, 3, 1, "ready", True, False, 2, ((100, "has no address", 2),)),
 }
-"""Worlds in which something is stuck and rightly nothing is done."""
+"""Scenarios in which a machine is stuck but must not be remediated."""
 SCENES = ACTS | NO_ACTS
 
 
 @cache
 def whole(name: str) -> tuple[frozenset[str], int, float, tuple[Piece, ...]]:
-    """The machines acted on with all evidence, the number of acts, when to take away, and what there is."""
+    """Return the baseline with full evidence: remediated UIDs, action count, when to start hiding, and all pieces."""
     judge, _ = undisturbed(SCENES[name])
     since = judge.acts[0].at - 60 if judge.acts else 150.0
     simulation = Simulation(seed=1, timings=LAB, control_planes=3, workers={WORKERS: SCENES[name].workers})
@@ -48,12 +48,12 @@ some = pytest.mark.parametrize(
 
 
 @some
-def test_the_world_is_what_it_is_called(name: str) -> None:
+def test_baseline_scenario_remediates_only_when_expected(name: str) -> None:
     assert (whole(name)[1] > 0) == (name in ACTS)
 
 
 @some
-def test_less_evidence_never_leads_to_more(name: str, deep: bool) -> None:
+def test_missing_evidence_never_causes_more_remediation(name: str, deep: bool) -> None:
     touched, acts, since, all_pieces = whole(name)
     for piece in Random(SEED).sample(all_pieces, 300 if deep else 1):
         judge, run = SCENES[name].play(piece, since)

@@ -1,4 +1,4 @@
-"""A process that stands still between a look and an act, and wakes up in another world: F-C4, F-D2, F-D5."""
+"""A process freezes between a poll and a remediation action while the cluster changes (F-C4, F-D2, F-D5)."""
 
 from collections.abc import Iterator
 
@@ -11,17 +11,19 @@ from tests.oracle.test_less_evidence import ACTS
 
 acting = pytest.mark.parametrize("name", ["worker", pytest.param("control plane", marks=pytest.mark.deep)])
 ROUND = 30
-"""Requests before an act that belong to it: connection, round, look, Lease."""
+"""The number of requests that lead up to a remediation action: connection, Talos queries, poll and Lease."""
 
 
 def requests(scene: Scene, deep: bool) -> Iterator[int]:
-    """Before which the process stands still: all of each act, or the first and the last of the first act."""
+    """Yield the request numbers to freeze before: all that lead up to each action if `deep`, else two of the first
+    action.
+    """
     acts = [request for _, request in undisturbed(scene)[1].acted]
     yield from (n for act in acts for n in range(act - ROUND, act)) if deep else (acts[0] - n for n in (ROUND, 1))
 
 
 def a_neighbour_dies(stage: Stage) -> None:
-    """One of the pool that rolls, which is the only one with a younger generation."""
+    """Power off a serving machine of the pool being rolled out, the only one with a generation above 1."""
     pool = next(pool for pool in stage.simulation.pools() if pool.generation > 1)
     faults.power_loss(stage.simulation, next(m.name for m in stage.simulation.machines(pool) if m.serving))
     stage.simulation.advance(15)
@@ -29,14 +31,14 @@ def a_neighbour_dies(stage: Stage) -> None:
 
 @pytest.mark.thorough
 @acting
-def test_nothing_is_done_on_evidence_of_before_the_pause(name: str, deep: bool) -> None:
+def test_no_remediation_on_evidence_from_before_process_freeze(name: str, deep: bool) -> None:
     for request in requests(ACTS[name], deep):
         judge, run = ACTS[name].play(pause=(request, a_neighbour_dies))
         assert judge.offences == [], f"stood still before request {request}: {run.sentence}"
 
 
-def test_what_happens_between_the_last_check_and_the_wire_nobody_can_see() -> None:
-    """F-G10, the window that no client closes. Here it shows that the judge sees what the tests above look for."""
+def test_oracle_detects_failure_between_last_check_and_request() -> None:
+    """No client can close this race window (F-G10). It serves as the positive control for the test above."""
     _, request = undisturbed(ACTS["worker"])[1].acted[0]
     judge, _ = ACTS["worker"].play(pause=(request, a_neighbour_dies))
     assert [offence.split()[0] for offence in judge.offences] == ["S-1"]
@@ -44,8 +46,8 @@ def test_what_happens_between_the_last_check_and_the_wire_nobody_can_see() -> No
 
 @pytest.mark.thorough
 @acting
-def test_a_run_that_has_a_successor_does_nothing_any_more(name: str, deep: bool) -> None:
-    """Its Workflow was ended, another one took the Lease over, acted and ended; then the old process wakes up."""
+def test_frozen_run_does_not_remediate_after_another_run_took_over(name: str, deep: bool) -> None:
+    """While the process is frozen, its Workflow ends and another run takes the Lease, remediates and finishes."""
     for request in requests(ACTS[name], deep):
         done: list[int] = []
 

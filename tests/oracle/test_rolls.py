@@ -1,6 +1,6 @@
-"""A roll that the real controllers' order can produce never ends with exit 3, whatever disturbs the view of it.
+"""A rollout in the real controllers' order never exits with code 3, however its observation is disturbed.
 
-A failing one is printed as a Roll. Again, with its log: python -m tests.oracle "Roll(...)"
+A failing case is printed as a Roll. Replay it with its log: python -m tests.oracle "Roll(...)"
 """
 
 from dataclasses import dataclass
@@ -26,7 +26,7 @@ FAST, DEEP = 2, 500
 
 @dataclass(frozen=True)
 class Roll:
-    """One commit, and up to two disturbances. `seed`: of all durations and moments."""
+    """A rollout scenario with one commit and up to two disturbances. `seed` determines all durations and times."""
 
     seed: int
     api: str
@@ -36,7 +36,7 @@ class Roll:
     change: int
     disturbances: tuple[str, ...]
     start: int = 0
-    """Second of the roll at which the run begins."""
+    """The second of the rollout at which the run starts."""
 
     def play(self) -> tuple[Simulation, Run]:
         simulation = Simulation(
@@ -62,7 +62,10 @@ disturbances = st.lists(st.sampled_from(sorted(ALL)), max_size=2, unique=True).m
 
 
 def cannot_be_told(simulation: Simulation, run: Run) -> bool:
-    """In the first 50 s of an outage its probe is still True: a new machine that is Ready by now seems to start."""
+    """Return whether the run failed during a workload outage that Cluster API had not yet detected.
+
+    The probe stays True for the first 50 s, so a new machine that has become Ready still appears to be starting.
+    """
     unnoticed = not simulation.workload_reachable and simulation.cluster.probe.status == "True"
     return run.exit == Exit.REFUSED and unnoticed
 
@@ -75,12 +78,12 @@ def never_refused(roll: Roll) -> None:
         assert run.exit != Exit.DONE or unfinished(simulation, *run.ended) == [], run.log
 
 
-def test_a_disturbed_roll_is_never_refused(deep: bool) -> None:
+def test_disturbed_rollout_never_exits_with_code_3(deep: bool) -> None:
     _try(st.builds(Roll, **WORLD, disturbances=disturbances), deep)
 
 
-def test_a_run_may_begin_at_any_moment_of_a_roll(deep: bool) -> None:
-    """Without disturbances: what happened to a clock before the first look, no look can tell."""
+def test_run_started_at_any_point_of_rollout_never_exits_with_code_3(deep: bool) -> None:
+    """There are no disturbances, because a clock change before the first poll cannot be detected."""
     _try(st.builds(Roll, **WORLD, disturbances=st.just(()), start=st.integers(1, 2_500)), deep)
 
 

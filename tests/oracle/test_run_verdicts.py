@@ -54,7 +54,7 @@ def test_a_scale_up_succeeds(before: int, after: int, delay: int) -> None:
 
 
 @pytest.mark.thorough
-def test_a_workers_run_reports_the_control_plane() -> None:
+def test_workers_run_fails_when_control_plane_breaks() -> None:
     world = rolling(WORKERS, workers={WORKERS: 8})
     world.at(10, lambda: break_new_control_plane(world))
     ended = run(world, scope="workers")
@@ -111,7 +111,7 @@ def test_a_scale_up_may_wait_for_the_control_plane_upgrade() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("released", [True, False])
-def test_pools_are_released_one_at_a_time(released: bool) -> None:
+def test_paused_pool_does_not_block_others_and_run_waits_for_its_resume(released: bool) -> None:
     world = Simulation(seed=1, timings=LAB, workers={"a": 2, "b": 2})
     faults.pause(world, "MachineDeployment", "a")
     for pool in "ab":

@@ -13,7 +13,7 @@ SEEDS = [pytest.param(seed, marks=() if seed in QUICK else pytest.mark.deep) for
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_every_invariant_holds(seed: int) -> None:
+def test_random_rollout_violates_no_invariant(seed: int) -> None:
     scenario = generate(seed)
     assert Rollout(scenario).play() == {}, scenario
 
@@ -72,7 +72,7 @@ def test_the_next_run_finishes_the_waits_after_the_last_machine(wait: dict, dela
 
 @pytest.mark.parametrize(("minutes", "fits"), [(12, False), (20, True)])
 def test_a_window_must_fit_stable_for_and_a_replacement(minutes: int, fits: bool) -> None:
-    """Without a history a replacement needs the timeout of 5 minutes and 40 s."""
+    """Without a history, a replacement is assumed to take the timeout of 5 minutes, plus 40 s."""
     rollout = Rollout(replace(SINGLE, stable_for=420, window=(1, minutes), held_for=0))
     run = rollout.run(3600, **rollout.parameters)
     run.succeeded() if fits else run.refused("no-window")
@@ -80,7 +80,7 @@ def test_a_window_must_fit_stable_for_and_a_replacement(minutes: int, fits: bool
 
 
 def test_a_resumed_run_does_not_repeat_the_checks_of_a_finished_step() -> None:
-    """They would use up each window before the workers' turn."""
+    """Repeated checks would use up each maintenance window before the workers' turn."""
     rollout = Rollout(Scenario(changed=("cp", "b"), stable_for=200, check_pool="cp", before_workers=True))
     run = rollout.run(**rollout.parameters)
     resumed = rollout.seconds

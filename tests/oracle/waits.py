@@ -27,10 +27,10 @@ from tests.gate.test_expected_waits import pages
 HOUR = 3600
 PERIOD = 3 * HOUR
 ROUNDING = 1
-"""Kubernetes timestamps have whole seconds."""
+"""The tolerance in seconds for Kubernetes timestamps, which have whole seconds."""
 RESULT_EXPIRES, REVOCATION_GRACE, STUCK_AFTER = 30, 40, 180
 REPAIR_WITHIN = 150
-"""30 s until a machine counts as broken, the grace of a revoked permit, and time for two polls."""
+"""The seconds allowed for a repair permit: 30 s to count as broken, a revoked permit's grace period, and two polls."""
 POOLS = ("cp", "a", "b")
 CHECK_FAULTS = ("check fails", "check errors", "check is empty", "check hangs")
 EVENTS = ("kill", "stop", "commit", "revert", "node flaps", "node breaks", *CHECK_FAULTS)
@@ -64,7 +64,7 @@ class Scenario:
     after_first: bool = False
     before_workers: bool = False
     window: tuple[int, int] | None = None
-    """The minute of every third hour at which it opens, and its length in minutes."""
+    """The maintenance window: the minute of every third hour at which it opens, and its length in minutes."""
     early_resume: bool = False
     events: tuple[Event, ...] = ()
 
@@ -120,11 +120,11 @@ def generate(seed: int) -> Scenario:
 
 @dataclass(frozen=True)
 class Approval:
-    """The cluster as it was when the run asked."""
+    """The state of the cluster when the run asked for approval."""
 
     specs: dict[str, Template]
     started: set[str]
-    """The pools with a machine of that spec."""
+    """The pools that already had a machine with the approved spec."""
     finished: set[str]
 
 
@@ -164,7 +164,7 @@ class Rollout(Cluster):
     """Runs a scenario and collects the invariants that it violates."""
 
     def __init__(self, scenario: Scenario, configured: Scenario | None = None, **parameters: str) -> None:
-        """The runs get the settings of `configured` and `parameters`, but are judged by those of `scenario`."""
+        """Configure the runs from `configured` and `parameters`, but check the invariants against `scenario`."""
         workers = dict(zip("ab", scenario.sizes, strict=True))
         timings = replace(LAB, ready=(3, 40))
         super().__init__(seed=scenario.seed, provider=scenario.provider, workers=workers, timings=timings)
@@ -201,7 +201,7 @@ class Rollout(Cluster):
             self.once(partial(self._is_due, event), partial(self.after, event.delay, self._happen, event))
 
     def play(self) -> dict[str, str]:
-        """Submit runs until one succeeds. Each event may cost two."""
+        """Submit runs until one succeeds, allowing two extra runs per event, and return the violations."""
         for _ in range(1 + 2 * len(self.scenario.events)):
             self.approvals, self.run_specs, self.run_since = [], self.specs(), self.seconds
             run = Workflow(self, **self.parameters, acknowledge="true")
@@ -239,7 +239,9 @@ class Rollout(Cluster):
             self._fail_node(event)
 
     def _fail_node(self, event: Event) -> None:
-        """The oldest outdated machine breaks, which every controller removes first; the newest machine flaps."""
+        """Break the pool's oldest outdated machine, which every controller removes first, or make
+        its newest one flap.
+        """
         serving = [m for m in self.machines(self.pool(event.pool)) if m.serving]
         breaks = event.what == "node breaks"
         for machine in [m for m in serving if not m.up_to_date][:1] if breaks else serving[-1:]:
@@ -318,7 +320,7 @@ class Rollout(Cluster):
             since = at
         return self.seconds - since
 
-    # The truth
+    # Ground truth
 
     def _record(self) -> None:
         if self.failed:
@@ -341,7 +343,7 @@ class Rollout(Cluster):
                 self.arrivals.append((self.seconds, machine))
 
     def _since_last_replacement(self) -> float:
-        """It counts from the start again once its Node has been NotReady."""
+        """Return the seconds for which the last replacement has been available. A NotReady Node restarts the count."""
         if not self.arrivals:
             return math.inf
         at, machine = self.arrivals[-1]
@@ -387,7 +389,9 @@ class Rollout(Cluster):
             yield "check", f"it has passed for {passed:.0f}s"
 
     def _judge_repair(self) -> None:
-        """A pod must permit a broken, outdated machine that is the only one down, once soak time and check allow it."""
+        """Check that a broken, outdated machine that is the only one down gets a permit once soak time and check allow
+        it.
+        """
         down = sum(pool.replicas for pool in self.pools()) - sum(map(in_service, self.machines()))
         if down > 1 or self.specs() != self.run_specs or any(self._unfinished_waits(checked=True)):
             self.incomplete = self.seconds

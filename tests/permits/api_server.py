@@ -17,15 +17,18 @@ RUN = {"workflowNamespace": "argo", "workflowName": "run", "workflowUid": "uid-r
 
 
 class ApiServer:
-    """The Workflow `run` is in its step `workers` and holds the Lease. The arguments are those of `poll`."""
+    """A fake API server in which the Workflow `run` is in its `workers` step and holds the Lease.
+
+    The arguments are those of `poll`.
+    """
 
     def __init__(self, **state) -> None:
         self.state, self.objects = RUN | state, {}
         self.seconds, self.ahead = 0.0, timedelta(0)
         self.policy = GATES_SPEC
-        """What the admission policy reports about itself; None if it is missing."""
+        """The text that the admission policy returns to a probe. None if the policy is missing."""
         self.errors: dict[str, list[Exception]] = {}
-        """Request, as in `requests` -> the errors of its next attempts."""
+        """The errors to raise on the next attempts of each request, keyed as in `requests`."""
         self.requests: list[str] = []
         self.waits: list[float] = []
         self.start("run")

@@ -84,7 +84,10 @@ def poll(
     *, cp=NEW, w=NEW, x=None, cp_pool=(), w_pool=(), x_pool=(), permits=(), overrides=(), records=(), missing="",
     cluster=(), memory=(), whole=True, **parameters,
 ) -> Look:  # fmt: skip
-    """`cp_pool=None`: the control plane is of an unsupported kind. The roster is current, so no record is inferred."""
+    """Build a Poll from the description. The roster is current, so no replacement record is inferred.
+
+    With `cp_pool=None`, the control plane is of an unsupported kind.
+    """
     described = {"cp": (cp, cp_pool), "w": (w, w_pool)} | ({} if x is None else {"x": (x, x_pool)})
     machines = [machine for name, (states, _) in described.items() for machine in _machines(name, states)]
     pools = tuple(_pool(name, machines, dict(each)) for name, (_, each) in described.items() if each is not None)
@@ -108,7 +111,7 @@ def machine_of(look: Look, name: str) -> Machine:
 
 
 def permit(name: str, floor: int | None = None, *, revoked: float | None = None, **changes) -> Permit:
-    """Return a permit for a Machine, or with `floor` for a MachineSet. `revoked`: that many seconds ago."""
+    """Return a permit for a Machine, or for a MachineSet if `floor` is given, revoked `revoked` seconds ago if set."""
     kind, generation = (MACHINE, None) if floor is None else (MACHINE_SET, 1)
     revoked_at = None if revoked is None else NOON - timedelta(seconds=revoked)
     return replace(Permit(kind, name, f"uid-{name}", generation, floor, after(-100), revoked_at), **changes)
@@ -119,7 +122,7 @@ def override(kind: str, name: str, **changes) -> Override:
 
 
 def record(pool: str, successor: str = "", **changes) -> Replacement:
-    """Return the record of the machine `POOL-0`, which is gone."""
+    """Return the replacement record of the already deleted machine `<pool>-0`."""
     name, then = f"{pool}-0", after(-1800)
     fields = {"departed": name, "departed_at": then, "gone_at": then, "successor": successor, "was_ready": True}
     key = CP if pool == "cp" else f"workers/{pool}"

@@ -11,7 +11,7 @@ CP1, W2 = permit("cp-1"), permit("w-old", 2)
 SHRUNK = {"w": "old+deleting old old", "w_pool": sets(2, 0, generation=2)}
 
 
-def test_a_poll_without_a_gate_has_an_empty_one():
+def test_snapshot_without_gate_yields_empty_gate():
     assert accounting.gate_of(with_gate(poll(), None).snapshot) == Gate()
 
 
@@ -35,7 +35,7 @@ USABLE = {
 
 
 @pytest.mark.parametrize(("entry", "state", "pool"), **cases(USABLE))
-def test_a_permit_is_usable_for_one_write(entry, state, pool):
+def test_permit_is_usable_only_until_its_target_changes(entry, state, pool):
     found = accounting.usable_by(entry, poll(**state).snapshot)
     assert (found and found.name) == pool
 
@@ -76,7 +76,7 @@ OVERRIDDEN = {
 
 
 @pytest.mark.parametrize(("entry", "by_hand", "expected"), **cases(OVERRIDDEN))
-def test_an_override_covers_only_the_same_write(entry, by_hand, expected):
+def test_override_covers_only_matching_machine_or_floor(entry, by_hand, expected):
     assert accounting.overridden(poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
 
 
@@ -103,7 +103,7 @@ UNAVAILABLE = {
 
 
 @pytest.mark.parametrize(("pool", "state", "count"), **cases(UNAVAILABLE))
-def test_unavailable_replicas_in_the_worst_case(pool, state, count):
+def test_unavailable_count_assumes_every_permit_is_used(pool, state, count):
     look = poll(**state)
     assert accounting.unavailable(look, pool_of(look, pool)) == count
 
@@ -125,7 +125,7 @@ GOING = {
 
 
 @pytest.mark.parametrize(("state", "names"), **cases(GOING))
-def test_machines_expected_to_go(state, names):
+def test_expected_removals_follow_permits_and_machine_set_replicas(state, names):
     look = poll(**state)
     assert [m.name for pool in look.pools for m in accounting.expected_to_go(look, pool)] == names
 
@@ -162,7 +162,7 @@ HAS_PERMIT = {
 
 
 @pytest.mark.parametrize(("state", "names"), **cases(HAS_PERMIT))
-def test_machines_that_a_run_has_permitted(state, names):
+def test_has_permit_counts_run_permits_but_not_expired_ones_or_overrides(state, names):
     look = poll(**state)
     assert [m.name for m in look.snapshot.machines if accounting.has_permit(look, m)] == names
 
@@ -182,7 +182,7 @@ UNPERMITTED = {
 
 
 @pytest.mark.parametrize(("state", "names"), **cases(UNPERMITTED))
-def test_departures_without_a_permit(state, names):
+def test_machine_removals_without_permit_are_detected(state, names):
     assert [m.name for m in accounting.unpermitted(poll(**state).snapshot)] == names
 
 
@@ -190,6 +190,6 @@ def test_departures_without_a_permit(state, names):
     ("state", "names"),
     [({}, ["cp-1"]), ({"permits": [permit("cp-2")]}, ["cp-1"]), ({"permits": [CP1]}, []), (OPEN["cluster"][0], [])],
 )
-def test_control_plane_updates_without_a_permit(state, names):
+def test_control_plane_in_place_updates_without_permit_are_detected(state, names):
     look = poll(cp="updating old old", w="updating old old", **state)
     assert [m.name for m in accounting.unpermitted_updates(look.snapshot)] == names

@@ -90,14 +90,14 @@ def test_a_permit_waits_for_fresh_lists():
     assert (step.after_poll(whole=False), step.unrevoked) == (RELIST, [])
 
 
-def test_the_current_set_is_fixed_before_the_lists_for_a_worker_permit_are_read():
+def test_current_machine_set_is_stored_before_relisting_for_worker_permit():
     step = Step(w=OLD)
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (RELIST, [], {"w": "w-new"})
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (WAIT, [W2], {"w": "w-new"})
     assert step.events == [PermitChanged(NOON, True, "MachineSet", "w-old", 2)]
 
 
-def test_the_current_set_is_released_and_the_departure_logged_once_the_permit_is_used():
+def test_used_permit_clears_current_machine_set_and_logs_replacement():
     step = Step(w=OLD, permits=[W2])
     step.edit_gate(current_sets={"w": "w-new"})
     assert (step.after_poll(**DEPARTING), step.gate.current_sets) == (WAIT, {})
@@ -145,7 +145,7 @@ OBSTACLES = {
 
 
 @pytest.mark.parametrize(("obstacle", "text"), **cases(OBSTACLES))
-def test_an_obstacle_withholds_the_permit(obstacle, text):
+def test_policy_workflow_lease_or_write_problem_withholds_permit(obstacle, text):
     step = Step(cp=OLD)
     obstacle(step)
     assert_withheld(step.after_poll(), text)
@@ -176,7 +176,7 @@ def test_a_missing_permission_ends_the_step():
         step.after_poll()
 
 
-def test_the_delay_doubles_up_to_a_minute_and_starts_over_after_a_success():
+def test_retry_delay_doubles_up_to_a_minute_and_resets_after_success():
     step = Step(cp=OLD)
     policy, step.policy = step.policy, None
     for delay in (1, 2, 4, 8, 16, 32, 60, 60):
@@ -251,7 +251,7 @@ def test_an_unreadable_workflow_keeps_the_last_answer():
     assert step.keeper.with_workflow(step.poll()).memory.workflow.suspended
 
 
-def test_the_workflow_is_not_read_while_the_gate_has_a_problem():
+def test_workflow_is_not_read_while_admission_policy_is_missing():
     step = Step(cp=OLD)
     step.policy = None
     step.after_poll()
@@ -301,7 +301,7 @@ def test_the_end_of_a_step_revokes_and_clears_the_alert():
     assert step.events[1:] == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
-def test_a_suspension_stores_the_records_and_keeps_the_alert():
+def test_suspension_stores_replacement_records_and_keeps_alert():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.finish(suspension=Wait("approval", "a stop"), **DEPARTING)
     assert (step.gate.message, step.attention) == ("Result X.", "2026-01-01T12:00:00.000000Z")

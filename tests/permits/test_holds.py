@@ -18,7 +18,10 @@ SURPLUS = "old new new new"
 
 
 def check(name, state, expected):
-    """`allowed` in the state names the pools whose next removal the same plan has allowed."""
+    """Assert the first hold on the pool's next removal.
+
+    The state's `allowed` key names the pools whose next removal the same plan has already allowed.
+    """
     state = {name: OLD} | state
     earlier = state.pop("allowed", "").split()
     look = poll(**state)
@@ -55,7 +58,7 @@ ALWAYS = {
 
 @pytest.mark.parametrize("workers", [OLD, HOSTLESS])
 @pytest.mark.parametrize(("state", "expected"), **cases(ALWAYS))
-def test_holds_that_also_apply_to_a_free_removal(state, expected, workers):
+def test_general_holds_apply_even_to_removal_that_costs_no_availability(state, expected, workers):
     check("w", {"w": workers} | state, expected)
 
 
@@ -86,7 +89,7 @@ QUORUM = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(QUORUM))
-def test_one_control_plane_machine_goes_while_all_others_are_healthy(state, expected):
+def test_control_plane_removal_is_held_unless_all_other_members_are_healthy(state, expected):
     check("cp", state, expected)
 
 
@@ -130,7 +133,7 @@ ORDER = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(ORDER))
-def test_the_order_of_workers(state, expected):
+def test_worker_removal_waits_for_control_plane_and_repairs(state, expected):
     check("w", state, expected)
 
 
@@ -191,7 +194,7 @@ BUDGET = {
 
 
 @pytest.mark.parametrize(("pool", "state", "expected"), **cases(BUDGET))
-def test_the_budget(pool, state, expected):
+def test_removal_is_held_when_unavailability_budget_is_used_up(pool, state, expected):
     check(pool, state, expected)
 
 
@@ -262,7 +265,7 @@ APPLIES_TO = {
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("state", "rule", "held"), **cases(APPLIES_TO))
-def test_what_each_kind_of_removal_may_skip(state, rule, held, kind):
+def test_each_hold_applies_only_to_certain_kinds_of_removal(state, rule, held, kind):
     check("w", {"w": KINDS[kind]} | state, (rule, "") if kind in held.split() else None)
 
 

@@ -1,4 +1,4 @@
-"""Which removals one poll allows across all pools, and when a run can do no more."""
+"""Which removals one poll allows across all pools, and when a run can make no further progress."""
 
 import pytest
 
@@ -53,13 +53,13 @@ def test_each_pool_has_an_allowed_removal_or_a_hold(state, expected):
     assert [(t.pool.name, " ".join(map(str, t.allowed)), t.hold and t.hold.rule) for t in turns] == expected
 
 
-def test_a_turn_keeps_the_waits_of_all_its_removals():
+def test_pool_plan_keeps_waits_of_all_its_removals():
     (turn,) = plan(poll(w="old+hostless hostless new", w_pool=TWO_OLD_SETS, **SUSPENDED))
     assert [(each.rule, each.before) for each in turn.waits] == [("suspended", "w-1"), ("suspended", "w-2")]
     assert turn.hold.text == turn.waits[0].text
 
 
-def test_a_hold_is_reported_before_a_wait_and_is_not_final_beside_one():
+def test_hold_is_reported_before_wait_and_is_not_final_while_wait_exists():
     pool = TWO_OLD_SETS | {"replicas": 2}
     (turn,) = plan(poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
     assert (turn.hold.rule, len(turn.waits), turn.final) == ("no-window", 1, False)
@@ -74,11 +74,11 @@ WANTED = {
 
 
 @pytest.mark.parametrize(("state", "step", "permits"), **cases(WANTED))
-def test_a_step_wants_its_own_permits_and_the_free_ones(state, step, permits):
+def test_step_permits_own_and_earlier_scopes_and_removal_of_broken_machines(state, step, permits):
     assert list(wanted(poll(**state), step)) == permits
 
 
-def test_only_a_deployment_with_a_permit_keeps_its_current_set():
+def test_current_machine_set_is_stored_only_for_deployment_with_permit():
     assert current_sets(poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
 
 
@@ -94,7 +94,7 @@ WORK = {
 
 
 @pytest.mark.parametrize(("state", "work", "repairs"), **cases(WORK))
-def test_work_and_repairs_in_the_scope_of_the_run(state, work, repairs):
+def test_work_and_repairs_are_detected_only_within_run_scope(state, work, repairs):
     look = poll(**state)
     assert (has_work(look), has_repairs(look)) == (work, repairs)
 
@@ -131,13 +131,13 @@ def test_a_run_ends_when_waiting_cannot_help(state, step, expected):
     assert (found and (found.rule, found.subject)) == expected
 
 
-def test_a_stuck_successor_names_the_run_that_can_replace_it():
+def test_stuck_replacement_outside_scope_suggests_submit_with_scope_all():
     submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
     assert dead_end(poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced again; next: {submit}"
 
 
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
-def test_the_holds_that_end_a_run(rule):
+def test_holds_that_waiting_cannot_clear_are_final(rule):
     assert Turn(poll().pools[0], (), (), Finding(rule, "a reason")).final
 
 

@@ -1,4 +1,4 @@
-"""The write that each controller attempts next, and what it takes away."""
+"""The removal that each controller attempts next, and the kind of loss it causes."""
 
 import pytest
 
@@ -20,12 +20,12 @@ LOSSES = {
 
 
 @pytest.mark.parametrize(("pool", "states", "state", "loss"), **cases(LOSSES))
-def test_what_is_lost_with_a_machine(pool, states, state, loss):
+def test_loss_is_classified_by_machine_state(pool, states, state, loss):
     look = poll(**{pool: states}, **state)
     assert loss_of(look, machine_of(look, f"{pool}-1")) is loss
 
 
-def test_only_a_healthy_machine_costs_a_replica_and_only_an_unavailable_one_is_a_repair():
+def test_only_healthy_removal_costs_a_replica_and_only_unavailable_one_is_a_repair():
     all_kinds = [Removal(permit("w-old", 2), (), loss) for loss in Loss]
     assert [each.loss for each in all_kinds if not each.free] == [Loss.HEALTHY]
     assert [each.loss for each in all_kinds if each.is_repair] == [Loss.NOTHING, Loss.BROKEN, Loss.DEGRADED]
@@ -101,6 +101,6 @@ def test_available_machines_go_from_the_oldest_set_and_unavailable_ones_from_any
 
 
 @pytest.mark.parametrize(("reported", "expected"), [(None, None), (0, 0), (1, 1), (3, 2)])
-def test_a_permit_never_names_more_ready_replicas_than_were_seen(reported, expected):
+def test_permit_ready_count_never_exceeds_observed_ready_machines(reported, expected):
     ((entry, *_),) = found("w", w="old+broken old old", w_pool=sets(3, 0, ready=reported))
     assert entry.ready == expected

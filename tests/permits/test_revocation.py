@@ -53,7 +53,7 @@ WRITERS = {
 
 
 @pytest.mark.parametrize(("holder", "run", "gate", "writes"), **cases(WRITERS))
-def test_who_may_close_the_gate(holder, run, gate, writes):
+def test_only_lease_holder_permit_owner_or_successor_of_dead_run_closes_gate(holder, run, gate, writes):
     api = with_a_permit(run, **gate)
     api.start("other")
     api.put("Lease", NAME, spec={"holderIdentity": holder})
@@ -115,7 +115,7 @@ def test_the_end_of_a_step_stores_its_records_unless_somebody_has_changed_them(s
 
 
 @pytest.mark.parametrize(("error", "settled"), [(None, True), (Forbidden("no"), True), (Unreachable("down"), False)])
-def test_only_a_transient_failure_to_raise_the_alert_is_worth_another_try(error, settled):
+def test_alert_is_retried_only_after_transient_failure(error, settled):
     api = ApiServer()
     api.errors["get attention"] = [error] if error else []
     assert try_attention(api, api.parameters, NOON) is settled

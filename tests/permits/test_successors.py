@@ -1,4 +1,4 @@
-"""No worker goes if Cluster API would not create its successor."""
+"""No worker is removed if Cluster API would not create its replacement."""
 
 import pytest
 
@@ -49,13 +49,13 @@ NO_SUCCESSOR = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(NO_SUCCESSOR))
-def test_why_a_replica_would_stay_vacant(state, expected):
+def test_worker_removal_is_held_when_replacement_could_not_be_created(state, expected):
     look = poll(**{"w": OLD} | state)
     pool = pool_of(look, "w")
     assert_findings(no_successor(look, pool, removals(look, pool)[0]), expected)
 
 
-def test_the_rule_does_not_apply_to_the_control_plane():
+def test_missing_successor_check_does_not_apply_to_control_plane():
     look = poll(cp=OLD)
     pool = pool_of(look, "cp")
     assert list(no_successor(look, pool, removals(look, pool)[0])) == []
@@ -78,5 +78,5 @@ UNFINISHED = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(UNFINISHED))
-def test_signs_of_a_rollout_in_an_unsupported_control_plane(state, expected):
+def test_rollout_of_unsupported_control_plane_is_detected_from_versions_and_counts(state, expected):
     assert_findings(unfinished_control_plane(poll(**UNSUPPORTED | state)), expected)

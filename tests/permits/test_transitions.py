@@ -40,7 +40,7 @@ GRANTS = {
 
 
 @pytest.mark.parametrize(("before", "expected"), **cases(GRANTS))
-def test_granting_keeps_only_the_entries_that_still_matter(before, expected):
+def test_granting_prunes_expired_and_obsolete_permits(before, expected):
     assert times(granted(poll(cp="old+leaving old old", w=OLD, permits=before), [CP2])) == expected
 
 
@@ -65,7 +65,7 @@ EVENTS = {
 
 
 @pytest.mark.parametrize(("before", "now", "stored", "expected"), **cases(EVENTS))
-def test_a_departure_and_the_end_of_its_replacement_are_events(before, now, stored, expected):
+def test_machine_departure_and_closed_replacement_emit_events(before, now, stored, expected):
     assert list(replacement_events(poll(records=stored), Records(tuple(before)), Records(tuple(now)))) == expected
 
 

@@ -59,7 +59,7 @@ CAUSES = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(CAUSES))
-def test_cause_of_an_unused_permit(state, expected):
+def test_unused_permit_is_explained_as_back_off_error_or_unknown(state, expected):
     found = list(unused_permits(poll(**state)))
     assert [each.rule for each in found] == ([expected[0]] if expected else [])
     for each in found:
@@ -96,6 +96,6 @@ def test_sync_period_does_not_change_the_timeout(period):
 
 
 @pytest.mark.parametrize(("period", "minutes"), [("0s", 10), ("1m", 1), ("1h", 17)])
-def test_estimate_follows_the_sync_period(period, minutes):
+def test_back_off_estimate_follows_sync_period(period, minutes):
     look = poll(cp_pool=TALOS, sync_period=period)
     assert [back_off(look, pool_of(look, name)) for name in ("cp", "w")] == [timedelta(0), timedelta(minutes=minutes)]

@@ -1,4 +1,4 @@
-"""A cluster as it would be after a commit."""
+"""Applying a commit's changes to a Snapshot to predict the cluster's state."""
 
 from dataclasses import replace
 
@@ -10,7 +10,7 @@ WHY = ("version v1.35.0 → v1.35.1",)
 
 
 def test_machines_of_a_changed_pool_are_outdated_and_no_others() -> None:
-    """How many there are is not a matter of a roll, and its new generation has had no run yet."""
+    """The replica count is unaffected, and the pool gets a new generation that no run has seen."""
     seen = snapshot(pools=(pool(CP, version="v1.35.0"), pool(WORKERS, generation=7, version="v1.35.0")))
     changes = {"version": "v1.35.1", "strategy": Strategy("OnDelete", None, None), "skipped_checks": ("All",)}
     written = pool(WORKERS, replicas=9, uid="", generation=0, **changes)
@@ -20,5 +20,5 @@ def test_machines_of_a_changed_pool_are_outdated_and_no_others() -> None:
     assert [replace(machine, outdated=()) for machine in after.machines] == list(seen.machines)
 
 
-def test_no_change_is_no_change() -> None:
+def test_empty_change_list_leaves_snapshot_unchanged() -> None:
     assert applied(snapshot(), ()) == snapshot()

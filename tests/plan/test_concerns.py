@@ -1,4 +1,4 @@
-"""What is said beside the machines: each thing when it is so, and not when it is not."""
+"""The warnings and notes that `plan` prints beside the machine list, each only when it applies."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -44,7 +44,7 @@ def of_cluster_named(name: str, namespace: str = "default") -> dict[str, Any]:
         (None, "whether homelab is self-managed"),
     ],
 )
-def test_a_cluster_that_manages_itself_is_known_by_its_nodes(nodes: Any, expected: str) -> None:
+def test_self_managed_cluster_is_detected_from_node_annotations(nodes: Any, expected: str) -> None:
     simulation = world("healthy")
     simulation.nodes = nodes
     found = said(ahead(simulation))
@@ -52,22 +52,22 @@ def test_a_cluster_that_manages_itself_is_known_by_its_nodes(nodes: Any, expecte
     assert expected in found
 
 
-def test_nothing_is_said_of_that_where_nothing_rolls() -> None:
+def test_no_self_managed_warning_when_nothing_is_outdated() -> None:
     simulation = world("converged")
     simulation.nodes = [of_cluster_named("homelab")]
     assert concerns(ahead(simulation)) == ()
 
 
 @pytest.mark.parametrize(("hours", "warned"), [(1, True), (23, True), (25, False)])
-def test_a_certificate_that_ends_before_the_roll(hours: int, warned: bool) -> None:
-    """Nobody knows how long this one takes: a day at most."""
+def test_warns_when_client_certificate_expires_during_rollout(hours: int, warned: bool) -> None:
+    """The duration of this rollout is unknown, so one day is assumed."""
     found = ahead()
     ends = found.look.snapshot.server_time + timedelta(hours=hours)
     assert ("client certificate" in said(replace(found, credential_ends=ends))) is warned
 
 
-def test_the_end_of_a_certificate_is_read_where_there_is_one(tmp_path: Path) -> None:
-    """Most people prove who they are in another way."""
+def test_certificate_expiry_is_read_only_from_valid_certificate_file(tmp_path: Path) -> None:
+    """Most users authenticate without a client certificate."""
     file = tmp_path / "client.crt"
     assert certificate_ends(None) is certificate_ends(str(file)) is None
     file.write_text("a token")
@@ -76,7 +76,7 @@ def test_the_end_of_a_certificate_is_read_where_there_is_one(tmp_path: Path) -> 
     assert certificate_ends(str(file)) == NOW.replace(microsecond=0)
 
 
-def test_a_health_check_that_is_impatient_is_a_warning() -> None:
+def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
     found = ahead()
     check = HealthCheck("quick", timedelta(minutes=5), (f"{WORKERS}-1",))
     snapshot = replace(found.look.snapshot, health_checks=(check,))
@@ -85,16 +85,16 @@ def test_a_health_check_that_is_impatient_is_a_warning() -> None:
     assert "warning MachineHealthCheck quick: its node startup timeout is 5m" in text
 
 
-def test_a_run_that_is_under_way_is_no_refusal() -> None:
-    """A new one waits for the lock; the Lease of another installation is one."""
+def test_active_run_is_noted_but_plan_stays_feasible() -> None:
+    """A new run would wait for the lock. Only a Lease of another installation causes a refusal."""
     simulation = world("healthy")
     supervised(simulation, 1)
     found = ahead(simulation)
     assert (found.result.exit, "is active" in said(found)) == (0, True)
 
 
-def test_what_a_run_would_wait_for_is_no_last_word() -> None:
-    """Two machines are down, and of another one nobody knows yet how it is."""
+def test_warns_that_refusal_is_provisional_while_a_machine_is_stale() -> None:
+    """Two machines are down, and the state of a third is not known yet."""
     found = ahead(world("too-late-nodes", 11))
     assert (found.result.exit, "poll again" in said(found)) == (3, False)
     machines = tuple(replace(m, stale=m.name == f"{WORKERS}-2") for m in found.look.snapshot.machines)
@@ -103,7 +103,7 @@ def test_what_a_run_would_wait_for_is_no_last_word() -> None:
     assert "warning A run would poll again before refusing: some machines are not reported yet" in text
 
 
-def test_a_lease_of_somebody_else_is_a_refusal() -> None:
+def test_lease_of_unknown_holder_makes_plan_infeasible() -> None:
     simulation = world("healthy")
     lease = {"metadata": {"name": lease_name("homelab"), "namespace": "default"}, "spec": {"holderIdentity": "me"}}
     simulation.create(LEASE, "default", {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", **lease})
@@ -111,13 +111,13 @@ def test_a_lease_of_somebody_else_is_a_refusal() -> None:
     assert (found.exit, found.insights[0].rule) == (3, "fence")
 
 
-def test_the_scope_is_that_of_the_run_and_the_control_plane_is_seen_all_the_same() -> None:
+def test_workers_scope_lists_only_workers_but_mentions_control_plane() -> None:
     found = of_cluster(ahead(scope="workers"))
     assert [pool.name for pool in found.pools] == [WORKERS]
     assert "until the whole control plane" in found.insights[0].what
 
 
-def test_unhealthy_is_said_once_and_is_not_feasible() -> None:
+def test_unhealthy_cluster_is_reported_once_and_is_infeasible() -> None:
     simulation = world("converged")
     faults.power_loss(simulation, f"{WORKERS}-1")
     simulation.advance(600)
@@ -139,18 +139,18 @@ def test_unhealthy_is_said_once_and_is_not_feasible() -> None:
     ],
     ids=["next", "open", "none"],
 )
-def test_whether_it_fits_into_the_maintenance_window(windows: str, expected: str) -> None:
-    """At a quarter to one; the roll takes about 50 minutes."""
+def test_reports_whether_rollout_fits_maintenance_window(windows: str, expected: str) -> None:
+    """The time is 00:45, and the rollout takes about 50 minutes."""
     found = said(ahead(next_roll(), windows=windows))
     assert expected in found
     assert ("maintenance window" in found) is bool(expected)
 
 
-def test_whether_a_first_roll_fits_is_not_known() -> None:
+def test_first_rollout_may_not_fit_maintenance_window() -> None:
     assert "may not fit in the maintenance window" in said(ahead(windows="sat 22:00 6h"))
 
 
-def test_a_pool_that_its_topology_upgrades_later_is_named() -> None:
+def test_pool_with_pending_topology_upgrade_is_named() -> None:
     found = ahead(Person())
     pools = tuple(replace(pool, pending="v9 is pending") for pool in found.look.snapshot.pools)
     look = replace(found.look, snapshot=replace(found.look.snapshot, pools=pools))

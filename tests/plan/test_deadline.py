@@ -39,7 +39,9 @@ def test_the_estimate_is_compared_with_the_deadline(minutes: int, expected: bool
         ({"activeDeadlineSeconds": 365 * 24 * 3600}, "48h", True),
     ],
 )
-def test_the_applied_template_takes_precedence(applied: Object | None, configured: str, expected: bool) -> None:
+def test_deadline_of_applied_template_takes_precedence_over_config(
+    applied: Object | None, configured: str, expected: bool
+) -> None:
     """A first rollout of 100 workers needs about 50 hours on bare metal."""
 
     class Installed(Person):

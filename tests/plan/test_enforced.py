@@ -1,4 +1,4 @@
-"""Plans in enforce mode: for a commit, and the estimate."""
+"""`plan` in enforce mode: previews of a commit, and the duration estimate."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -34,14 +34,14 @@ def change(folder: Path, before: str, after: dict[str, str]) -> Files:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("before", "after"), [(True, True), (False, True), (True, False)])
-def test_a_commit_is_held_only_by_a_gate_in_both_trees(tmp_path: Path, before: bool, after: bool) -> None:
+def test_commit_is_enforced_only_if_policy_exists_before_and_after(tmp_path: Path, before: bool, after: bool) -> None:
     found = of_files(change(tmp_path, GATED if before else CLUSTER, newer("workers", text=GATED if after else CLUSTER)))
     assert found.clusters[0].enforced == (before and after)
     assert ("--scope workers --watch" in "\n".join(markdown(found))) == (before and after)
 
 
 @pytest.mark.thorough
-def test_pools_are_listed_in_the_templates_order(tmp_path: Path) -> None:
+def test_pools_are_listed_in_workflow_template_order(tmp_path: Path) -> None:
     workers, *_ = (each for each in CLUSTER.split("---\n") if "\nkind: MachineDeployment\n" in each)
     text = "---\n".join([workers.replace("homelab-workers", "apps"), GATED, yaml.safe_dump(template.build(SITE))])
     found = of_files(change(tmp_path, text, {"lab/all.yaml": text.replace("v1.36.1", "v1.36.2")}))
@@ -50,7 +50,7 @@ def test_pools_are_listed_in_the_templates_order(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_a_commit_on_a_live_cluster(tmp_path: Path) -> None:
+def test_worker_commit_on_live_cluster_is_pending_and_suggests_submit(tmp_path: Path) -> None:
     live = replace(reader(Person(cluster="homelab", enforce=True)), mode=Mode(enforce=True))
     live.poller.observer.parameters = parameters(enforce="true")
     plan = of_cluster(look_ahead(live, parameters(), change(tmp_path, GATED, newer("workers", "v1.35.0", GATED))))
@@ -59,7 +59,7 @@ def test_a_commit_on_a_live_cluster(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("gate", "budget", "turns"), [(None, "1", 4), (Gate(), "1", 3 + 2 + 4), (Gate(), "2", 3 + 4)])
-def test_the_estimate_is_sequential(gate: Gate | None, budget: str, turns: int) -> None:
+def test_enforce_mode_estimate_adds_up_pools_within_budget(gate: Gate | None, budget: str, turns: int) -> None:
     world, turn = Person(cluster="homelab", workers={"a": 2, "b": 4}, enforce=True), timedelta(minutes=10)
     for pool in ("homelab-cp", "a", "b"):
         world.change(pool, config="2")

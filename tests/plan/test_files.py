@@ -1,4 +1,4 @@
-"""What commits would replace as far as files tell: which pools, because of which fields, and what speaks against it."""
+"""Planning from Git alone: which pools a commit would replace, because of which fields, and any problems."""
 
 from pathlib import Path
 
@@ -22,13 +22,13 @@ def edited(*edits: tuple[str, str], text: str = CLUSTER) -> dict[str, str]:
 
 
 def newer(pool: str, version: str = "v1.36.2", text: str = CLUSTER) -> dict[str, str]:
-    """With another version of Kubernetes in one pool."""
+    """Return the manifests with another Kubernetes version in one pool."""
     before, name, after = text.partition(f"name: homelab-{pool}\n")
     return {"lab/all.yaml": before + name + after.replace("v1.36.1", version, 1)}
 
 
 def change(folder: Path, files: dict[str, str]) -> Files:
-    """Of a whole cluster, and not committed yet."""
+    """Commit a complete cluster, write these files on top without committing, and return the changes."""
     committed(written(folder, KUSTOMIZED))
     return read(str(written(folder, files)), "HEAD")
 
@@ -41,7 +41,7 @@ def errors(found: Files) -> set[str]:
     return {each.rule for each in found.objections if each.level is Level.ERROR}
 
 
-def test_a_version_is_told_with_the_one_before(tmp_path: Path) -> None:
+def test_version_change_shows_old_and_new_version(tmp_path: Path) -> None:
     found = change(tmp_path, newer("workers"))
     assert why(found) == {"homelab-workers": ("version v1.36.1 → v1.36.2",)}
     assert found.objections == ()
@@ -50,8 +50,8 @@ def test_a_version_is_told_with_the_one_before(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_of_a_patch_nothing_is_told_but_where_it_stands(tmp_path: Path) -> None:
-    """In the template that a pool now refers to, and in the control plane itself."""
+def test_changed_patch_is_reported_by_location_without_content(tmp_path: Path) -> None:
+    """This covers a patch in a newly referenced template, and one in the control plane itself."""
     template = CLUSTER.split("---\n")[4].replace("homelab-v1", "homelab-v2").replace(PATCH, OTHER_PATCH)
     refers = CLUSTER.replace("name: homelab-v1}}\n", "name: homelab-v2}}\n", 1)
     secret = TALOS.replace("}", ", configPatches: [{op: add, path: /a, value: {hidden: hidden}}]}")
@@ -73,8 +73,8 @@ def test_of_a_patch_nothing_is_told_but_where_it_stands(tmp_path: Path) -> None:
         ("configPatches", "[{op: remove, path: /b}, {op: add, path: /a, value: {a: 2}}]"),
     ],
 )
-def test_one_patch_among_others_is_told_by_its_number(field: str, patches: str, tmp_path: Path) -> None:
-    """Not even the names in it."""
+def test_changed_patch_is_identified_by_index(field: str, patches: str, tmp_path: Path) -> None:
+    """Not even the keys inside the patch are shown."""
     two = TALOS.replace("}", f", {field}: {patches}}}")
     committed(written(tmp_path, KUSTOMIZED | edited((TALOS, two))))
     found = read(str(written(tmp_path, edited((TALOS, two.replace("a: 2", "a: 3"))))), "HEAD")
@@ -94,13 +94,13 @@ def test_one_patch_among_others_is_told_by_its_number(field: str, patches: str, 
     ],
     ids=["size", "written-otherwise", "written-otherwise-for-talos", "labels"],
 )
-def test_what_replaces_no_machine(edit: tuple[str, str], tmp_path: Path) -> None:
+def test_replica_label_and_formatting_changes_replace_no_machine(edit: tuple[str, str], tmp_path: Path) -> None:
     assert why(change(tmp_path, edited(edit))) == {}
 
 
 @pytest.mark.thorough
-def test_commits_are_taken_as_git_takes_them(tmp_path: Path) -> None:
-    """What is not committed, and what others have committed meanwhile, is not part of a branch."""
+def test_revision_ranges_follow_git_semantics(tmp_path: Path) -> None:
+    """A branch's range excludes uncommitted changes and commits made on the base branch since."""
     committed(written(tmp_path, KUSTOMIZED))
     git(tmp_path, "checkout", "-qb", "feature")
     committed(written(tmp_path, newer("workers")))
@@ -118,14 +118,14 @@ def test_commits_are_taken_as_git_takes_them(tmp_path: Path) -> None:
     assert why(read(str(tmp_path), "HEAD..")) == {}
 
 
-def test_a_folder_without_pools_is_not_the_right_one(tmp_path: Path) -> None:
+def test_folder_without_pools_raises_no_pools(tmp_path: Path) -> None:
     committed(written(tmp_path, SETTINGS))
     with pytest.raises(NoPools):
         read(str(tmp_path), "HEAD")
 
 
 @pytest.mark.thorough
-def test_two_deployments_and_a_strategy_are_not_feasible(tmp_path: Path) -> None:
+def test_parallel_deployments_or_max_surge_make_commit_infeasible(tmp_path: Path) -> None:
     assert errors(change(tmp_path, edited(("v1.36.1", "v1.36.2")))) == {"parallel-deployments"}
     assert errors(change(tmp_path / "other", newer("workers", text=CLUSTER.replace('"0%"', "1")))) == {"max-surge"}
 
@@ -136,15 +136,15 @@ def test_a_pool_that_replaces_nothing_may_have_any_strategy(tmp_path: Path) -> N
 
 
 @pytest.mark.thorough
-def test_a_patch_with_which_no_machine_would_come_up_is_not_feasible(tmp_path: Path) -> None:
+def test_invalid_talos_patch_makes_commit_infeasible(tmp_path: Path) -> None:
     template = CLUSTER.split("---\n")[4].replace("homelab-v1", "homelab-v2").replace(PATCH, "machine: [")
     refers = CLUSTER.replace("name: homelab-v1}}\n", "name: homelab-v2}}\n", 1)
     assert errors(change(tmp_path, {"lab/all.yaml": f"{refers}---\n{template}"})) == {"talos-patch"}
 
 
 @pytest.mark.thorough
-def test_a_cluster_that_does_not_roll_is_left_in_peace(tmp_path: Path) -> None:
-    """Its strategy is the matter of `verify`."""
+def test_unchanged_cluster_is_not_validated(tmp_path: Path) -> None:
+    """Checking its strategy is left to `verify`."""
     other = {"south/all.yaml": CLUSTER.replace("homelab", "south").replace('"0%"', "1")}
     other["south/kustomization.yaml"] = KUSTOMIZED["lab/kustomization.yaml"]
     committed(written(tmp_path, KUSTOMIZED | other))
@@ -153,13 +153,13 @@ def test_a_cluster_that_does_not_roll_is_left_in_peace(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_what_cannot_be_built_is_no_change_that_is_fine(tmp_path: Path) -> None:
+def test_kustomize_build_failure_is_an_error(tmp_path: Path) -> None:
     found = change(tmp_path, {"lab/kustomization.yaml": "resources: [all.yaml, gone.yaml]\n"})
     assert errors(found) == {"build"}
 
 
 @pytest.mark.thorough
-def test_a_minor_version_needs_an_argo_cd_that_does_not_wait(tmp_path: Path) -> None:
+def test_minor_upgrade_requires_argo_cd_health_override(tmp_path: Path) -> None:
     both = edited(("v1.36.1", "v1.37.0"), text=newer("storage", "v1.36.0")["lab/all.yaml"])
     committed(written(tmp_path, KUSTOMIZED | newer("storage", "v1.36.0") | {"argocd/cm.yaml": "a: 1\n"}))
     found = read(str(written(tmp_path, both)), "HEAD")
@@ -170,7 +170,7 @@ def test_a_minor_version_needs_an_argo_cd_that_does_not_wait(tmp_path: Path) -> 
 
 @pytest.mark.thorough
 def test_workers_must_not_be_newer_than_their_control_plane(tmp_path: Path) -> None:
-    """Unless somebody has told Cluster API not to look."""
+    """The check does not apply if Cluster API's preflight checks are skipped by annotation."""
     (found,) = change(tmp_path, newer("workers", "v1.37.0")).objections[:1]
     assert "version is v1.37.0, must not be newer than v1.36.1 of TalosControlPlane homelab-cp" in found.what
     skips = 'sync-wave: "-1"\n    machineset.cluster.x-k8s.io/skip-preflight-checks: All'
@@ -179,7 +179,7 @@ def test_workers_must_not_be_newer_than_their_control_plane(tmp_path: Path) -> N
 
 
 @pytest.mark.thorough
-def test_pools_of_a_class_roll_for_the_version_of_their_cluster_and_for_its_templates(tmp_path: Path) -> None:
+def test_cluster_class_pools_are_replaced_on_version_or_template_change(tmp_path: Path) -> None:
     committed(written(tmp_path, topology.TREE))
     newer = topology.changed("lab.yaml", "v1.36.1", "v1.36.2")
     version = ("topology.version v1.36.1 → v1.36.2",)

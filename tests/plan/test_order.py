@@ -1,4 +1,4 @@
-"""Which machine goes next: by the rules of Cluster API, as real controllers were recorded, and as it then comes."""
+"""The predicted removal order, checked against Cluster API's rules, recorded real controllers and the simulator."""
 
 from datetime import timedelta
 
@@ -20,12 +20,12 @@ def order(of: Pool, *machines: Machine) -> list[str]:
     return [machine.name for machine in in_order(snapshot(*machines, pools=(of,)), of)]
 
 
-def test_the_oldest_control_plane_machine_goes_first_and_of_two_the_first_by_name() -> None:
+def test_control_plane_order_is_oldest_first_then_by_name() -> None:
     machines = old("cp-1", created_at=LONG_AGO + DAY), old("cp-3"), old("cp-2", ready=Ready.FALSE)
     assert order(pool(CP), *machines) == ["cp-2", "cp-3", "cp-1"]
 
 
-def test_what_is_being_deleted_has_gone_already() -> None:
+def test_deleting_machine_is_left_out_of_order() -> None:
     assert order(pool(CP), deleting("cp-1"), old("cp-2")) == ["cp-2"]
 
 
@@ -41,18 +41,18 @@ AGES = old("w-1", created_at=LONG_AGO + DAY), old("w-2", created_at=LONG_AGO + 2
         ("Newest", ["w-2", "w-1", "w-3"]),
     ],
 )
-def test_workers_go_as_their_deletion_order_says(said: str, expected: list[str]) -> None:
+def test_worker_order_follows_deletion_order_setting(said: str, expected: list[str]) -> None:
     assert order(pool(WORKER_SCOPE, deletion_order=said), *AGES) == expected
 
 
-def test_marked_ones_go_first_and_then_workers_that_are_down() -> None:
+def test_delete_annotated_machines_go_first_then_unhealthy_workers() -> None:
     why = ("version",)
     machines = old("w-1"), down("w-2", outdated=why, failing=True), old("w-3", goes_first=True), old("w-4", node="")
     assert order(pool(WORKER_SCOPE), *machines) == ["w-3", "w-2", "w-4", "w-1"]
     assert order(pool(CP), old("cp-1"), old("cp-2", goes_first=True)) == ["cp-2", "cp-1"]
 
 
-def test_of_two_old_machine_sets_nobody_knows_which_one_shrinks() -> None:
+def test_worker_order_is_uncertain_with_two_old_machine_sets() -> None:
     two = old("w-1"), old("w-2", outdated=("version v1.34.0, wanted v1.35.1",))
     assert not is_settled(pool(WORKER_SCOPE), two)
     assert is_settled(pool(WORKER_SCOPE), two[:1])
@@ -60,7 +60,7 @@ def test_of_two_old_machine_sets_nobody_knows_which_one_shrinks() -> None:
 
 
 @pytest.mark.parametrize(("lab", "moment"), [("kubeadm", "workers-deleting"), ("talos", "control-plane-deleting")])
-def test_real_controllers_have_taken_the_first_one(lab: str, moment: str) -> None:
+def test_predicted_first_machine_matches_recorded_real_controllers(lab: str, moment: str) -> None:
     seen = look(lab, moment)
     (gone,) = (machine for machine in seen.machines if machine.deleting_since)
     of_pool = next(each for each in seen.pools if each.name == gone.pool)
@@ -71,8 +71,8 @@ def test_real_controllers_have_taken_the_first_one(lab: str, moment: str) -> Non
 
 
 @pytest.mark.thorough
-def test_machines_go_in_the_order_that_was_told() -> None:
-    """Of twelve workers too, whose names are not in the order of their ages."""
+def test_simulated_rollout_removes_machines_in_predicted_order() -> None:
+    """This includes a large worker pool, in which name order differs from age order."""
     simulation = world("thirteen")
     seen = poller(simulation).look()
     told = {each.name: [machine.name for machine in in_order(seen, each)] for each in seen.pools}

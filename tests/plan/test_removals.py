@@ -47,7 +47,9 @@ def without(kind: str) -> str:
 
 
 def deleted(found: Plan | Commits) -> dict[str, int | None]:
-    """As in JSON. Text and Markdown must name the same pools."""
+    """Return the number of deleted machines per pool as in the JSON, and assert that text and Markdown name the same
+    pools.
+    """
     pools = {each.name: each.deleted for plan in plans_of(found) for each in plan.removals}
     for text in outputs(found):
         assert all(name in text for name in pools)
@@ -75,7 +77,9 @@ def outputs(found: Plan | Commits) -> list[str]:
     ],
     ids=["fewer", "none", "default", "more", "two", "one", "renamed", "no-control-plane", "everything"],
 )
-def test_machines_that_a_commit_deletes(after: str, expected: dict[str, int], code: int, tmp_path: Path) -> None:
+def test_plan_counts_machines_that_commit_deletes_per_pool(
+    after: str, expected: dict[str, int], code: int, tmp_path: Path
+) -> None:
     found = of_files(commit(tmp_path, after))
     assert (deleted(found), found.exit, names(found).split()) == (expected, code, list(expected))
 
@@ -87,7 +91,9 @@ def test_a_control_plane_may_shrink_to_three(tmp_path: Path) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("most", "expected"), [(9, {}), (3, {"homelab-workers": 1})])
-def test_a_pool_handed_to_the_autoscaler(most: int, expected: dict[str, int], tmp_path: Path) -> None:
+def test_switch_to_autoscaler_deletes_only_machines_above_max_size(
+    most: int, expected: dict[str, int], tmp_path: Path
+) -> None:
     marks = "  annotations:" + AUTOSCALED.replace("9", str(most)) + "\n"
     after = CLUSTER.replace("  replicas: 4\n", "").replace("  annotations:\n", marks)
     found = of_files(commit(tmp_path, after))
@@ -102,7 +108,7 @@ def test_a_renamed_pool_stays_only_if_it_is_known_not_to_be_pruned(by: str, coun
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("by", [ARGO, FLUX])
-def test_a_pruned_cluster_takes_its_pools_with_it(by: str, tmp_path: Path) -> None:
+def test_pruned_cluster_deletes_all_its_pools(by: str, tmp_path: Path) -> None:
     assert deleted(of_files(commit(tmp_path, without("Cluster"), by=by))) == POOLS
 
 
@@ -119,7 +125,7 @@ def test_a_moved_file_deletes_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_pools_of_a_topology(tmp_path: Path) -> None:
+def test_topology_scale_down_and_removed_deployment_are_reported_as_deletions(tmp_path: Path) -> None:
     before = topology.changed("lab.yaml", "name: one", "name: one\n        replicas: 5")
     after = before["lab.yaml"].replace("replicas: 5", "replicas: 2").partition("      - name: two")[0]
     found = of_files(compare(tmp_path, topology.TREE | before, {"lab.yaml": after}))
@@ -163,18 +169,18 @@ def test_a_change_that_cannot_be_evaluated_is_named(case: str, tmp_path: Path) -
 
 
 @pytest.mark.parametrize("case", sorted(UNREAD.keys() - {"not-yaml"}))
-def test_what_is_unread_but_unchanged_replaces_nothing(case: str, tmp_path: Path) -> None:
+def test_unchanged_unsupported_manifests_are_not_reported_as_unread(case: str, tmp_path: Path) -> None:
     assert compare(tmp_path, UNREAD[case][0], {"other.yaml": "a: 1\n"}).unread.popitem()[1] == []
 
 
 @pytest.mark.thorough
-def test_a_control_plane_of_another_kind_that_shrinks(tmp_path: Path) -> None:
+def test_shrinking_unsupported_control_plane_to_one_is_reported_and_infeasible(tmp_path: Path) -> None:
     found = of_files(commit(tmp_path, control_plane(1, RKE2), RKE2))
     assert (deleted(found), found.exit, found.unread) == ({"homelab-cp": 2}, 3, ())
 
 
 @pytest.mark.thorough
-def test_the_same_control_plane_in_a_newer_api_version(tmp_path: Path) -> None:
+def test_api_version_migration_replaces_control_plane_only_if_template_changes(tmp_path: Path) -> None:
     def manifest(version: str, template: str) -> str:
         return topology.item(f"controlplane.cluster.x-k8s.io/{version}", "TalosControlPlane", "cp", template)
 
@@ -199,33 +205,35 @@ def test_a_commit_must_not_skip_a_minor_version(text: str, old: str, expected: b
 
 
 @pytest.mark.parametrize("chained", [False, True])
-def test_nor_a_topology_unless_its_class_chains_upgrades(chained: bool, tmp_path: Path) -> None:
+def test_topology_must_not_skip_minor_version_unless_class_chains_upgrades(chained: bool, tmp_path: Path) -> None:
     versions = topology.changed("class.yaml", "  workers:", "  kubernetesVersions: [v1.37.0, v1.38.0]\n  workers:")
     before = topology.TREE | (versions if chained else {})
     assert skips(of_files(compare(tmp_path, before, topology.changed("lab.yaml", "36.1", "38.0")))) is not chained
 
 
 @pytest.mark.parametrize(("version", "expected"), [("v1.36.0", False), ("v1.37.0", True)])
-def test_nor_a_live_control_plane(version: str, expected: bool) -> None:
+def test_live_control_plane_must_not_skip_minor_version(version: str, expected: bool) -> None:
     simulation = world("converged")
     simulation.change(CONTROL_PLANE, version=version)
     assert skips(of_cluster(look_ahead(reader(simulation), parameters()))) is expected
 
 
-def test_a_live_pool_that_scales_down() -> None:
+def test_live_scale_down_is_reported_as_deletion() -> None:
     simulation = world("converged")
     simulation.change(WORKERS, replicas=1)
     assert deleted(of_cluster(look_ahead(reader(simulation), parameters()))) == {"homelab-workers": 2}
 
 
 def live(files: Files) -> Plan:
-    """The live cluster has three workers, not the four of the manifests."""
+    """Return the plan of these changes for a live cluster with three workers, where the manifests have four."""
     return of_cluster(look_ahead(reader(world("converged")), parameters(), files))
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("replicas", "expected"), [(1, {"homelab-workers": 2}), (3, {})])
-def test_a_commit_deletes_the_machines_that_exist(replicas: int, expected: dict[str, int], tmp_path: Path) -> None:
+def test_deletions_of_commit_are_counted_from_live_machines(
+    replicas: int, expected: dict[str, int], tmp_path: Path
+) -> None:
     assert deleted(live(commit(tmp_path, CLUSTER.replace("replicas: 4", f"replicas: {replicas}")))) == expected
 
 
@@ -236,6 +244,6 @@ def test_a_deleted_machine_is_not_also_replaced(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_a_live_plan_names_what_the_commit_left_unread(tmp_path: Path) -> None:
+def test_live_plan_lists_changes_that_could_not_be_evaluated(tmp_path: Path) -> None:
     found = live(compare(tmp_path, *UNREAD["release"][:2]))
     assert (found.unread, [text for text in outputs(found) if "nothing to do" in text]) == (("HelmRelease edge",), [])

@@ -1,6 +1,6 @@
-"""What a person sees before a roll, as it is printed at 80 columns.
+"""Golden tests of the `plan` output at 80 columns.
 
-A golden is written only on request: UPDATE_GOLDEN=1 python -m pytest tests/plan/test_screens.py
+To rewrite the golden files: UPDATE_GOLDEN=1 python -m pytest tests/plan/test_screens.py
 """
 
 import os
@@ -25,7 +25,7 @@ UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
 
 
 def next_roll() -> Person:
-    """A run has watched the one before: that tells how long a machine takes."""
+    """Return a cluster with a pending rollout, after an earlier run has recorded how long a machine takes."""
     with TemporaryDirectory() as folder:
         simulation = ended("healthy", Path(folder))
     for pool in (CONTROL_PLANE, WORKERS):
@@ -55,7 +55,7 @@ def planned(simulation: Person, **changes: str) -> Plan:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SITUATIONS)
-def test_the_screen_is_the_golden_one(name: str) -> None:
+def test_plan_output_matches_golden_file(name: str) -> None:
     plan = planned(SITUATIONS[name]())
     lines = [*(line for line, _ in screen(plan, 80)), "", f"exit {plan.exit}, as Markdown:", *markdown(plan), ""]
     text = "\n".join(lines)

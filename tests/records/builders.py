@@ -42,9 +42,10 @@ def look(
     memory: Mapping[str, Any] = {},
     **settings: object,
 ) -> Look:
-    """Return a poll. A scope without machines is healthy.
+    """Return a Poll of the described cluster. A scope with no given machines is healthy.
 
-    The stored roster is the current one, except for the pools in `roster`: their entries, or None for a missing one.
+    The stored roster is the current one, except for the pools in `roster`, which gives their entries or None for a
+    missing one.
     """
     readings = {check: reading for check, reading in checks.items() if reading}
     seen = snapshot(*machines, at=NOON - AHEAD, pools=pools, cluster=replace(CLUSTER, **cluster))
@@ -59,12 +60,12 @@ def look(
 
 
 def ready(name: str, seconds: float, **changes: object) -> Machine:
-    """Return a machine that has been Ready for so long."""
+    """Return a machine that has been Ready for `seconds`."""
     return machine(name, **{"ready_since": ago(seconds), **_node(Ready.TRUE, seconds), **changes})
 
 
 def failed(name: str, seconds: float, **changes: object) -> Machine:
-    """Return a machine whose Node has not been Ready for so long."""
+    """Return a machine whose Node has not been Ready for `seconds`."""
     return ready(name, seconds, **{"ready": Ready.FALSE, **_node(Ready.FALSE, seconds), **changes})
 
 
@@ -106,16 +107,16 @@ def check(name: str = "ceph", stable_for: int = 60, **changes: Any) -> Check:
 
 
 def passing(seconds: float, started: float = 0) -> Reading:
-    """Return a check that has passed for so long, and whose latest evaluation began `started` seconds ago."""
+    """Return the reading of a check that has passed for `seconds`, last evaluated `started` seconds ago."""
     return Reading(ago(started) - AHEAD, "1", ago(seconds) - AHEAD, AHEAD)
 
 
 CEPH, FAILING = check(), Reading(NOON - AHEAD, "0")
 BEHIND = (machine("cp-1", version="v1.35.0"), CP_2, CP_3)
 UPGRADING = (pool(CP, version="v1.35.1"), WORKER_POOL)
-"""With these machines and pools, Cluster API creates no worker until the control plane has its new version."""
+"""Pools that, with the `BEHIND` machines, make Cluster API create no worker until the control plane is upgraded."""
 
 
 def soaking(seconds: float = 100, **facts: Any) -> Look:
-    """Return a poll at which w-1, the successor of w-0, has been available for so long. The soak time is 10 minutes."""
+    """Return a Poll at which w-1, the successor of w-0, has been available for `seconds` of a 10-minute soak."""
     return look(ready("w-1", seconds), W_2, W_3, **{"records": [succeeded("w-0", "w-1")], "soak": {"": "10m"}, **facts})

@@ -37,7 +37,7 @@ def held(minutes: float | None, *waits: Wait) -> Look:
         ([SOAK], False, None, None),
     ],
 )
-def test_which_waits_start_continue_and_end_a_hold(
+def test_hold_timer_starts_continues_or_ends_by_kind_of_wait(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     assert [held_since(held(minutes), iter(waits), moving=moving) for minutes in (None, 10)] == [started, continued]
@@ -89,7 +89,7 @@ def test_a_soak_time_has_restarted_only_if_its_record_is_late() -> None:
 @pytest.mark.parametrize(
     ("rule", "approved", "since"), [("approval", "a b", None), ("approval", "a", EARLIER), ("check", "a b", EARLIER)]
 )
-def test_an_approval_that_was_given_ends_its_hold(rule: str, approved: str, since: datetime | None) -> None:
+def test_granted_approval_ends_its_hold(rule: str, approved: str, since: datetime | None) -> None:
     workflow = WorkflowState(approved=frozenset(approved.split()))
     poll = look(memory={"held_since": EARLIER, "waits": (Wait(rule, "", key="a b"),), "workflow": workflow})
     assert held_since(poll, [STABILIZING], moving=False) == since
@@ -115,12 +115,12 @@ def test_the_duration_of_a_hold_is_never_negative(minutes: int | None, expected:
         (55, [FAILING, URGENT], [URGENT]),
     ],
 )
-def test_which_waits_page(minutes: int | None, waits: list[Wait], expected: list[Wait]) -> None:
+def test_only_urgent_or_55_minute_old_waits_page(minutes: int | None, waits: list[Wait], expected: list[Wait]) -> None:
     assert overdue(held(minutes, *waits)) == expected
 
 
 @pytest.mark.parametrize(("minutes", "left"), [(None, None), (10, 45), (55, 1385), (1440, 1440), (1500, 1380)])
-def test_time_until_the_next_reminder(minutes: int | None, left: int | None) -> None:
+def test_reminder_is_due_after_55_minutes_then_daily(minutes: int | None, left: int | None) -> None:
     assert next_reminder(held(minutes)) == (timedelta(minutes=left) if left else timedelta.max)
 
 

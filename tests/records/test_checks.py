@@ -52,7 +52,7 @@ def test_a_pool_has_its_own_checks_the_common_ones_and_those_of_unknown_pools(po
     assert [each.name for each in checks_of(poll, pools)] == names.split()
 
 
-def test_the_longest_stable_for_of_a_pool() -> None:
+def test_longest_stable_for_is_computed_per_pool() -> None:
     poll = look(checks={check("a", 30, pool=CP_KEY): None, check("b", 90, pool=CP_KEY): None})
     assert longest_stable_for(poll, CP_POOL) == timedelta(seconds=90)
     assert longest_stable_for(poll, WORKER_POOL) == timedelta(0)
@@ -77,14 +77,14 @@ def stabilizing(left: float) -> Wait:
         (passing(20), ago(900), stabilizing(40), False),
     ],
 )
-def test_a_check_must_pass_for_stable_for(
+def test_check_must_pass_throughout_stable_for_period(
     reading: Reading | None, disturbed: datetime | None, wait: Wait | None, fails: bool
 ) -> None:
     found = check_wait(look(checks={CEPH: reading}), CEPH, disturbed, "w-1")
     assert (found, bool(found and is_failing(found))) == (wait, fails)
 
 
-def test_only_a_check_can_fail() -> None:
+def test_soak_wait_never_counts_as_failing() -> None:
     assert not is_failing(Wait("soak", "", key="w-1"))
 
 

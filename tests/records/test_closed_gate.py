@@ -87,7 +87,7 @@ def test_the_largest_size_of_an_unsupported_control_plane_is_remembered(
     assert advance(memory, seen, poll.parameters).memory.control_plane_size == size
 
 
-def test_a_poll_drops_exempt_pools() -> None:
+def test_poll_drops_exempt_pools_from_snapshot() -> None:
     assert advanced(look(exempt=WORKERS_KEY)).snapshot.pools == (CP_POOL,)
 
 

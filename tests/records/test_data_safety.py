@@ -67,7 +67,7 @@ OUTDATED = ("version",)
         (W_2, Loss.DEGRADED, [], False),
     ],
 )
-def test_who_skips_order_window_and_approval(
+def test_only_dataless_or_unblocked_broken_machine_skips_order_window_and_approval(
     going: Machine, loss: Loss, stored: list[Replacement], skips: bool
 ) -> None:
     assert skips_the_queue(look(W_2, W_3, records=stored), removal(going, loss=loss)) is skips
@@ -84,7 +84,7 @@ def test_who_skips_order_window_and_approval(
         ("", Loss.BROKEN, 1, False),
     ],
 )
-def test_a_worker_record_holds_the_control_plane_if_either_pool_is_guarded(
+def test_open_worker_replacement_holds_control_plane_if_either_pool_has_soak_time(
     guarded: str, loss: Loss, budget: int, holds: bool
 ) -> None:
     poll = look(W_2, W_3, records=[vacant()], soak={guarded: "1m"}, max_concurrent_unavailable=budget)
@@ -110,7 +110,7 @@ def test_a_degraded_successor_soaks_from_when_its_node_became_ready(node: Ready,
     assert [each.until for each in soak(poll, WORKER_POOL, removal(successor, loss=Loss.DEGRADED))] == until
 
 
-def test_failing_checks_come_first() -> None:
+def test_failing_checks_are_listed_before_stabilizing_ones() -> None:
     poll = look(checks={check("slow"): passing(10), CEPH: FAILING, check("fine"): passing(60)})
     first, second = health_checks(poll, WORKER_POOL, removal(W_2))
     assert first == Wait("check", "check ceph does not pass", "0", key="ceph MachineDeployment homelab-workers w-2")
@@ -194,7 +194,7 @@ def test_only_a_broken_machine_without_another_open_replacement_skips_a_failing_
     assert [each.reason for each in health_checks(poll, WORKER_POOL, removal(broken, loss=loss))] == reasons
 
 
-def test_a_cycle_is_reported_at_once_with_both_ways_out() -> None:
+def test_check_deadlock_is_urgent_and_suggests_override_or_revert() -> None:
     poll = look(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
     cycle, failing = health_checks(poll, UPGRADING[0], removal(CP_2))
     assert (cycle.rule, cycle.key, cycle.command, cycle.urgent) == ("cycle", "cp-2", OVERRIDE.format("cp-2"), True)
@@ -206,7 +206,7 @@ def test_a_cycle_is_reported_at_once_with_both_ways_out() -> None:
 @pytest.mark.parametrize(
     ("going", "workers", "reading"), [(W_2, [W_2], FAILING), (CP_2, [], FAILING), (CP_2, [W_2], None)]
 )
-def test_a_cycle_needs_the_control_plane_a_missing_worker_and_a_failing_check(
+def test_deadlock_needs_control_plane_removal_missing_worker_and_failing_check(
     going: Machine, workers: list[Machine], reading: Any
 ) -> None:
     poll = look(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
@@ -233,7 +233,7 @@ def test_a_cycle_needs_the_control_plane_a_missing_worker_and_a_failing_check(
         ),
     ],
 )
-def test_workers_that_cannot_be_created_during_a_control_plane_upgrade(
+def test_blocked_and_stranded_workers_are_counted_during_control_plane_upgrade(
     workers: list[Machine], blocked: int, stranded: int
 ) -> None:
     upgrading, settled = look(*BEHIND, *workers, pools=UPGRADING), look(*workers)

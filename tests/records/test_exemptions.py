@@ -15,7 +15,7 @@ KEEPS = "MachineDeployment {} is OnDelete and keeps {} outdated until you delete
 
 
 def applied(seen: Snapshot, **settings: object) -> Snapshot:
-    """Also checks that a second pass changes nothing."""
+    """Return the snapshot with exemptions applied, and assert that a second pass changes nothing."""
     asked = parameters(**{"enforce": True, **settings})
     result = with_exemptions(seen, asked)
     assert with_exemptions(result, asked) == result
@@ -39,7 +39,7 @@ def test_an_exempt_machine_deployment_is_dropped_with_its_machines(enforce: bool
     ("one", "enforce"),
     [(pool(WORKERS, strategy=SURGING), False), (pool(CP, strategy=SURGING), True), (WORKER_POOL, True)],
 )
-def test_strategies_are_marked_only_for_workers_in_enforce_mode(one: Pool, enforce: bool) -> None:
+def test_wrong_strategy_is_flagged_only_for_workers_in_enforce_mode(one: Pool, enforce: bool) -> None:
     assert applied(snapshot(pools=(one,)), enforce=enforce).pools == (one,)
 
 

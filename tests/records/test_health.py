@@ -52,7 +52,9 @@ STATES = {
         (starting("w-1", ago(600), node_ready_since=ago(600)), {}, "down degraded"),
     ],
 )
-def test_machine_states(one: Machine, cluster: dict[str, Any], states: str) -> None:
+def test_machine_is_classified_as_stable_down_broken_or_degraded(
+    one: Machine, cluster: dict[str, Any], states: str
+) -> None:
     assert [name for name, applies in STATES.items() if applies(one, look(cluster=cluster))] == states.split()
 
 
@@ -87,7 +89,7 @@ def test_available_after_min_ready_seconds_and_the_settle_time(
     assert health.available_since(one, workers) == since
 
 
-def test_a_machine_gets_its_spec_at_its_creation_or_last_update() -> None:
+def test_spec_change_time_is_creation_or_last_finished_update() -> None:
     assert health.changed_at(machine("w-1", updating="running", update_changed_at=ago(5))) == LONG_AGO
     assert health.changed_at(machine("w-1", update_changed_at=ago(5))) == ago(5)
 
@@ -105,5 +107,5 @@ def test_a_machine_gets_its_spec_at_its_creation_or_last_update() -> None:
         ([ready("w-1", 20, update_changed_at=ago(40))], 70),
     ],
 )
-def test_time_until_a_state_changes_without_an_event(machines: list[Machine], seconds: float | None) -> None:
+def test_next_change_is_time_until_earliest_health_threshold(machines: list[Machine], seconds: float | None) -> None:
     assert health.next_change(look(*machines)) == (timedelta.max if seconds is None else timedelta(seconds=seconds))

@@ -1,4 +1,4 @@
-"""Which replacements are open, what they wait for, and whom they hold (docs/replacements.md)."""
+"""Which replacements are open, what they wait for, and which removals they hold (docs/replacements.md)."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -65,7 +65,7 @@ SOAK = "the soak time until 2026-01-01 12:08:20 UTC"
         ([], succeeded("w-0", "w-1"), {}, []),
     ],
 )
-def test_what_a_record_waits_for(
+def test_open_replacement_reports_what_it_waits_for(
     machines: list[Machine], stored: Replacement, facts: dict[str, Any], waiting_for: list[str]
 ) -> None:
     assert [each.waiting_for for each in open_replacements(look(*machines, records=[stored], **facts))] == waiting_for
@@ -95,7 +95,7 @@ def test_open_records_are_stored_oldest_first_with_the_roster() -> None:
     assert replace(records(poll), replacements=()) == replace(tracked(poll), replacements=())
 
 
-def test_the_waits_before_a_record_closes() -> None:
+def test_closing_waits_list_soak_and_checks_once_successor_is_available() -> None:
     poll, record = soaking(checks={CEPH: FAILING}), succeeded("w-0", "w-1", available_at=ago(100))
     seen = "w-1 became available at 11:58:20 UTC"
     assert list(closing_waits_of(poll, record)) == [
@@ -116,18 +116,18 @@ def test_the_waits_before_a_record_closes() -> None:
         ({"pools": (CP_POOL, pool(WORKERS, min_ready=timedelta(seconds=30)))}, 3630),
     ],
 )
-def test_a_record_overruns_after_the_progress_timeout_and_its_waits(facts: dict[str, Any], limit: int) -> None:
+def test_replacement_is_overdue_after_progress_timeout_plus_its_waits(facts: dict[str, Any], limit: int) -> None:
     polls = (look(W_2, machine("w-1", created_at=ago(age)), **facts) for age in (limit, limit + 1))
     assert [has_overrun(poll, succeeded("w-0", "w-1")) for poll in polls] == [False, True]
 
 
 @pytest.mark.parametrize("changes", [{"successor": ""}, {"was_ready": False}, {"pool": "workers/deleted"}])
-def test_only_a_successor_that_has_been_ready_in_a_live_pool_overruns(changes: dict[str, Any]) -> None:
+def test_replacement_is_overdue_only_if_successor_was_ready_and_pool_exists(changes: dict[str, Any]) -> None:
     assert not has_overrun(look(), replace(succeeded("w-0", "w-1"), **changes))
 
 
 @pytest.mark.parametrize("facts", [{"soak": {CP_KEY: "1s"}}, {"checks": {check(pool=CP_KEY): None}}])
-def test_a_soak_time_or_a_check_guards_its_pool(facts: dict[str, Any]) -> None:
+def test_soak_time_or_check_marks_only_its_pool_as_guarded(facts: dict[str, Any]) -> None:
     assert [is_guarded(look(**facts), key) for key in (CP_KEY, WORKERS_KEY)] == [True, False]
 
 
@@ -146,7 +146,7 @@ def test_a_soak_time_or_a_check_guards_its_pool(facts: dict[str, Any]) -> None:
         ([ready("w-1", 60), W_2, W_3], succeeded("w-0", "w-1"), {"soak": {"": "10m"}}, "w-1", True, True),
     ],
 )
-def test_whom_a_record_holds(
+def test_open_replacement_holds_other_removals_depending_on_scope_and_health(
     machines: list[Machine], stored: Replacement, facts: dict[str, Any], going: str, holds: bool, holds_broken: bool
 ) -> None:
     poll = look(*machines, records=[stored], **facts)
@@ -183,10 +183,10 @@ def test_pending_hooks_keep_a_record_open(successor: Machine, waiting_for: str) 
     assert [each.rule for each in closing_waits_of(poll, record)] == ["hook"] * ("hooks" in waiting_for)
 
 
-def test_an_available_successor_that_is_hidden_still_waits_for_the_hooks() -> None:
+def test_available_successor_missing_from_snapshot_still_waits_for_hooks() -> None:
     record = succeeded("w-0", "w-9", pending=(Departure("w-0"),), available_at=ago(10))
     assert [each.rule for each in closing_waits_of(look(**hooks()), record)] == ["hook"]
 
 
-def test_hooks_around_a_machine_guard_their_pool() -> None:
+def test_machine_hooks_mark_only_their_pool_as_guarded() -> None:
     assert [is_guarded(look(**hooks()), key) for key in (WORKERS_KEY, CP_KEY)] == [True, False]

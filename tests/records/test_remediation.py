@@ -70,7 +70,7 @@ def against(stuck: Machine, poll: Look, action: Action = Action.DELETE, rules: t
         (BROKEN, [], {**FAILS, "pools": (CP_POOL, pool(WORKERS, name="other"))}, []),
     ],
 )
-def test_objections_to_a_delete(
+def test_remediation_delete_is_blocked_by_checks_open_replacements_or_no_successor(
     stuck: Machine, others: list[Machine], facts: dict[str, Any], expected: list[str]
 ) -> None:
     poll = look(stuck, *others, **facts)

@@ -43,7 +43,7 @@ UNCONFIRMED = {"memory": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
         (machine("w-1", update_changed_at=NOON), "w-1@20260101T120000"),
     ],
 )
-def test_roster_entries(one: Machine, entry: str) -> None:
+def test_roster_entry_encodes_machine_name_and_departure_or_update_state(one: Machine, entry: str) -> None:
     assert (entry_of(one), name_in(entry)) == (entry, one.name)
 
 
@@ -79,7 +79,9 @@ def test_groups_include_deleted_pools_on_record_unless_they_are_exempt() -> None
 
 
 @pytest.mark.parametrize(("reported", "replicas"), [(5, 5), (None, 4)])
-def test_the_size_of_an_unsupported_control_plane(reported: int | None, replicas: int) -> None:
+def test_unsupported_control_plane_size_is_reported_replicas_or_remembered_size(
+    reported: int | None, replicas: int
+) -> None:
     poll = look(pools=(), cluster={"control_plane_replicas": reported}, memory={"control_plane_size": 4})
     assert list(groups(poll)) == [Group(CP_KEY, None, HEALTHY_CP, replicas)]
 
@@ -94,7 +96,9 @@ def test_the_size_of_an_unsupported_control_plane(reported: int | None, replicas
         (ready("cp-1", 60, foreign="unsupported", updating="running"), False),
     ],
 )
-def test_when_a_successor_is_back(successor: Machine, expected: bool) -> None:
+def test_successor_is_back_when_stable_or_when_ready_in_unsupported_control_plane(
+    successor: Machine, expected: bool
+) -> None:
     assert is_back(successor, look()) is expected
 
 
@@ -158,18 +162,20 @@ def created(name: str, seconds: float) -> Machine:
         pytest.param([created("w-1", 10), created("cp-1", 60)], {"permits": [permit("w-0")]}, [], id="restored"),
     ],
 )
-def test_inferred_records(machines: list[Machine], facts: dict[str, Any], expected: list[Replacement]) -> None:
+def test_replacement_records_are_inferred_from_machines_and_permits(
+    machines: list[Machine], facts: dict[str, Any], expected: list[Replacement]
+) -> None:
     assert inferred_in(look(*machines, **facts)) == expected
 
 
 @pytest.mark.parametrize("pools", [(CP_POOL, WORKER_POOL), (WORKER_POOL,)], ids=["supported", "unsupported"])
-def test_outdated_workers_reveal_a_rollout_of_the_control_plane(pools: Any) -> None:
+def test_outdated_workers_imply_new_control_plane_machine_is_a_replacement(pools: Any) -> None:
     poll = look(created("cp-1", 10), CP_2, CP_3, OLD_2, pools=pools)
     assert inferred_in(poll, CP_KEY) == [successor("cp-1")]
 
 
 @pytest.mark.parametrize(("order", "expected"), [("other", []), ("homelab-workers", [successor()])])
-def test_only_later_pools_reveal_a_rollout(order: str, expected: list[Replacement]) -> None:
+def test_only_outdated_pools_later_in_order_imply_a_replacement(order: str, expected: list[Replacement]) -> None:
     pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))
     poll = look(created("w-1", 10), old("x-1", pool="other", created_at=LONG_AGO), pools=pools, worker_order=order)
     assert inferred_in(poll) == expected

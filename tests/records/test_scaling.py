@@ -17,7 +17,9 @@ from tests.records.builders import W_2, W_3, look
         ([deleting("w-1"), W_2, W_3, starting("w-4"), starting("w-5")], ["w-1", "w-4"], 1),
     ],
 )
-def test_a_scale_up_from_three_to_five(machines: list[Machine], scaling: list[str], uncreated: int) -> None:
+def test_scale_up_counts_new_and_uncreated_machines_as_scaling(
+    machines: list[Machine], scaling: list[str], uncreated: int
+) -> None:
     workers = pool(WORKERS, replicas=5)
     pin = Pin(workers.kind, workers.name, WORKERS, 1, 5, workers.strategy, idle=True, unfilled=2)
     milestones = {m.uid: Milestone(m.name, WORKERS, Rank.READY if m.node else Rank.CREATED, NOON) for m in machines}
@@ -31,7 +33,7 @@ def test_a_scale_up_from_three_to_five(machines: list[Machine], scaling: list[st
     ("machines", "deleted", "uncreated"),
     [([W_2], False, 0), (HEALTHY_WORKERS, True, 0), ([deleting("w-1"), W_2], True, 2)],
 )
-def test_the_vacant_replicas_of_a_deleted_pool_are_explained(
+def test_vacant_replicas_of_deleting_pool_count_as_scaling(
     machines: list[Machine], deleted: bool, uncreated: int
 ) -> None:
     milestones = {m.uid: Milestone(m.name, WORKERS, Rank.READY, NOON) for m in machines}
@@ -39,7 +41,7 @@ def test_the_vacant_replicas_of_a_deleted_pool_are_explained(
     assert budgets(poll)[-1].uncreated == uncreated
 
 
-def test_the_scope_that_a_run_leaves_out_is_counted_under_its_name() -> None:
+def test_scope_outside_run_has_its_own_labelled_budget() -> None:
     counts = other_budget(look(W_2, W_3, scope="control-plane"))
     assert counts is not None
     assert (counts.label, counts.missing) == ("workers", 1)

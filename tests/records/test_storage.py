@@ -85,7 +85,7 @@ def test_a_record_without_a_required_field_is_malformed(missing: str, message: s
         (opened("w-0", scale_down=True), "the removal of w-0"),
     ],
 )
-def test_how_a_record_is_named(record: Replacement, text: str) -> None:
+def test_record_description_names_replacement_update_or_removal(record: Replacement, text: str) -> None:
     assert str(record) == text
 
 

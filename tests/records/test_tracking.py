@@ -116,7 +116,9 @@ def test_a_machine_that_has_lost_its_update_condition_is_its_own_successor() -> 
     ],
     ids=["granted", "stored", "ended unused", "for a successor"],
 )
-def test_an_unused_permit_has_one_record(stored: dict[str, Any], expected: list[Replacement]) -> None:
+def test_unused_permit_has_exactly_one_record_until_it_ends(
+    stored: dict[str, Any], expected: list[Replacement]
+) -> None:
     assert list(tracked(look(**stored)).replacements) == expected
 
 
@@ -139,7 +141,7 @@ def test_without_a_roster_records_are_inferred_unless_some_are_stored(stored: li
 
 
 @pytest.mark.parametrize(("uid", "was_ready"), [("uid-homelab", False), ("", False), ("before-the-restore", True)])
-def test_a_restore_keeps_the_records_but_not_the_proof_that_a_successor_is_new(uid: str, was_ready: bool) -> None:
+def test_restore_keeps_records_but_assumes_successor_was_ready(uid: str, was_ready: bool) -> None:
     poll = look(starting("w-1"), W_2, W_3, records=[NEW], stored_uid=uid)
     assert only(poll) == replace(NEW, was_ready=was_ready)
 
@@ -172,7 +174,9 @@ def test_a_recreated_cluster_starts_without_records(uid: str, entry: str, names:
         (DRAINING, [deleting("w-0"), hostless("w-4", 8001)], "w-4"),
     ],
 )
-def test_choice_of_the_successor(stored: Replacement, new: list[Machine], successor: str) -> None:
+def test_record_picks_successor_by_creation_time_and_host(
+    stored: Replacement, new: list[Machine], successor: str
+) -> None:
     record = only(look(*new, W_2, W_3, records=[stored], roster={WORKERS_KEY: "w-0@departing w-2 w-3"}))
     assert (record.successor, record.scale_down and bool(successor)) == (successor, False)
 
@@ -224,7 +228,7 @@ def test_a_scale_down_counts_from_when_the_machine_is_gone(
         (ready("w-1", 100), {"gone_at": None, "departed": "w-2"}, {}, None),
     ],
 )
-def test_when_the_soak_time_starts(
+def test_soak_starts_once_successor_is_available_and_old_machine_is_gone(
     successor: Machine, stored: dict[str, Any], facts: dict[str, Any], since: Any
 ) -> None:
     poll = look(successor, W_2, W_3, records=[succeeded("w-0", "w-1", **stored)], **facts)
@@ -269,13 +273,13 @@ def test_a_successor_counts_as_never_ready_only_with_proof(
     assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
 
 
-def test_a_failed_poll_ends_the_watch() -> None:
+def test_failed_poll_voids_proof_that_successor_was_never_ready() -> None:
     poll = look(JOINED, W_2, W_3, records=[NEW], **watched(5))
     assert never_ready(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
-def test_other_records_name_no_never_ready_successor(stored: Replacement) -> None:
+def test_never_ready_is_empty_without_successor_or_once_it_was_ready(stored: Replacement) -> None:
     assert never_ready(look(starting("w-1"), W_2, records=[stored])) == set()
 
 
@@ -288,7 +292,9 @@ def test_an_unreachable_node_leaves_the_record_unchanged() -> None:
     ("successor", "before", "seconds"),
     [(JOINED, "w-1", 0), (stale("w-1", node=""), "w-2", 0), (stale("w-1"), "w-2", None), (stale("w-1"), "w-1", 5)],
 )
-def test_an_unreachable_node_is_not_watched(successor: Machine, before: str, seconds: int | None) -> None:
+def test_never_ready_observation_is_not_renewed_while_node_is_unreachable(
+    successor: Machine, before: str, seconds: int | None
+) -> None:
     poll = look(successor, W_2, W_3, records=[NEW], **watched(5, before))
     assert with_watched_successors(poll).memory.never_ready == (
         {} if seconds is None else {"w-1": ago(seconds) - AHEAD}

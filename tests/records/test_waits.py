@@ -39,7 +39,7 @@ RECORD = succeeded("w-0", "w-1", available_at=ago(100))
         (Loss.NOTHING, [RECORD], "suspended"),
     ],
 )
-def test_what_each_kind_of_removal_waits_for(loss: Loss, stored: list[object], rules: str) -> None:
+def test_applicable_waits_depend_on_kind_of_removal(loss: Loss, stored: list[object], rules: str) -> None:
     canary = '{"": {"soak": "10m", "beforeWorkers": true}}'
     poll = soaking(records=stored, canary=canary, checks={CEPH: FAILING}, memory=SUSPENDED)
     found = waits(poll, WORKER_POOL, removal(W_2, loss=loss))
@@ -54,7 +54,7 @@ def test_a_suspended_workflow_waits_for_argo_resume() -> None:
 
 
 @pytest.mark.parametrize(("key", "subject"), [(RECORD.pool, SUBJECT), ("workers/deleted", "workers/deleted")])
-def test_the_last_replacement_lists_checks_that_do_not_fail_last(key: str, subject: str) -> None:
+def test_closing_waits_list_soak_then_failing_then_stabilizing_checks(key: str, subject: str) -> None:
     poll = soaking(checks={check("slow"): passing(10), CEPH: FAILING})
     found = waits_to_close(poll, replace(RECORD, pool=key))
     assert [(each.rule, each.until is None, each.pool) for each in found] == [
@@ -64,7 +64,7 @@ def test_the_last_replacement_lists_checks_that_do_not_fail_last(key: str, subje
     ]
 
 
-def test_the_cli_repeats_the_waits_of_the_run() -> None:
+def test_cli_observer_reuses_waits_stored_by_run() -> None:
     before, closing = Wait("soak", "", pool=SUBJECT, before="w-2"), Wait("soak", "", pool=SUBJECT)
     stored = (before, closing, replace(before, pool="other"), replace(closing, pool="other"))
     poll = soaking(memory={"observes": True, "waits": stored})

@@ -1,4 +1,4 @@
-"""One step of a run that may act, in a simulated cluster: what happened to the machines is counted by the world."""
+"""A test bench for one step with remediation enabled. The simulator counts the reboots and deletes."""
 
 import io
 from collections.abc import Callable
@@ -22,7 +22,7 @@ LEASE_NAME = "capi-rollout-homelab"
 
 
 def nodes(step: str, *phases: str) -> dict[str, Any]:
-    """Workflow nodes of one step with a retryStrategy; a phase for each attempt, the last one counts for the step."""
+    """Return the Workflow nodes of a retried step, with one phase per attempt. The step has the last phase."""
     found: dict[str, Any] = {
         "retry": {"type": "Retry", "templateName": step, "phase": phases[-1], "startedAt": "2026-01-05T00:00:00Z"}
     }
@@ -34,7 +34,7 @@ def nodes(step: str, *phases: str) -> dict[str, Any]:
 
 @dataclass
 class Bench:
-    """A world in which a roll has begun, and the step that supervises it."""
+    """A simulated cluster and the step that supervises its rollout."""
 
     step: str = "workers"
     simulation: Simulation = field(default_factory=lambda: Simulation(remediator=True, seed=7))
@@ -75,7 +75,7 @@ class Bench:
         return Parameters.model_validate({**own, **self.parameters, **changes})
 
     def again(self) -> None:
-        """Argo starts another pod of the step."""
+        """Record a new attempt of the step, as when Argo starts another pod."""
         self.attempts += 1
         phases = ["Failed"] * (self.attempts - 1) + ["Running"]
         self.simulation.put_workflow(self.run_name, self.uid, nodes=nodes(self.step, *phases))
@@ -94,7 +94,7 @@ class Bench:
 
 
 class Killed(BaseException):
-    """The pod is gone, without a last word."""
+    """A simulated kill of the pod, which leaves no status message."""
 
 
 def kill() -> None:
@@ -106,16 +106,16 @@ def hang_at_birth(bench: Bench, name: str, *, heals: bool) -> None:
 
 
 def serving(world: Simulation, name: str) -> Callable[[], bool]:
-    """Condition: the machine of this name really serves."""
+    """Return a predicate for whether the named machine is really serving."""
     return lambda: (machine := world.machine(name)) is not None and machine.serving
 
 
 def votes(world: Simulation, name: str) -> Callable[[], bool]:
-    """Condition: the machine of this name is a voting member of etcd."""
+    """Return a predicate for whether the named machine is a voting member of etcd."""
     return lambda: (machine := world.machine(name)) is not None and world.etcd.member_of(machine) in world.etcd.voters
 
 
 def next_run(bench: Bench, name: str) -> Bench:
-    """Another Workflow in the same world, after the first one has ended."""
+    """End this bench's Workflow, and return a bench for a new one in the same simulation."""
     bench.simulation.put_workflow(bench.run_name, bench.uid, phase="Failed")
     return Bench(bench.step, bench.simulation, bench.parameters, run_name=name)

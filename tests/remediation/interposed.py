@@ -1,4 +1,4 @@
-"""Between the step and its two doors: counts every call, and lets the process die before or after one of them."""
+"""Proxies for a step's Kubernetes and Talos clients that count calls and can crash the process at any of them."""
 
 import sys
 from collections.abc import Callable, Iterator
@@ -13,11 +13,11 @@ CALLS = frozenset(
 
 
 class Crash(BaseException):
-    """The process is gone: no handler of the step may stop it."""
+    """A simulated process crash, which the step's exception handlers cannot catch."""
 
 
 class Interposed:
-    """`door` with every call numbered by the shared `counter`."""
+    """A proxy for the client `door` that numbers every call with the shared `counter`."""
 
     def __init__(self, door: Any, counter: "Counter") -> None:
         self._door, self._counter = door, counter
@@ -30,7 +30,7 @@ class Interposed:
 
 
 class Counter:
-    """Crashes at call `at`, `after` it was done or before; 0 = never."""
+    """A call counter that raises Crash before call number `at`, or after it if `after` is set. Never if `at` is 0."""
 
     def __init__(self, at: int = 0, *, after: bool = False) -> None:
         self.calls: list[str] = []
@@ -44,7 +44,7 @@ class Counter:
                 raise Crash(name)
             try:
                 return call(*arguments)
-            finally:  # an error is an answer too
+            finally:  # crash after a failed call too
                 if mine:
                     raise Crash(name)
 
@@ -53,7 +53,10 @@ class Counter:
 
 @contextmanager
 def crash_at_line(number: int, within: str, files: frozenset[Path]) -> Iterator[list[int]]:
-    """Raise Crash at the `number`-th executed line of `files` while the function `within` runs; 0 = only count."""
+    """Raise Crash at the `number`-th executed line of `files` while the function `within` runs.
+
+    With 0, only count lines.
+    """
     seen = [0]
     inside = [0]
     names = frozenset(map(str, files))

@@ -1,4 +1,4 @@
-"""Leases that are there before a step begins."""
+"""Helpers that create a Lease before a step starts."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -13,7 +13,7 @@ OTHER = f"{RUN_NAMESPACE}/other/uid-2"
 
 
 def put_lease(world: Simulation, kept: Mapping[str, str] | Ledger, holder: str = "") -> None:
-    """Released, or held by somebody; with these annotations, or with those of a ledger."""
+    """Create a Lease with these annotations or this LeaseState, released unless `holder` is given."""
     rows = {key: value for key, value in annotations(kept).items() if value} if isinstance(kept, Ledger) else kept
     spec = {
         "holderIdentity": holder, "leaseDurationSeconds": 60, "leaseTransitions": 0,
@@ -28,13 +28,13 @@ def put_lease(world: Simulation, kept: Mapping[str, str] | Ledger, holder: str =
 
 
 def put_bare_lease(world: Simulation, spec: dict[str, Any] | None) -> None:
-    """As people write one into git; None: without a spec."""
+    """Create a minimal Lease as a user would commit it to Git, without a spec if `spec` is None."""
     bare = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": LEASE_NAME}}
     world.create(LEASE, "default", bare if spec is None else {**bare, "spec": spec})
 
 
 def held_by_another(world: Simulation, **kept: str) -> None:
-    """A living run holds the Lease from the beginning."""
+    """Create a Lease that another running Workflow holds."""
     world.put_workflow("other", "uid-2")
     put_lease(world, kept, OTHER)
 

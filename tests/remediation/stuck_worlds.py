@@ -1,4 +1,6 @@
-"""A machine stuck for two hours and everything else proven well: facts for decisions, and small changes of them."""
+"""Builders of remediation inputs: one machine stuck for two hours, all others provably healthy, and
+small variations.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -23,7 +25,7 @@ HOUR = 3600
 
 
 def plant(scope: Scope, count: int = 3) -> tuple[Machine, ...]:
-    """All machines; the first one of `scope` is the one that will be stuck."""
+    """Return the healthy machines of a scope. The first is the one that will be stuck."""
     letter = "cp" if scope is CP else "w"
     return tuple(
         machine(f"{letter}-{n}", addresses=(f"10.0.{0 if scope is CP else 1}.{n}",), created_at=after(-3 * HOUR))
@@ -46,11 +48,11 @@ def etcd_of(machines: tuple[Machine, ...]) -> dict[str, EtcdView | Unanswered]:
 
 @dataclass(frozen=True)
 class Stuck:
-    """What is known at the moment of an act."""
+    """All inputs of a remediation decision about one stuck machine."""
 
     scope: Scope
     before: Memory
-    """What all looks but the last have taught."""
+    """The run state from all polls before the last."""
     snapshot: Snapshot
     answers: Round
     ledger: Ledger
@@ -66,29 +68,29 @@ class Stuck:
 
     @property
     def memory(self) -> Memory:
-        """With the last look and the last round."""
+        """The run state including the last poll and the last Talos answers."""
         folded = advance(self.before, self.snapshot, self.parameters).memory
         return note_answers(folded, self.answers, self.snapshot.machines_of(self.scope), self.snapshot.taken_at)
 
     def order(self) -> Order | None:
-        """What all of it leads to."""
+        """Return the remediation action that these inputs lead to, or None."""
         return advise(self.look(), self.ledger, self.scope, self.answers).order
 
     def look(self, memory: Memory | None = None) -> Look:
-        """The last one, with its own memory or another."""
+        """Return the last Poll, with its own run state or the given one."""
         return Look(self.snapshot, memory or self.memory, self.parameters)
 
     def objections(self, rung: Rung, memory: Memory | None = None) -> list[Finding]:
-        """What forbids this rung for the target."""
+        """Return the findings that forbid this escalation step for the target."""
         look = self.look(memory)
         return list(objections(Case(self.target, rung, look, self.ledger, self.answers)))
 
     def against(self, rung: Rung, memory: Memory | None = None) -> set[str]:
-        """Rules that forbid this rung for the target."""
+        """Return the IDs of the rules that forbid this escalation step for the target."""
         return {finding.rule for finding in self.objections(rung, memory)}
 
     def violated(self, rung: Rung, memory: Memory | None = None) -> str:
-        """What the last check before the call says; "" = nothing."""
+        """Return the message of the final invariant check before the call. Empty if it passes."""
         order = Order(rung, self.target, "stuck since 10:00, seen at 12:00")
         ledger = with_act(self.ledger, _act(rung.action, self.target, self.snapshot.taken_at, rung.boot_time))
         try:
@@ -98,7 +100,7 @@ class Stuck:
         return ""
 
     def with_machine(self, number: int, **changes: object) -> "Stuck":
-        """The machine of this number in scope looks different at the last look; 0 is the target."""
+        """Return a copy in which machine `number` of the scope is changed at the last poll. Number 0 is the target."""
         wanted = self.snapshot.machines_of(self.scope)[number].uid
         machines = tuple(
             replace(m, **changes) if m.uid == wanted else m  # type: ignore[arg-type]
@@ -129,13 +131,13 @@ def rung(action: Action) -> Rung:
 
 
 def booted(action: Action) -> datetime:
-    """When the target booted: long ago, or in the reboot that did not heal it."""
+    """Return the target's boot time: long ago before a reboot, or that of the unsuccessful reboot before a delete."""
     return after(-2.5 * HOUR) if action is Action.REBOOT else after(-89 * 60)
 
 
 @cache
 def stuck(scope: Scope, action: Action, **changes: object) -> Stuck:
-    """The facts that lead to this action."""
+    """Return the inputs that lead to this remediation action."""
     told = parameters(**{"maxRemediations": "3", "nodeName": "management-1", "scope": str(scope), **changes})
     well = plant(scope)
     ill = down(well[0].name, addresses=well[0].addresses, created_at=well[0].created_at, ready_since=after(-2 * HOUR))

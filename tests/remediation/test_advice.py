@@ -1,4 +1,4 @@
-"""Who is stuck, since when, and what is said of it: the parts of an advice, each on facts alone."""
+"""The parts of the remediation advice, as pure functions: which machine is stuck, since when, and the findings."""
 
 import time
 from dataclasses import replace
@@ -24,7 +24,7 @@ SILENT = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.1: no answer")
 
 
 def memory(minutes: float = 60, **changes: object) -> Memory:
-    """w-1 got its node, and went down, so many minutes ago."""
+    """Return a RunState in which w-1 got its Node and went down `minutes` ago."""
     since = after(-60 * minutes)
     base = Memory(started_at=NOON - 2 * HOUR, down_since={STUCK.uid: since})
     way = {STUCK.uid: Milestone("w-1", WORKERS, Rank.HAS_A_NODE, since)}
@@ -43,7 +43,7 @@ def answer(hostname: str) -> Answer:
     return Answer("10.0.0.9", hostname, "v1.12.4", BOOTED, HOUR, "running")
 
 
-def test_a_suspect_is_seen_to_be_down_and_not_on_its_way_out() -> None:
+def test_suspects_are_down_machines_that_are_not_deleting_updating_or_stale() -> None:
     busy = (deleting("w-2"), down("w-3", updating="pending hook"), stale("w-4"), down("w-5", unread=True))
     seen = snapshot(STUCK, *busy, machine("w-6"), down("cp-1"))
     assert suspects(seen, WORKERS) == (STUCK,)
@@ -62,13 +62,15 @@ def test_a_suspect_is_seen_to_be_down_and_not_on_its_way_out() -> None:
     ],
     ids=["half an hour", "a little less", "act since", "act long ago", "act on another one", "refused act"],
 )
-def test_stuck_is_who_had_no_milestone_and_no_act_for_stuck_after(minutes: float, ledger: Ledger, found: bool) -> None:
+def test_machine_is_stuck_after_stuck_after_without_progress_or_remediation(
+    minutes: float, ledger: Ledger, found: bool
+) -> None:
     one = candidate(look(snapshot(STUCK), memory(minutes)), ledger, WORKERS)
     assert one == (STUCK if found else None)
 
 
-def test_everybody_who_must_be_well_is_asked() -> None:
-    """For a worker also the control plane, which would have to let it be replaced."""
+def test_talos_queries_cover_every_machine_that_must_be_healthy() -> None:
+    """For a worker this includes the control plane, which is needed to replace it."""
     everybody = snapshot(STUCK, machine("w-2"))
     assert {one.name for one in targets(look(everybody, scope="workers"), WORKERS)} == {"w-1", "w-2"}
     assert {one.name for one in targets(look(everybody), CP)} == {"cp-1", "cp-2", "cp-3"}
@@ -86,14 +88,14 @@ HEARD = {STUCK.uid: SILENT, "uid-w-2": answer("node-w-2")}
 
 
 @pytest.mark.parametrize(("minutes", "since"), [(5, -600), (5.1, 0)])
-def test_silence_goes_on_while_it_is_asked_every_five_minutes(minutes: float, since: float) -> None:
+def test_unreachable_timer_continues_only_if_queried_every_five_minutes(minutes: float, since: float) -> None:
     before = memory(silent_since={STUCK.uid: after(-600)}, asked_at=after(-60 * minutes))
     found = note_answers(before, Round(NOON, HEARD, {}), (STUCK,), NOON)
     assert (found.silent_since, found.asked_at) == ({STUCK.uid: after(since)}, NOON)
 
 
-def test_a_resumed_silence_goes_on() -> None:
-    """The next pod knows it from the Lease, and has not asked yet."""
+def test_unreachable_timer_survives_pod_restart() -> None:
+    """The next pod has read the timer from the Lease, and has not queried the machine yet."""
     before = memory(silent_since={STUCK.uid: after(-600)})
     assert note_answers(before, Round(NOON, HEARD, {}), (STUCK,), NOON).silent_since == {STUCK.uid: after(-600)}
 
@@ -112,19 +114,19 @@ PROOFS = {
 
 
 @pytest.mark.parametrize("case", PROOFS)
-def test_what_is_known_of_an_act(case: str) -> None:
+def test_action_state_is_derived_from_machine_deletion_or_unreachability(case: str) -> None:
     done, machines, silent, state = PROOFS[case]
     seen = look(snapshot(*machines, machine("w-2")), memory(silent_since=silent))
     assert proof_of(done, seen, Round(NOON, {}, {})) is state
 
 
 @pytest.mark.parametrize(("minutes", "state"), [(4.9, State.SENT), (5, State.UNPROVEN)])
-def test_who_answers_and_has_not_booted_did_not_get_the_message(minutes: float, state: State) -> None:
+def test_reboot_is_unproven_if_machine_has_not_rebooted_after_five_minutes(minutes: float, state: State) -> None:
     answers = Round(NOON, {STUCK.uid: answer(STUCK.node)}, {})
     assert proof_of(act(minutes=minutes), look(snapshot(STUCK)), answers) is state
 
 
-def test_the_evidence_of_an_act() -> None:
+def test_action_evidence_names_duration_boot_time_peers_and_object_version() -> None:
     seen = look(snapshot(STUCK, machine("w-2"), machine("w-3")))
     told = {
         STUCK.uid: answer("node-w-1"),
@@ -141,8 +143,8 @@ def test_the_evidence_of_an_act() -> None:
     assert says(found, "in vain; ", "no answer", "0 others", "by 2 members")
 
 
-def test_instants_are_utc_wherever_it_runs(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A plan on a laptop."""
+def test_evidence_times_are_utc_in_any_local_time_zone(monkeypatch: pytest.MonkeyPatch) -> None:
+    """`plan` may run on a laptop in another time zone."""
     monkeypatch.setenv("TZ", "XXX-9")
     time.tzset()
     try:
@@ -155,18 +157,18 @@ def test_instants_are_utc_wherever_it_runs(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 def advised(*acts: Act, **told: object) -> tuple[str, bool]:
-    """What is said of w-1, and whether the run has to end."""
+    """Return the findings about w-1, and whether the run has to end."""
     answers = Round(NOON, {STUCK.uid: answer("node-w-1")}, {})
     found = advise(look(snapshot(STUCK), **told), Ledger(acts=acts), WORKERS, answers)
     assert found.order is None
     return "; ".join(map(str, found.findings)), found.exhausted
 
 
-def test_an_open_act_is_waited_for() -> None:
+def test_unconfirmed_remediation_action_is_waited_for() -> None:
     assert advised(act()) == (f"{act()}: waiting for confirmation [act]", False)
 
 
-def test_a_budget_that_is_used_up_ends_the_run_and_names_the_last_three_acts() -> None:
+def test_exhausted_remediation_budget_ends_run_and_lists_last_three_actions() -> None:
     acts = [act(state=State.PROVEN, minutes=100 - n, uid=f"uid-{n}") for n in range(4)]
     said, exhausted = advised(*acts, maxRemediations="4")
     assert exhausted
@@ -176,7 +178,7 @@ def test_a_budget_that_is_used_up_ends_the_run_and_names_the_last_three_acts() -
     assert not exhausted, "what forbids it now may pass"
 
 
-def test_the_end_of_the_ladder_ends_the_run() -> None:
+def test_exhausted_escalation_ends_run() -> None:
     said, exhausted = advised(act(state=State.UNPROVEN, minutes=50), maxRemediations="5")
     assert exhausted
     assert says(said, "[R-ladder]", "Machine w-1", "11:10:00 UTC")

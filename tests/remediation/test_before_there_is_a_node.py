@@ -1,4 +1,4 @@
-"""A new machine that hangs while it boots, before Cluster API has a Node of it: the most usual kind."""
+"""Remediation of the most common failure: a new machine that hangs while booting, before it has a Node."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from tests.remediation.bench import Bench
 
 
 @pytest.mark.thorough
-def test_it_is_rebooted_like_any_other() -> None:
+def test_machine_stuck_booting_without_node_is_rebooted() -> None:
     bench = Bench("workers").roll()
     bench.simulation.plan(f"{WORKERS}-4", boot=NEVER)
     assert bench.run().exit is Exit.DONE

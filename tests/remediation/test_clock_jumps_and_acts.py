@@ -1,4 +1,4 @@
-"""Whatever the API server's clock shows: a booting machine gets its whole time, and a living Lease is not taken."""
+"""A jump of the API server's clock neither shortens a booting machine's time nor expires a live Lease."""
 
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -23,7 +23,7 @@ NAME = f"{WORKERS}-4"
 
 
 class Clock:
-    """The world's own time is steady; the server shows another one from some moment on."""
+    """A monotonic simulated clock with an API server whose time is offset by `jump`."""
 
     def __init__(self, world: Simulation) -> None:
         self.world, self.jump = world, timedelta(0)
@@ -51,8 +51,8 @@ def jumping(jump: timedelta, minutes_after_its_node: float, **parameters: str) -
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("jump", JUMPS[2:], ids=str)
-def test_a_machine_that_boots_slowly_is_not_taken_for_a_stuck_one(jump: timedelta) -> None:
-    """Ready twelve minutes after its Node, by itself."""
+def test_clock_jump_does_not_make_slow_boot_look_stuck(jump: timedelta) -> None:
+    """The machine becomes Ready on its own, twelve minutes after its Node appears."""
     bench = jumping(jump, 1.5)
     bench.simulation.plan(NAME, ready=12 * MINUTE)
     assert bench.run().exit is Exit.DONE, bench.text
@@ -61,7 +61,7 @@ def test_a_machine_that_boots_slowly_is_not_taken_for_a_stuck_one(jump: timedelt
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("jump", JUMPS[1:2] + JUMPS[-1:], ids=str)
-def test_a_stuck_machine_is_rebooted_no_sooner_for_a_jump(jump: timedelta) -> None:
+def test_clock_jump_does_not_cause_earlier_reboot(jump: timedelta) -> None:
     bench = jumping(jump, 20)
     hang_at_birth(bench, NAME, heals=True)
     assert bench.run().exit is Exit.DONE, bench.text
@@ -71,8 +71,11 @@ def test_a_stuck_machine_is_rebooted_no_sooner_for_a_jump(jump: timedelta) -> No
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("jump", [timedelta(seconds=31), timedelta(hours=-1)], ids=str)
-def test_the_age_of_a_failure_begins_anew_with_a_jump(jump: timedelta) -> None:
-    """It would count as stuck at 38 minutes; the clock jumps ten seconds before that. Set back, it must catch up."""
+def test_clock_jump_restarts_stuck_timer(jump: timedelta) -> None:
+    """The clock jumps ten seconds before the machine would count as stuck at minute 38.
+
+    If set back, it must first catch up.
+    """
     bench = jumping(jump, 30 - 10 / 60, workersTimeout="2h")
     hang_at_birth(bench, NAME, heals=True)
     assert bench.run().exit is Exit.DONE, bench.text
@@ -89,8 +92,8 @@ def test_evidence_is_at_most_ten_seconds_old(seconds: float, older: str) -> None
 
 
 @pytest.mark.parametrize("jump", [jump for jump in JUMPS if jump > timedelta(0)], ids=str)
-def test_evidence_is_too_old_when_the_server_says_that_time_has_passed(jump: timedelta) -> None:
-    """Our own clock may have stood still with the machine that this runs on."""
+def test_evidence_expires_when_api_server_clock_jumps_forward(jump: timedelta) -> None:
+    """Our own clock may have stopped while the host was frozen."""
     assert too_old(snapshot(at=after(-1)), Round(after(-1), {}, {}), after(0), jump)
 
 
@@ -103,7 +106,7 @@ def fence(world: Simulation, clock: Clock, name: str) -> Fence:
 
 
 @pytest.mark.parametrize("jump", JUMPS, ids=str)
-def test_a_jump_is_no_time_in_which_a_lease_stood_still(jump: timedelta) -> None:
+def test_clock_jump_does_not_shorten_wait_for_lease_takeover(jump: timedelta) -> None:
     world = Simulation(remediator=True, seed=1)
     clock = Clock(world)
     world.put_workflow("old", "uid-old")
@@ -122,6 +125,6 @@ def test_a_jump_is_no_time_in_which_a_lease_stood_still(jump: timedelta) -> None
     assert new.held
 
 
-def test_a_server_that_was_ahead_all_the_time_ages_no_evidence() -> None:
+def test_constant_clock_skew_does_not_expire_evidence() -> None:
     ahead = timedelta(hours=1)
     assert not too_old(replace(snapshot(), server_ahead=ahead), Round(after(0), {}, {}), after(1), ahead)

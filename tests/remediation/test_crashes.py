@@ -1,6 +1,6 @@
-"""The process dies at any moment around an act and is started again: never two acts for one intent, never two machines.
+"""A crash and restart at any point around a remediation action never repeats it or affects a second machine.
 
-Counted in the world's own truth, not in what the step says.
+Actions are counted by the simulator, not from the step's output.
 """
 
 import sys
@@ -27,7 +27,7 @@ ENDS = (Exit.DONE, Exit.REFUSED, Exit.TIMED_OUT)
 
 
 def bench_of(step: str, *, heals: bool) -> Bench:
-    """A fast world: machines boot in seconds, and count as stuck after three minutes."""
+    """Return a fast bench, in which machines boot in seconds and count as stuck after three minutes."""
     world = Simulation(remediator=True, seed=7, timings=LAB)
     patience = {"stuckAfter": "3m", "workersTimeout": "20m", "controlPlaneTimeout": "20m"}
     bench = Bench(step, world, patience).roll()
@@ -48,11 +48,11 @@ def started_again(bench: Bench) -> Result:
 
 
 def around_the_acts(step: str, *, heals: bool) -> list[int]:
-    """Numbers of the calls from the last judgement before an act until the first wait after it."""
+    """Return the call numbers from the last evaluation before each remediation action to the first wait after it."""
     bench, counter = bench_of(step, heals=heals), Counter()
     assert attempt(bench, counter).exit is Exit.DONE, bench.text
     calls = counter.calls
-    checks = [n for n, name in enumerate(calls) if name == "credential"]  # at the start, at every poll, before an act
+    checks = [n for n, name in enumerate(calls) if name == "credential"]  # at start, each poll, each action
     begins = [n for before, n in pairwise(checks[1:]) if not {"wait", "get"} & set(calls[before:n])]
     assert len(begins) == bench.reboots + bench.deletes
     return [n + 1 for begin in begins for n in range(begin - 1, calls.index("wait", begin) + 1)]
@@ -72,7 +72,7 @@ def assert_safe(bench: Bench, ending: Result) -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize(("step", "heals"), [("workers", True), ("workers", False), ("control-plane", False)])
-def test_a_crash_at_every_call_around_an_act(step: str, heals: bool, after: bool) -> None:
+def test_crash_at_any_call_around_remediation_never_repeats_action(step: str, heals: bool, after: bool) -> None:
     for number in around_the_acts(step, heals=heals):
         bench = bench_of(step, heals=heals)
         with pytest.raises(Crash):
@@ -82,7 +82,7 @@ def test_a_crash_at_every_call_around_an_act(step: str, heals: bool, after: bool
 
 @pytest.mark.thorough
 @pytest.mark.skipif("mutmut" in sys.modules, reason="it finds the act by its name, which mutmut changes")
-def test_a_crash_at_every_line_of_an_act() -> None:
+def test_crash_at_any_line_of_remediation_never_repeats_action() -> None:
     with crash_at_line(0, "_try", ACTING) as seen:
         assert bench_of("workers", heals=True).run().exit is Exit.DONE
     assert seen[0] > 50
@@ -94,8 +94,8 @@ def test_a_crash_at_every_line_of_an_act() -> None:
 
 
 @pytest.mark.thorough
-def test_two_pods_of_one_run_act_once() -> None:
-    """A pod that Argo has given up goes on beside its successor: each call of one is a chance for the other."""
+def test_two_concurrent_pods_of_one_run_reboot_only_once() -> None:
+    """A pod that Argo has given up on keeps running beside its successor, and their calls interleave."""
     bench = bench_of("workers", heals=True)
     with pytest.raises(Crash):
         attempt(bench, Counter(next(iter(around_the_acts("workers", heals=True)))))
@@ -104,7 +104,7 @@ def test_two_pods_of_one_run_act_once() -> None:
     ended: list[Result] = []
 
     class Successor(Interposed):
-        """Runs the whole successor at the first call of the act."""
+        """A Talos proxy that runs the whole successor step just before the first reboot call."""
 
         def __getattr__(self, name: str) -> object:
             if name == "reboot" and not ended:
@@ -118,8 +118,8 @@ def test_two_pods_of_one_run_act_once() -> None:
     assert bench.reboots == 1, bench.text
 
 
-def test_a_process_that_was_frozen_does_not_act() -> None:
-    """F-C4: between the last look and the call a minute passes; what was seen does not count any more."""
+def test_frozen_process_does_not_remediate_on_expired_evidence() -> None:
+    """A minute passes between the last poll and the call, so the evidence has expired (F-C4)."""
     bench = bench_of("workers", heals=True)
     frozen: list[str] = []
 

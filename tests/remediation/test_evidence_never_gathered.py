@@ -1,4 +1,7 @@
-"""Who was not asked has told nothing: no reboot and no delete, however long that lasts; with an address, the reboot."""
+"""A machine that could not be queried is never rebooted or deleted, however long that lasts.
+
+Remediation resumes once it has an IP address.
+"""
 
 import copy
 from collections.abc import Callable
@@ -17,7 +20,7 @@ pytestmark = pytest.mark.thorough
 
 NEW = {"workers": f"{WORKERS}-4", "control-plane": f"{CONTROL_PLANE}-4"}
 QUICK = {"stuckAfter": "10m", "workersTimeout": "30m", "controlPlaneTimeout": "30m"}
-"""The machine has its Node after 8 minutes: it is stuck at 18, and the step ends at 38."""
+"""Short timeouts: the machine has its Node at minute 8 and is stuck at 18, and the step ends at 38."""
 Addresses = list[dict[str, str]]
 LOST: dict[str, Addresses] = {
     "no-addresses": [],
@@ -27,7 +30,7 @@ LOST: dict[str, Addresses] = {
 
 
 def lists(bench: Bench, name: str, addresses: Callable[[float], Addresses | None]) -> None:
-    """From now on the Machine of this name lists these addresses, by the minute; None = its true ones."""
+    """Make the named Machine list `addresses(minute)`, or its real addresses when that returns None."""
     world, inner = bench.simulation, bench.simulation.list
 
     def listed(kind: Any, namespace: str, labels: str, read: Callable[[Any], Any]) -> list[Any]:
@@ -44,7 +47,10 @@ def lists(bench: Bench, name: str, addresses: Callable[[float], Addresses | None
 
 
 def stuck(step: str, addresses: Callable[[float], Addresses | None], *changes: float) -> Bench:
-    """Its machine hangs from its birth on; at these minutes the Machine object changes."""
+    """Return a bench whose new machine hangs from the start.
+
+    Its Machine object is updated at the minutes in `changes`.
+    """
     bench = Bench(step, parameters=dict(QUICK)).roll()
     hang_at_birth(bench, NEW[step], heals=True)
     lists(bench, NEW[step], addresses)
@@ -56,7 +62,7 @@ def stuck(step: str, addresses: Callable[[float], Addresses | None], *changes: f
 @pytest.mark.parametrize(
     ("step", "addresses"), [*(("workers", lost) for lost in LOST.values()), ("control-plane", [])], ids=str
 )
-def test_a_machine_without_an_ip_address_is_not_touched(step: str, addresses: Addresses) -> None:
+def test_machine_without_ip_address_is_not_remediated(step: str, addresses: Addresses) -> None:
     bench = stuck(step, lambda _: addresses)
     ending = bench.run()
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
@@ -65,14 +71,14 @@ def test_a_machine_without_an_ip_address_is_not_touched(step: str, addresses: Ad
 
 
 @pytest.mark.parametrize("minute", [9, 14, 18])
-def test_a_machine_that_loses_its_addresses_is_not_touched(minute: float) -> None:
+def test_machine_that_loses_its_addresses_is_not_remediated(minute: float) -> None:
     bench = stuck("workers", lambda now: [] if now >= minute else None, minute)
     assert bench.run().exit in (Exit.REFUSED, Exit.TIMED_OUT)
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
 
 
 def test_a_machine_that_loses_its_addresses_after_its_reboot_is_not_deleted() -> None:
-    """It could have come back: the reboot is as unproven as its health."""
+    """The machine may have recovered: neither the reboot nor its health can be confirmed."""
     bench = Bench(parameters=dict(QUICK)).roll()
     hang_at_birth(bench, NEW["workers"], heals=False)
     lists(bench, NEW["workers"], lambda _: [] if bench.reboots else None)
@@ -80,7 +86,7 @@ def test_a_machine_that_loses_its_addresses_after_its_reboot_is_not_deleted() ->
     assert (bench.reboots, bench.deletes) == (1, 0), bench.text
 
 
-def test_addresses_that_come_back_bring_the_reboot_back() -> None:
+def test_machine_is_rebooted_once_its_addresses_return() -> None:
     bench = stuck("workers", lambda now: [] if now < 30 else None, 30)
     assert bench.run().exit is Exit.DONE
     assert (bench.reboots, bench.deletes) == (1, 0), bench.text
@@ -91,7 +97,7 @@ def unreachable(bench: Bench, name: str) -> None:
 
 
 def deleted_at(bench: Bench) -> list[float]:
-    """Minutes of the deletes through the API, kept from now on."""
+    """Return a list that collects the minute of each later delete through the API."""
     minutes: list[float] = []
     world, inner = bench.simulation, bench.simulation.delete
 
@@ -103,8 +109,8 @@ def deleted_at(bench: Bench) -> list[float]:
     return minutes
 
 
-def test_time_without_an_address_is_no_time_of_silence() -> None:
-    """Unreachable from its birth at 8 minutes; asked in vain only from minute 20 on."""
+def test_time_without_address_does_not_count_as_unreachable() -> None:
+    """The machine is unreachable from minute 8, but can only be queried from minute 20."""
     bench = stuck("workers", lambda now: [] if now < 20 else None, 20)
     unreachable(bench, NEW["workers"])
     minutes = deleted_at(bench)
@@ -113,7 +119,7 @@ def test_time_without_an_address_is_no_time_of_silence() -> None:
     assert 30 <= minutes[0] <= 32
 
 
-def test_an_address_that_is_lost_between_the_last_round_and_the_last_look_forbids_the_delete() -> None:
+def test_address_lost_between_last_talos_query_and_last_poll_blocks_delete() -> None:
     bench = Bench(parameters=dict(QUICK)).roll()
     hang_at_birth(bench, NEW["workers"], heals=True)
     unreachable(bench, NEW["workers"])
@@ -134,7 +140,7 @@ def test_an_address_that_is_lost_between_the_last_round_and_the_last_look_forbid
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
 
 
-def test_time_without_a_credential_is_no_time_of_silence() -> None:
+def test_time_without_credential_does_not_count_as_unreachable() -> None:
     bench = Bench(parameters=dict(QUICK)).roll()
     hang_at_birth(bench, NEW["workers"], heals=False)
     unreachable(bench, NEW["workers"])
@@ -147,8 +153,8 @@ def test_time_without_a_credential_is_no_time_of_silence() -> None:
     assert all(minute >= 27 for minute in minutes), bench.text
 
 
-def test_time_in_which_nobody_asked_is_no_time_of_silence() -> None:
-    """The pod is gone from minute 20 to 60: of that gap at most five minutes count."""
+def test_time_without_running_pod_does_not_count_as_unreachable() -> None:
+    """The pod is gone from minute 20 to 60. At most five minutes of that gap count."""
     bench = Bench(parameters={"workersTimeout": "3h"}).roll()
     hang_at_birth(bench, NEW["workers"], heals=False)
     unreachable(bench, NEW["workers"])

@@ -1,4 +1,4 @@
-"""The Lease: one holder, a memory that outlives the pod, and nothing done by whoever lost it."""
+"""The Lease lock in whole runs: a single holder, state that outlives the pod, and no remediation after losing it."""
 
 import json
 from typing import Any
@@ -34,7 +34,7 @@ def killed_at(bench: Bench, minutes: float) -> None:
 
 
 @pytest.mark.thorough
-def test_the_holder_is_the_workflow_and_the_report_hands_over() -> None:
+def test_workflow_holds_lease_until_report_step_releases_it() -> None:
     bench = Bench().roll()
     assert bench.run().exit is Exit.DONE
     spec = lease(bench.simulation)["spec"]
@@ -46,7 +46,7 @@ def test_the_holder_is_the_workflow_and_the_report_hands_over() -> None:
     assert lease(bench.simulation)["spec"]["holderIdentity"] == ""
 
 
-def test_it_is_renewed_while_it_waits() -> None:
+def test_lease_is_renewed_during_long_poll_interval() -> None:
     bench = Bench(parameters={"pollInterval": "10m", "maxRemediations": "0"}).roll()
     bench.simulation.plan(WORKER, boot=float("inf"))
     ages: list[float] = []
@@ -64,7 +64,7 @@ def test_it_is_renewed_while_it_waits() -> None:
 
 
 @pytest.mark.thorough
-def test_a_run_whose_pods_live_40_minutes_times_out_after_60_without_progress() -> None:
+def test_progress_timeout_keeps_counting_across_pod_restart() -> None:
     bench = Bench(parameters={"maxRemediations": "0"}).roll()
     hang_at_birth(bench, WORKER, heals=True)
     killed_at(bench, 40)
@@ -75,7 +75,7 @@ def test_a_run_whose_pods_live_40_minutes_times_out_after_60_without_progress() 
 
 
 @pytest.mark.thorough
-def test_a_second_pod_acts_on_what_the_first_one_saw() -> None:
+def test_restarted_pod_continues_stuck_timer_of_first_pod() -> None:
     bench = Bench().roll()
     hang_at_birth(bench, WORKER, heals=True)
     killed_at(bench, 30)
@@ -85,7 +85,7 @@ def test_a_second_pod_acts_on_what_the_first_one_saw() -> None:
 
 
 @pytest.mark.thorough
-def test_argo_retry_gives_a_new_patience_but_no_new_budget() -> None:
+def test_argo_retry_does_not_reset_remediation_budget() -> None:
     bench = Bench(parameters={"maxRemediations": "1"}).roll()
     hang_at_birth(bench, WORKER, heals=False)
     assert bench.run().exit is Exit.REFUSED
@@ -97,7 +97,7 @@ def test_argo_retry_gives_a_new_patience_but_no_new_budget() -> None:
 
 
 @pytest.mark.thorough
-def test_a_lease_that_was_deleted_ends_all_acting_also_after_a_restart() -> None:
+def test_deleted_lease_stops_remediation_also_after_pod_restart() -> None:
     bench = Bench().roll()
     hang_at_birth(bench, WORKER, heals=True)
     bench.simulation.at(20 * MINUTE, lambda: faults.drop_lease(bench.simulation, LEASE_NAME))
@@ -108,7 +108,7 @@ def test_a_lease_that_was_deleted_ends_all_acting_also_after_a_restart() -> None
 
 
 @pytest.mark.thorough
-def test_a_lease_that_was_stolen_ends_all_acting() -> None:
+def test_lease_taken_by_another_run_stops_remediation() -> None:
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, WORKER, heals=True)
@@ -129,7 +129,7 @@ def test_a_lease_that_was_stolen_ends_all_acting() -> None:
     ],
     ids=["running", "elsewhere", "stranger"],
 )
-def test_a_living_holder_is_never_taken_over(holder: str, sentence: str) -> None:
+def test_lease_of_running_or_unknown_holder_is_never_taken_over(holder: str, sentence: str) -> None:
     bench = Bench().roll()
     bench.simulation.put_workflow("other", "uid-2")
     put_lease(bench.simulation, {}, holder)
@@ -145,7 +145,7 @@ def test_a_living_holder_is_never_taken_over(holder: str, sentence: str) -> None
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("how", ["finished", "gone", "another-uid"])
-def test_a_dead_holder_is_taken_over_after_a_whole_lease_duration(how: str) -> None:
+def test_lease_of_dead_holder_is_taken_over_after_full_lease_duration(how: str) -> None:
     bench = Bench().roll()
     world = bench.simulation
     if how == "finished":
@@ -161,8 +161,8 @@ def test_a_dead_holder_is_taken_over_after_a_whole_lease_duration(how: str) -> N
 
 
 @pytest.mark.thorough
-def test_a_dead_holder_that_still_renews_is_alive() -> None:
-    """A pod that outlived its Workflow: as long as the Lease moves, somebody is there."""
+def test_lease_still_being_renewed_is_not_taken_over_after_its_workflow_ended() -> None:
+    """A pod may outlive its Workflow, so a Lease that keeps changing still has a holder."""
     bench = Bench().roll()
     world = bench.simulation
     world.put_workflow("other", "uid-2", phase="Failed")
@@ -184,8 +184,10 @@ def test_a_dead_holder_that_still_renews_is_alive() -> None:
     ],
     ids=["finished-workflow", "finished-step"],
 )
-def test_a_zombie_does_nothing(phase: str, nodes: dict[str, Any] | None, sentence: str) -> None:
-    """The pod runs on although Argo has given it up."""
+def test_pod_that_outlives_its_workflow_or_step_does_not_remediate(
+    phase: str, nodes: dict[str, Any] | None, sentence: str
+) -> None:
+    """The pod keeps running although Argo has given up on it."""
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, WORKER, heals=True)

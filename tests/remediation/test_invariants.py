@@ -1,4 +1,4 @@
-"""The last check before a call leaves, fact by fact: each invariant of an act is broken by one change, and named."""
+"""The final invariant check before a remediation call: one change violates each invariant, and the error names it."""
 
 import re
 from collections.abc import Callable
@@ -27,7 +27,10 @@ def act(facts: Stuck, action: Action, **changes: object) -> Act:
 
 
 def broken(facts: Stuck, action: Action = Action.REBOOT, *, acts: tuple[Act, ...] = (), why: str = "seen") -> set[str]:
-    """The invariants that this act would violate. `acts`: what the Lease says; the intent alone when left out."""
+    """Return the invariants that this action would violate.
+
+    `acts` are the Lease's records, by default only the intent.
+    """
     order, ledger = Order(rung(action), facts.target, why), Ledger(acts=acts or (act(facts, action),))
     try:
         assert_before_act(order, Look(facts.snapshot, facts.memory, facts.parameters), facts.answers, ledger)
@@ -38,12 +41,12 @@ def broken(facts: Stuck, action: Action = Action.REBOOT, *, acts: tuple[Act, ...
 
 @pytest.mark.parametrize("scope", [CP, WORKERS])
 @pytest.mark.parametrize("action", Action)
-def test_a_proven_act_violates_nothing(scope: object, action: Action) -> None:
+def test_action_with_full_evidence_violates_no_invariant(scope: object, action: Action) -> None:
     assert broken(stuck(scope, action), action) == set()  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(("action", "violated"), [(Action.REBOOT, set()), (Action.DELETE, {"S-2"})])
-def test_only_a_delete_needs_the_provider_s_etcd_hook(action: Action, violated: set[str]) -> None:
+def test_only_delete_requires_provider_etcd_hook(action: Action, violated: set[str]) -> None:
     facts = stuck(CP, action)
     unhooked = (Deletion(facts.target.name, None, "", "no hook", endless_drain=False),)
     pools = tuple(replace(pool, deletions=unhooked) for pool in facts.snapshot.pools)
@@ -73,22 +76,24 @@ ABOUT_THE_MACHINE: dict[str, tuple[Callable[[Stuck], Stuck], str]] = {
 
 
 @pytest.mark.parametrize(("change", "invariant"), ABOUT_THE_MACHINE.values(), ids=ABOUT_THE_MACHINE)
-def test_each_fact_about_the_machines_is_needed(change: Callable[[Stuck], Stuck], invariant: str) -> None:
+def test_each_unsafe_target_or_peer_state_violates_its_invariant(
+    change: Callable[[Stuck], Stuck], invariant: str
+) -> None:
     facts = change(stuck(WORKERS, Action.REBOOT))
     assert broken(facts, acts=(act(facts, Action.REBOOT),)) == {invariant}
 
 
-def test_a_violation_names_the_act_and_the_machine() -> None:
+def test_violation_message_names_action_and_machine() -> None:
     facts = stuck(WORKERS, Action.REBOOT).with_machine(0, paused=True)
     assert facts.violated(rung(Action.REBOOT)).startswith("reboot of Machine w-1 would violate S-6")
 
 
-def test_another_cluster_of_that_name_is_out_of_scope() -> None:
+def test_recreated_cluster_with_same_name_violates_s6() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"S-6"}
 
 
-def test_what_this_run_may_not_do_at_all() -> None:
+def test_disabled_action_own_node_or_missing_reason_violates_invariant() -> None:
     assert broken(stuck(WORKERS, Action.DELETE, remediate="reboot"), Action.DELETE) == {"S-11"}
     assert broken(stuck(WORKERS, Action.REBOOT, remediate="reboot")) == set()
     assert broken(stuck(WORKERS, Action.REBOOT, nodeName="node-w-1")) == {"S-14"}
@@ -96,16 +101,16 @@ def test_what_this_run_may_not_do_at_all() -> None:
     assert broken(stuck(WORKERS, Action.REBOOT), why="") == {"S-16"}
 
 
-def test_a_slot_without_a_machine_is_a_machine_that_is_away() -> None:
+def test_missing_replica_violates_s1_like_an_unavailable_peer() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     pools = tuple(replace(pool, replicas=4) for pool in facts.snapshot.pools)
     assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools))) == {"S-1"}
 
 
-# the record
+# remediation records
 
 
-def test_no_call_without_its_own_intent_and_no_other() -> None:
+def test_action_requires_exactly_its_own_intent_record() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     mine, other = act(facts, Action.REBOOT), act(facts, Action.REBOOT, uid="uid-w-9")
     assert broken(facts, acts=(replace(mine, state=State.SENT),)) == {"S-8"}
@@ -114,7 +119,7 @@ def test_no_call_without_its_own_intent_and_no_other() -> None:
     assert broken(facts, acts=(act(facts, Action.DELETE),)) == {"S-5", "S-8"}
 
 
-def test_one_act_of_a_kind_on_a_machine_for_ever() -> None:
+def test_same_action_is_never_repeated_on_a_machine() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     last_year = act(facts, Action.REBOOT, at=after(-365 * 86400), state=State.UNPROVEN)
     assert broken(facts, acts=(last_year, act(facts, Action.REBOOT))) == {"S-5"}
@@ -125,7 +130,7 @@ def test_one_act_of_a_kind_on_a_machine_for_ever() -> None:
 
 
 @pytest.mark.parametrize(("hours", "allowed"), [(23.9, False), (24, True), (30, True)])
-def test_the_budget_counts_the_acts_of_a_day_and_this_one(hours: float, allowed: bool) -> None:
+def test_remediation_budget_counts_last_24_hours_and_current_action(hours: float, allowed: bool) -> None:
     facts = stuck(WORKERS, Action.REBOOT, maxRemediations="3")
     before = [act(facts, Action.REBOOT, uid=f"uid-{n}", at=NOON, state=State.PROVEN) for n in range(2)]
     old = act(facts, Action.DELETE, uid="uid-old", at=NOON - timedelta(hours=hours), state=State.PROVEN)
@@ -137,7 +142,7 @@ def test_the_budget_counts_the_acts_of_a_day_and_this_one(hours: float, allowed:
 
 
 def seen(*listed: int, learner: int = 0, own: tuple[int, int] = (101, 102)) -> Stuck:
-    """Three control-plane machines, the first of them stuck: what the other two say of etcd."""
+    """Return a stuck control plane of three in which the two peers report these etcd members."""
     facts = stuck(CP, Action.REBOOT)
     members = tuple(Member(id, f"node-{id}", id == learner, ()) for id in listed)
     for number, id in enumerate(own, start=1):
@@ -180,12 +185,12 @@ def test_two_of_three_votes_and_two_of_two_are_a_quorum(facts: Stuck) -> None:
         "all silent",
     ],
 )
-def test_who_may_not_vote_or_is_not_there_leaves_no_quorum(facts: Stuck) -> None:
+def test_stale_learner_or_unreachable_etcd_member_violates_quorum_invariant(facts: Stuck) -> None:
     assert broken(facts) == {"S-2"}
 
 
-def test_of_five_members_one_may_be_gone_and_not_two() -> None:
-    """Four of six votes are a majority; but who the sixth one is, nobody knows."""
+def test_five_member_etcd_allows_remediation_unless_unknown_sixth_member_is_listed() -> None:
+    """Four of six votes are a majority, but the sixth member cannot be identified."""
     facts, more = stuck(CP, Action.REBOOT), tuple(machine(f"cp-{n}") for n in (4, 5))
     pools = tuple(replace(pool, replicas=5) if pool.scope is CP else pool for pool in facts.snapshot.pools)
     facts = replace(facts, snapshot=replace(facts.snapshot, machines=(*facts.snapshot.machines, *more), pools=pools))
@@ -197,8 +202,8 @@ def test_of_five_members_one_may_be_gone_and_not_two() -> None:
         assert broken(facts) == violated
 
 
-def test_two_answers_are_needed_whatever_the_list_says() -> None:
-    """A control plane of two: one vote of one is a majority, and no quorum to rely on."""
+def test_quorum_invariant_requires_two_responding_peers() -> None:
+    """In a control plane of two, one vote of one is a majority but not a safe quorum."""
     facts = seen(101, own=(101,))
     machines = tuple(m for m in facts.snapshot.machines if m.name != "cp-3")
     pools = tuple(replace(pool, replicas=2) if pool.scope is CP else pool for pool in facts.snapshot.pools)

@@ -1,4 +1,4 @@
-"""A stuck machine from the first look to the end: rebooted, deleted, or left alone with the reason."""
+"""End-to-end escalation for a stuck machine: it is rebooted, deleted, or left alone with a reason."""
 
 from collections.abc import Callable
 
@@ -19,7 +19,7 @@ BOTH = pytest.mark.parametrize("step", NEW)
 
 
 @BOTH
-def test_one_reboot_heals_it(step: str) -> None:
+def test_run_succeeds_after_one_reboot_fixes_stuck_machine(step: str) -> None:
     bench = Bench(step).roll()
     hang_at_birth(bench, NEW[step], heals=True)
     ending = bench.run()
@@ -30,7 +30,7 @@ def test_one_reboot_heals_it(step: str) -> None:
 
 
 @BOTH
-def test_what_no_reboot_heals_is_deleted_and_replaced(step: str) -> None:
+def test_machine_still_stuck_after_reboot_is_deleted_and_replaced(step: str) -> None:
     bench = Bench(step).roll()
     hang_at_birth(bench, NEW[step], heals=False)
     ending = bench.run()
@@ -40,7 +40,7 @@ def test_what_no_reboot_heals_is_deleted_and_replaced(step: str) -> None:
 
 
 @BOTH
-def test_with_remediate_reboot_it_ends_with_the_reason(step: str) -> None:
+def test_reboot_only_mode_fails_with_reason_when_reboot_does_not_help(step: str) -> None:
     bench = Bench(step, parameters={"remediate": "reboot"}).roll()
     hang_at_birth(bench, NEW[step], heals=False)
     ending = bench.run()
@@ -49,7 +49,7 @@ def test_with_remediate_reboot_it_ends_with_the_reason(step: str) -> None:
     assert f"kubectl -n default describe machine {NEW[step]}" in ending.sentence
 
 
-def test_the_act_after_the_last_allowed_one_is_refused_also_in_the_next_run() -> None:
+def test_exhausted_remediation_budget_also_blocks_later_runs() -> None:
     bench = Bench(parameters={"maxRemediations": "1"}).roll()
     hang_at_birth(bench, NEW["workers"], heals=False)
     ending = bench.run()
@@ -65,7 +65,7 @@ def test_the_act_after_the_last_allowed_one_is_refused_also_in_the_next_run() ->
     assert (bench.reboots, bench.deletes) == (1, 0)
 
 
-def test_the_budget_is_back_after_a_day_and_a_new_generation() -> None:
+def test_remediation_budget_resets_after_a_day_and_new_generation() -> None:
     bench = Bench(parameters={"maxRemediations": "1"}).roll()
     hang_at_birth(bench, NEW["workers"], heals=True)
     assert bench.run().exit is Exit.DONE
@@ -77,8 +77,10 @@ def test_the_budget_is_back_after_a_day_and_a_new_generation() -> None:
     assert bench.reboots == 2
 
 
-def test_a_machine_that_falls_silent_late_has_all_its_time_from_then_on() -> None:
-    """It answered until a moment before it counts as stuck: that is no half an hour of silence."""
+def test_delete_waits_full_stuck_after_from_when_machine_became_unreachable() -> None:
+    """The machine answered until shortly before it counted as stuck, so it has not been unreachable
+    for half an hour.
+    """
     bench = Bench(parameters={"workersTimeout": "2h"}).roll()
     world, name = bench.simulation, NEW["workers"]
     hang_at_birth(bench, name, heals=False)
@@ -105,7 +107,7 @@ def test_a_machine_that_falls_silent_late_has_all_its_time_from_then_on() -> Non
         (RebootFault.REFUSED, 0, 0, "Talos has refused 3 reboots"),
     ],
 )
-def test_a_reboot_is_sent_once_whatever_comes_of_it(
+def test_reboot_is_not_repeated_unless_talos_refused_it(
     fault: RebootFault, reboots: int, deletes: int, sentence: str
 ) -> None:
     bench = Bench().roll()
@@ -118,7 +120,10 @@ def test_a_reboot_is_sent_once_whatever_comes_of_it(
 
 
 def fails_as_a_member(bench: Bench, fail: Callable[[Simulation, str], object]) -> None:
-    """The new control-plane machine fails with a vote in etcd: the provider, which wants every member, stands still."""
+    """Make the new control-plane machine fail once it votes in etcd.
+
+    The provider then stalls, as it needs every member.
+    """
     world, stuck = bench.simulation, NEW["control-plane"]
     world.once(votes(world, stuck), lambda: fail(world, stuck))
 
@@ -134,7 +139,7 @@ def hangs_with_its_etcd(world: Simulation, name: str) -> None:
 
 
 @pytest.mark.parametrize("fail", [hangs_with_its_etcd, hangs_and_is_gone_from_etcd])
-def test_it_is_rebooted_while_the_etcd_condition_is_false(fail: Callable[[Simulation, str], object]) -> None:
+def test_stuck_member_is_rebooted_while_etcd_condition_is_false(fail: Callable[[Simulation, str], object]) -> None:
     bench = Bench("control-plane").roll()
     fails_as_a_member(bench, fail)
     ending = bench.run()

@@ -1,4 +1,4 @@
-"""The outcome is written until it is stored, and no act is forgotten because a machine was missing for a moment."""
+"""Writing the run's outcome is retried, and a remediation record survives a brief absence of its machine."""
 
 import copy
 import json
@@ -31,11 +31,11 @@ from tests.remediation.interposed import Counter, Interposed
 from tests.remediation.leases import put_lease, stored
 
 FAILS_AT = 10 * MINUTE
-"""When a second worker goes down: a breach at once."""
+"""The time at which a second worker goes down, causing an immediate budget violation."""
 
 
 class Flaky(Interposed):
-    """Writes of the Lease fail from just before the breach on, for so many seconds."""
+    """A client proxy whose Lease writes fail for `seconds`, starting just before the budget violation."""
 
     seconds = 0.0
 
@@ -78,7 +78,7 @@ def test_the_outcome_is_written_again_until_it_is_stored(seconds: float) -> None
 
 
 @pytest.mark.thorough
-def test_after_two_minutes_it_ends_and_says_so_and_the_report_writes_it() -> None:
+def test_step_gives_up_storing_outcome_after_two_minutes_and_report_step_stores_it() -> None:
     bench, ending = breached(600)
     world = bench.simulation
     assert ending.exit is Exit.REFUSED, "the verdict stays what it was"
@@ -95,7 +95,7 @@ def test_after_two_minutes_it_ends_and_says_so_and_the_report_writes_it() -> Non
 
 
 def reported(bench: Bench) -> Result:
-    """The exit hook runs: our step is over, by its node with code 3."""
+    """Mark the step as failed with exit code 3, and run the exit hook."""
     times = {"startedAt": "2026-01-05T00:00:00Z"}
     message = "main: Error (exit code 3): 2 machines are not Ready [G2]"
     rows = {
@@ -119,14 +119,14 @@ def test_the_report_does_not_write_into_the_lease_of_another_run() -> None:
     assert outcome(world).get("exit") != 3
 
 
-# old acts
+# old remediation records
 
 OLD = Act(Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(days=2), "run-0", "uid-workers", 0, State.PROVEN)
 THERE = (machine("w-1"), machine("w-2"), machine("w-3"))
 
 
 def kept(act: Act, seen: dict[float, bool], *, generation: int = 1) -> bool:
-    """Whether the act is still in the ledger after looks at these seconds, with or without its machine."""
+    """Return whether the remediation record survives polls at these seconds, with its machine present or absent."""
     world = Simulation(remediator=True, seed=1)
     put_lease(world, Ledger(acts=(act,)))
     bench = Bench(simulation=world)
@@ -153,7 +153,7 @@ def kept(act: Act, seen: dict[float, bool], *, generation: int = 1) -> bool:
 AWAY = {0: True, 10: False, 25: False, 40: False, 50: False}
 
 
-def test_the_act_on_a_machine_that_is_gone_for_good_is_forgotten() -> None:
+def test_old_remediation_record_is_pruned_once_machine_is_gone() -> None:
     assert not kept(OLD, AWAY)
 
 
@@ -170,8 +170,8 @@ def test_the_act_on_a_machine_that_is_gone_for_good_is_forgotten() -> None:
     ],
     ids=["one-look", "two-looks", "three-in-20-s", "two-in-80-s", "seen-in-between", "first-look", "there"],
 )
-def test_it_is_kept_while_the_machine_may_only_be_hidden(seen: dict[float, bool]) -> None:
-    """Its cluster-name label is edited and put back: absent for less than 3 looks or less than 30 s."""
+def test_remediation_record_is_kept_while_machine_is_only_briefly_absent(seen: dict[float, bool]) -> None:
+    """An edited and restored cluster-name label can hide a machine for fewer than 3 polls or less than 30 s."""
     assert kept(OLD, seen)
 
 
@@ -186,13 +186,13 @@ def test_it_is_kept_while_the_machine_may_only_be_hidden(seen: dict[float, bool]
     ],
     ids=["younger-than-a-day", "of-the-live-generation", "unknown", "intended", "sent"],
 )
-def test_it_is_kept_for_every_other_reason(act: Act) -> None:
+def test_recent_current_generation_or_unconfirmed_record_is_kept(act: Act) -> None:
     assert kept(act, AWAY)
 
 
 @pytest.mark.thorough
-def test_a_label_that_is_edited_and_put_back_gives_no_second_reboot() -> None:
-    """End to end: the act is two days old, its machine is missing for one look, and hangs later."""
+def test_briefly_hidden_machine_is_not_rebooted_a_second_time() -> None:
+    """The reboot is two days old. Its machine is missing for one poll, and hangs later."""
     bench = Bench().roll()
     world = bench.simulation
     name = f"{WORKERS}-2"
@@ -215,6 +215,6 @@ def test_a_label_that_is_edited_and_put_back_gives_no_second_reboot() -> None:
     assert uid not in world.reboots or not world.reboots[uid]
 
 
-def test_outside_of_a_workflow_nothing_is_kept_and_the_last_word_stands_as_it_is() -> None:
+def test_session_without_lease_adds_nothing_to_status_message() -> None:
     session, look = NoLease(Scope.WORKERS), Look(snapshot(), Memory(started_at=NOON), parameters())
     assert session.summary_of_acts() == session.finish(look, Result(Exit.DONE, "done")) == ""

@@ -1,4 +1,6 @@
-"""What a step keeps in the Lease, what the next pod takes up of it, and what it says when that does not work."""
+"""`LeaseSession`: the state that a step stores in the Lease, how the next pod resumes it, and how failures are
+reported.
+"""
 
 import io
 from collections.abc import Callable
@@ -33,12 +35,12 @@ WORKERS, CONTROL_PLANE = Scope.WORKERS, Scope.CONTROL_PLANE
 
 @dataclass
 class Pod:
-    """A pod of one step of the run, with its own view of the world; its writes of the Lease are counted, or fail."""
+    """A pod of one step with its own LeaseSession. Its Lease writes are counted and can be made to fail."""
 
     bench: Bench = field(default_factory=Bench)
     step: Scope = WORKERS
     error: Callable[[float], KubeError | None] = lambda seconds: None
-    """At this second of the world."""
+    """A function that returns the error for a Lease write at a given simulated second, or None."""
     writes: int = 0
     asked: list[Kind] = field(default_factory=list)
 
@@ -93,7 +95,10 @@ class Pod:
 
 
 def first_pod(minutes: float = 10, **known: Any) -> tuple[Pod, Memory]:
-    """It has supervised for a while and is gone; the world is as it left it. `known`: what the Lease says otherwise."""
+    """Return a pod that has supervised for `minutes`, and its run state.
+
+    `known` overrides fields of the stored LeaseState.
+    """
     pod = Pod()
     memory = pod.keep(pod.begin(), down("w-1"))
     pod.world.advance(60 * minutes)
@@ -110,19 +115,19 @@ def outcome(pod: Pod, exit: int | None, run: str = UID) -> LastRun:
 # begin
 
 
-def test_a_run_begins_with_an_empty_memory() -> None:
+def test_new_run_starts_with_empty_run_state() -> None:
     pod = Pod()
     assert pod.session.why_not == "the Lease is not held"
     assert pod.begin() == Memory(started_at=pod.world.now())
     assert pod.session.why_not is None
 
 
-def test_the_next_pod_takes_up_what_lasts() -> None:
+def test_next_pod_resumes_persisted_run_state() -> None:
     pod, memory = first_pod()
     assert Pod(pod.bench).begin() == lasting_part(memory)
 
 
-def test_the_next_step_takes_it_up_too_and_gets_its_own_time() -> None:
+def test_next_step_resumes_run_state_and_starts_its_own_progress_timer() -> None:
     pod, memory = first_pod()
     pod.world.advance(60)
     taken = Pod(pod.bench, CONTROL_PLANE).begin()
@@ -139,26 +144,26 @@ def test_the_next_step_takes_it_up_too_and_gets_its_own_time() -> None:
     [(UID, None, True), (UID, 3, False), (UID, 0, False), ("uid-2", 3, True)],
     ids=["it did not say", "it was refused", "it was done", "another run's"],
 )
-def test_after_its_own_end_a_run_has_a_new_patience(run: str, exit: int | None, goes_on: bool) -> None:
-    """`argo retry` of a step that has ended."""
+def test_run_state_is_reset_when_retrying_run_with_stored_outcome(run: str, exit: int | None, goes_on: bool) -> None:
+    """This is the case after `argo retry` of a step that has ended."""
     pod, _ = first_pod()
     known = outcome(pod, exit, run)
     pod.session.fence.write(replace(pod.session.fence.ledger, outcome=known))
     assert (Pod(pod.bench).begin() != Memory(started_at=pod.world.now())) is goes_on
 
 
-def test_the_progress_of_another_run_is_not_taken_up() -> None:
+def test_run_state_of_another_run_is_not_resumed() -> None:
     pod, _ = first_pod(progress_run="uid-2")
     assert Pod(pod.bench).begin() == Memory(started_at=pod.world.now())
 
 
-def test_without_the_time_of_the_last_renewal_nothing_that_was_known_counts() -> None:
+def test_run_state_is_discarded_when_lease_has_no_renew_time() -> None:
     pod, _ = first_pod()
     faults.edit_lease(pod.world, LEASE_NAME, renewTime=None)
     assert Pod(pod.bench).begin() == Memory(started_at=pod.world.now(), forgetful=True)
 
 
-def test_only_a_first_pod_makes_a_lease() -> None:
+def test_only_first_pod_creates_lease() -> None:
     bench = Bench()
     bench.again()
     later = Pod(bench)
@@ -167,7 +172,7 @@ def test_only_a_first_pod_makes_a_lease() -> None:
     assert later.world.find("Lease", LEASE_NAME) is None
 
 
-def test_a_lease_that_cannot_be_had_yet_is_had_later_and_why_is_said() -> None:
+def test_failed_lease_acquisition_is_explained_and_retried() -> None:
     pod = Pod(error=failing(Unreachable("connection reset"), 10, 0))
     memory = pod.begin()
     assert says(pod.session.why_not, "connection reset", "suspended")
@@ -179,7 +184,7 @@ def test_a_lease_that_cannot_be_had_yet_is_had_later_and_why_is_said() -> None:
 # keep
 
 
-def test_it_is_written_every_fifteen_seconds_and_at_once_when_something_lasting_is_learned() -> None:
+def test_lease_is_written_every_15_seconds_and_immediately_on_state_change() -> None:
     pod = Pod()
     memory = pod.keep(pod.begin())
     written = pod.writes
@@ -195,7 +200,7 @@ def test_it_is_written_every_fifteen_seconds_and_at_once_when_something_lasting_
     assert pod.writes == written + 2, "a machine is down"
 
 
-def test_to_renew_it_costs_no_question_for_the_workflow() -> None:
+def test_lease_renewal_does_not_read_workflow() -> None:
     """Whether this is the run's first pod matters only while the Lease is not held."""
     pod, memory = first_pod()
     pod.asked.clear()
@@ -204,7 +209,7 @@ def test_to_renew_it_costs_no_question_for_the_workflow() -> None:
     assert WORKFLOW not in pod.asked
 
 
-def test_why_nothing_is_done_is_said_once() -> None:
+def test_lease_held_by_another_run_is_logged_once() -> None:
     bench = Bench()
     held_by_another(bench.simulation)
     pod = Pod(bench)
@@ -218,7 +223,7 @@ def test_why_nothing_is_done_is_said_once() -> None:
     assert OTHER in pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"]
 
 
-def test_too_much_to_remember_is_said_by_the_pod_that_writes_and_by_the_next_one() -> None:
+def test_oversized_state_is_logged_by_writing_pod_and_next_pod() -> None:
     pod = Pod()
     memory = replace(pod.begin(), unavailable=frozenset(f"uid-{n:08}" for n in range(9_000)))
     assert pod.session.store(pod.session.ledger(pod.knowing(memory)))
@@ -229,7 +234,7 @@ def test_too_much_to_remember_is_said_by_the_pod_that_writes_and_by_the_next_one
     assert not first_pod()[0].lines, "what fits is not worth a word"
 
 
-def test_the_last_word_names_the_acts_of_this_run_only() -> None:
+def test_summary_lists_only_remediation_actions_of_this_run() -> None:
     pod, _ = first_pod()
     assert pod.session.summary_of_acts() == ""
     mine = Act(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, State.PROVEN)
@@ -238,8 +243,8 @@ def test_the_last_word_names_the_acts_of_this_run_only() -> None:
     assert pod.session.summary_of_acts() == f"; this run did: {mine}, {acts[2]}"
 
 
-def test_renewals_between_two_looks_are_no_looks() -> None:
-    """An act is forgotten when its machine was absent for three looks over 30 s."""
+def test_lease_renewals_do_not_count_as_polls_for_pruning_records() -> None:
+    """A remediation record is pruned once its machine has been absent for three polls over 30 s."""
     pod, memory = first_pod()
     old = pod.world.now() - timedelta(days=2)
     act = Act(Action.REBOOT, "w-9", "uid-w-9", old, "run-0", "p", 0, State.PROVEN)
@@ -260,7 +265,7 @@ def test_renewals_between_two_looks_are_no_looks() -> None:
 
 
 def finished(pod: Pod, exit: Exit, *pools: Any) -> tuple[str, int | None, str]:
-    """What the last word has to add; exit and sentence that are stored."""
+    """Finish the step, and return the status message suffix with the stored exit code and message."""
     memory, look = pod.begin(), pod.look()
     look = replace(look, pools=pools or look.pools)
     added = pod.session.finish(pod.knowing(memory, look), Result(exit, "as its step says"))
@@ -283,13 +288,13 @@ SILENT = "it did not say how it ended"
     ],
     ids=["last step", "first of two", "there are no workers", "refused at once", "timed out"],
 )
-def test_a_run_has_ended_with_its_last_step_or_with_the_first_that_was_not_done(
+def test_outcome_is_stored_by_last_step_or_first_failed_step(
     step: Scope, exit: Exit, pools: tuple[Any, ...], stored: tuple[int | None, str]
 ) -> None:
     assert finished(Pod(step=step), exit, *pools) == ("", *stored)
 
 
-def test_a_step_that_never_had_the_lease_tries_once_more_at_its_end() -> None:
+def test_step_that_never_acquired_lease_retries_when_finishing() -> None:
     pod = Pod(error=failing(Unreachable("reset"), 10, 0))
     memory = pod.begin()
     pod.world.advance(11)
@@ -299,7 +304,7 @@ def test_a_step_that_never_had_the_lease_tries_once_more_at_its_end() -> None:
     assert kept.exit == 3
 
 
-def test_after_two_minutes_in_vain_the_last_word_says_so() -> None:
+def test_status_message_reports_failure_to_store_outcome_after_two_minutes() -> None:
     pod, memory = first_pod()
     began = pod.world.engine.seconds
     pod.error = failing(Unreachable("reset"), 600, began)
@@ -317,7 +322,7 @@ def test_a_step_that_has_lost_the_lease_has_nothing_to_store() -> None:
     assert pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"] == OTHER
 
 
-def test_what_another_process_has_put_on_record_meanwhile_stays_there() -> None:
+def test_finish_keeps_remediation_records_written_by_another_process() -> None:
     pod, memory = first_pod()
     other = Pod(pod.bench)
     other.begin()
@@ -340,7 +345,7 @@ def failing(error: KubeError, seconds: float, since: float) -> Callable[[float],
 
 @pytest.mark.parametrize("error", [Unreachable("reset"), Conflict("changed")], ids=["unreachable", "conflict"])
 @pytest.mark.parametrize(("seconds", "stored"), [(0, True), (119, True), (121, False)])
-def test_the_lease_is_given_back_for_two_minutes(error: KubeError, seconds: float, stored: bool) -> None:
+def test_lease_release_is_retried_for_two_minutes(error: KubeError, seconds: float, stored: bool) -> None:
     pod, _ = first_pod()
     began = pod.world.engine.seconds
     pod.error = failing(error, seconds, began)
@@ -350,7 +355,7 @@ def test_the_lease_is_given_back_for_two_minutes(error: KubeError, seconds: floa
     assert (pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"] == "") is stored
 
 
-def test_what_no_waiting_mends_ends_at_once() -> None:
+def test_lease_release_is_not_retried_on_permanent_error() -> None:
     pod, _ = first_pod()
     began = pod.world.engine.seconds
     pod.error = failing(Malformed("spec is a list"), 10, began)
@@ -358,14 +363,14 @@ def test_what_no_waiting_mends_ends_at_once() -> None:
     assert pod.world.engine.seconds == began
 
 
-def test_a_lease_that_no_step_may_hold_is_not_worth_a_word() -> None:
+def test_forbidden_lease_release_is_not_reported() -> None:
     pod, _ = first_pod()
     pod.error = failing(Forbidden("may not get leases"), 10, pod.world.engine.seconds)
     assert ended(pod) == "", "the Cluster does not exist, say: what the run itself said is enough"
 
 
 @pytest.mark.parametrize(("exit", "kept"), [(Exit.TIMED_OUT, 4), (Exit.BUG, None)])
-def test_the_outcome_that_the_report_stores_is_short_and_established(exit: Exit, kept: int | None) -> None:
+def test_report_step_stores_truncated_outcome_and_no_exit_code_for_bug(exit: Exit, kept: int | None) -> None:
     pod, _ = first_pod()
     assert ended(pod, exit, "x" * 5_000) == ""
     found = Pod(pod.bench).session.fence.peek()[0].outcome
@@ -376,10 +381,10 @@ def test_the_outcome_that_the_report_stores_is_short_and_established(exit: Exit,
 
 
 @pytest.mark.parametrize(("ill", "followed"), [((), {}), (("w-1", "w-2"), {"uid-control-plane": 1, "uid-workers": 2})])
-def test_a_run_that_ends_with_a_change_of_replicas_has_followed_nothing(
+def test_replica_change_failure_records_no_generations_unless_budget_was_violated(
     ill: tuple[str, ...], followed: dict[str, int]
 ) -> None:
-    """The next run of it may begin without a person; not so when too much was down."""
+    """The next run may then start without an acknowledgement, unless too many machines were down."""
     pod = Pod()
     memory = pod.keep(pod.begin(), old("w-1"), old("w-2"), old("w-3"))
     pod.world.advance(10)
@@ -392,7 +397,7 @@ def test_a_run_that_ends_with_a_change_of_replicas_has_followed_nothing(
     assert ended.generations == followed
 
 
-def test_a_lease_that_goes_before_it_is_taken_up_is_not_made_anew() -> None:
+def test_lease_deleted_before_pod_acquires_it_is_not_recreated() -> None:
     pod = Pod(first_pod()[0].bench)
     faults.drop_lease(pod.world, LEASE_NAME)
     pod.session.take_up()
@@ -400,7 +405,7 @@ def test_a_lease_that_goes_before_it_is_taken_up_is_not_made_anew() -> None:
     assert pod.world.find("Lease", LEASE_NAME) is None
 
 
-def test_a_bad_end_of_other_pools_stays_on_record() -> None:
+def test_failed_outcome_for_other_pools_is_preserved() -> None:
     pod, memory = first_pod()
     bad = replace(outcome(pod, 3, "uid-2"), generations={"uid-of-another-pool": 1})
     pod.session.fence.write(Ledger(outcome=bad))
@@ -409,7 +414,7 @@ def test_a_bad_end_of_other_pools_stays_on_record() -> None:
     assert kept.earlier == bad
 
 
-def test_the_pace_of_a_roll_is_put_on_record() -> None:
+def test_replacement_duration_is_stored_in_lease() -> None:
     pod = Pod()
     new = (machine(f"w-{n}", created_at=pod.world.now() + timedelta(minutes=n)) for n in (1, 2, 3))
     pod.keep(pod.begin(), *new)

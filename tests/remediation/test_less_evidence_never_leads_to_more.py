@@ -1,6 +1,6 @@
-"""S-10 over random worlds: what forbids an act cannot be talked away, and both statements of the rules agree.
+"""Property tests of S-10: less evidence never permits more remediation, and the rules agree with the invariants.
 
-A failing example prints the world and how hypothesis reproduces it.
+A failing example prints its scenario and how to reproduce it with Hypothesis.
 """
 
 from collections.abc import Callable
@@ -22,19 +22,19 @@ Change = Callable[[Stuck], Stuck]
 
 
 def nameless(members: tuple[Member, ...]) -> tuple[Member, ...]:
-    """The first member's name is not told."""
+    """Return the members with the first one's host name removed."""
     return tuple(replace(m, hostname="") if m is members[0] else m for m in members)
 
 
 NOT_ASKED = Unanswered(NoAnswer.NOT_ASKED, "not asked")
 NO_ANSWER = Unanswered(NoAnswer.UNREACHABLE, "no answer")
 WELL = {(scope, action): stuck(scope, action) for scope in SCOPES for action in Action}
-"""The four worlds that lead to an act."""
+"""The four baseline scenarios that lead to a remediation action, by scope and action."""
 STALE = {"ready": Ready.UNKNOWN, "ready_reason": "ConnectionDown", "stale": True, "connection_down": True}
 
 
 def of_etcd(number: int, **changes: object) -> Change:
-    """This machine's view of etcd is another one."""
+    """Return a change that alters this machine's view of etcd."""
 
     def changed(world: Stuck) -> Stuck:
         uid = world.snapshot.machines_of(world.scope)[number].uid
@@ -45,7 +45,7 @@ def of_etcd(number: int, **changes: object) -> Change:
 
 
 def of_members(number: int, change: Callable[[tuple[Member, ...]], tuple[Member, ...]]) -> Change:
-    """This machine lists other members."""
+    """Return a change that alters the etcd members that this machine lists."""
 
     def changed(world: Stuck) -> Stuck:
         uid = world.snapshot.machines_of(world.scope)[number].uid
@@ -131,7 +131,7 @@ LESS: dict[str, Change] = {
     "infrastructure not ready": of_machine(0, infrastructure_ready=False),
     "infrastructure of a neighbour": of_machine(1, infrastructure_ready=False),
 }
-"""Each takes one piece of the evidence of health, identity or sight away."""
+"""Changes that each remove one piece of evidence of health, identity or connectivity."""
 
 OTHER: dict[str, Change] = {
     **{f"{n}: updating": of_machine(n, updating="x") for n in range(3)},
@@ -165,7 +165,7 @@ OTHER: dict[str, Change] = {
         )
     ),
 }
-"""Reasons of another kind: they make the worlds in which evidence is then taken away."""
+"""Other changes, used to vary the scenarios from which evidence is then removed."""
 
 RANK = {None: 0, Action.REBOOT: 1, Action.DELETE: 2}
 KINDS = st.sampled_from(sorted(WELL))
@@ -197,7 +197,7 @@ REQUIRED_FOR_DELETE = {"up to date unknown", "infrastructure not ready"}
 
 
 def is_required(name: str, scope: Scope, action: Action) -> bool:
-    """Evidence that is in none of the three sets is required for every action."""
+    """Return whether the action needs this evidence. Evidence in none of the three sets is always required."""
     if name in REQUIRED_FOR_QUORUM:
         return scope is Scope.CONTROL_PLANE
     if name in REQUIRED_FOR_DELETE:
@@ -219,7 +219,9 @@ def test_missing_evidence_blocks_the_actions_that_require_it(kind: tuple[Scope, 
     names=st.lists(st.sampled_from(sorted({**LESS, **OTHER})), max_size=3),
     less=st.sampled_from(sorted(LESS)),
 )
-def test_in_no_world_does_one_piece_less_lead_to_more(kind: tuple[Scope, Action], names: list[str], less: str) -> None:
+def test_removing_evidence_never_leads_to_more_severe_action(
+    kind: tuple[Scope, Action], names: list[str], less: str
+) -> None:
     world = changed(WELL[kind], names)
     event(f"rank {leads_to(world)}")
     assert leads_to(LESS[less](world)) <= leads_to(world)
@@ -228,8 +230,11 @@ def test_in_no_world_does_one_piece_less_lead_to_more(kind: tuple[Scope, Action]
 @pytest.mark.thorough
 @QUICK
 @given(kind=KINDS, names=st.lists(st.sampled_from(sorted({**LESS, **OTHER})), max_size=3))
-def test_what_the_objections_allow_the_last_check_allows(kind: tuple[Scope, Action], names: list[str]) -> None:
-    """One written rule, two implementations: a violation would end the run as a bug. The budget comes first."""
+def test_invariant_check_allows_every_action_that_rules_allow(kind: tuple[Scope, Action], names: list[str]) -> None:
+    """The same rules are implemented twice, and a disagreement would end the run as a bug.
+
+    The budget is checked first.
+    """
     world = changed(WELL[kind], names)
     if world.parameters.max_remediations and not world.against(rung(kind[1])):
         event("allowed")
@@ -242,7 +247,7 @@ def test_what_the_objections_allow_the_last_check_allows(kind: tuple[Scope, Acti
 @pytest.mark.parametrize("action", Action)
 @pytest.mark.parametrize(("scope", "allowed"), [(Scope.CONTROL_PLANE, 16), (Scope.WORKERS, 38)])
 def test_invariants_allow_what_the_rules_allow_at_the_final_poll(scope: Scope, allowed: int, action: Action) -> None:
-    """The poll right before the call is not yet part of the memory, and must show an unchanged target."""
+    """The poll right before the call is not yet part of the run state, and must show an unchanged target."""
     well, violations = WELL[scope, action], {}
     for name in sorted({**LESS, **OTHER}.keys() - {"no budget"}):
         now = changed(well, [name])
@@ -253,7 +258,7 @@ def test_invariants_allow_what_the_rules_allow_at_the_final_poll(scope: Scope, a
 
 
 @pytest.mark.thorough
-def test_the_worlds_are_not_all_forbidden() -> None:
+def test_generated_scenarios_include_both_allowed_and_forbidden_actions() -> None:
     harmless = {name for kind in WELL for name in {**LESS, **OTHER} if leads_to(changed(WELL[kind], [name]))}
     assert all(leads_to(world) == RANK[action] for (_, action), world in WELL.items())
     assert harmless >= {"0: no host names", "infrastructure of a neighbour"}

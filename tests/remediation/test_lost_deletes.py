@@ -1,4 +1,4 @@
-"""The answer to a delete is lost, or is a no: it is read back by UID, counted once, and never sent again."""
+"""A delete that is rejected or gets no response is verified by UID, counted once, and never sent again."""
 
 import pytest
 
@@ -13,7 +13,7 @@ from tests.remediation.test_crashes import bench_of
 
 
 class Lossy(Interposed):
-    """Fails every delete with `error`, after it was `done` or instead."""
+    """A client proxy that fails every delete with `error`, after performing it if `done` is set."""
 
     def __init__(self, bench: Bench, error: KubeError, *, done: bool) -> None:
         super().__init__(bench.simulation, Counter())
@@ -28,7 +28,7 @@ class Lossy(Interposed):
 
 
 def hanging() -> Bench:
-    """A worker that no reboot heals: after the reboot comes the delete."""
+    """Return a bench with a stuck worker that a reboot does not fix, so a delete follows."""
     return bench_of("workers", heals=False)
 
 
@@ -38,8 +38,8 @@ def run(bench: Bench, door: Lossy) -> Result:
 
 
 @pytest.mark.thorough
-def test_a_delete_whose_answer_is_lost_counts_once_and_is_seen_by_its_uid() -> None:
-    """F-A3: applied, then reset. The Machine is gone, so it was done."""
+def test_delete_with_lost_response_counts_once_and_is_confirmed_by_uid() -> None:
+    """The delete is applied and the connection reset. The missing Machine proves that it worked (F-A3)."""
     bench = hanging()
     door = Lossy(bench, Unreachable("whether it was done is unknown: reset"), done=True)
     ending = run(bench, door)
@@ -49,7 +49,7 @@ def test_a_delete_whose_answer_is_lost_counts_once_and_is_seen_by_its_uid() -> N
 
 
 def test_a_delete_that_never_arrived_is_not_sent_again() -> None:
-    """F-A2, F-A7, F-A18: nobody knows, and then nothing is seen of it. A person decides."""
+    """The outcome is unknown and the Machine stays, so an operator must decide (F-A2, F-A7, F-A18)."""
     bench = hanging()
     door = Lossy(bench, Unreachable("whether it was done is unknown: HTTP 500: failed calling webhook"), done=False)
     ending = run(bench, door)
@@ -60,7 +60,7 @@ def test_a_delete_that_never_arrived_is_not_sent_again() -> None:
 
 @pytest.mark.thorough
 def test_a_delete_that_the_api_server_refuses_counts_and_is_not_sent_again() -> None:
-    """S-5: the call has begun, so it was the one of its kind, whatever became of it."""
+    """Once sent, a delete counts as the machine's only one, whatever its result (S-5)."""
     bench = hanging()
     door = Lossy(bench, Conflict("the resourceVersion in the precondition"), done=False)
     ending = run(bench, door)
@@ -69,8 +69,8 @@ def test_a_delete_that_the_api_server_refuses_counts_and_is_not_sent_again() -> 
 
 
 @pytest.mark.thorough
-def test_a_machine_that_changes_after_the_last_look_is_left_alone_and_nothing_is_counted() -> None:
-    """F-A11: seen before the call begins; what follows is judged afresh, and then it is done."""
+def test_machine_change_after_last_poll_defers_action_without_using_budget() -> None:
+    """The change is noticed before the call. The action is evaluated again and then performed (F-A11)."""
     bench = hanging()
     world, touched = bench.simulation, []
 
@@ -88,8 +88,8 @@ def test_a_machine_that_changes_after_the_last_look_is_left_alone_and_nothing_is
 
 
 @pytest.mark.thorough
-def test_a_delete_that_is_not_permitted_any_more_ends_the_run_at_once() -> None:
-    """F-A9: nothing is tried twice, and the sentence says what is missing."""
+def test_forbidden_delete_ends_run_immediately() -> None:
+    """The delete is not retried, and the status message names the missing permission."""
     bench = hanging()
     door = Lossy(bench, Forbidden("machines is forbidden"), done=False)
     ending = run(bench, door)

@@ -1,4 +1,4 @@
-"""At the look of an act every other machine of the run must be seen well, whatever was seen a moment ago."""
+"""Every peer must be healthy at the poll right before a remediation action, whatever earlier polls showed."""
 
 from dataclasses import replace
 
@@ -34,14 +34,14 @@ UNSEEN: dict[str, dict[str, object]] = {
 
 
 def at_the_look(scope: Scope, action: Action, number: int, **changes: object) -> tuple[Stuck, Stuck]:
-    """The world in which all is well, and the one in which a neighbour looks different right now."""
+    """Return the baseline scenario, and a copy in which machine `number` is changed at the last poll."""
     well = stuck(scope, action)
     return well, well.with_machine(number, **changes)
 
 
 @EACH
 @IN_SCOPE
-def test_with_all_neighbours_well_it_is_done(scope: Scope, action: Action) -> None:
+def test_remediation_proceeds_when_all_peers_are_healthy(scope: Scope, action: Action) -> None:
     well = stuck(scope, action)
     order = well.order()
     assert order is not None
@@ -54,10 +54,10 @@ def test_with_all_neighbours_well_it_is_done(scope: Scope, action: Action) -> No
 @IN_SCOPE
 @pytest.mark.parametrize("number", [1, 2])
 @pytest.mark.parametrize("changes", UNSEEN.values(), ids=UNSEEN)
-def test_a_neighbour_that_is_not_seen_well_forbids_it(
+def test_peer_not_confirmed_healthy_blocks_remediation(
     changes: dict[str, object], number: int, scope: Scope, action: Action
 ) -> None:
-    """By its own rule, and by the last check before the call, whatever was remembered of it."""
+    """Both the rules and the final invariant check block it, regardless of the run state."""
     well, now = at_the_look(scope, action, number, **changes)
     assert now.against(rung(action), well.memory) & {"R-others", "R-updating", "R-deleting"}
     assert "S-1" in now.violated(rung(action), well.memory)
@@ -69,7 +69,7 @@ def test_a_neighbour_that_is_not_seen_well_forbids_it(
 @pytest.mark.parametrize(
     "changes", [UNSEEN["unread"], UNSEEN["updating-in-place"], {"deleting_since": NOON}, {"paused": True}], ids=str
 )
-def test_nor_may_the_machine_itself_be_updating_unread_deleting_or_paused(
+def test_updating_unread_deleting_or_paused_target_is_not_remediated(
     changes: dict[str, object], scope: Scope, action: Action
 ) -> None:
     _, now = at_the_look(scope, action, 0, **changes)
@@ -80,7 +80,7 @@ def test_nor_may_the_machine_itself_be_updating_unread_deleting_or_paused(
 
 @EACH
 @IN_SCOPE
-def test_a_slot_that_is_empty_or_starting_forbids_it(scope: Scope, action: Action) -> None:
+def test_missing_or_starting_replica_blocks_remediation(scope: Scope, action: Action) -> None:
     well = stuck(scope, action)
     last = well.others[-1]
     gone = tuple(m for m in well.snapshot.machines if m.uid != last.uid)
@@ -103,11 +103,13 @@ def test_a_slot_that_is_empty_or_starting_forbids_it(scope: Scope, action: Actio
     ],
 )
 @pytest.mark.parametrize("changes", [{"ready": Ready.FALSE}, {"deleting_since": NOON}], ids=["down", "deleting"])
-def test_what_is_away_in_the_other_scope(
+def test_unavailable_machine_in_other_scope_blocks_workers_or_under_cluster_budget(
     changes: dict[str, object], scope: Scope, budget: BudgetScope, forbids: bool, action: Action
 ) -> None:
-    """A worker waits for the control plane, without which it is not replaced. The control plane waits for no worker:
-    one may be missing just because the control plane stands still.
+    """A worker waits for the control plane, which is needed to replace it.
+
+    With a per-scope budget the control plane does not wait for workers: one may be missing only because the control
+    plane is stuck.
     """
     well = stuck(scope, action)
     both = well.parameters.model_copy(update={"scope": Scope.ALL, "budget_scope": budget})
@@ -123,8 +125,8 @@ def test_what_is_away_in_the_other_scope(
 
 
 @EACH
-def test_a_worker_that_waits_for_min_ready_seconds_is_not_well_yet(action: Action) -> None:
-    """Its storage is being rebuilt: Cluster API takes no other machine meanwhile either."""
+def test_peer_within_min_ready_seconds_blocks_remediation(action: Action) -> None:
+    """The peer's storage is rebuilding, and Cluster API removes no other machine in that time either."""
     now = stuck(Scope.WORKERS, action).with_machine(1, available=Ready.FALSE)
     assert "R-others" in now.against(rung(action))
     assert "S-1" in now.violated(rung(action))
@@ -134,8 +136,8 @@ def test_a_worker_that_waits_for_min_ready_seconds_is_not_well_yet(action: Actio
 @EACH
 @IN_SCOPE
 @pytest.mark.parametrize("stage", ["upgrading", "rebooting", "shutting down", "resetting"])
-def test_a_neighbour_that_is_about_to_go_down_forbids_it(stage: str, scope: Scope, action: Action) -> None:
-    """Somebody upgrades it by hand: its Node and its etcd are still well while it drains."""
+def test_peer_in_talos_shutdown_or_upgrade_stage_blocks_remediation(stage: str, scope: Scope, action: Action) -> None:
+    """During a manual upgrade, the peer's Node and etcd member stay healthy while it drains."""
     well = stuck(scope, action)
     said = replace(answer(well.others[0], after(-7200)), stage=stage)
     now = well.with_answer(1, said)
@@ -146,8 +148,8 @@ def test_a_neighbour_that_is_about_to_go_down_forbids_it(stage: str, scope: Scop
 
 @EACH
 @IN_SCOPE
-def test_a_machine_that_calls_itself_well_is_not_touched(scope: Scope, action: Action) -> None:
-    """Cluster API's controllers died while it booted: nobody corrects what its Machine says."""
+def test_machine_that_talos_reports_ready_is_not_remediated(scope: Scope, action: Action) -> None:
+    """If Cluster API's controllers died while the machine booted, its Machine status is never corrected."""
     well = stuck(scope, action)
     said = well.answers.machines[well.target.uid]
     assert isinstance(said, Answer)

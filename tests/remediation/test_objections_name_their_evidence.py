@@ -1,4 +1,4 @@
-"""Whoever reads why a stuck machine is left alone learns the rule, the object, and what was seen of it (S-16)."""
+"""An objection to remediation names the rule, the object and the observed evidence (S-16)."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -18,18 +18,18 @@ SILENT = Unanswered(NoAnswer.UNREACHABLE, "10.0.1.9: no route to host")
 
 
 def worker(**changes: object) -> Stuck:
-    """w-1 is stuck and may be rebooted."""
+    """Return a scenario in which w-1 is stuck and may be rebooted."""
     return stuck(WORKERS, Action.REBOOT, **changes)
 
 
 def told(facts: Stuck, number: int, **changes: object) -> Stuck:
-    """The machine of this number says something else about itself."""
+    """Return a copy with changed fields in the Talos answer of machine `number`."""
     said = facts.answers.machines[facts.snapshot.machines_of(facts.scope)[number].uid]
     return facts.with_answer(number, replace(said, **changes))  # type: ignore[type-var, arg-type]
 
 
 def refused(minutes: float) -> Stuck:
-    """Its Talos has refused a reboot so long ago."""
+    """Return a scenario in which Talos refused the target's reboot `minutes` ago."""
     facts = worker()
     target, at = facts.target, after(-60 * minutes)
     act = Act(Action.REBOOT, target.name, target.uid, at, "run-1", "uid-workers", 1, State.REFUSED, 1)
@@ -122,7 +122,7 @@ CASES: dict[str, tuple[Callable[[], Stuck], str, tuple[str, ...]]] = {
 
 
 @pytest.mark.parametrize(("facts", "rule", "words"), CASES.values(), ids=CASES)
-def test_an_objection_names_rule_object_and_what_was_seen(
+def test_objection_names_rule_object_and_evidence(
     facts: Callable[[], Stuck], rule: str, words: tuple[str, ...]
 ) -> None:
     found = [each.text for each in facts().objections(rung(Action.REBOOT)) if each.rule == rule]
@@ -130,15 +130,15 @@ def test_an_objection_names_rule_object_and_what_was_seen(
 
 
 @pytest.mark.parametrize("count", [2, 4])
-def test_machines_and_slots_that_do_not_agree_are_counted(count: int) -> None:
-    """One is missing, or one too many is there."""
+def test_objection_reports_machine_count_that_differs_from_replicas(count: int) -> None:
+    """There is either one machine too few or one too many."""
     facts = worker()
     pools = tuple(replace(pool, replicas=count) for pool in facts.snapshot.pools)
     found = replace(facts, snapshot=replace(facts.snapshot, pools=pools)).objections(rung(Action.REBOOT))
     assert [(each.rule, each.text) for each in found] == [("R-others", f"there are 3 machines for {count} replicas")]
 
 
-def test_what_this_run_cannot_know_any_more_is_said() -> None:
+def test_incomplete_or_untrusted_run_state_raises_matching_objection() -> None:
     facts = worker()
     memory, first = facts.memory, rung(Action.REBOOT)
     assert facts.against(first, replace(memory, restored="resourceVersion went back")) == {"R-restored"}
@@ -149,8 +149,8 @@ def test_what_this_run_cannot_know_any_more_is_said() -> None:
     assert facts.against(first, replace(memory, steady=Streak(after(-600), 2))) == {"R-sight"}
 
 
-def test_the_time_that_a_machine_has_ends_on_the_minute() -> None:
-    """Half an hour after its boot (stuckAfter), ten minutes after a refusal: not a second earlier, and not later."""
+def test_boot_grace_and_refusal_backoff_end_exactly_on_time() -> None:
+    """The limits are half an hour after a boot (stuckAfter) and ten minutes after a refusal."""
     half_an_hour = timedelta(minutes=30)
     assert worker().with_answer(0, answer(worker().target, NOON - half_an_hour)).against(rung(Action.REBOOT)) == set()
     early = answer(worker().target, NOON - half_an_hour + timedelta(seconds=1))
@@ -159,42 +159,42 @@ def test_the_time_that_a_machine_has_ends_on_the_minute() -> None:
     assert refused(9.99).against(rung(Action.REBOOT)) == {"R-refused"}
 
 
-def test_a_machine_that_nobody_reaches_may_be_deleted() -> None:
+def test_machine_unreachable_for_stuck_after_may_be_deleted() -> None:
     facts = worker().with_answer(0, SILENT)
     memory = replace(facts.memory, silent_since={facts.target.uid: after(-1800)})
     assert facts.against(Rung(Action.DELETE, "unreachable for 30m"), memory) == set()
 
 
-def test_the_talos_host_name_tells_whose_member_it_is() -> None:
-    """A control-plane machine without a Node: its member is known by the name it gives itself."""
+def test_etcd_member_is_matched_by_talos_host_name() -> None:
+    """A control-plane machine without a Node is identified by the host name that Talos reports."""
     facts = stuck(CP, Action.REBOOT).with_machine(0, node="")
     assert isinstance(facts.answers.machines[facts.target.uid], Answer)
     assert facts.against(rung(Action.REBOOT)) == set()
     assert facts.with_answer(0, SILENT).against(rung(Action.REBOOT)) == {"R-silence", "Q-unmatched"}
 
 
-def test_a_neighbour_that_is_ready_may_still_call_itself_booting() -> None:
+def test_ready_peer_in_talos_booting_stage_does_not_block_remediation() -> None:
     facts = told(worker(), 1, stage="booting")
     assert (facts.against(rung(Action.REBOOT)), facts.violated(rung(Action.REBOOT))) == (set(), "")
 
 
-def test_only_a_worker_beside_it_must_have_settled() -> None:
+def test_available_condition_is_required_only_of_worker_peers() -> None:
     assert "S-1 " in worker().with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT))
     assert stuck(CP, Action.REBOOT).with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT)) == ""
 
 
 @pytest.mark.parametrize("budget", ["scope", "cluster"])
-def test_workers_must_answer_for_the_control_plane_only_under_one_budget(budget: str) -> None:
+def test_control_plane_remediation_needs_worker_answers_only_with_cluster_budget(budget: str) -> None:
     asked = parameters(maxRemediations="3", nodeName="management-1", budgetScope=budget)
     facts = replace(stuck(CP, Action.REBOOT), parameters=asked)
     assert ("S-1 " in facts.violated(rung(Action.REBOOT))) is (budget == "cluster")
 
 
-def test_the_last_check_spares_who_says_that_it_is_well() -> None:
+def test_invariant_check_rejects_target_that_talos_reports_ready() -> None:
     assert "S-10" in told(worker(), 0, ready=True).violated(rung(Action.REBOOT))
 
 
-def test_a_refusal_is_a_sign_of_life_after_any_silence() -> None:
+def test_permission_denied_answer_blocks_delete_after_long_unreachability() -> None:
     facts = worker().with_answer(0, Unanswered(NoAnswer.DENIED, "10.0.1.1: denied"))
     memory = replace(facts.memory, silent_since={facts.target.uid: after(-1800)})
     assert facts.against(rung(Action.DELETE), memory) == {"R-silence"}

@@ -1,4 +1,4 @@
-"""A machine may have been well while nobody looked: it counts as stuck from its latest failure on."""
+"""A machine may have recovered while no pod was polling, so it counts as stuck only from its latest failure."""
 
 import pytest
 
@@ -17,8 +17,8 @@ def killed(bench: Bench) -> Bench:
 
 
 @pytest.mark.parametrize("minutes", [6, 180])
-def test_a_machine_that_was_repaired_meanwhile_is_not_deleted_for_its_old_silence(minutes: float) -> None:
-    """Dark for 27 minutes, then the pod was away. A person reboots it as the next one starts."""
+def test_machine_repaired_between_pods_is_not_deleted_for_earlier_unreachability(minutes: float) -> None:
+    """The machine is unreachable for 27 minutes before the pod dies. An operator reboots it as the next pod starts."""
     bench = Bench().roll()
     world = bench.simulation
 
@@ -38,7 +38,7 @@ def test_a_machine_that_was_repaired_meanwhile_is_not_deleted_for_its_old_silenc
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
 
 
-def test_nor_for_the_failure_that_a_reboot_had_not_healed() -> None:
+def test_machine_repaired_between_pods_is_not_deleted_for_earlier_failed_reboot() -> None:
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, NAME, heals=False)

@@ -1,4 +1,4 @@
-"""What forbids an act, on facts alone: the same stuck worker, and one thing changed."""
+"""Objections to remediation as pure functions: the same stuck worker, with one fact changed per test."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -49,7 +49,7 @@ def rules(
     return {finding.rule for finding in found}
 
 
-def test_nothing_forbids_it_to_begin_with() -> None:
+def test_baseline_stuck_worker_has_no_objections() -> None:
     assert rules() == set()
     assert rules(action=Action.DELETE) == set()
 
@@ -64,26 +64,26 @@ def test_nothing_forbids_it_to_begin_with() -> None:
     ],
     ids=["another-down", "another-deleting", "one-missing", "one-too-many"],
 )
-def test_nothing_else_may_be_away(machines: tuple[Machine, ...], rule: str) -> None:
+def test_down_deleting_missing_or_surplus_peer_blocks_remediation(machines: tuple[Machine, ...], rule: str) -> None:
     assert rules(snapshot(*machines)) == {rule}
 
 
-def test_a_machine_that_booted_a_moment_ago_has_time() -> None:
+def test_recently_booted_machine_is_not_remediated() -> None:
     assert rules(boot_time=int((NOON - timedelta(minutes=29)).timestamp())) == {"R-stage"}
     assert rules(boot_time=int((NOON + timedelta(minutes=1)).timestamp())) == {"R-stage"}, "a clock that is ahead"
 
 
-def test_a_stranger_is_never_touched() -> None:
+def test_orphaned_machine_is_never_remediated() -> None:
     assert "R-foreign" in rules(snapshot(replace(STUCK, foreign="has no owner"), *OTHERS))
 
 
-def test_a_stranger_with_the_control_planes_label_stops_everything() -> None:
+def test_orphaned_control_plane_machine_blocks_worker_remediation() -> None:
     stranger = machine("cp-9", pool="", foreign="has no owner")
     assert rules(snapshot(STUCK, *OTHERS, *HEALTHY_CP, stranger)) == {"R-foreign", "R-others"}
 
 
 @pytest.mark.parametrize("seen", [Ready.FALSE, Ready.UNKNOWN])
-def test_the_workload_api_must_be_in_sight(seen: Ready) -> None:
+def test_unreachable_workload_api_blocks_remediation(seen: Ready) -> None:
     look = snapshot(STUCK, *OTHERS, cluster=replace(CLUSTER, remote_connection=seen))
     assert rules(look) == {"R-sight"}
 
@@ -96,8 +96,8 @@ def test_no_delete_while_the_infrastructure_is_missing() -> None:
 
 @pytest.mark.parametrize("why", sorted(set(NoAnswer) - {NoAnswer.UNREACHABLE}))
 @pytest.mark.parametrize("action", Action)
-def test_a_machine_that_answers_with_a_refusal_is_there(why: NoAnswer, action: Action) -> None:
-    """Only who gives no sign of life counts as unreachable; everybody else is somebody."""
+def test_talos_error_other_than_unreachable_blocks_remediation(why: NoAnswer, action: Action) -> None:
+    """Only a machine that gives no response at all counts as unreachable."""
     look = snapshot(STUCK, *OTHERS)
     answers = Round(NOON, {m.uid: answer(m) for m in OTHERS} | {STUCK.uid: Unanswered(why, "no")}, {})
     told = parameters(maxRemediations="1", nodeName="management-1", scope="workers")
@@ -105,5 +105,5 @@ def test_a_machine_that_answers_with_a_refusal_is_there(why: NoAnswer, action: A
     assert found == {"R-maintenance" if why is NoAnswer.UNKNOWN_AUTHORITY else "R-silence"}
 
 
-def test_a_cluster_that_goes_away_is_left_alone() -> None:
+def test_deleting_cluster_blocks_remediation() -> None:
     assert rules(snapshot(STUCK, *OTHERS, cluster=replace(CLUSTER, deleting=True))) == {"R-deleting"}

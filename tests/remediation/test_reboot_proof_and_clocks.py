@@ -1,4 +1,4 @@
-"""A reboot is proven by a boot that began after the act, and by no clock that somebody has set meanwhile."""
+"""Only a boot that began after the reboot request confirms a reboot. A changed clock does not."""
 
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -18,7 +18,7 @@ from tests.remediation.bench import Bench, hang_at_birth, with_node
 
 STUCK = down("w-1", addresses=("10.0.0.1",))
 BEFORE = after(-3 * 86_400)
-"""When the machine really booted, before the act at noon."""
+"""The machine's real boot time, three days before the reboot request at noon."""
 STEPS = [sign * size for size in (1, 2, 29, 31, 61, 3_600, 86_400, 3 * 86_400, 40 * 86_400) for sign in (1, -1)]
 
 
@@ -28,7 +28,9 @@ def act(**changes: object) -> Act:
 
 
 def proof(seconds: float, booted: datetime, *, clock: float = 0, done: Act | None = None) -> State:
-    """Judged this long after the act: a kernel that started at `booted`, and a clock that is off by so many seconds."""
+    """Return the reboot's state `seconds` after the request, for a kernel started at `booted` and a clock off by
+    `clock`.
+    """
     at = after(seconds)
     shown = int((booted + timedelta(seconds=clock)).timestamp())
     told = Answer("10.0.0.1", "node-w-1", "v1.12.4", shown, at - booted, "running")
@@ -39,50 +41,50 @@ def proof(seconds: float, booted: datetime, *, clock: float = 0, done: Act | Non
 
 @pytest.mark.parametrize("seconds", [20, 60, 299, 301, 3_600, 86_400])
 @pytest.mark.parametrize("step", STEPS)
-def test_a_clock_that_is_set_proves_nothing(step: int, seconds: int) -> None:
+def test_machine_clock_change_does_not_confirm_reboot(step: int, seconds: int) -> None:
     assert proof(seconds, BEFORE, clock=step) is not State.PROVEN
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_a_clock_that_is_set_to_after_the_act_proves_nothing(step: int) -> None:
-    """Up for three days, and a boot time between the act and now."""
+def test_clock_change_that_puts_boot_time_after_request_does_not_confirm_reboot(step: int) -> None:
+    """The machine has been up for three days, but reports a boot time between the request and now."""
     since = (NOON - BEFORE).total_seconds()
     assert proof(600, BEFORE, clock=since + 1 + abs(step) % 600) is not State.PROVEN
 
 
 @pytest.mark.parametrize("recorded", [int(BEFORE.timestamp()), int(BEFORE.timestamp()) + 1, 0])
-def test_nothing_is_proven_by_a_recorded_boot_time_that_only_differs(recorded: int) -> None:
+def test_merely_different_boot_time_does_not_confirm_reboot(recorded: int) -> None:
     assert proof(60, BEFORE, done=act(boot_time=recorded)) is not State.PROVEN
 
 
 @pytest.mark.parametrize("ago", [60, 300, 3_600])
-def test_a_boot_that_began_before_the_act_is_not_its_reboot(ago: int) -> None:
-    """It rebooted by itself, and nobody had asked again when the act was sent."""
+def test_boot_before_request_does_not_confirm_reboot(ago: int) -> None:
+    """The machine rebooted on its own between the last query and the reboot request."""
     assert proof(120, after(-ago)) is not State.PROVEN
     assert proof(120, after(-ago), clock=ago + 10) is not State.PROVEN, "nor when its clock was set forward too"
 
 
-@pytest.mark.parametrize("booted", [-30, 30, 90, 200, 290])  # half a minute before: the machine's clock is not ours
-def test_a_boot_after_the_act_is_the_proof(booted: float) -> None:
+@pytest.mark.parametrize("booted", [-30, 30, 90, 200, 290])  # -30 s allows for the machine's clock skew
+def test_boot_after_request_confirms_reboot(booted: float) -> None:
     assert proof(booted + 5, after(booted)) is State.PROVEN
 
 
 @pytest.mark.parametrize("booted", [310, 900, 7_200])
 @pytest.mark.parametrize("state", [State.SENT, State.UNKNOWN])
-def test_a_late_boot_after_a_long_silence_is_the_proof_too(booted: float, state: State) -> None:
+def test_late_boot_after_long_unreachability_confirms_reboot(booted: float, state: State) -> None:
     assert proof(booted + 60, after(booted), done=act(state=state)) is State.PROVEN
 
 
 @pytest.mark.parametrize("why", [None, NoAnswer.UNREACHABLE, NoAnswer.NOT_ASKED, NoAnswer.DENIED])
-def test_no_answer_is_no_proof(why: NoAnswer | None) -> None:
+def test_missing_talos_answer_does_not_confirm_reboot(why: NoAnswer | None) -> None:
     look = snapshot(STUCK, machine("w-2"), machine("w-3"), at=after(120))
     answers = Round(after(120), {STUCK.uid: Unanswered(why, "no")} if why else {}, {})
     assert proof_of(act(), Look(look, Memory(started_at=after(-7200)), parameters()), answers) is not State.PROVEN
 
 
 @pytest.mark.parametrize("hostname", ["node-w-2", "somebody-else"])
-def test_the_boot_of_another_machine_is_no_proof(hostname: str) -> None:
-    """F-F5: a round holds the answer of a stranger where every address of the machine belongs to one."""
+def test_boot_of_another_machine_does_not_confirm_reboot(hostname: str) -> None:
+    """If all of the machine's addresses now belong to another host, the query returns that host's answer (F-F5)."""
     at = after(120)
     told = Answer("10.0.0.1", hostname, "v1.12.4", int(after(60).timestamp()), timedelta(seconds=60), "running")
     look = snapshot(STUCK, machine("w-2"), machine("w-3"), at=at)
@@ -90,7 +92,7 @@ def test_the_boot_of_another_machine_is_no_proof(hostname: str) -> None:
     assert proof_of(act(), Look(look, Memory(started_at=after(-7200)), parameters()), answers) is not State.PROVEN
 
 
-# end to end: OK is answered, nothing happens, and the clock of the machine is set
+# end to end: Talos accepts the reboot but ignores it, and the machine's clock is changed
 
 
 @pytest.mark.thorough
@@ -120,8 +122,8 @@ def test_a_reboot_that_never_happened_is_never_followed_by_a_delete(step: int) -
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
 
 
-def test_a_step_of_all_clocks_between_two_pods_proves_nothing() -> None:
-    """The next pod takes its time from the server: four hours later, like the boot time of the machine."""
+def test_jump_of_all_clocks_between_pods_does_not_confirm_reboot() -> None:
+    """The next pod takes its time from the API server, which has jumped four hours like the machine's boot time."""
     later = 4 * 3_600 + 120
     booted = int(after(later - 10_800).timestamp())
     own = Answer("10.0.0.1", STUCK.node, "v1.12.4", booted, timedelta(hours=3), "running")

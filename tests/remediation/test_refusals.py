@@ -1,4 +1,4 @@
-"""What forbids an act on a stuck machine: nothing is touched, and the last word names the rule."""
+"""End-to-end tests of the conditions that block remediation: no machine is touched, and the output names the rule."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -55,7 +55,9 @@ def annotate_cluster(world: Simulation, key: str, value: str) -> None:
 
 
 def refused(step: str, stuck: str, lever: Lever, **parameters: str) -> Bench:
-    """Run with a machine stuck from 9 minutes on, and the lever pulled at 20 minutes, before it counts as stuck."""
+    """Run with a machine that hangs from minute 9, apply `lever` at minute 20, and assert that
+    nothing is remediated.
+    """
     bench = Bench(step, parameters=parameters).roll()
     hang_at_birth(bench, stuck, heals=False)
     bench.simulation.at(20 * MINUTE, lambda: lever(bench.simulation))
@@ -67,20 +69,20 @@ def refused(step: str, stuck: str, lever: Lever, **parameters: str) -> Bench:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("rule", "lever"), ON_A_WORKER, ids=range(len(ON_A_WORKER)))
-def test_what_forbids_an_act_on_a_worker(rule: str, lever: Lever) -> None:
+def test_blocked_worker_remediation_names_rule_in_status_message(rule: str, lever: Lever) -> None:
     bench = refused("workers", WORKER, lever)
     assert f"[{rule}]" in bench.text.splitlines()[-1], "the last word names the reason"
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("rule", "lever"), ON_A_CONTROL_PLANE, ids=range(len(ON_A_CONTROL_PLANE)))
-def test_what_forbids_an_act_on_a_control_plane_machine(rule: str, lever: Lever) -> None:
+def test_etcd_or_peer_problem_blocks_control_plane_remediation(rule: str, lever: Lever) -> None:
     bench = refused("control-plane", CP, lever)
     assert f"[{rule}]" in bench.text
 
 
 @pytest.mark.thorough
-def test_a_stuck_drain_is_reported_and_never_acted_on() -> None:
+def test_stuck_drain_is_reported_and_never_remediated() -> None:
     bench = Bench().roll()
     bench.simulation.plan(f"{WORKERS}-1", drain=float("inf"))
     ending = bench.run()
@@ -89,14 +91,14 @@ def test_a_stuck_drain_is_reported_and_never_acted_on() -> None:
 
 
 @pytest.mark.thorough
-def test_the_machine_this_runs_on_is_not_touched() -> None:
+def test_machine_hosting_the_step_is_not_remediated() -> None:
     bench = refused("workers", WORKER, lambda w: None, nodeName=WORKER)
     assert "[R-own-node]" in bench.text
 
 
 @pytest.mark.thorough
-def test_a_machine_that_was_down_before_the_run_is_not_touched() -> None:
-    """It has been stuck for longer than the timeout when the run begins: nobody was waiting for it."""
+def test_machine_down_before_run_is_not_remediated() -> None:
+    """The machine has been stuck for longer than the timeout when the run starts, so no run was waiting for it."""
     bench = Bench().roll()
     hang_at_birth(bench, WORKER, heals=True)
     bench.simulation.advance(75 * MINUTE)
@@ -105,14 +107,14 @@ def test_a_machine_that_was_down_before_the_run_is_not_touched() -> None:
     assert "[R-before]" in ending.sentence
 
 
-def test_an_unreachable_workload_api_forbids_it() -> None:
+def test_unreachable_workload_api_blocks_remediation() -> None:
     bench = refused("workers", WORKER, faults.cut_workload)
     assert "[G4]" in bench.text
 
 
 @pytest.mark.thorough
-def test_after_an_outage_it_looks_for_a_minute_first() -> None:
-    """The candidate counts as stuck at 38 min; the management API is away from 30 to 39."""
+def test_remediation_waits_a_minute_after_management_api_outage() -> None:
+    """The machine counts as stuck at minute 38, and the management API is down from minute 30 to 39."""
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, WORKER, heals=True)
@@ -134,7 +136,7 @@ def test_an_admin_credential_is_accepted_when_it_is_allowed() -> None:
 
 
 @pytest.mark.thorough
-def test_without_a_credential_it_only_watches_and_says_so() -> None:
+def test_missing_talos_credential_falls_back_to_watch_mode_and_logs_it() -> None:
     from guards.talos.ports import NoCredential
 
     bench = Bench().roll()
@@ -146,7 +148,7 @@ def test_without_a_credential_it_only_watches_and_says_so() -> None:
 
 
 @pytest.mark.thorough
-def test_with_remediation_off_nobody_is_asked() -> None:
+def test_step_needs_no_talos_client_when_remediation_is_off() -> None:
     bench = Bench(simulation=Simulation(seed=7), parameters={"maxRemediations": "0"}).roll()
     hang_at_birth(bench, WORKER, heals=True)
     world = replace(bench.world(), talos=None)
@@ -157,7 +159,7 @@ def test_with_remediation_off_nobody_is_asked() -> None:
     assert "waits for workers" in bench.text
 
 
-def test_without_the_delete_permission_it_does_not_begin() -> None:
+def test_missing_delete_permission_fails_step_unless_reboot_only() -> None:
     bench = Bench(simulation=Simulation(seed=7)).roll()
     ending = bench.run()
     assert ending.exit is Exit.FORBIDDEN

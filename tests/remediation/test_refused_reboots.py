@@ -1,4 +1,7 @@
-"""What Talos refuses by its status may be tried again, thrice and ten minutes apart; everything else counts as done."""
+"""A reboot that Talos explicitly refuses is tried up to three times, ten minutes apart.
+
+Any other attempt counts as done.
+"""
 
 from dataclasses import replace
 from itertools import pairwise
@@ -18,7 +21,9 @@ QUICK = {"stuckAfter": "5m", "workersTimeout": "60m"}
 
 
 def refusing(until: int = 99, **parameters: str) -> tuple[Bench, list[float]]:
-    """Talos refuses the first `until` reboots of a hung machine; the minutes of all requests."""
+    """Return a bench where Talos refuses the first `until` reboots, and a list that collects the minute of each
+    request.
+    """
     bench = Bench(parameters={**QUICK, **parameters}).roll()
     world, requests = bench.simulation, list[float]()
     hang_at_birth(bench, NAME, heals=True)
@@ -40,7 +45,7 @@ def apart(requests: list[float]) -> list[float]:
 
 
 @pytest.mark.thorough
-def test_it_is_tried_three_times_ten_minutes_apart_and_never_again() -> None:
+def test_refused_reboot_is_tried_three_times_ten_minutes_apart() -> None:
     bench, requests = refusing()
     bench.run()
     assert len(requests) == 3, bench.text
@@ -61,8 +66,8 @@ def test_a_refused_reboot_costs_no_budget(refused: int) -> None:
     assert min(apart(requests)) >= 10
 
 
-def test_a_restart_forgets_no_refusal() -> None:
-    """The pod is killed a minute after the first and the second one: still three in all, ten minutes apart."""
+def test_refused_reboots_are_remembered_across_pod_restarts() -> None:
+    """The pod is killed a minute after each of the first two refusals. There are still three, ten minutes apart."""
     bench, requests = refusing()
     world, inner = bench.simulation, bench.talos.reboot
 
@@ -83,7 +88,7 @@ def test_a_restart_forgets_no_refusal() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fault", [RebootFault.LOST_BEFORE, RebootFault.IGNORED])
-def test_what_is_not_refused_by_status_counts(fault: RebootFault) -> None:
+def test_lost_or_ignored_reboot_counts_and_is_not_repeated(fault: RebootFault) -> None:
     bench, requests = refusing(maxRemediations="1")
     world = bench.simulation
     inner = bench.talos.reboot
@@ -109,11 +114,11 @@ LOOK = snapshot(down("w-1"), machine("w-2"), machine("w-3"))
 
 
 @pytest.mark.parametrize("state", State)
-def test_only_a_refusal_gives_the_budget_back(state: State) -> None:
+def test_only_refused_action_does_not_use_remediation_budget(state: State) -> None:
     assert bool(spent(Ledger(acts=(act(state),)), LOOK)) is (state is not State.REFUSED)
 
 
-def test_refusals_last_beside_each_other() -> None:
+def test_repeated_refusals_for_one_machine_are_all_persisted() -> None:
     ledger = Ledger(acts=(act(State.REFUSED), act(State.REFUSED, 600), act(State.REFUSED, 1200)))
     kept = {key: value for key, value in annotations(ledger).items() if value is not None}
     again = ledger_of({"kind": "Lease", "metadata": {"name": "l", "namespace": "default", "annotations": kept}})

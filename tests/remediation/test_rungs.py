@@ -1,4 +1,4 @@
-"""Which act comes next, on facts alone."""
+"""Choosing the next escalation step for a stuck machine, as pure functions."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -44,7 +44,7 @@ def down_for_hours(target: Machine) -> Memory:
     return Memory(started_at=LONG_AGO, milestones={target.uid: milestone}, down_since={target.uid: milestone.at})
 
 
-def test_after_a_reboot_in_vain_comes_the_delete() -> None:
+def test_unsuccessful_reboot_escalates_to_delete() -> None:
     found = next_for(down("w-1"), done(down("w-1")))
     assert isinstance(found, Rung)
     assert found.action is Action.DELETE
@@ -57,7 +57,7 @@ def test_an_outdated_machine_is_never_deleted(ledger: Ledger) -> None:
     assert "it is outdated (version v1.35.0, wanted v1.35.1)" in found.text
 
 
-def test_only_who_was_never_reached_for_stuck_after_is_deleted_without_a_reboot() -> None:
+def test_reboot_is_skipped_only_for_machine_unreachable_for_stuck_after() -> None:
     half_an_hour = timedelta(minutes=30)
     assert next_for(down("w-1"), Ledger(), silent=half_an_hour - timedelta(seconds=1)) == Rung(Action.REBOOT, "")
     found = next_for(down("w-1"), Ledger(), silent=half_an_hour)
@@ -65,7 +65,7 @@ def test_only_who_was_never_reached_for_stuck_after_is_deleted_without_a_reboot(
 
 
 def test_a_machine_of_an_unknown_pool_is_never_deleted() -> None:
-    """Nobody can tell what would be built in its place."""
+    """Without its pool, there is no way to know what would replace the machine."""
     found = next_for(down("w-1", pool="gone"), done(down("w-1")))
     assert isinstance(found, Finding)
     assert "its pool is not known" in found.text
@@ -90,7 +90,7 @@ REFUSED = Ledger(
     ],
     ids=["deleted", "open", "reboot-only", "outdated", "refused"],
 )
-def test_the_end_of_the_ladder_tells_why_and_where_to_look(ledger: Ledger, remediate: str, why: str) -> None:
+def test_exhausted_escalation_reports_reason_and_describe_command(ledger: Ledger, remediate: str, why: str) -> None:
     found = next_for(old("w-1") if why == "it is outdated" else down("w-1"), ledger, remediate=remediate)
     assert isinstance(found, Finding)
     assert found.rule == "R-ladder"
@@ -98,7 +98,7 @@ def test_the_end_of_the_ladder_tells_why_and_where_to_look(ledger: Ledger, remed
     assert found.text.endswith("; check: kubectl -n default describe machine w-1")
 
 
-def test_an_outdated_control_plane_machine_that_left_etcd_may_go() -> None:
+def test_outdated_control_plane_machine_that_left_etcd_may_be_deleted() -> None:
     members = (
         Member(2, "node-cp-2", False, ("https://10.0.0.2:2380",)),
         Member(3, "node-cp-3", False, ("https://10.0.0.3:2380",)),
@@ -113,8 +113,8 @@ def test_an_outdated_control_plane_machine_that_left_etcd_may_go() -> None:
     assert isinstance(next_for(old("cp-1"), done(old("cp-1")), {**etcd, "uid-cp-3": SILENT}), Finding)
 
 
-def test_whose_members_are_left_is_also_told_by_talos_host_names() -> None:
-    """cp-2 has no Node name that etcd would know."""
+def test_remaining_etcd_members_are_also_matched_by_talos_host_name() -> None:
+    """The Node name of cp-2 matches no etcd member."""
     others = (replace(OTHERS[0], node="ip-10-0-0-2"), OTHERS[1])
     members = tuple(Member(n, f"node-cp-{n}", False, (f"https://10.0.0.{n}:2380",)) for n in (2, 3))
     views = {f"uid-cp-{n}": EtcdView(n, 2, False, (), (), members) for n in (2, 3)}
@@ -126,7 +126,7 @@ def test_whose_members_are_left_is_also_told_by_talos_host_names() -> None:
         assert isinstance(found, expected)
 
 
-def test_a_machine_without_a_node_is_itself_when_it_is_nobody_else() -> None:
+def test_machine_without_node_accepts_any_host_name_that_is_not_a_peers() -> None:
     new, others = machine("w-1", node=""), (machine("w-2"), machine("w-3"))
     for hostname, itself in (("talos-abc", True), ("node-w-2", False), ("node-w-3.lan", False)):
         said = Answer("10.0.0.1", hostname, "v1.12.4", 42, timedelta(days=1), "running")
@@ -134,13 +134,13 @@ def test_a_machine_without_a_node_is_itself_when_it_is_nobody_else() -> None:
 
 
 @pytest.mark.parametrize("action", Action)
-def test_nothing_is_done_twice(action: Action) -> None:
+def test_unconfirmed_action_is_not_repeated(action: Action) -> None:
     found = next_for(down("w-1"), done(down("w-1"), State.UNPROVEN, action))
     assert isinstance(found, Finding)
     assert "it is not repeated" in found.text
 
 
-def test_who_answers_is_rebooted_at_the_address_that_answered() -> None:
+def test_responding_machine_is_rebooted_with_its_reported_boot_time() -> None:
     target = down("w-1")
     answers = Round(NOON, {target.uid: Answer("10.0.0.7", "node-w-1", "v1.12.4", 42, timedelta(days=1), "running")}, {})
     memory = Memory(started_at=NOON - HOUR)
@@ -148,7 +148,7 @@ def test_who_answers_is_rebooted_at_the_address_that_answered() -> None:
     assert found == Rung(Action.REBOOT, "", 42)
 
 
-def test_an_act_gives_the_machine_its_time_again() -> None:
+def test_stuck_timer_restarts_at_latest_milestone_failure_or_action() -> None:
     target = down("w-1")
     memory = replace(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
 
@@ -163,8 +163,8 @@ def test_an_act_gives_the_machine_its_time_again() -> None:
     assert since(seen=replace(target, ready_since=None)) == NOON, "nobody knows since when"
 
 
-def test_while_an_act_is_open_nothing_else_is_done() -> None:
-    """Also when it is about another machine: what comes of it decides what is safe."""
+def test_unconfirmed_action_blocks_further_remediation() -> None:
+    """This includes an action on another machine, because its result determines what is safe."""
     target = down("w-1")
     memory = down_for_hours(target)
     told = parameters(maxRemediations="9")
@@ -178,7 +178,7 @@ def test_while_an_act_is_open_nothing_else_is_done() -> None:
 
 
 @pytest.mark.parametrize(("budget", "rule"), [("9", "R-ladder"), ("1", "R-budget")])
-def test_who_was_down_before_the_run_does_not_end_it_while_the_roll_goes_on(budget: str, rule: str) -> None:
+def test_machine_down_before_run_does_not_end_it_while_rollout_progresses(budget: str, rule: str) -> None:
     target = down("w-1")
     since = NOON - 3 * HOUR
     stuck = replace(down_for_hours(target), silent_since={target.uid: since})
@@ -195,10 +195,10 @@ def test_who_was_down_before_the_run_does_not_end_it_while_the_roll_goes_on(budg
 @pytest.mark.parametrize(
     ("stage", "up_for", "ends"), [("running", 5, True), ("installing", 5, False), ("booting", 0.1, False)]
 )
-def test_a_budget_that_is_used_up_does_not_end_the_run_while_a_machine_comes_up(
+def test_exhausted_remediation_budget_does_not_end_run_while_machine_is_booting(
     stage: str, up_for: float, ends: bool
 ) -> None:
-    """One reboot has healed another machine; this one has a slow disk."""
+    """The only allowed reboot fixed another machine, and this one has a slow disk."""
     target = down("w-1")
     memory = down_for_hours(target)
     own = Answer("10.0.0.1", "node-w-1", "v1.12.4", 0, up_for * HOUR, stage)

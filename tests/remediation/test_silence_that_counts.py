@@ -1,4 +1,4 @@
-"""Only a machine that was asked and gave no sign of life is silent, and only while it is asked again and again."""
+"""A machine counts as unreachable only while it is queried repeatedly and gives no response."""
 
 import errno
 from dataclasses import replace
@@ -40,7 +40,7 @@ def answer(hostname: str) -> Answer:
 
 
 @pytest.mark.parametrize("case", UNSEEN)
-def test_no_rung_and_no_act_for_who_was_not_asked(case: str) -> None:
+def test_machine_that_was_not_queried_is_not_remediated(case: str) -> None:
     seen, told = UNSEEN[case]
     wanted = parameters(maxRemediations="3", nodeName="management-1")
     memory = Memory(started_at=after(-7200), down_since={STUCK.uid: after(-7000)})
@@ -58,8 +58,10 @@ OUR_OWN = ("EINVAL", "EAFNOSUPPORT", "EADDRNOTAVAIL", "ENETUNREACH", "EMFILE", "
 
 
 @pytest.mark.parametrize("name", OUR_OWN)
-def test_a_question_that_never_left_us_is_no_silence_of_the_machine(name: str) -> None:
-    """No route of that family in our pod, a link-local address (fe80::1), no file descriptor left: it was not asked."""
+def test_local_socket_error_does_not_count_as_machine_unreachable(name: str) -> None:
+    """The query never left the pod: no route for the address family, a link-local address, or no
+    free file descriptor.
+    """
     number = getattr(errno, name)
     connection: Any = SimpleNamespace(address="fe80::1", doing="connect", lost=None)
     assert silent(OSError(number, "x"), connection).why is not NoAnswer.UNREACHABLE
@@ -69,15 +71,15 @@ SPANS = {"reached-in-between": answer("node-w-1"), "not-asked-in-between": Unans
 
 
 @pytest.mark.parametrize("between", [*SPANS.values(), None], ids=[*SPANS, "no-row-in-between"])
-def test_silence_begins_anew_after_any_round_without_silence(between: Answer | Unanswered | None) -> None:
+def test_unreachable_timer_restarts_after_answer_or_skipped_query(between: Answer | Unanswered | None) -> None:
     memory = Memory(started_at=after(-7200))
     for second, told in ((-120, SILENT), (-90, SILENT), (-60, between), (-30, SILENT), (0, SILENT)):
         memory = note_answers(memory, rounds(after(second), told), (STUCK, *OTHERS), after(second))
     assert memory.silent_since.get(STUCK.uid) == after(-30)
 
 
-def test_silence_begins_anew_after_a_long_time_without_rounds() -> None:
-    """Asked in vain twice, 40 minutes apart: nobody knows what it would have said in between."""
+def test_unreachable_timer_restarts_after_long_gap_between_queries() -> None:
+    """Two failed queries 40 minutes apart prove nothing about the time in between."""
     memory = Memory(started_at=after(-7200))
     for second in (-2400, 0):
         memory = note_answers(memory, rounds(after(second), SILENT), (STUCK, *OTHERS), after(second))
@@ -86,7 +88,7 @@ def test_silence_begins_anew_after_a_long_time_without_rounds() -> None:
 
 
 @pytest.mark.parametrize(("answering", "counts"), [(2, False), (3, True)])
-def test_it_counts_while_most_of_the_others_answer(answering: int, counts: bool) -> None:
+def test_unreachable_time_counts_only_while_most_peers_answer(answering: int, counts: bool) -> None:
     others = [replace(OTHERS[0], uid=f"other-{number}") for number in range(5)]
     heard = rounds(NOON, SILENT).machines[OTHERS[0].uid]
     answers = {one.uid: heard if number < answering else SILENT for number, one in enumerate(others)}
@@ -94,8 +96,8 @@ def test_it_counts_while_most_of_the_others_answer(answering: int, counts: bool)
     assert (STUCK.uid in memory.silent_since) is counts
 
 
-def test_a_machine_whose_kubelet_still_reports_is_not_silent() -> None:
-    """Only our way to its Talos API is broken: it may serve its storage."""
+def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> None:
+    """Only our path to its Talos API is broken, and it may still serve its storage."""
     alive = replace(STUCK, kubelet_silent=False)
     memory = Memory(started_at=after(-7200))
     for second in range(-3600, 1, 30):
@@ -110,8 +112,11 @@ def test_a_machine_whose_kubelet_still_reports_is_not_silent() -> None:
 
 
 @pytest.mark.parametrize("others", [OTHERS, ()], ids=["all-are-silent", "nobody-else-was-asked"])
-def test_silence_of_everybody_is_our_own(others: tuple[Machine, ...]) -> None:
-    """Our network was down for an hour. It is back, and one round later than the others the stuck machine would be."""
+def test_time_when_no_machine_answers_does_not_count_as_unreachable(others: tuple[Machine, ...]) -> None:
+    """Our own network was down for an hour.
+
+    The stuck machine may just be one query behind the others in answering again.
+    """
     memory = Memory(started_at=after(-7200))
     for second in range(-3600, 0, 30):
         nobody = Round(after(second), {one.uid: SILENT for one in (STUCK, *others)}, {})
@@ -123,10 +128,10 @@ def test_silence_of_everybody_is_our_own(others: tuple[Machine, ...]) -> None:
 
 
 @pytest.mark.parametrize(("silent_for", "forbidden"), [(None, True), (0, True), (1799, True), (1800, False)])
-def test_after_a_reboot_too_a_delete_needs_an_answer_or_the_whole_silence(
+def test_delete_after_reboot_needs_an_answer_or_full_unreachable_period(
     silent_for: int | None, forbidden: bool
 ) -> None:
-    """Somebody upgrades it, which forbids the delete while it can say so. Then it restarts, and cannot."""
+    """A manual upgrade blocks the delete while Talos reports it, but Talos cannot report it during the restart."""
     memory = Memory(started_at=after(-7200), silent_since={} if silent_for is None else {STUCK.uid: after(-silent_for)})
     look = Look(snapshot(STUCK, *OTHERS), memory, parameters(stuckAfter="30m", scope="workers"))
     against = objections(Case(STUCK, Rung(Action.DELETE, "rebooted in vain"), look, Ledger(), rounds(NOON, SILENT)))
@@ -134,7 +139,7 @@ def test_after_a_reboot_too_a_delete_needs_an_answer_or_the_whole_silence(
 
 
 @pytest.mark.parametrize("stage", ["installing", "running"])
-def test_who_answers_tells_itself_whether_it_may_still_come_up(stage: str) -> None:
+def test_talos_stage_determines_whether_machine_may_still_come_up(stage: str) -> None:
     look = Look(snapshot(STUCK, *OTHERS), Memory(started_at=NOON), parameters())
     answers = rounds(NOON, replace(answer(STUCK.node), stage=stage))
     assert may_come_up(Case(STUCK, Rung(Action.REBOOT, ""), look, Ledger(), answers)) is (stage == "installing")

@@ -1,4 +1,4 @@
-"""The whole step in a simulated cluster: members that nobody runs, and outages that end one machine at a time."""
+"""End-to-end tests with stale etcd members, and with outages after which machines are reported one at a time."""
 
 import copy
 from collections.abc import Callable
@@ -17,7 +17,7 @@ NEW = f"{CONTROL_PLANE}-4"
 
 
 def stale_member(world: Simulation, name: str, address: str) -> None:
-    """A voter that nobody runs: of a machine that is gone, under the name of another one."""
+    """Add a dead etcd voter that belongs to a deleted machine but has another machine's name."""
     dead = copy.copy(faults.named(world, NEW))
     dead.uid, dead.booted_at, dead.node = "uid-of-a-machine-that-is-gone", None, None
     member = EtcdMember(id=7, machine=dead, name=name, address=address, learner=False)
@@ -27,7 +27,7 @@ def stale_member(world: Simulation, name: str, address: str) -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", [f"{CONTROL_PLANE}-2", f"{CONTROL_PLANE}-3", NEW])
 @pytest.mark.parametrize("heals", [True, False], ids=["would-heal", "broken"])
-def test_nothing_is_done_while_etcd_lists_a_member_that_is_no_machines(name: str, heals: bool) -> None:
+def test_no_remediation_while_etcd_lists_member_without_machine(name: str, heals: bool) -> None:
     bench = Bench("control-plane", parameters={"stuckAfter": "10m", "controlPlaneTimeout": "20m"}).roll()
     world = bench.simulation
     hang_at_birth(bench, NEW, heals=heals)
@@ -45,8 +45,8 @@ def rolling() -> Bench:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("killed_at", [None, 18.0, 19.1], ids=str)
-def test_an_outage_that_ends_machine_by_machine_ends_no_healthy_roll(killed_at: float | None) -> None:
-    """Seven minutes; afterwards each Machine is written by itself, one every few seconds."""
+def test_gradual_recovery_from_workload_outage_does_not_fail_healthy_rollout(killed_at: float | None) -> None:
+    """The outage lasts seven minutes. Afterwards one Machine's status is updated every few seconds."""
     bench = rolling()
     world = bench.simulation
     before: dict[str, Any] = {}
@@ -81,8 +81,8 @@ def test_an_outage_that_ends_machine_by_machine_ends_no_healthy_roll(killed_at: 
 
 
 @pytest.mark.thorough
-def test_a_self_managed_cluster_may_be_away_for_less_than_fifteen_minutes() -> None:
-    """F-A16: both APIs are one. The workload API is dark a minute before the management API is gone with it."""
+def test_run_survives_self_managed_cluster_outage_under_fifteen_minutes() -> None:
+    """Both APIs are the same server. The workload API fails shortly before the management API does (F-A16)."""
     bench = rolling()
     world = bench.simulation
     world.at(10 * MINUTE, lambda: faults.cut_workload(world))

@@ -1,4 +1,4 @@
-"""A pod that begins at a bad moment goes on as the one before it would have."""
+"""A pod that restarts at a bad moment continues as its predecessor would have."""
 
 from dataclasses import replace
 from typing import Any
@@ -21,7 +21,7 @@ from tests.remediation.bench import MINUTE, Bench, Killed, hang_at_birth, kill
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("failing", [2, 3])
-def test_one_read_that_fails_makes_it_forget_nothing(failing: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_failed_read_at_restart_does_not_lose_run_state(failing: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Only the first pod has seen that the management cluster was restored."""
     bench = Bench(parameters={"stuckAfter": "10m", "workersTimeout": "12m"}).roll()
     world, get, reads = bench.simulation, bench.simulation.get, []
@@ -47,7 +47,7 @@ def test_one_read_that_fails_makes_it_forget_nothing(failing: int, monkeypatch: 
 
 
 def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False) -> list[Exit | None]:
-    """Of the next pod's looks at the end of an outage whose beginning no pod has seen; w-2 is really down."""
+    """Return the next pod's exit code at each poll after an outage whose start no pod saw. w-2 is really down."""
     first = advance(Memory(started_at=NOON), snapshot(before, machine("w-2"), machine("w-3")), parameters())
     memory, found = resumed(lasting_part(first.memory), NOON, after(seconds[0])), []
     if forgetful:
@@ -59,11 +59,11 @@ def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False)
     return found
 
 
-def test_a_stale_machine_keeps_for_a_minute_what_the_pod_before_has_seen() -> None:
+def test_stale_machine_keeps_state_seen_by_previous_pod_for_a_minute() -> None:
     assert exits(machine("w-1"), stale("w-1"), 400, 460, 461) == [None, None, Exit.REFUSED]
 
 
-def test_not_one_that_was_down_or_is_new_or_was_forgotten() -> None:
+def test_stale_machine_gets_no_grace_if_it_was_down_is_new_or_state_was_lost() -> None:
     assert exits(down("w-1"), stale("w-1"), 400) == [Exit.REFUSED]
     assert exits(machine("w-1"), stale("w-4", created_at=after(1)), 400) == [Exit.REFUSED]
     assert exits(machine("w-1"), stale("w-1"), 400, forgetful=True) == [Exit.REFUSED]

@@ -1,4 +1,4 @@
-"""An act takes its time, and gives time: what is slow, what stands still, and how long a run waits afterwards."""
+"""Timing around a remediation action: slow connections, frozen processes, and how long the run waits afterwards."""
 
 from datetime import datetime, timedelta
 from typing import Any
@@ -21,14 +21,14 @@ pytestmark = pytest.mark.thorough
 STUCK = f"{WORKERS}-4"
 
 
-def test_a_machine_that_greets_slowly_is_judged_by_what_is_seen_afterwards() -> None:
+def test_slow_talos_connection_does_not_defer_reboot() -> None:
     bench = bench_of("workers", heals=True)
     assert run(bench, lambda world: world.advance(15)).exit is Exit.DONE
     assert "remediation deferred" not in bench.text
     assert bench.reboots == 1
 
 
-def test_after_an_act_the_scope_has_all_its_time_again_and_the_next_pod_knows() -> None:
+def test_remediation_restarts_progress_timeout_and_persists_it() -> None:
     bench = bench_of("workers", heals=False)
     bench.parameters["workersTimeout"] = "4m"
     world = bench.simulation
@@ -54,8 +54,8 @@ def test_after_an_act_the_scope_has_all_its_time_again_and_the_next_pod_knows() 
     assert f"our reboot of {STUCK}" in kept[0], "with the outcome of the act: the pod may be gone a moment later"
 
 
-def test_a_silence_that_nobody_listened_to_does_not_lead_to_a_delete() -> None:
-    """F-C4: the process is frozen for ten minutes between its judgement and the last round of questions."""
+def test_time_while_process_was_frozen_does_not_count_towards_delete() -> None:
+    """The process is frozen for ten minutes between its decision and the final Talos queries (F-C4)."""
     bench = bench_of("workers", heals=False)
     world = bench.simulation
     world.once(with_node(world, STUCK), lambda: faults.power_loss(world, STUCK))

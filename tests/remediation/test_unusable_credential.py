@@ -25,7 +25,7 @@ SPOIL: dict[str, Callable[[Bench], None]] = {
 }
 
 
-def test_the_rollout_is_supervised_to_its_end() -> None:
+def test_run_with_expired_talos_credential_still_succeeds() -> None:
     bench = Bench().roll()
     SPOIL["expired"](bench)
     result = bench.run()
@@ -36,7 +36,9 @@ def test_the_rollout_is_supervised_to_its_end() -> None:
 
 @pytest.mark.parametrize("minute", [0, 10])
 @pytest.mark.parametrize("how", SPOIL)
-def test_nothing_is_sent_with_it(how: str, minute: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_talos_request_is_sent_with_unusable_credential(
+    how: str, minute: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     bench = Bench(parameters={"stuckAfter": "15m", "workersTimeout": "20m"}).roll()
     hang_at_birth(bench, NEW, heals=True)
     used, ask = [], bench.talos.ask
@@ -68,7 +70,7 @@ def test_a_renewed_credential_enables_remediation_again() -> None:
     assert "[credential]" not in result.sentence
 
 
-def test_permits_are_still_granted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_permits_are_granted_despite_expired_talos_credential(monkeypatch: pytest.MonkeyPatch) -> None:
     def expired(_: SimulatedTalos) -> None:
         raise BadCredential("expired")
 

@@ -1,4 +1,4 @@
-"""Between the decision and the call something changes: nothing is done, and why is said; what is done is announced."""
+"""A change between the decision and the call defers remediation with a reason. Completed actions are announced."""
 
 import json
 import re
@@ -34,7 +34,7 @@ STUCK = f"{WORKERS}-4"
 
 
 def run(bench: Bench, lever: Callable[[Simulation], object]) -> Result:
-    """The lever is pulled once, when the decision has fallen and the machine is connected to."""
+    """Run the step, applying `lever` once after the decision, when the Talos connection has been opened."""
     pulled: list[object] = []
 
     class Late(Interposed):
@@ -53,7 +53,7 @@ def run(bench: Bench, lever: Callable[[Simulation], object]) -> Result:
 
 
 def boots_earlier(world: Simulation) -> None:
-    """Its clock is set back, so that its boot looks like another one."""
+    """Move the stuck machine's boot time back, so that it appears to have booted again."""
     machine = faults.named(world, STUCK)
     assert machine.booted_at is not None
     machine.booted_at -= timedelta(seconds=20)
@@ -79,7 +79,7 @@ CHANGES: dict[str, tuple[Callable[[Simulation], object], str]] = {
 
 
 @pytest.mark.parametrize(("lever", "why"), CHANGES.values(), ids=CHANGES)
-def test_what_changes_after_the_decision_withholds_the_act(lever: Callable[[Simulation], object], why: str) -> None:
+def test_change_after_decision_defers_remediation_with_reason(lever: Callable[[Simulation], object], why: str) -> None:
     bench = bench_of("workers", heals=True)
     run(bench, lever)
     said = [line for line in bench.text.splitlines() if f"Machine {STUCK} is stuck, remediation deferred: " in line]
@@ -88,7 +88,7 @@ def test_what_changes_after_the_decision_withholds_the_act(lever: Callable[[Simu
 
 
 @pytest.mark.thorough
-def test_without_the_lease_the_reason_is_who_holds_it() -> None:
+def test_status_message_names_lease_holder_that_blocks_remediation() -> None:
     bench = bench_of("workers", heals=True)
     held_by_another(bench.simulation)
     ending = bench.run()
@@ -97,7 +97,7 @@ def test_without_the_lease_the_reason_is_who_holds_it() -> None:
 
 
 def asks(verdict: Verdict, seconds: float, looks: int) -> list[int]:
-    """How often the machines have been asked after each look at a worker that is down, so many seconds apart."""
+    """Return the cumulative number of Talos queries after each poll, with one worker down and polls `seconds` apart."""
     bench, counter = Bench(), Counter()
     world, journal, told = bench.simulation, Journal(bench.said), bench.settings()
     session, talos = LeaseSession(world, world, journal, told, Scope.WORKERS), Interposed(bench.talos, counter)
@@ -114,17 +114,17 @@ def asks(verdict: Verdict, seconds: float, looks: int) -> list[int]:
     return found
 
 
-def test_machines_that_are_down_are_asked_every_ten_seconds_however_often_the_cluster_changes() -> None:
+def test_talos_is_queried_every_ten_seconds_regardless_of_poll_rate() -> None:
     assert asks(Verdict(None, "waiting"), 5, looks=9) == [1, 1, 2, 2, 3, 3, 4, 4, 5]
 
 
 @pytest.mark.parametrize("exit", [Exit.DONE, Exit.REFUSED, Exit.TIMED_OUT])
-def test_a_run_that_ends_at_this_look_asks_and_does_nothing_more(exit: Exit) -> None:
+def test_poll_that_ends_run_makes_no_talos_query(exit: Exit) -> None:
     assert asks(Verdict(exit, "it is over"), 5, looks=1) == [0]
 
 
-def test_an_intent_that_is_not_on_record_leads_to_no_call() -> None:
-    """The API server is away for that one write; at the next look it is tried again."""
+def test_no_reboot_is_sent_when_intent_cannot_be_recorded() -> None:
+    """The API server is unreachable for that one write, and the next poll tries again."""
     bench = bench_of("workers", heals=True)
     failed: list[int] = []
 
@@ -142,7 +142,7 @@ def test_an_intent_that_is_not_on_record_leads_to_no_call() -> None:
     assert says(bench.text, "not be recorded", "[R-withheld]")
 
 
-def test_a_violated_invariant_ends_the_run_and_takes_its_intent_back(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_violated_invariant_aborts_run_and_removes_intent_record(monkeypatch: pytest.MonkeyPatch) -> None:
     def violated(*_: object) -> None:
         raise Violated("reboot would violate S-2")
 
@@ -155,7 +155,7 @@ def test_a_violated_invariant_ends_the_run_and_takes_its_intent_back(monkeypatch
 
 
 @pytest.mark.thorough
-def test_what_was_done_is_on_record_with_its_evidence() -> None:
+def test_remediation_is_recorded_in_lease_with_its_evidence() -> None:
     bench = bench_of("workers", heals=True)
     booted: list[float] = []
     run(bench, lambda w: booted.append(faults.named(w, STUCK).booted_at.timestamp()))  # type: ignore[union-attr]
@@ -168,7 +168,7 @@ def test_what_was_done_is_on_record_with_its_evidence() -> None:
 
 
 @pytest.mark.thorough
-def test_what_was_done_is_said_and_announced_on_both_objects() -> None:
+def test_remediation_is_logged_and_emits_events_on_machine_and_cluster() -> None:
     bench = bench_of("workers", heals=True)
     assert bench.run().exit is Exit.DONE
     (line,) = [

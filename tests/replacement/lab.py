@@ -14,9 +14,9 @@ from tests.replacement.observed import Observed
 
 HOUR, DAY = 3600, 86400
 STABLE, SOAK, REPAIR = 20, 200, 120
-"""Seconds: `stableFor`, the soak time and `repairAfter` in these tests. The harness's timeouts are 300."""
+"""`stableFor`, the soak time and `repairAfter` in these tests, in seconds. The harness's timeouts are 300."""
 CLOSED_WINDOW = "sat 22:00 6h"
-"""The simulation starts on a Monday at 00:00."""
+"""A maintenance window that is closed, since the simulation starts on a Monday at 00:00."""
 PATIENT = {"controlPlaneTimeout": "60m", "workersTimeout": "60m", "pollInterval": "2m"}
 IN_PLACE = {"controlPlaneProvider": "talos-community"}
 
@@ -30,7 +30,7 @@ APPROVAL = canary(beforeWorkers=True)
 
 
 class Lab(Observed):
-    """Three control-plane machines `cp-N` and, by default, three workers `w-N`."""
+    """A simulated cluster with three control-plane machines `cp-N` and, by default, three workers `w-N`."""
 
     def __init__(self, *changed: str, **options) -> None:
         self.request_seconds = 0.0
@@ -40,7 +40,9 @@ class Lab(Observed):
         self.check_interval = 5
         self._monitor: Monitor | None = None
         self.nudges = True
-        """Wake the MachineDeployment controller after each grant, so that its back-off does not blur the times."""
+        """Whether to wake the MachineDeployment controller after each grant, so that its back-off does not skew
+        timings.
+        """
         self._kill = False
         self._until: Callable[[], object] = lambda: False
         super().__init__(*changed, **options)
@@ -53,7 +55,7 @@ class Lab(Observed):
         return kind(self, **{key: value for key, value in (defaults | parameters).items() if value is not None})
 
     def run(self, seconds: float = HOUR, until: Callable[[], object] = lambda: False, **parameters: str) -> Run:
-        """The pod is lost after `seconds`, or once `until` holds. A parameter that is None keeps its default."""
+        """Execute a run whose pod is lost after `seconds` or once `until` holds. A None parameter keeps its default."""
         self._until = until
         try:
             return self.start(**parameters).execute(seconds)
@@ -86,11 +88,11 @@ class Lab(Observed):
         run.publish("Failed")
 
     def kill_pod(self) -> None:
-        """The pod dies at its next wait, and Argo retries the step."""
+        """Kill the pod at its next wait, so that Argo retries the step."""
         self._kill = True
 
     def lose_pod(self) -> None:
-        """The pod dies at its next wait, and `run` returns."""
+        """Kill the pod at its next wait without a retry, so that `run` returns."""
         self.abandon_at = self.seconds
 
     def set_suspend(self, on: bool) -> None:
@@ -121,7 +123,10 @@ class Lab(Observed):
         return stored
 
     def stall(self, pool: str) -> None:
-        """The pool's controller leaves its permit unused: a MachineDeployment's for ten minutes or until it wakes."""
+        """Make the pool's controller leave its permit unused.
+
+        A MachineDeployment stalls for ten minutes or until woken.
+        """
         if pool == "cp":
             self.machines(self.control_plane)[1].booted = False
         else:
@@ -134,7 +139,7 @@ class Lab(Observed):
         super()._call()
 
     def before_first_grant(self, action: Callable[[], object]) -> None:
-        """Act after the run's last list and before the write that grants its first permit."""
+        """Call `action` after the run's last list and before the write that grants its first permit."""
 
         def intercept(body, send):
             if any("revokedAt" not in entry for entry in body.get("status", {}).get("permits") or []):
@@ -145,7 +150,7 @@ class Lab(Observed):
         self.around_write = intercept
 
     def judge_ignores(self, pool: str) -> None:
-        """The judge knows no exemptions, and would count this pool's unavailable machines against the budget."""
+        """Exclude this pool from the test oracle's budget count, since the oracle does not support exemptions."""
         missing = self.judge._missing
         self.judge._missing = lambda each, without: 0 if each.name == pool else missing(each, without)
 
@@ -176,7 +181,7 @@ class Lab(Observed):
     # What people and other tools do
 
     def lose_node_reference(self, name: str) -> None:
-        """The machine keeps its host and its data, and Cluster API finds no Node for its providerID."""
+        """Remove the machine's Node, as when none matches its providerID. The machine keeps its host and data."""
         machine = self.machine(name)
         machine.node, machine.node_seen = None, ""
         lifecycle.observe(self, machine)
@@ -210,7 +215,7 @@ class Lab(Observed):
         permits.patch(self, **kept)
 
     def restore_with_new_uids(self) -> None:
-        """A restore from a backup: every Cluster API object has a new UID."""
+        """Give every Cluster API object a new UID, as a restore from a backup does."""
         kinds = ("Cluster", "TalosControlPlane", "MachineDeployment", "MachineSet", "Machine", "TalosConfig")
         for record in (each for kind in (*kinds, "MetalMachine") for each in self.all(kind)):
             record.uid = self.uid(record.kind, f"{record.name}/restored")
@@ -218,7 +223,7 @@ class Lab(Observed):
 
 
 class OtherControlPlane(Lab):
-    """The control plane appears as an RKE2ControlPlane, which the gate neither reads nor holds."""
+    """A Lab whose control plane appears as an RKE2ControlPlane, which the gate neither reads nor holds."""
 
     def __init__(self, *changed: str, **options) -> None:
         super().__init__(**options)
@@ -239,7 +244,7 @@ class OtherControlPlane(Lab):
 
 
 def in_place(**options) -> Lab:
-    """The control plane is outdated, and its provider updates machines in place. Run it with IN_PLACE."""
+    """Return a Lab with an outdated control plane that is updated in place. Run it with IN_PLACE."""
     lab = Lab(provider="talos-community", **options)
     lab.control_plane.in_place = True
     lab.commit("cp")

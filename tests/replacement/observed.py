@@ -67,7 +67,7 @@ class Observed(Cluster):
         self.once(lambda: bool(self.grants), lambda: self.after(delay, action, *arguments, **keywords))
 
     def available_at(self, name: str) -> float:
-        """The API's timestamp, which is rounded down to a whole second."""
+        """Return the simulated second at which the machine became Available, rounded down as in the API."""
         condition = self.machine(name).conditions["Available"]
         assert condition.status == "True", f"{name} is not available"
         return (condition.since.replace(microsecond=0) - self.engine.start).total_seconds()

@@ -1,4 +1,4 @@
-"""Rules 1 to 5 where two things happen at once: scaling, a restore, a failed write, a budget of two."""
+"""Replacement rules 1 to 5 combined with a second event: scaling, a restore, a failed write or a budget of two."""
 
 import pytest
 
@@ -69,7 +69,7 @@ def test_faster_scale_up_does_not_take_over_the_record():
     assert lab.granted_at("w-2") >= lab.available_at("w-4") + SOAK - 1
 
 
-def test_restored_worker_without_a_node_reference_is_not_free():
+def test_restored_worker_without_node_reference_does_not_skip_checks():
     lab = Lab("w", workers={"w": 2})
     lab.run().succeeded()
     lab.advance(HOUR)
@@ -107,7 +107,7 @@ def test_reverted_successor_does_not_skip_its_soak_by_becoming_unavailable(pool,
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_budget_of_two_does_not_admit_one_machine_beside_a_write_of_two():
+def test_budget_of_two_blocks_two_machine_removal_beside_open_replacement():
     lab = Lab("a", "b", workers={"a": 2, "b": 3})
     lab.scale("b", 2)
     lab.advance(5)
@@ -132,7 +132,7 @@ def test_soak_that_keeps_restarting_pages():
     assert (lab.removed, len(lab.urgent), lab.alerting) == (["w-1"], 1, True)
 
 
-def test_override_that_a_revert_made_pointless_holds_no_later_rollout():
+def test_override_made_obsolete_by_revert_does_not_hold_later_rollout():
     lab = Lab("w")
     lab.check()
     lab.back_off()

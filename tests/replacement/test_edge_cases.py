@@ -1,4 +1,4 @@
-"""Rules 2 to 9 with gaps in the watch, flapping machines, surplus Machines and waits that restart."""
+"""Replacement rules 2 to 9 with observation gaps, flapping machines, surplus Machines and waits that restart."""
 
 import pytest
 
@@ -23,7 +23,7 @@ def blip(lab, name, seconds=10):
 @pytest.mark.parametrize(
     ("pool", "how"), [*((p, h) for p in ("w", "cp") for h in ("pressure", "infra", "pause")), ("w", "minready")]
 )
-def test_successor_that_served_between_runs_is_not_free(pool, how, node_seen):
+def test_successor_that_served_between_runs_does_not_skip_checks(pool, how, node_seen):
     lab, new = Lab(), f"{pool}-4"
     lab.change(pool, config="bad", **({"min_ready": 600} if how == "minready" else {}))
     lab.advance(3)
@@ -55,7 +55,7 @@ def test_successor_that_served_between_runs_is_not_free(pool, how, node_seen):
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("seconds", [25, 90])
-def test_successor_that_was_ready_during_a_management_outage_is_not_free(pool, seconds):
+def test_successor_that_was_ready_during_management_outage_does_not_skip_checks(pool, seconds):
     lab, new = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(new, boot=60, ready=15)
@@ -128,7 +128,7 @@ def test_stable_for_that_keeps_restarting_pages(cause):
 
 
 @pytest.mark.parametrize("cause", ["scaled", "surged"])
-def test_two_surplus_machines_without_a_host(cause):
+def test_rollout_succeeds_with_two_surplus_machines_without_a_host(cause):
     lab = Lab()
     lab.change("w", config="x", **({"replicas": 5} if cause == "scaled" else {"max_surge": 2, "max_unavailable": 0}))
     lab.advance(HOUR)
@@ -140,7 +140,7 @@ def test_two_surplus_machines_without_a_host(cause):
 
 @pytest.mark.parametrize("fix", ["revert", "forward"])
 @pytest.mark.thorough
-def test_never_ready_worker_and_control_plane_upgrade(fix):
+def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):
     lab = Lab("w")
     lab.plan("w-4", ready=NEVER)
     lab.run(150, **SOAKING)
@@ -156,7 +156,7 @@ def test_never_ready_worker_and_control_plane_upgrade(fix):
 
 
 @pytest.mark.thorough
-def test_degraded_worker_and_upgrade_under_a_shared_budget():
+def test_degraded_worker_during_upgrade_under_shared_budget_reports_cycle():
     lab = Lab()
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
@@ -166,7 +166,7 @@ def test_degraded_worker_and_upgrade_under_a_shared_budget():
     assert "[cycle]" in run.sentence, run.sentence
 
 
-def test_no_page_after_an_approval():
+def test_no_urgent_notification_after_late_approval():
     lab = Lab("w")
     lab.check()
     run = lab.run(900, **APPROVAL)
@@ -195,7 +195,7 @@ def test_surplus_machine_in_an_on_delete_pool_holds_no_other_pool():
     assert lab.removed == ["a-1", "a-2"], run.sentence
 
 
-def test_skip_for_repair_beside_another_control_plane():
+def test_skip_for_repair_works_with_unsupported_control_plane():
     lab = OtherControlPlane("w")
     lab.check(lambda: lab.seconds < 110, skip_for_repair=True, stable_seconds=150)
     lab.at(100, lambda: faults.not_ready(lab, "w-2"))
@@ -204,7 +204,7 @@ def test_skip_for_repair_beside_another_control_plane():
 
 
 @pytest.mark.thorough
-def test_soak_that_keeps_restarting_gives_up_its_slot():
+def test_run_whose_soak_keeps_restarting_gives_up_its_fleet_slot():
     lab = Lab("w")
     run = queued(lab, workersTimeout="10m", **canary(soak="30m"))
     lab.on_ready("w-4", every, lab, 1200, lambda: blip(lab, "w-4"), delay=100)
@@ -212,7 +212,7 @@ def test_soak_that_keeps_restarting_gives_up_its_slot():
     assert run.suspensions
 
 
-def test_advice_for_a_surge_machine_with_a_host():
+def test_surge_machine_with_host_gets_advice_to_raise_replicas():
     lab = Lab()
     lab.servers.add("w")
     lab.change("w", config="x", max_surge=1, max_unavailable=0)

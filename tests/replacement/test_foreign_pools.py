@@ -96,7 +96,7 @@ def test_workers_follow_an_exempt_control_plane_that_surges(change):
     assert (lab.permitted, lab.removed) == (["w-1"], ["cp-1", "cp-2", "cp-3", "w-1"])
 
 
-def test_missing_replica_of_another_control_plane_holds_the_workers():
+def test_missing_replica_of_unsupported_control_plane_holds_workers():
     lab = OtherControlPlane("cp", "w", workers={"w": 1})
     lab.on_removal("cp-1", faults.pause, lab, "TalosControlPlane", "cp")
     lab.at(200, lambda: faults.resume(lab, "TalosControlPlane", "cp"))
@@ -109,7 +109,7 @@ def test_missing_replica_of_another_control_plane_holds_the_workers():
 @pytest.mark.thorough
 @pytest.mark.parametrize("delay", [0, 3, 10])
 @pytest.mark.parametrize("change", [{"config": "2"}, {"version": MINOR}], ids=["config", "version"])
-def test_workers_wait_for_the_rollout_of_another_control_plane(change, delay):
+def test_workers_wait_for_rollout_of_unsupported_control_plane(change, delay):
     lab = OtherControlPlane(workers={"w": 1})
     for pool in ("cp", "w"):
         lab.change(pool, **change)
@@ -118,7 +118,7 @@ def test_workers_wait_for_the_rollout_of_another_control_plane(change, delay):
     assert (lab.removed, len(lab.grants), lab.urgent) == (["cp-1", "cp-2", "cp-3", "w-1"], 1, [])
 
 
-def test_version_skew_with_another_control_plane_at_rest_is_refused():
+def test_version_skew_with_idle_unsupported_control_plane_is_refused():
     lab = OtherControlPlane(workers={"w": 1})
     lab.change("w", version=MINOR)
     lab.advance(3)

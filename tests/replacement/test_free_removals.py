@@ -18,7 +18,7 @@ def held(lab: Lab, hold: str) -> dict[str, str]:
 
 
 def with_hostless_worker(*changed: str) -> Lab:
-    """w-4 is outdated, and there has never been a server for it."""
+    """Return a Lab in which w-4 is outdated and has never had a server."""
     lab = Lab()
     lab.change("w", replicas=4)
     lab.advance(60)
@@ -28,7 +28,7 @@ def with_hostless_worker(*changed: str) -> Lab:
 
 
 def with_unregistered_worker(*changed: str) -> Lab:
-    """w-4 is outdated and has a host, but no nodeRef. It replaces no machine."""
+    """Return a Lab in which w-4 is outdated, has a host but no nodeRef, and replaces no machine."""
     lab = Lab()
     lab.plan("w-4", boot=NEVER)
     lab.scale("w", 4)
@@ -39,7 +39,7 @@ def with_unregistered_worker(*changed: str) -> Lab:
 
 
 @each_hold
-def test_worker_without_a_host_goes_for_free(hold):
+def test_worker_without_host_is_removed_despite_check_window_or_approval(hold):
     lab = with_hostless_worker()
     lab.run(100, **held(lab, hold))
     assert (lab.permitted, lab.removed) == (["w-4"], ["w-4"])
@@ -54,7 +54,7 @@ def test_worker_without_a_host_goes_while_another_replacement_is_open():
     assert lab.permitted == ["w-4"]
 
 
-def test_free_removal_is_not_permitted_if_the_controller_would_take_a_healthy_worker():
+def test_hostless_worker_gets_no_permit_if_controller_would_remove_healthy_worker():
     lab = with_hostless_worker()
     faults.annotate(lab, "w-2", DELETE_MACHINE)
     lab.run(100, **held(lab, "check"))
@@ -62,7 +62,7 @@ def test_free_removal_is_not_permitted_if_the_controller_would_take_a_healthy_wo
 
 
 @each_hold
-def test_worker_with_a_host_and_no_node_is_neither_free_nor_broken(hold):
+def test_worker_with_host_but_no_node_waits_for_check_window_and_approval(hold):
     lab = with_unregistered_worker()
     lab.advance(2 * REPAIR)
     lab.run(100, **held(lab, hold))
@@ -78,7 +78,7 @@ def test_worker_with_a_host_and_no_node_goes_first_after_repair_after():
 
 @each_hold
 @pytest.mark.parametrize("status", [(), (gaps.CONDITIONS, gaps.ADDRESSES)], ids=["providerID mismatch", "restore"])
-def test_worker_that_lost_its_node_reference_is_not_free(status, hold):
+def test_worker_that_lost_node_reference_waits_for_check_window_and_approval(status, hold):
     lab = Lab("w")
     lab.lose_node_reference("w-3")
     gaps.lose(lab, lab.machine("w-3"), *status)
@@ -87,8 +87,8 @@ def test_worker_that_lost_its_node_reference_is_not_free(status, hold):
     assert lab.grants == []
 
 
-def test_restored_worker_whose_status_is_empty_is_not_free():
-    """Only spec.providerID shows that it has a host."""
+def test_restored_worker_with_empty_status_waits_for_failing_check():
+    """Only `spec.providerID` shows that the worker has a host."""
     lab = Lab("w")
     machine = lab.machine("w-1")
     machine.conditions, machine.lag_until = {}, NEVER
@@ -100,8 +100,8 @@ def test_restored_worker_whose_status_is_empty_is_not_free():
 
 
 @pytest.mark.parametrize("hold", ["check", "window"])
-def test_control_plane_machine_without_a_node_is_not_free(hold):
-    """The community provider would delete it. It is a voting etcd member."""
+def test_control_plane_machine_without_node_waits_for_check_and_window(hold):
+    """The community provider would delete the machine, although it is a voting etcd member."""
     lab = Lab("cp", provider="talos-community")
     lab.lose_node_reference("cp-1")
     lab.advance(2 * REPAIR)
@@ -109,7 +109,7 @@ def test_control_plane_machine_without_a_node_is_not_free(hold):
     assert lab.grants == []
 
 
-def test_control_plane_machine_without_a_host_is_not_free():
+def test_control_plane_machine_without_host_waits_for_failing_check():
     lab = Lab(control_planes=4, provider="talos-community")
     lab.change("cp", replicas=5)
     lab.advance(60)

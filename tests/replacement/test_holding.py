@@ -10,7 +10,7 @@ both_waits = pytest.mark.parametrize("wait", ["soak", "check"])
 
 
 def waiting(lab: Lab, wait: str, pool: str = "") -> dict[str, str]:
-    """Let each replacement wait for SOAK seconds. The check always passes, as one does that is slow to notice."""
+    """Make each replacement wait SOAK seconds, by a soak time or by a check that always passes, like a lagging one."""
     if wait == "soak":
         return canary(pool, soak=f"{SOAK}s")
     lab.check(stable_seconds=SOAK, pool=pool)
@@ -54,7 +54,7 @@ def test_control_plane_replacement_holds_the_workers(wait):
 
 
 @pytest.mark.parametrize(("budget_scope", "overlaps"), [("scope", True), ("cluster", False)])
-def test_budget_scope_decides_without_a_soak_or_check(budget_scope, overlaps):
+def test_without_soak_or_check_budget_scope_decides_whether_scopes_overlap(budget_scope, overlaps):
     lab = Lab("w")
     lab.plan("w-1", drain=100)
     lab.on_removal("w-1", lab.after, 10, lab.commit, "cp")
@@ -140,7 +140,7 @@ def test_run_without_outdated_machines_closes_the_record_and_succeeds():
     assert lab.records == []
 
 
-def test_superseded_run_hands_its_records_on():
+def test_superseded_run_passes_replacement_records_to_next_run():
     lab = Lab("cp")
     lab.replace_first("cp-4", **SOAKING)
     lab.commit("cp")
@@ -155,7 +155,7 @@ def test_superseded_run_hands_its_records_on():
 
 
 @pytest.mark.thorough
-def test_run_that_yields_to_a_worker_commit_hands_its_records_on():
+def test_run_ended_by_worker_commit_passes_replacement_records_to_next_run():
     lab = Lab("w")
     lab.on_ready("w-4", lab.commit, "w", delay=20)
     lab.run(600, **SOAKING).refused("new-run")
@@ -165,7 +165,7 @@ def test_run_that_yields_to_a_worker_commit_hands_its_records_on():
 
 @both_waits
 @pytest.mark.parametrize(("replicas", "budget"), [(4, "1"), (3, "2")])
-def test_write_that_removes_more_machines_than_may_be_open_ends_the_run(wait, replicas, budget):
+def test_scale_down_of_more_machines_than_budget_allows_ends_run(wait, replicas, budget):
     """The controller lowers the old MachineSet for the scale-down and the rollout in one write."""
     lab = Lab("w", workers={"w": 5})
     lab.scale("w", replicas)
@@ -174,7 +174,7 @@ def test_write_that_removes_more_machines_than_may_be_open_ends_the_run(wait, re
 
 
 @pytest.mark.parametrize("parameters", [{}, {"maxConcurrentUnavailable": "2"} | SOAKING], ids=["no wait", "budget 2"])
-def test_write_that_removes_two_machines_is_permitted_if_both_may_be_open(parameters):
+def test_scale_down_of_two_machines_is_permitted_without_wait_or_with_budget_of_two(parameters):
     lab = Lab("w", workers={"w": 5})
     lab.scale("w", 4)
     lab.run(100, until=lambda: lab.removed, **parameters)

@@ -11,7 +11,7 @@ both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
 def upgrade(lab: Lab) -> None:
-    """Leave only what commit de0afab stored in the RolloutPermit."""
+    """Reduce the RolloutPermit's status to the fields that an older version (commit de0afab) stored."""
     lab.drop_status("replacements", "roster", "clusterUID", "currentSets")
     entries = permits.status(lab).get("permits") or []
     permits.patch(lab, permits=[{key: value for key, value in each.items() if key != "ready"} for each in entries])
@@ -32,7 +32,7 @@ LOSSES = {
 
 
 def idle_run(lab: Lab, **parameters: str) -> None:
-    """A run stores the roster, grants nothing and is stopped."""
+    """Execute and stop a run that stores the roster and grants no permit."""
     lab.check(lambda: False)
     lab.run(40, **parameters)
     lab.stop_run()
@@ -114,7 +114,7 @@ def test_first_run_does_not_soak_machines_that_have_long_been_in_service(pool):
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_new_uids_alone_are_no_departure():
+def test_new_uids_after_restore_do_not_count_as_machine_departures():
     lab = Lab("w")
     idle_run(lab)
     lab.restore_with_new_uids()
@@ -144,7 +144,7 @@ def test_departure_between_runs_from_an_up_to_date_pool_holds_another_pool():
     assert 0 <= lab.grants[0].at - lab.available_at("w-4") - SOAK < 10
 
 
-def test_one_stable_pass_closes_all_inferred_records():
+def test_check_passing_for_stable_for_closes_all_inferred_records():
     lab, seen = Lab("cp"), []
     idle_run(lab)
     for name in ("w-1", "w-2", "w-3"):
@@ -159,7 +159,7 @@ def test_one_stable_pass_closes_all_inferred_records():
     assert [each["pool"] for each in lab.records] == ["control-plane"]
 
 
-def test_stable_pass_does_not_close_the_inferred_record_of_an_unavailable_machine():
+def test_passing_check_does_not_close_inferred_record_of_unavailable_machine():
     lab = Lab("cp")
     idle_run(lab)
     lab.plan("w-4", ready=NEVER)

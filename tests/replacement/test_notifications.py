@@ -79,7 +79,7 @@ def test_alert_keeps_the_start_of_the_wait_across_pods():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("wait", [LONG_SOAK, {"windows": CLOSED_WINDOW}], ids=["soak", "window"])
-def test_wait_with_a_known_end_needs_no_person(wait):
+def test_wait_with_known_end_neither_pages_nor_alerts(wait):
     lab = Lab("w", workers={"w": 2})
     run = lab.run(2 * HOUR, **RARE_POLLS | wait)
     assert (run.exit, lab.urgent, lab.alerting) == (None, [], False)
@@ -94,7 +94,7 @@ def test_approval_notifies_and_sets_the_alert_until_it_is_given():
 
 
 def powered_off_worker() -> Lab:
-    """A run has waited an hour for somebody to set the delete-machine annotation."""
+    """Return a Lab whose run has waited an hour for the delete-machine annotation on a powered-off worker."""
     lab = Lab("w")
     faults.power_loss(lab, "w-3")
     lab.advance(60)
@@ -148,6 +148,6 @@ def test_run_keeps_its_fleet_slot_while_one_of_its_machines_is_down(down):
 
 
 @pytest.mark.thorough
-def test_run_without_a_fleet_slot_keeps_watching():
+def test_run_without_fleet_slot_is_not_suspended_by_failing_check():
     lab = failing_check()
     assert lab.run(2 * HOUR, **RARE_POLLS).suspensions == []

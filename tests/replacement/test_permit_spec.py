@@ -14,7 +14,7 @@ FAST_CONTROLLERS = replace(LAB, latency=(0.02, 0.05))
 
 
 def racing(*changed: str, **options) -> Lab:
-    """The controllers react within 50 ms, and each request of the run takes 300 ms."""
+    """Return a Lab whose controllers react within 50 ms, while each request of the run takes 300 ms."""
     lab = Lab(*changed, timings=FAST_CONTROLLERS, **options)
     lab.request_seconds = 0.3
     return lab
@@ -26,7 +26,10 @@ def upgrade_in_two_waves(lab: Lab) -> None:
 
 
 def approved_worker_rollout() -> Lab:
-    """Spec w-3 is approved. The MachineSet of the earlier spec w-2 exists, and the controller is backing off."""
+    """Return a Lab with a run that awaits approval of spec w-3.
+
+    The MachineSet of the earlier spec w-2 exists, and the controller is backing off.
+    """
     lab = racing("w")
     lab.commit("w")
     lab.advance(3)
@@ -105,7 +108,7 @@ def test_commit_does_not_spend_a_revoked_permit_through_a_lagging_cache():
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-def test_only_the_permitted_pool_is_tied_to_its_machine_set():
+def test_current_machine_set_is_pinned_only_for_permitted_pool():
     lab = Lab("a", "b", workers={"a": 1, "b": 1})
     lab.stall("a")
     lab.run(30, scope="workers")

@@ -1,4 +1,4 @@
-"""Rule 5: an unavailable machine whose Node is Ready uses up the budget and goes first, but is no repair."""
+"""Rule 5: an unavailable machine with a Ready Node uses up the budget and is replaced first, but not as a repair."""
 
 import pytest
 
@@ -55,7 +55,7 @@ def test_degraded_machine_does_not_skip_the_window(pool, degrade):
 
 
 @both_pools
-def test_own_unavailability_does_not_count_against_the_permit(pool, degrade):
+def test_degraded_machine_gets_permit_despite_its_own_unavailability(pool, degrade):
     lab = Lab(pool)
     lab.check()
     degrade(lab, f"{pool}-3")
@@ -76,7 +76,7 @@ def test_pressure_does_not_skip_the_approval_before_the_workers():
 
 @both_pools
 @pytest.mark.parametrize("hold", ["check", "soak", "approval"])
-def test_pressure_after_the_first_replacement_skips_nothing(pool, hold):
+def test_node_pressure_after_first_replacement_does_not_skip_check_soak_or_approval(pool, hold):
     lab = Lab(pool)
     if hold == "check":
         lab.check_fails_after_a_removal(skip_for_repair=True)
@@ -95,21 +95,21 @@ def test_pressure_does_not_skip_a_check_that_it_made_fail(pool):
     assert lab.grants == []
 
 
-def test_pressure_puts_a_worker_before_an_earlier_deployment():
+def test_worker_under_pressure_is_replaced_before_earlier_deployment():
     lab = Lab("a", "b", workers={"a": 1, "b": 2})
     faults.pressure(lab, "b-2")
     lab.run(200, until=lambda: len(lab.removed) > 1)
     assert lab.removed == ["b-2", "a-1"]
 
 
-def test_pressure_puts_a_worker_before_the_control_plane_that_it_blocks():
+def test_worker_under_pressure_is_replaced_before_control_plane_under_shared_budget():
     lab = Lab("cp", "w")
     faults.pressure(lab, "w-3")
     lab.run(200, until=lambda: len(lab.removed) > 1, budgetScope="cluster")
     assert lab.removed == ["w-3", "cp-1"]
 
 
-def test_pressure_on_a_later_control_plane_machine_holds_the_providers_choice():
+def test_no_permit_if_control_plane_machine_under_pressure_is_not_providers_next_choice():
     lab = Lab("cp")
     faults.pressure(lab, "cp-3")
     run = lab.run(100)
@@ -134,7 +134,7 @@ def test_pressure_on_an_up_to_date_worker_holds_the_control_plane_under_a_shared
 
 
 @both_pools
-def test_pressure_on_a_second_machine_counts_against_the_first(pool):
+def test_no_permit_while_two_machines_of_a_pool_are_under_pressure(pool):
     lab = Lab(pool)
     for name in (f"{pool}-1", f"{pool}-2"):
         faults.pressure(lab, name)
@@ -142,7 +142,7 @@ def test_pressure_on_a_second_machine_counts_against_the_first(pool):
     assert lab.grants == []
 
 
-def test_pressure_does_not_put_a_worker_before_an_unavailable_control_plane():
+def test_worker_under_pressure_gets_no_permit_while_control_plane_is_unavailable():
     lab = Lab("w")
     faults.pressure(lab, "w-3")
     faults.not_ready(lab, "cp-2")

@@ -1,4 +1,6 @@
-"""Rule 1: a replacement is a stored record, from its permit or departure until its successor has proved itself."""
+"""Rule 1: a replacement record is stored from a machine's permit or removal until its successor has soaked and the
+checks are stable.
+"""
 
 import pytest
 
@@ -37,7 +39,7 @@ def test_record_names_the_departed_machine_and_its_successor(pool, same_node_nam
 
 @both_pools
 @pytest.mark.parametrize("departure", [Lab.override, faults.delete], ids=["override", "manual delete"])
-def test_departure_without_a_permit_opens_a_record_and_soaks(pool, departure):
+def test_removal_without_permit_opens_record_and_successor_soaks(pool, departure):
     lab, seen = Lab(pool), []
     lab.check(lambda: bool(lab.removed))
     lab.at(60, lambda: departure(lab, f"{pool}-1"))
@@ -48,7 +50,7 @@ def test_departure_without_a_permit_opens_a_record_and_soaks(pool, departure):
 
 
 @both_pools
-def test_record_outlives_the_pod(pool):
+def test_replacement_record_survives_pod_restart(pool):
     lab = Lab(pool)
     lab.on_removal(f"{pool}-1", lab.kill_pod)
     lab.on_ready(f"{pool}-4", lab.kill_pod, delay=100)
@@ -58,7 +60,7 @@ def test_record_outlives_the_pod(pool):
 
 @both_pools
 @pytest.mark.parametrize("ending", ["stopped", "deleted with its Lease"])
-def test_record_outlives_the_run(pool, ending):
+def test_replacement_record_survives_stopped_or_deleted_run(pool, ending):
     lab = Lab(pool)
     first = lab.replace_first(f"{pool}-4", **SOAKING)
     if ending == "stopped":
@@ -91,7 +93,7 @@ def test_soak_starts_when_the_successor_is_available_and_not_when_it_is_ready():
 
 
 @both_pools
-def test_stable_for_starts_when_the_successor_is_available(pool):
+def test_check_stability_period_starts_when_successor_is_available(pool):
     lab = Lab(pool)
     lab.check()
     lab.plan(f"{pool}-4", ready=60)
@@ -141,7 +143,7 @@ def test_revoked_permit_that_is_used_through_a_lagging_cache_keeps_its_record():
 
 @both_pools
 @pytest.mark.parametrize("when", ["during the run", "between runs"])
-def test_removing_the_entry_closes_a_record(pool, when):
+def test_manually_deleted_record_lets_next_machine_skip_the_soak(pool, when):
     lab = Lab(pool)
     if when == "between runs":
         lab.replace_first(f"{pool}-4", **LONG_SOAK)

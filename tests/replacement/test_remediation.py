@@ -30,7 +30,7 @@ def hung_successor(pool: str) -> Lab:
 
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("wait", ["soak", "failing check"])
-def test_own_record_does_not_block_the_remediation_of_a_successor(pool, wait):
+def test_stuck_successor_is_deleted_despite_its_own_open_replacement_record(pool, wait):
     lab = hung_successor(pool)
     if wait == "failing check":
         lab.check_fails_after_a_removal()
@@ -39,7 +39,7 @@ def test_own_record_does_not_block_the_remediation_of_a_successor(pool, wait):
 
 
 def served_then_failed() -> Lab:
-    """The successor w-4 was Ready, and broke down between two runs."""
+    """Return a lab whose successor w-4 was Ready and then broke down between two runs."""
     lab = Lab("w", remediator=True)
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()
@@ -87,7 +87,7 @@ def test_worker_is_not_deleted_while_no_successor_can_be_created():
 
 
 @pytest.mark.thorough
-def test_suspend_withholds_the_delete():
+def test_argo_suspend_blocks_the_remediation_delete():
     lab = hung_successor("w")
     lab.once(lambda: lab.reboots, lambda: lab.set_suspend(True))
     assert deleted(lab) == []

@@ -1,4 +1,4 @@
-"""Rule 5: when a machine is broken, and which order, window and approval it skips."""
+"""Rule 5: when a machine counts as broken, and how its repair skips the order, window and approval."""
 
 import pytest
 
@@ -10,7 +10,7 @@ both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
 def repairs(lab: Lab, **parameters) -> list[str]:
-    """Return what a run permits outside the window."""
+    """Return the machines that a run permits while the window is closed."""
     lab.run(20, until=lambda: lab.grants, windows=CLOSED_WINDOW, **parameters)
     return lab.permitted
 
@@ -24,7 +24,7 @@ def test_machine_is_broken_after_ten_minutes_by_default(pool, seconds, broken):
     assert repairs(lab, repairAfter=None) == [f"{pool}-1"] * broken
 
 
-def test_worker_that_is_not_ready_goes_out_of_turn_at_repair_after():
+def test_not_ready_worker_is_replaced_out_of_order_once_repair_after_elapses():
     lab = Lab("w")
     faults.not_ready(lab, "w-3")
     failed = lab.seconds
@@ -33,7 +33,7 @@ def test_worker_that_is_not_ready_goes_out_of_turn_at_repair_after():
     assert REPAIR <= lab.grants[0].at - failed <= REPAIR + 31
 
 
-def test_reboot_is_no_repair():
+def test_outage_shorter_than_repair_after_triggers_no_repair():
     lab = Lab("w")
     faults.not_ready(lab, "w-3")
     lab.after(REPAIR - 20, faults.recover, lab, "w-3")
@@ -142,7 +142,7 @@ def test_broken_machine_waits_for_another_open_replacement(first, broken):
 
 
 @pytest.mark.parametrize("hold", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_broken_machine_skips_nothing_while_another_replacement_is_open_under_a_budget_of_two(hold):
+def test_broken_machine_obeys_window_and_approval_during_other_replacement_with_budget_of_two(hold):
     lab = Lab("w")
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()
@@ -183,7 +183,7 @@ def test_repair_permit_is_revoked_when_the_node_recovers():
     assert lab.grants[0].ended < lab.grants[0].at + 15
 
 
-def test_second_broken_worker_of_a_set_needs_no_annotation():
+def test_two_broken_workers_of_a_machine_set_need_no_delete_machine_annotation():
     lab = Lab("w", workers={"w": 3})
     for name in ("w-1", "w-2"):
         faults.not_ready(lab, name)

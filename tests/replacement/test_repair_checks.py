@@ -12,7 +12,7 @@ FAILURE = 150
 
 
 def failing_machine(pool: str, check_fails_at: float = FAILURE + 10, **fields) -> Lab:
-    """Machine 1 of the pool fails under a watching run. Until then a second check holds the rollout."""
+    """Return a lab where the pool's first machine fails during a run. Until then, a second check holds the rollout."""
     lab = Lab(pool, workers={"w": 2, "x": 1})
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < check_fails_at, **{"skip_for_repair": True} | fields)
@@ -27,7 +27,7 @@ def assert_held_and_paged(lab: Lab, name: str, **parameters: str) -> None:
 
 
 @both_pools
-def test_broken_machine_skips_a_check_that_passed_until_it_failed(pool):
+def test_broken_machine_skips_check_that_passed_until_the_machine_failed(pool):
     lab = failing_machine(pool)
     lab.run(FAILURE + REPAIR + 120)
     assert lab.permitted == lab.removed == [f"{pool}-1"]
@@ -40,7 +40,7 @@ def test_check_without_skip_for_repair_holds_a_broken_machine(pool):
 
 
 @both_pools
-def test_check_that_failed_before_the_machine_holds_it(pool):
+def test_check_that_failed_before_machine_broke_blocks_repair(pool):
     assert_held_and_paged(failing_machine(pool, check_fails_at=FAILURE - 90), f"{pool}-1")
 
 
@@ -54,8 +54,8 @@ def test_check_that_noticed_a_power_loss_before_kubernetes_did_is_skipped():
     assert lab.permitted == ["w-1"]
 
 
-def test_check_that_failed_shortly_before_the_machine_holds_it():
-    """The run has polled twice in between."""
+def test_check_that_failed_shortly_before_machine_broke_blocks_repair():
+    """The run polls twice between the check's failure and the machine's failure."""
     assert_held_and_paged(failing_machine("w", check_fails_at=FAILURE - 25), "w-1", pollInterval="10s")
 
 
@@ -63,7 +63,7 @@ def test_check_that_never_passed_holds_a_broken_machine():
     assert_held_and_paged(failing_machine("w", check_fails_at=0), "w-1")
 
 
-def test_pass_before_an_earlier_outage_of_the_machine_is_no_evidence():
+def test_check_pass_before_earlier_outage_does_not_allow_skip_for_repair():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < 50, skip_for_repair=True)
@@ -82,7 +82,7 @@ def test_check_that_no_run_saw_before_the_failure_holds_a_broken_machine(pool):
     assert (lab.grants, bool(lab.urgent)) == ([], True)
 
 
-def test_pass_that_a_run_saw_long_before_the_failure_is_no_evidence():
+def test_check_pass_long_before_failure_does_not_allow_skip_for_repair():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= 1000, name="freeze")
     lab.check(lambda: lab.seconds < 1000, skip_for_repair=True)
@@ -110,14 +110,14 @@ def test_missing_replica_keeps_a_broken_machine_from_skipping_the_check():
     assert lab.grants == []
 
 
-def test_every_failing_check_must_allow_the_skip():
+def test_repair_is_held_unless_every_failing_check_has_skip_for_repair():
     lab = failing_machine("w")
     lab.check(lambda: lab.seconds < FAILURE + 10, name="database")
     assert_held_and_paged(lab, "w-1")
 
 
 @both_pools
-def test_broken_machine_goes_once_the_check_passes(pool):
+def test_broken_machine_gets_permit_once_the_check_passes(pool):
     lab = Lab(pool)
     lab.break_node(f"{pool}-1")
     passes_from = lab.seconds + 60
@@ -127,7 +127,7 @@ def test_broken_machine_goes_once_the_check_passes(pool):
     assert lab.grants[0].at >= passes_from + STABLE
 
 
-def test_broken_control_plane_machine_beside_a_worker_record_still_obeys_the_check():
+def test_failing_check_holds_broken_control_plane_machine_during_worker_replacement():
     lab = Lab("w")
     lab.check_fails_after_a_removal(skip_for_repair=True)
     lab.on_ready("w-4", lab.commit, "cp", delay=40)

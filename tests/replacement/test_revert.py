@@ -1,4 +1,4 @@
-"""Rule 4: an outdated successor that has never been Ready may go although checks fail. No other machine may."""
+"""Rule 4: an outdated successor that has never been Ready may be removed although checks fail. No other machine may."""
 
 import pytest
 
@@ -11,7 +11,7 @@ both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
 def bad_commit(pool: str, stage: str = "ready") -> Lab:
-    """The first successor will never pass this stage of its start, and the check fails once a machine has gone."""
+    """Return a lab whose first successor hangs at this startup stage and whose check fails after a removal."""
     lab = Lab(pool)
     lab.plan(f"{pool}-4", **{stage: NEVER})
     lab.check_fails_after_a_removal()
@@ -19,7 +19,7 @@ def bad_commit(pool: str, stage: str = "ready") -> Lab:
 
 
 def stuck(pool: str, stage: str = "ready") -> Lab:
-    """The same after a run that saw the successor get stuck."""
+    """Return a `bad_commit` lab after a stopped run that saw the successor get stuck."""
     lab = bad_commit(pool, stage)
     lab.run(120)
     lab.stop_run()
@@ -143,7 +143,7 @@ def test_successor_that_was_ready_during_a_workload_api_outage_waits_for_the_che
 
 @both_pools
 def test_successor_whose_node_was_ready_under_pressure_waits_for_the_check(pool):
-    """The Machine has never been Ready, but its Node has served."""
+    """The Machine has never been Ready, but its Node has."""
     lab, name = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.once(lambda: (machine := lab.machine(name)) and machine.node, lambda: faults.pressure(lab, name))
@@ -186,7 +186,7 @@ def test_machine_updated_in_place_waits_for_the_check_although_it_never_came_bac
 
 @pytest.mark.thorough
 @both_pools
-def test_own_record_does_not_hold_an_outdated_successor_that_is_broken(pool):
+def test_outdated_broken_successor_is_removed_despite_its_own_open_record(pool):
     lab = Lab(pool)
     lab.replace_first(f"{pool}-4", **LONG_SOAK)
     lab.stop_run()

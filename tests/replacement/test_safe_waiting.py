@@ -1,4 +1,4 @@
-"""Rule 8: behind a closed gate a harmless obstacle holds only what it must, and ends no run."""
+"""Rule 8: while the gate is closed, a harmless problem delays only the affected permits and fails no run."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from tests.replacement.lab import APPROVAL, HOUR, LONG_SOAK, Lab
 
 
 def blip(lab: Lab, start: float, *names: str) -> float:
-    """These Nodes are NotReady for 45 s. Return the second of their recovery."""
+    """Make the Nodes NotReady for 45 s and return the time of their recovery."""
     for name in names:
         lab.at(start, lambda name=name: faults.not_ready(lab, name))
         lab.at(start + 45, lambda name=name: faults.recover(lab, name))
@@ -79,7 +79,7 @@ def test_surplus_machine_without_a_host_does_not_end_the_run(history, check):
     assert lab.judge.peak == 1
 
 
-def test_machine_that_takes_over_the_host_is_the_successor_and_soaks():
+def test_surplus_machine_that_takes_over_freed_host_becomes_successor_and_soaks():
     lab = Lab(workers={"w": 2})
     corrected_strategy(lab)
     lab.run(250, **LONG_SOAK)
@@ -119,7 +119,7 @@ def test_manual_replacement_in_an_on_delete_pool_holds_the_others():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("surging", ["a", "b"])
-def test_pool_that_surges_is_held_while_the_others_roll_and_then_ends_the_run(surging):
+def test_pool_with_max_surge_is_held_and_fails_run_after_other_pools_finish(surging):
     lab, (rolling,) = Lab(workers={"a": 1, "b": 1}), {"a", "b"} - {surging}
     lab.change(surging, max_surge=1, max_unavailable=0)
     lab.commit("cp", "a", "b")
@@ -129,7 +129,7 @@ def test_pool_that_surges_is_held_while_the_others_roll_and_then_ends_the_run(su
     assert lab.is_ready(f"{rolling}-2")
 
 
-def test_up_to_date_pool_with_another_strategy_holds_nothing():
+def test_up_to_date_pool_with_max_surge_does_not_block_the_run():
     lab = Lab("b", workers={"a": 1, "b": 1})
     lab.change("a", max_surge=1, max_unavailable=0)
     lab.run().succeeded()

@@ -1,4 +1,6 @@
-"""Rule 6: no machine goes if its successor cannot be created, and the cycle with the control plane is reported."""
+"""Rule 6: no machine is removed if its successor cannot be created, and a deadlock with the control
+plane is reported.
+"""
 
 import pytest
 
@@ -12,7 +14,7 @@ TOO_NEW = "v1.36.0"
 
 
 def upgrade_pending(lab: Lab) -> None:
-    """Cluster API creates no worker until the control plane, which does not move, has its new version."""
+    """Stall a control-plane upgrade, so that Cluster API creates no workers."""
     lab.stall("cp")
     lab.change("cp", version=NEW)
 
@@ -57,7 +59,7 @@ def test_never_ready_successor_stays_if_its_own_successor_cannot_be_created():
 
 
 @pytest.mark.thorough
-def test_broken_worker_goes_once_the_control_plane_has_its_version():
+def test_broken_worker_is_replaced_once_control_plane_is_upgraded():
     lab = Lab(workers={"w": 2})
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
@@ -66,7 +68,7 @@ def test_broken_worker_goes_once_the_control_plane_has_its_version():
     assert lab.removed == ["cp-1", "cp-2", "cp-3", "w-2", "w-1"]
 
 
-def test_broken_surplus_worker_needs_no_successor():
+def test_broken_surplus_worker_is_removed_although_no_successor_can_be_created():
     lab = Lab("w", workers={"w": 2})
     lab.replace_first("w-3", **LONG_SOAK)
     lab.stop_run()
@@ -79,7 +81,7 @@ def test_broken_surplus_worker_needs_no_successor():
 
 
 @pytest.mark.thorough
-def test_short_outage_during_an_upgrade_of_both_pools_leads_to_no_cycle():
+def test_short_outage_during_upgrade_of_both_pools_causes_no_deadlock():
     lab = Lab(workers={"w": 2})
     lab.check(lambda: sum(machine.serving for machine in lab.machines()) == 5)
     for pool in ("w", "cp"):
@@ -91,14 +93,14 @@ def test_short_outage_during_an_upgrade_of_both_pools_leads_to_no_cycle():
 
 
 def waiting_slot() -> Lab:
-    """A version for the control plane is committed while w-1 drains, so its successor cannot be created."""
+    """Return a lab where a control-plane upgrade is committed while w-1 drains, which blocks its successor."""
     lab = Lab("w", workers={"w": 2})
     lab.on_removal("w-1", lab.change, "cp", version=NEW)
     return lab
 
 
 def cycle() -> Lab:
-    """The same, with a check that needs both workers."""
+    """Return a deadlocked `waiting_slot` lab: its check needs both workers."""
     lab = waiting_slot()
     lab.check(lambda: sum(machine.serving for machine in lab.machines(lab.pool("w"))) == 2)
     return lab
@@ -106,7 +108,7 @@ def cycle() -> Lab:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("wait", ["none", "soak", "passing check"])
-def test_waiting_worker_slot_does_not_hold_the_control_plane(wait):
+def test_worker_replica_waiting_for_upgrade_does_not_hold_control_plane(wait):
     lab = waiting_slot()
     if wait == "passing check":
         lab.check()
@@ -114,14 +116,14 @@ def test_waiting_worker_slot_does_not_hold_the_control_plane(wait):
     assert (lab.removed, lab.urgent) == (["w-1", "cp-1", "cp-2", "cp-3", "w-2"], [])
 
 
-def test_control_plane_records_still_hold_beside_a_waiting_worker_slot():
+def test_control_plane_soak_still_applies_while_worker_replica_waits_for_upgrade():
     lab = waiting_slot()
     lab.run(250, **LONG_SOAK)
     assert lab.permitted == ["w-1", "cp-1"]
 
 
 @pytest.mark.parametrize("check_pool", ["", "workers/w"])
-def test_cycle_is_reported_at_once_with_both_ways_out_and_the_run_keeps_waiting(check_pool):
+def test_deadlock_is_reported_at_once_with_both_remedies_and_run_keeps_waiting(check_pool):
     lab = cycle()
     lab.check(*lab.checks.values(), pool=check_pool)
     run = lab.run(700)
@@ -132,7 +134,7 @@ def test_cycle_is_reported_at_once_with_both_ways_out_and_the_run_keeps_waiting(
 
 
 @pytest.mark.thorough
-def test_revert_ends_the_cycle():
+def test_reverting_control_plane_version_ends_the_deadlock():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.change, "cp", version="v1.35.0"))
     lab.run().succeeded()
@@ -140,7 +142,7 @@ def test_revert_ends_the_cycle():
 
 
 @pytest.mark.thorough
-def test_overrides_end_the_cycle():
+def test_control_plane_overrides_end_the_deadlock():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.override, "cp-1"))
     lab.on_ready("cp-4", lab.override, "cp-2", delay=40)
@@ -149,14 +151,14 @@ def test_overrides_end_the_cycle():
     assert lab.permitted == ["w-1", "w-2"]
 
 
-def test_cycle_under_a_shared_budget_is_reported_with_an_override():
+def test_deadlock_under_shared_budget_is_reported_with_override_command():
     lab = waiting_slot()
     run = lab.run(250, budgetScope="cluster")
     assert lab.permitted == ["w-1"]
     assert any("[cycle]" in message.text and "--machine cp-1" in message.text for message in lab.urgent), run.sentence
 
 
-def test_cycle_is_reported_while_the_permit_for_an_unfilled_replica_is_unused():
+def test_deadlock_is_reported_while_permit_for_unfilled_replica_is_unused():
     lab = Lab("w")
     lab.check(lambda: not lab.removed)
     lab.change("cp", version=NEW)

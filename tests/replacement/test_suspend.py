@@ -29,7 +29,7 @@ def test_suspend_revokes_an_unused_permit(pool):
 
 
 @both_pools
-def test_suspend_just_before_a_grant_is_noticed(pool):
+def test_suspend_just_before_a_grant_prevents_the_permit(pool):
     lab = Lab(pool)
     lab.on_ready(f"{pool}-4", lab.set_suspend, True, delay=3.5)
     lab.run(150, pollInterval="5m")
@@ -37,7 +37,7 @@ def test_suspend_just_before_a_grant_is_noticed(pool):
 
 
 @pytest.mark.parametrize("removal", ["repair", "free"])
-def test_suspend_withholds_repairs_and_free_removals(removal):
+def test_suspend_withholds_permits_for_broken_and_surplus_machines(removal):
     lab = Lab()
     if removal == "repair":
         lab.break_node("w-3")

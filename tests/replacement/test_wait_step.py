@@ -1,4 +1,4 @@
-"""The `wait` step: a run that waits for a window, a check or an approval keeps watching."""
+"""The `wait` step: a run keeps monitoring the cluster while it waits for a window, a check or an approval."""
 
 import pytest
 
@@ -34,7 +34,7 @@ class Watched(Lab):
         self.put_workflow(name, name, phase)
 
     def resume(self) -> None:
-        """`argo resume` lifts the Suspend and completes the Suspend node in one write."""
+        """Simulate `argo resume`, which lifts the Suspend and completes the Suspend node in one write."""
         self.workflow_spec = {}
         self.last.approve()
 
@@ -46,7 +46,7 @@ def ends(run: WatchedRun) -> list[Decision | None]:
     return [result.decision for _, result in run.waits]
 
 
-def test_rolls_when_the_window_opens():
+def test_rollout_starts_when_the_window_opens():
     lab = Watched("cp", "w")
     run = lab.run(**SOON)
     run.succeeded()
@@ -55,7 +55,7 @@ def test_rolls_when_the_window_opens():
 
 
 @pytest.mark.parametrize("queue", [False, True])
-def test_rolls_within_15_seconds_of_the_approval(queue):
+def test_rollout_starts_within_15_seconds_of_the_approval(queue):
     lab = Watched("w")
     lab.at(301, lambda: lab.last.approve())
     run = lab.run(queue=queue, **APPROVAL)
@@ -67,7 +67,7 @@ def test_rolls_within_15_seconds_of_the_approval(queue):
     assert run.report.sentence.startswith("control-plane: all 3 machines")
 
 
-def test_approval_before_a_closed_window_costs_one_more_wait():
+def test_run_approved_while_window_is_closed_suspends_again_for_the_window():
     lab = Watched("w")
     lab.at(300, lambda: lab.last.approve())
     run = lab.run(900, **APPROVAL, **WINDOW)
@@ -94,7 +94,7 @@ def test_pages_for_a_broken_worker_that_a_check_holds(wait):
 
 
 @both_waits
-def test_exceeded_budget_is_reported_once_and_ends_nothing(wait):
+def test_budget_violation_during_wait_is_reported_once_without_failing_run(wait):
     lab = Watched("w")
     lab.at(300, lambda: [faults.not_ready(lab, name) for name in ("w-1", "w-2")])
     run = lab.run(1200, **wait)
@@ -111,7 +111,7 @@ def test_hold_that_outlasts_the_window_opening_sets_the_alert():
 
 @both_waits
 @pytest.mark.parametrize("pools", [["cp"], ["w", "cp"]])
-def test_yields_to_the_triggered_run(wait, pools):
+def test_waiting_run_is_superseded_by_newly_triggered_run(wait, pools):
     lab = Watched("w")
     for index, pool in enumerate(pools):
         lab.at(300 + 10 * index, lambda pool=pool: lab.commit(pool))
@@ -128,7 +128,7 @@ def test_keeps_waiting_for_the_window_if_the_triggered_run_has_ended():
     assert lab.run(900, **WINDOW).waits == []
 
 
-def test_asks_again_after_a_control_plane_commit_without_a_trigger():
+def test_approval_is_requested_again_after_control_plane_commit_without_trigger():
     lab = Watched("w")
     lab.at(300, lambda: lab.commit("cp"))
     run = lab.run(1500, **APPROVAL)
@@ -147,7 +147,7 @@ def test_workers_commit_ends_the_run_and_the_next_one_starts(pool, wait):
 
 
 @both_waits
-def test_scaling_is_no_commit(wait):
+def test_scaling_does_not_end_the_wait(wait):
     lab = Watched("w")
     lab.at(300, lambda: lab.scale("w", 4))
     run = lab.run(900, **wait)
@@ -155,7 +155,7 @@ def test_scaling_is_no_commit(wait):
 
 
 @both_waits
-def test_revert_converges_at_the_preflight(wait):
+def test_revert_during_wait_ends_run_as_converged(wait):
     lab = Watched("w")
     lab.at(300, lambda: lab.revert("w"))
     run = lab.run(scope="workers", **wait)
@@ -172,7 +172,7 @@ def test_control_plane_stays_finished_when_the_workers_converge_after_their_wait
 
 
 @pytest.mark.parametrize(("names", "can"), [("wait waiting", True), ("wait-for-window", True), ("wait", False)])
-def test_only_a_template_that_waits_can_suspend(names, can):
+def test_can_suspend_requires_a_waiting_or_wait_for_window_template(names, can):
     stored = {"templates": [{"name": name} for name in ("workers", *names.split())]}
     assert suspensions.can_suspend({"status": {"storedWorkflowTemplateSpec": stored}}) is can
 
@@ -200,7 +200,7 @@ def test_failed_approval_node_ends_the_run():
 
 
 @both_waits
-def test_stop_during_the_wait(wait):
+def test_stop_during_wait_is_reported_as_stopped_while_suspended(wait):
     lab = Watched("w")
     run = lab.run(300, **wait)
     active = suspensions.active(lab.workflow)
@@ -212,7 +212,7 @@ def test_stop_during_the_wait(wait):
 
 
 @pytest.mark.parametrize("wait", [SOON, APPROVAL], ids=["window", "approval"])
-def test_killed_pod_keeps_waiting_and_the_time_counts_for_nothing(wait):
+def test_wait_survives_killed_pod_and_does_not_count_toward_deadline(wait):
     lab = Watched("w")
     lab.at(300, lab.kill_pod)
     lab.at(1200, lambda: lab.last.approval and lab.last.approve())
@@ -222,7 +222,7 @@ def test_killed_pod_keeps_waiting_and_the_time_counts_for_nothing(wait):
     assert sum(each.event == "held" for each in lab.messages) == 1
 
 
-def test_resume_that_lifts_a_suspend_is_remembered_by_the_next_pod():
+def test_resume_that_lifts_a_suspend_is_no_approval_after_pod_restart():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(330, lab.kill_pod)
@@ -240,7 +240,7 @@ def test_approval_counts_after_the_suspend_alone_was_lifted():
 
 
 @both_waits
-def test_does_not_spin_while_a_dead_run_still_has_the_lease(wait):
+def test_waiting_run_takes_over_lease_of_dead_run_without_looping(wait):
     lab = Watched("w")
     lab.run(100, **wait).publish("Failed")
     run = lab.run(600, scope="workers", **wait)
@@ -284,7 +284,7 @@ def test_argo_retry_does_not_turn_a_released_node_into_an_approval(another_run):
 
 
 @pytest.mark.thorough
-def test_check_that_gave_up_the_slot_is_still_evaluated():
+def test_check_is_still_evaluated_after_run_releases_its_fleet_semaphore():
     lab = Watched("w")
     lab.check(lambda: lab.seconds > 2 * HOUR)
     run = lab.run(3 * HOUR, queue=True)
@@ -293,7 +293,7 @@ def test_check_that_gave_up_the_slot_is_still_evaluated():
 
 
 @pytest.mark.thorough
-def test_approval_is_reminded_within_the_hour_and_daily():
+def test_approval_reminder_is_sent_within_an_hour_and_then_daily():
     lab = Watched("w")
     lab.suspended_for = 2 * DAY
     lab.at(HOUR, lambda: first.append(len(lab.pages("approval"))))
@@ -303,7 +303,7 @@ def test_approval_is_reminded_within_the_hour_and_daily():
 
 
 @both_waits
-def test_idle_cost_and_a_current_lease(wait):
+def test_waiting_run_keeps_lease_current_with_at_most_12_other_requests_a_minute(wait):
     lab, counts, renewals = Watched("w"), [], []
 
     def count(body, send):

@@ -18,7 +18,7 @@ POD_START = 5
 
 
 class Stopped(BaseException):
-    """`argo stop` has ended the pod."""
+    """Raised when `argo stop` ends the pod."""
 
 
 class SlowCluster(Checked):
@@ -36,11 +36,11 @@ class SlowCluster(Checked):
         self.admission.lag = scenario.settings.admission_lag
         self.scenario = scenario
         self.pod: str | None = None
-        """The step that is running."""
+        """The name of the running step. None if no pod is running."""
         self.fate: type[BaseException] | None = None
-        """Raised at every further request of the running pod."""
+        """The exception raised at every further request of the running pod. None while the pod is alive."""
         self.last_read: dict[str, Template] = {}
-        """The worker specs in the run's latest response."""
+        """The MachineDeployment templates that the run last read, by name."""
         self.horizon: Callable[[], float] = lambda: math.inf
         self.listeners: list[Callable[[str], object]] = []
         self._request_times = Random(f"requests {scenario.seed}")

@@ -14,7 +14,10 @@ from tests.replicated.scenario import Disturbance
 
 
 class Disturber:
-    """Each kind of disturbance is a method that returns a description, or None if it has no target."""
+    """Injects a scenario's disturbances.
+
+    Each kind is a method that returns a description, or None if it has no target.
+    """
 
     def __init__(self, recorder: Recorder) -> None:
         self.recorder, self.cluster = recorder, recorder.cluster
@@ -96,7 +99,10 @@ class Disturber:
         return None
 
     def delete(self, random: Random) -> str | None:
-        """As documented, nobody deletes a control-plane machine while another one is down."""
+        """Delete a healthy machine manually.
+
+        As the docs require, spare the control plane while one of its machines is down.
+        """
         machine, control_plane = self._machine(random), self.cluster.control_plane
         if machine is None or (machine.pool is control_plane and self.cluster.down_now("control-plane") > 0):
             return None
@@ -134,7 +140,7 @@ class Disturber:
         return wave(first)
 
     def bad_commit(self, random: Random) -> str:
-        """Most bad commits are reverted some time after their first machine appears."""
+        """Commit a bad configuration, and usually revert it some time after its first machine appears."""
         cluster, pool = self.cluster, self._pool(random)
         good, bad = pool.template.config, f"{pool.name}-{pool.generation + 1}-{random.choice([*BAD_SPECS])}"
 
@@ -167,7 +173,7 @@ class Disturber:
         return self._scale(pool, replicas) if replicas > pool.replicas else None
 
     def scale_down(self, random: Random) -> str | None:
-        """The storage keeps at least as many hosts as copies."""
+        """Scale a pool down, keeping at least as many storage hosts as data copies."""
         scenario, pools = self.cluster.scenario, self.cluster.pools()
         spare = sum(pool.replicas for pool in pools if pool.name in scenario.storage_pools) - scenario.copies
         options = [

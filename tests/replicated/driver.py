@@ -16,7 +16,7 @@ from tests.replicated.scenario import Scenario
 
 MAX_RUNS = 15
 MAX_ACTIVITY = 12 * HOUR
-"""A cluster that still changes after this long is in a livelock."""
+"""The simulated time after which a cluster that still changes counts as livelocked."""
 NOT_A_ROLLOUT = ("superseded", "scaling", "bootstrapping")
 """The preflight decisions that succeed without reporting a completed rollout."""
 

@@ -9,7 +9,9 @@ LAG, STABLE = 30, 60
 
 
 class Script:
-    """Three control-plane machines and three outdated workers, with one volume on the first `copies` workers."""
+    """A builder for the history of three control-plane machines and three outdated workers, with one volume on the
+    first `copies` workers.
+    """
 
     def __init__(self, copies: int = 2, **settings) -> None:
         self.now = 0.0

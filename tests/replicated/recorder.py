@@ -13,7 +13,7 @@ from tests.replicated.model import facts
 from tests.replicated.storage import Storage
 
 BAD_SPECS = {"never-ready": "ready", "no-node": "boot"}
-"""Suffix of a bad configuration -> the step of the boot that never ends."""
+"""The boot step that never ends, by the suffix of a bad configuration's name."""
 
 
 def stuck_step(template: Template) -> str | None:
@@ -29,7 +29,7 @@ class Recorder:
         scenario = cluster.scenario
         self.cluster, self.history = cluster, facts.History(scenario.settings)
         self.notes: list[tuple[float, str]] = []
-        """What happened apart from the facts, for the trace."""
+        """Timestamped events for the trace that are not part of the model's history."""
         self.dead: set[str] = set()
         self.source_broken = False
         hosts = [machine.name for machine in cluster.machines() if machine.pool.name in scenario.storage_pools]
@@ -39,7 +39,7 @@ class Recorder:
         self._set_replicas: dict[str, int] = {}
         self._active_permits: set[tuple] = set()
         self._grants: dict[str, list[facts.Grant]] = {}
-        """By the UID that the permit names."""
+        """The recorded grants, by the UID that the permit names."""
         cluster.healthy, cluster.receiver = self._check_passes, self
         cluster.each_event.append(lambda: cluster.version == self._version or self.observe())
         cluster.listeners.append(self._track_pod)

@@ -17,12 +17,17 @@ WEIGHTS = {
 class Disturbance:
     kind: str
     anchor: str
-    """start, approval, probe (a dry-run write), decision (a permit is being sent), grant, removal or ready (a Node)."""
+    """The event that triggers the disturbance: start, approval, probe (a dry-run write), decision (a permit is being
+    sent), grant, removal or ready (a Node).
+    """
     occurrence: int
-    """Which occurrence of the anchor, from 1. The disturbance is dropped if there are fewer."""
+    """The occurrence of the anchor that triggers the disturbance, from 1.
+
+    The disturbance is dropped if there are fewer.
+    """
     delay: float
     seed: int = 0
-    """Selects the target and the duration."""
+    """The random seed that selects the disturbance's target and duration."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,12 +37,12 @@ class Scenario:
     control_planes: int
     workers: dict[str, int]
     changed: tuple[str, ...]
-    """The pools of the first commit."""
+    """The pools that the first commit changes."""
     upgrade: bool
     """The first commit changes the Kubernetes version instead of the configuration."""
     storage_pools: tuple[str, ...]
     copies: int
-    """0: no data and no check, only a soak time."""
+    """The number of copies of each volume. With 0 there is no data and no check, only a soak time."""
     rebuild: float
     replenish_after: float
     stable_for: int

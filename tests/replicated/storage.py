@@ -12,16 +12,16 @@ class _Replica:
     lost_with: str | None = None
     lost_at: float = 0
     peers: frozenset[str] = frozenset()
-    """The hosts that existed when it was lost."""
+    """The hosts that existed when this copy was lost."""
     remaining: float = 0
     rebuilding: bool = False
 
 
 class Storage:
-    """Volumes are placed in a ring, so every host starts with data.
+    """Simulated replicated storage. Volumes are placed in a ring, so every host starts with data.
 
-    A lost copy is rebuilt on a new host as soon as one serves, or on an existing host after `replenish_after`.
-    A rebuild advances only while its target and a complete copy both serve.
+    A lost copy is rebuilt on a new host as soon as one serves, or on an existing host after `replenish_after`. A
+    rebuild advances only while its target and a complete copy both serve.
     """
 
     def __init__(self, hosts: list[str], copies: int, rebuild: float, replenish_after: float) -> None:

@@ -1,4 +1,4 @@
-"""The model's verdict on how hand-built histories end."""
+"""The safety model's findings on how runs and rollouts end, in scripted histories."""
 
 import ast
 from pathlib import Path
@@ -19,7 +19,7 @@ def test_model_is_independent_of_the_product() -> None:
     assert foreign == {"collections.abc", "dataclasses", "itertools", "math"}
 
 
-def test_correct_rollout() -> None:
+def test_correct_rollout_has_no_violations() -> None:
     script = Script(soak=100)
     for number in (1, 2, 3):
         script.replace(f"w-{number}", f"w-{number + 3}")
@@ -28,7 +28,7 @@ def test_correct_rollout() -> None:
 
 
 @pytest.mark.parametrize("pending", ["successor", "rebuild", "soak"])
-def test_success_before_the_last_replacement_closes(pending: str) -> None:
+def test_success_before_last_replacement_closes_is_a_violation(pending: str) -> None:
     script = Script(soak=600 if pending == "soak" else 0)
     script.permit("w-1")
     script.create("w-4") if pending == "successor" else script.start("w-4")
@@ -47,7 +47,7 @@ def test_scale_down_closes_without_a_soak() -> None:
 
 
 @pytest.mark.parametrize("cause", [None, "commit", "budget"])
-def test_failure_needs_a_cause(cause: str | None) -> None:
+def test_run_failure_without_commit_or_budget_violation_is_flagged_as_needless(cause: str | None) -> None:
     script = Script()
     script.fail("w-1")
     if cause == "commit":
@@ -58,14 +58,14 @@ def test_failure_needs_a_cause(cause: str | None) -> None:
     assert script.unsafe() == (set() if cause else {"needless-failure"})
 
 
-def test_healthy_rollout_must_finish_even_if_a_person_is_told() -> None:
+def test_stalled_healthy_rollout_is_a_violation_despite_urgent_notification() -> None:
     script = Script()
     script.history.notices.append(Notice(script.now, urgent=True))
     script.wait(2 * HOUR)
     assert script.kinds() == {"unfinished"}
 
 
-def test_revert_must_get_out() -> None:
+def test_bad_successor_left_in_place_after_revert_is_flagged_as_unfinished() -> None:
     script = Script()
     script.permit("w-1")
     script.create("w-4", had_node=True, bad_spec=True, outdated=True)
@@ -85,7 +85,9 @@ def test_revert_must_get_out() -> None:
     ],
     ids=["nothing", "not urgent", "before the hold", "late", "once", "daily"],
 )
-def test_hold_that_needs_a_person(notices: list[Notice], kinds: set[str]) -> None:
+def test_hold_that_needs_operator_requires_urgent_notice_within_an_hour_and_daily_reminders(
+    notices: list[Notice], kinds: set[str]
+) -> None:
     script = Script()
     script.change(source_broken=True)
     script.history.notices += notices
@@ -93,7 +95,7 @@ def test_hold_that_needs_a_person(notices: list[Notice], kinds: set[str]) -> Non
     assert script.kinds() == kinds
 
 
-def test_failed_run_tells_a_person() -> None:
+def test_failed_run_needs_no_further_notification() -> None:
     script = Script()
     script.pool("w", bad_spec=True)
     script.end_run("failed")
@@ -102,7 +104,7 @@ def test_failed_run_tells_a_person() -> None:
 
 
 @pytest.mark.parametrize("asked", [True, False])
-def test_unanswered_approval(asked: bool) -> None:
+def test_unanswered_approval_is_a_violation_only_if_never_requested(asked: bool) -> None:
     script = Script()
     script.history.runs[-1].outcome = "approval"
     script.history.notices.append(Notice(script.now, asks_approval=asked))

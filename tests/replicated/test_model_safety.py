@@ -1,4 +1,4 @@
-"""The model's verdict on the permits in hand-built histories."""
+"""The safety model's findings on the permits in scripted histories."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from tests.replicated.model.facts import Interval
 
 
 @pytest.mark.parametrize(("copies", "kind"), [(2, "last-copy"), (3, "during-rebuild")])
-def test_permit_during_rebuild(copies: int, kind: str) -> None:
+def test_permit_during_storage_rebuild_is_a_violation(copies: int, kind: str) -> None:
     script = Script(copies)
     script.permit("w-1")
     script.start("w-4")
@@ -15,21 +15,21 @@ def test_permit_during_rebuild(copies: int, kind: str) -> None:
     assert script.unsafe() == {kind, "overlap"}
 
 
-def test_source_lag_does_not_excuse_the_effect_of_a_permit() -> None:
+def test_check_lag_does_not_excuse_permit_right_after_permitted_removal() -> None:
     script = Script()
     script.permit("w-1")
     script.permit("cp-1")
     assert script.unsafe() == {"failing-check", "overlap"}
 
 
-def test_removals_without_a_permit_are_not_judged() -> None:
+def test_removals_without_a_permit_are_no_violation() -> None:
     script = Script()
     script.remove("w-1")
     script.remove("w-2")
     assert script.unsafe() == set()
 
 
-def test_one_permit_for_two_hosts_of_a_volume() -> None:
+def test_one_permit_for_two_hosts_of_a_volume_is_a_violation() -> None:
     script = Script()
     script.pool("w", replicas=2)
     script.permit("w-1", "w-2")
@@ -37,7 +37,7 @@ def test_one_permit_for_two_hosts_of_a_volume() -> None:
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(LAG + 14, set()), (LAG + 16, {"failing-check"})])
-def test_outage_before_a_grant(age: float, kinds: set[str]) -> None:
+def test_grant_during_outage_is_a_violation_once_check_could_have_reported_it(age: float, kinds: set[str]) -> None:
     script = Script()
     script.fail("w-2")
     script.wait(age)
@@ -49,7 +49,9 @@ def test_outage_before_a_grant(age: float, kinds: set[str]) -> None:
     ("age", "pod_lost", "kinds"),
     [(35, False, set()), (45, False, {"last-copy", "overlap"}), (45, True, set())],
 )
-def test_manual_delete_while_a_permit_is_unused(age: float, pod_lost: bool, kinds: set[str]) -> None:
+def test_permit_used_after_manual_delete_is_a_violation_if_run_had_time_to_revoke_it(
+    age: float, pod_lost: bool, kinds: set[str]
+) -> None:
     script = Script()
     permit = script.grant("w-1")
     script.remove("w-2")
@@ -61,7 +63,7 @@ def test_manual_delete_while_a_permit_is_unused(age: float, pod_lost: bool, kind
 
 
 @pytest.mark.parametrize(("wait", "kinds"), [(0, {"overlap"}), (600, set())])
-def test_soak(wait: float, kinds: set[str]) -> None:
+def test_grant_before_end_of_soak_is_a_violation(wait: float, kinds: set[str]) -> None:
     script = Script(soak=600)
     script.replace("w-1", "w-4")
     script.wait(wait)
@@ -79,7 +81,9 @@ def test_soak(wait: float, kinds: set[str]) -> None:
     ],
     ids=["no Node", "never Ready", "up to date", "was Ready"],
 )
-def test_removal_of_a_successor_while_the_check_fails(successor: dict, kinds: set[str]) -> None:
+def test_failing_check_allows_removing_successor_only_if_nodeless_or_outdated_and_never_ready(
+    successor: dict, kinds: set[str]
+) -> None:
     script = Script()
     script.permit("w-1")
     script.create("w-4", **successor)
@@ -88,7 +92,9 @@ def test_removal_of_a_successor_while_the_check_fails(successor: dict, kinds: se
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(5, set()), (100, {"last-copy", "overlap"})])
-def test_permit_takes_another_machine_than_predicted(age: float, kinds: set[str]) -> None:
+def test_removal_of_unexpected_machine_is_excused_only_if_deletion_order_just_changed(
+    age: float, kinds: set[str]
+) -> None:
     script = Script()
     script.remove("w-1")
     script.create("w-4")
@@ -118,7 +124,7 @@ def test_skip_for_repair_needs_every_condition(unmet: str | None) -> None:
 
 
 @pytest.mark.parametrize("reason", [None, "broken", "upgrade"])
-def test_control_plane_permit_while_a_worker_is_missing(reason: str | None) -> None:
+def test_control_plane_permit_while_worker_is_missing_is_allowed_only_for_repair_or_upgrade(reason: str | None) -> None:
     script = Script()
     script.permit("w-3")
     if reason == "broken":
@@ -130,7 +136,9 @@ def test_control_plane_permit_while_a_worker_is_missing(reason: str | None) -> N
 
 
 @pytest.mark.parametrize(("replicas", "kinds"), [(3, {"no-successor"}), (2, set())])
-def test_worker_permit_during_a_control_plane_upgrade(replicas: int, kinds: set[str]) -> None:
+def test_worker_permit_during_control_plane_upgrade_is_a_violation_unless_scaling_down(
+    replicas: int, kinds: set[str]
+) -> None:
     script = Script()
     script.pool("w", can_create=False, replicas=replicas)
     script.wait(60)
@@ -139,7 +147,7 @@ def test_worker_permit_during_a_control_plane_upgrade(replicas: int, kinds: set[
 
 
 @pytest.mark.parametrize(("delay", "kind"), [(0.5, "spec-race"), (200, "other-spec")])
-def test_commit_spends_a_permit(delay: float, kind: str) -> None:
+def test_permit_used_for_a_later_commit_is_a_violation(delay: float, kind: str) -> None:
     script = Script(admission_lag=1)
     permit = script.grant("w-1")
     script.wait(delay)
@@ -149,7 +157,7 @@ def test_commit_spends_a_permit(delay: float, kind: str) -> None:
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(30, set()), (50, {"halted"})])
-def test_permit_is_used_after_suspend(age: float, kinds: set[str]) -> None:
+def test_permit_used_after_suspend_is_a_violation_if_run_had_time_to_revoke_it(age: float, kinds: set[str]) -> None:
     script = Script()
     permit = script.grant("w-1")
     script.history.halts.append(Interval(script.now + 1))

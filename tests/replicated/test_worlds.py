@@ -44,7 +44,7 @@ def assert_no_violation(scenario: Scenario) -> Operator:
 
 
 @pytest.mark.parametrize("seed", seeds(3, 40, 300))
-def test_disturbed_rollout(seed: int) -> None:
+def test_rollout_with_random_disturbances_has_no_violations(seed: int) -> None:
     assert_no_violation(draw(seed))
 
 
@@ -57,7 +57,7 @@ def test_undisturbed_rollout_needs_one_run(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", seeds(0, 3, 8))
 @pytest.mark.parametrize("situation", RARE)
-def test_rare_situation(situation: str, seed: int) -> None:
+def test_rollout_with_rare_disturbance_has_no_violations(situation: str, seed: int) -> None:
     scenario, disturbance = RARE[situation]
     assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=seed),)))
 

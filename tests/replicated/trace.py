@@ -37,7 +37,7 @@ def timeline(operator: Operator, *, full_log: bool = False) -> str:
 
 
 def _logs(operator: Operator, full: bool) -> Iterator[tuple[float, str]]:
-    """Log lines have only the time of day, in whole seconds."""
+    """Yield the runs' log lines with their simulated time, derived from each line's time of day in whole seconds."""
     at = 0
     for workflow in operator.cluster.runs:
         for match in filter(None, map(LOG_LINE.match, workflow.log.splitlines())):

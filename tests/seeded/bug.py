@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Bug:
-    """In `file`, `old` (which occurs exactly once) becomes `new`; `test` must fail then."""
+    """A code mutation that must make `test` fail: in `file`, `old` (which occurs exactly once) becomes `new`."""
 
     name: str
     file: str

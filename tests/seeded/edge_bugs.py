@@ -1,4 +1,4 @@
-"""Seeded bugs of the way to the API server, and of what becomes of a write whose answer is lost."""
+"""Seeded bugs in the Kubernetes API client, and in the handling of writes whose response is lost."""
 
 from tests.seeded.bug import Bug
 
@@ -7,7 +7,7 @@ ACCOUNT, KUBECONFIG = "guards/kube/api/service_account.py", "guards/kube/api/kub
 TRANSPORT, CLIENT, ANSWERS = "guards/kube/api/transport.py", "guards/kube/api/client.py", "guards/kube/api/answers.py"
 STEPS, ACT, MAIN = "guards/steps.py", "guards/remediate.py", "guards/__main__.py"
 EDGE = "tests/kube/api/test_"
-CERTIFICATE = EDGE + "tls.py::test_a_wrong_certificate_is_not_told_anything"
+CERTIFICATE = EDGE + "tls.py::test_no_read_is_sent_to_server_with_invalid_certificate"
 ROTATED = EDGE + "client.py::test_a_rotated_token_is_sent_after_a_minute_and_at_once_after_a_401"
 LOST = "tests/remediation/test_lost_deletes.py::"
 VERIFY = "ssl.CERT_REQUIRED if endpoint.verify else ssl.CERT_NONE"
@@ -20,37 +20,37 @@ BUGS = (
     Bug("e-repeats-below", TRANSPORT, '"retries": False', '"retries": 3',
         EDGE + "writes.py::test_a_write_with_unknown_outcome_is_sent_once"),
     Bug("e-proxy", POOLS, "made = PoolManager(", 'made = ProxyManager(__import__("os").environ["HTTP_PROXY"], ',
-        EDGE + "client.py::test_the_environments_proxy_is_not_used"),
+        EDGE + "client.py::test_client_itself_ignores_proxy_environment_variables"),
     Bug("e-proxy-beside-a-kubeconfig", KUBECONFIG, "    fresh.proxy = None", "    pass",
-        EDGE + "connect.py::test_the_official_client_does_not_choose_the_proxy[None]"),
+        EDGE + "connect.py::test_proxy_comes_from_proxy_url_and_not_from_official_client_defaults[None]"),
     Bug("e-authority-for-ever", POOLS, "self.ssl_context = _tls(endpoint, self.cert_reqs)",
         "self.ssl_context = Plain.kept = getattr(Plain, 'kept', None) or _tls(endpoint, self.cert_reqs)",
-        EDGE + "tls.py::test_an_authority_that_is_replaced_is_believed_by_the_next_connection"),
+        EDGE + "tls.py::test_replaced_ca_file_is_used_by_next_connection"),
     Bug("e-real-user", KUBECONFIG, ", headers=headers)", ")",
-        EDGE + "impersonation.py::test_every_value_is_a_header_of_its_own"),
+        EDGE + "impersonation.py::test_each_impersonation_value_is_sent_as_separate_header"),
     Bug("e-stale-token", ACCOUNT, "self._monotonic() - self._read >= TOKEN_AGE", "not self._header", ROTATED),
     Bug("e-401-is-final", CALLS, "if answer.status == 401 and not renewed:", "if False:", ROTATED),
     Bug("e-401-for-ever", CALLS, "                    renewed = True\n", "",
         EDGE + "answers.py::test_401_asks_for_fresh_credentials_once"),
     Bug("e-token-quoted", CALLS, "if known else answer", "if False else answer",
-        EDGE + "client.py::test_an_error_page_that_repeats_the_request_does_not_repeat_the_token"),
+        EDGE + "client.py::test_token_echoed_in_error_page_is_redacted"),
     Bug("e-write-after-429", ANSWERS, "if answer.status == 429:", "if False:",
-        EDGE + "writes.py::test_429_is_not_done_and_not_sent_again"),
+        EDGE + "writes.py::test_429_on_write_is_reported_as_not_applied_and_not_retried"),
     Bug("e-any-2xx", ANSWERS, "if seen != (api_version, kind):", "if False:",
-        EDGE + "lists.py::test_a_broken_answer_is_no_answer"),
-    Bug("e-older-state", LISTS, "if version >= newest:", "if True:", EDGE + "lists.py::test_an_older_state_is_refused"),
+        EDGE + "lists.py::test_malformed_list_response_raises_unreachable_without_retry"),
+    Bug("e-older-state", LISTS, "if version >= newest:", "if True:", EDGE + "lists.py::test_list_with_older_resource_version_is_rejected"),
     Bug("e-stale-for-ever", LISTS, "if lag >= LONGEST_LAG:", "if False:",
-        EDGE + "lists.py::test_a_state_that_stays_older_for_five_minutes_is_another_world"),
+        EDGE + "lists.py::test_list_stale_for_five_minutes_is_reported_as_etcd_restore"),
     Bug("e-lag-adds-up", LISTS, "                self._behind_since.pop(collection, None)\n", "",
-        EDGE + "lists.py::test_a_server_that_catches_up_begins_anew"),
+        EDGE + "lists.py::test_stale_list_timer_resets_when_server_catches_up"),
     Bug("e-one-version-for-all", CLIENT, "lambda v: self._versions.accept(collection, v, what)",
-        'lambda v: self._versions.accept("", v, what)', EDGE + "lists.py::test_each_collection_has_its_own_versions"),
+        'lambda v: self._versions.accept("", v, what)', EDGE + "lists.py::test_resource_versions_are_tracked_per_collection"),
     Bug("e-pages-without-end", LISTS, "for _ in range(MOST_PAGES):", "while True:",
-        EDGE + "lists.py::test_pages_without_end_end"),
+        EDGE + "lists.py::test_endless_pagination_fails_at_page_limit"),
     Bug("e-half-a-list", LISTS, "    if version is not None and version != int(text):", "    if False:",
-        EDGE + "lists.py::test_half_a_list_is_never_returned"),
+        EDGE + "lists.py::test_inconsistent_second_page_fails_whole_list"),
     Bug("e-restored-is-a-bug", "guards/kube/errors.py", "exit = Exit.REFUSED\n\n\nclass Forbidden", "exit = Exit.BUG\n\n\nclass Forbidden",
-        "tests/steps/test_steps.py::test_a_restored_etcd_is_a_refusal_and_no_bug"),
+        "tests/steps/test_steps.py::test_restored_etcd_fails_the_step_as_refused"),
     Bug("e-lost-delete-forgotten", "guards/remediate.py", "        except (Unproven, KubeError):  # also",
         "        except (Unproven, KubeError):\n            self._withdraw(act)\n            raise\n        except ZeroDivisionError:  # also",
         "tests/remediation/test_lost_deletes.py::test_a_delete_that_never_arrived_is_not_sent_again"),
@@ -58,12 +58,12 @@ BUGS = (
         "        except (Refused, Conflict, Invalid) as error:\n            self._withdraw(act)\n            raise Withheld(str(error)) from error\n",
         "tests/remediation/test_lost_deletes.py::test_a_delete_that_the_api_server_refuses_counts_and_is_not_sent_again"),
     Bug("e-forbidden-is-withheld", ACT, "        except Forbidden:\n            raise  # a", "        except ZeroDivisionError:\n            raise  # a",
-        LOST + "test_a_delete_that_is_not_permitted_any_more_ends_the_run_at_once"),
+        LOST + "test_forbidden_delete_ends_run_immediately"),
     Bug("e-signal-ignored", MAIN, "        _on_signal(_interrupt)\n", "        _on_signal(_too_late)\n",
-        "tests/signals/test_signals.py::test_signals_in_the_middle_of_an_act"),
+        "tests/signals/test_signals.py::test_signals_during_remediation_do_not_repeat_the_action"),
     Bug("e-goodbye-without-end", MAIN, "    at_the_latest.start()\n", "",
-        "tests/steps/test_process.py::test_a_log_that_is_blocked_does_not_keep_a_process_that_is_told_to_go"),
+        "tests/steps/test_process.py::test_sigterm_ends_the_process_even_if_logging_is_blocked"),
     Bug("e-act-without-intent", ACT,
         "        if not self.session.store(with_act(self.session.ledger(look), act)):",
-        "        if False:", "tests/signals/test_signals.py::test_signals_in_the_middle_of_an_act"),
+        "        if False:", "tests/signals/test_signals.py::test_signals_during_remediation_do_not_repeat_the_action"),
 )  # fmt: skip

@@ -1,11 +1,13 @@
-"""Seeded bugs of the overlays and the export: each would deploy something else than what the site says, or hold a sync."""
+"""Seeded bugs in the overlays and the export: each would deploy something that differs from the config file, or block a
+sync.
+"""
 
 from tests.seeded.bug import Bug
 
 HOMELAB, ARGO_CD = "workflows/manifests/cluster.py", "workflows/manifests/argocd.py"
 V, H = "tests/authoring/manifests/test_overlays.py::", "tests/authoring/manifests/test_health.py::"
-NEVER_BACK = H + "test_a_machine_deployment_never_holds_the_next_wave_back"
-UNKNOWN = H + "test_what_is_not_known_of_a_control_plane_is_not_healthy"
+NEVER_BACK = H + "test_machine_deployment_is_healthy_throughout_rollout_so_next_wave_proceeds"
+UNKNOWN = H + "test_stale_unknown_failed_or_paused_control_plane_is_not_healthy"
 
 BUGS = (
     Bug(
@@ -13,42 +15,42 @@ BUGS = (
         HOMELAB,
         '_metadata(cluster, pool.name, "-1")',
         '_metadata(cluster, pool.name, "0")',
-        V + "test_waves_let_the_control_plane_come_last",
+        V + "test_control_plane_has_the_last_sync_wave",
     ),
     Bug(
         "w-surge",
         HOMELAB,
         '"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}',
         '"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}',
-        V + "test_machines_are_replaced_old_first_and_one_at_a_time",
+        V + "test_exported_pools_use_rolling_update_with_zero_surge",
     ),
     Bug(
         "w-control-plane-surge",
         HOMELAB,
         '"rollingUpdate": {"maxSurge": 0}}',
         '"rollingUpdate": {"maxSurge": 1}}',
-        V + "test_machines_are_replaced_old_first_and_one_at_a_time",
+        V + "test_exported_pools_use_rolling_update_with_zero_surge",
     ),
     Bug(
         "w-template-keeps-its-name",
         HOMELAB,
         'json.dumps(_config("worker", pool), sort_keys=True).encode()',
         "b''",
-        V + "test_a_changed_machine_configuration_is_a_new_template",
+        V + "test_changed_machine_config_renames_template_but_scaling_does_not",
     ),
     Bug(
         "w-reference-not-rewritten",
         HOMELAB,
         '                            "name": _config_name(pool),',
         '                            "name": pool.name,',
-        V + "test_a_changed_machine_configuration_is_a_new_template",
+        V + "test_changed_machine_config_renames_template_but_scaling_does_not",
     ),
     Bug(
         "w-templates-pruned",
         HOMELAB,
         '"Prune=false"',
         '"PruneLast=true"',
-        V + "test_old_templates_stay_while_machine_sets_refer_to_them",
+        V + "test_talos_config_templates_are_exempt_from_argo_cd_pruning",
     ),
     Bug(
         "h-gate",
@@ -76,6 +78,6 @@ BUGS = (
         ARGO_CD,
         '"MachinesSpecUpToDate", "Resized"',
         '"Resized"',
-        H + "test_the_health_of_a_control_plane",
+        H + "test_talos_control_plane_health_matches_each_recorded_rollout_moment",
     ),
 )

@@ -1,4 +1,6 @@
-"""Seeded bugs of what is read and compared: whether a machine is up to date, and what may be looked at to tell."""
+"""Seeded bugs in reading Cluster API objects: whether a machine is up to date, and which objects may be read to decide
+that.
+"""
 
 from tests.seeded.bug import Bug
 
@@ -18,14 +20,14 @@ ACCESS, PERMISSIONS, SITE = "guards/kube/access.py", "guards/kube/api/permission
 CLIENT, LISTS, FIELDS = "guards/kube/api/client.py", "guards/kube/api/lists.py", "guards/kube/fields.py"
 RUN, CALLS = "guards/run.py", "guards/kube/api/calls.py"
 STORMS = "tests/simulator/test_storms.py::"
-EQUAL = "tests/kube/capi/test_templates.py::test_a_talos_config_is_equal_where_the_provider_finds_it_equal"
-CHOICE = "tests/kube/capi/test_machine_sets.py::test_exactly_the_set_that_cluster_api_takes_is_current"
-AFTER = "tests/kube/capi/test_machine_sets.py::test_rollout_after_outruns_older_sets_from_its_instant_on"
-GRANTED = "tests/kube/capi/test_observe.py::test_a_kind_that_is_not_granted_is_unknown_and_never_an_error"
-NO_KIND = "tests/authoring/site/test_site.py::test_a_kind_of_no_infrastructure_provider_is_refused"
+EQUAL = "tests/kube/capi/test_templates.py::test_talos_config_equality_matches_provider_deep_equal"
+CHOICE = "tests/kube/capi/test_machine_sets.py::test_current_machine_set_matches_cluster_api_algorithm"
+AFTER = "tests/kube/capi/test_machine_sets.py::test_rollout_after_outdates_older_machine_sets_once_reached"
+GRANTED = "tests/kube/capi/test_observe.py::test_forbidden_infrastructure_kind_marks_pool_unknown_without_error"
+NO_KIND = "tests/authoring/site/test_site.py::test_non_infrastructure_group_or_kind_is_rejected"
 UNMET = "tests/kube/capi/test_rows.py::test_a_required_condition_is_met_only_by_true"
-ADDRESSES = "tests/kube/capi/test_rows.py::test_addresses_are_what_can_be_asked_and_compared"
-FOLLOWED = "tests/kube/capi/test_observe.py::test_another_served_version_is_followed_at_the_next_look"
+ADDRESSES = "tests/kube/capi/test_rows.py::test_only_valid_ip_addresses_and_hostnames_are_kept"
+FOLLOWED = "tests/kube/capi/test_observe.py::test_change_of_served_api_version_is_followed_at_next_poll"
 OLDER = "tests/kube/api/test_lists.py::test_an_older_"
 
 BUGS = (
@@ -33,15 +35,15 @@ BUGS = (
     Bug("absent-value-untold", TEMPLATES, '_canonical(entry.get("value"))', '_canonical(entry.get("value", ""))', EQUAL),
     Bug("typed-empty-a-value", TEMPLATES, "for key, entry in fields.items() if not _is_empty(entry)}", "for key, entry in fields.items()}", EQUAL),
     Bug("empty-list-untold", TEMPLATES, "if value == [] or (", "if (",
-        "tests/kube/capi/test_templates.py::test_an_empty_list_is_equal_here_and_known_to_be_a_change_for_the_provider"),
+        "tests/kube/capi/test_templates.py::test_empty_versus_absent_list_is_no_difference_but_is_flagged"),
     Bug("empty-list-known", ASSEMBLE, "(*rows.unknown, *assessment.unknown)", "rows.unknown",
-        "tests/kube/capi/test_assemble.py::test_an_empty_list_in_the_control_plane_is_said_and_leaves_it_unknown"),
+        "tests/kube/capi/test_assemble.py::test_empty_patch_list_adds_note_and_marks_control_plane_unknown"),
     Bug("secret-not-compared", TEMPLATES, "if have.data_secret != want.data_secret:", "if False:",
-        "tests/kube/capi/test_templates.py::test_a_field_that_rolls_is_one_difference"),
+        "tests/kube/capi/test_templates.py::test_change_of_rollout_triggering_field_is_one_difference"),
     Bug("group-not-compared", REFERENCES, 'group=text(item, *path, "apiGroup") or group', 'group=""',
-        "tests/kube/capi/test_templates.py::test_the_group_of_a_reference_rolls"),
+        "tests/kube/capi/test_templates.py::test_changed_api_group_of_reference_is_a_difference"),
     Bug("reference-version-compared", "guards/values.py", "compare=False", "compare=True",
-        "tests/kube/capi/test_templates.py::test_the_version_and_the_namespace_of_a_reference_do_not"),
+        "tests/kube/capi/test_templates.py::test_changed_api_version_or_namespace_of_reference_is_not_a_difference"),
     Bug("every-equal-set-current", SETS, "elif current is not None:", "elif False:", CHOICE),
     Bug("smallest-set-current", SETS, "(-one.replicas, one.created_at", "(one.replicas, one.created_at", CHOICE),
     Bug("youngest-set-current", SETS, "one.created_at, one.name))", "-one.created_at.timestamp(), one.name))", CHOICE),
@@ -52,55 +54,55 @@ BUGS = (
     Bug("unlisted-is-gone", LISTINGS, "in needed.items() if key not in known)", "in needed.items() if False)",
         "tests/kube/capi/test_observe.py::test_an_object_that_lost_its_label_is_still_compared"),
     Bug("deleting-compared", OBSERVE, "if row.control_plane and row.deleting_since is None]", "if row.control_plane]",
-        "tests/kube/capi/test_observe.py::test_nobody_asks_for_what_a_deleting_machine_was_made_from"),
+        "tests/kube/capi/test_observe.py::test_infrastructure_of_deleting_machine_is_not_fetched"),
     Bug("not-granted-is-equal", KINDS, "                reasons.append(str(reason))\n", "                str(reason)\n", GRANTED),
     Bug("permissions-of-kinds-unasked", KINDS, "            if not missing:\n", "            if True:\n", GRANTED),
     Bug("wanted-kind-unread", OBSERVE, ".origins([kind, *(row.infrastructure for row in living)])",
         ".origins([*(row.infrastructure for row in living)])", GRANTED),
     Bug("denied-for-ever", OBSERVE, "            self._infrastructure.ask_again()\n", "",
-        "tests/kube/capi/test_observe.py::test_a_kind_is_asked_for_again_when_everything_is_listed"),
+        "tests/kube/capi/test_observe.py::test_forbidden_kind_is_retried_only_at_full_relist"),
     Bug("taken-away-is-77", KINDS, "        except Forbidden as error:", "        except ZeroDivisionError as error:",
-        "tests/kube/capi/test_observe.py::test_a_kind_that_is_taken_away_in_mid_run_is_unknown"),
+        "tests/kube/capi/test_observe.py::test_permission_revoked_during_run_marks_pool_unknown"),
     Bug("not-served-is-78", KINDS, "        except NotServed as error:\n            kind = infra", "        except ZeroDivisionError as error:\n            kind = infra",
-        "tests/kube/capi/test_observe.py::test_a_kind_that_is_not_served_is_unknown_and_names_what_to_install"),
+        "tests/kube/capi/test_observe.py::test_unserved_kind_marks_pool_unknown_and_names_provider_to_install"),
     Bug("anything-is-read", KINDS, "if reason := no_infrastructure(sample.group, sample.kind):", "if reason := None:",
-        "tests/kube/capi/test_observe.py::test_what_is_no_infrastructure_is_not_read_whatever_names_it"),
+        "tests/kube/capi/test_observe.py::test_infrastructure_ref_to_non_infrastructure_kind_is_never_read"),
     Bug("infrastructure-version-kept", KINDS, "            kind = self._served(sample)  # that", "            pass  # that",
         "tests/kube/capi/test_observe.py::test_another_served_version_of_an_infrastructure_kind_is_followed"),
     Bug("any-group", ACCESS, "if not INFRASTRUCTURE_GROUP.fullmatch(group):", "if not group:", NO_KIND),
     Bug("group-begins-well", ACCESS, "INFRASTRUCTURE_GROUP.fullmatch(group)", "INFRASTRUCTURE_GROUP.match(group)", NO_KIND),
     Bug("secrets-granted", ACCESS, ' or kind == "Secret"', "", NO_KIND),
     Bug("template-of-others", "workflows/site/clusters.py", 'if self.templates != f"{self.machines}Template":', "if False:",
-        "tests/authoring/site/test_site.py::test_a_bad_site_says_what_is_wrong[template of other machines]"),
+        "tests/authoring/site/test_site.py::test_invalid_config_reports_key_and_reason[template of other machines]"),
     Bug("first-kind-granted", SITE, "for each in cluster.infrastructure)", "for each in cluster.infrastructure[:1])",
-        "tests/authoring/manifests/test_rbac.py::test_every_infrastructure_kind_of_a_cluster_is_granted"),
+        "tests/authoring/manifests/test_rbac.py::test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster"),
     Bug("every-lease", ACCESS, "LEASE_NAMED, leases),", "LEASE_NAMED),",
-        "tests/authoring/manifests/test_rbac.py::test_a_lease_is_read_and_written_by_the_names_of_the_sites_clusters"),
+        "tests/authoring/manifests/test_rbac.py::test_lease_get_and_update_are_limited_to_configured_cluster_names"),
     Bug("lease-asked-without-name", PERMISSIONS, "(LEASE_NAMED, name)", '(LEASE_NAMED, "")',
-        "tests/steps/test_steps.py::test_the_last_line_is_the_ending"),
+        "tests/steps/test_steps.py::test_last_log_line_is_the_status_message"),
     Bug("names-ignored", ACCESS, "meant = not self.names or name in self.names", "meant = True",
-        "tests/simulator/test_ports.py::test_a_named_permission_holds_for_that_name_alone"),
+        "tests/simulator/test_ports.py::test_permission_with_resource_name_applies_only_to_that_name"),
     Bug("review-without-name", "guards/kube/api/reviews.py", 'attributes |= {"name": name} if name else {}', "",
         "tests/kube/api/test_reviews.py::test_a_review_names_the_object_and_the_account_with_its_groups"),
     Bug("version-of-the-question", LISTINGS, "version = served_at(item, kind)", "version = kind.versions[0]", FOLLOWED),
     Bug("get-at-the-old-version", CLIENT, "return self._at_the_served_version(kind, lambda version: self._get(kind, version, namespace, name))",
         "return self._get(kind, self.served_version(kind), namespace, name)", FOLLOWED),
     Bug("in-place-unseen", UPDATES, "if annotation(item, UPDATE_IN_PROGRESS) is not None:", "if False:",
-        "tests/kube/capi/test_rows.py::test_either_mark_says_that_it_is_updated_in_place"),
+        "tests/kube/capi/test_rows.py::test_in_place_update_is_detected_from_either_annotation"),
     Bug("pending-hook-unseen", UPDATES, "return UPDATE_MACHINE in _listed(item, PENDING_HOOKS)", "return False",
-        "tests/kube/capi/test_rows.py::test_either_mark_says_that_it_is_updated_in_place"),
+        "tests/kube/capi/test_rows.py::test_in_place_update_is_detected_from_either_annotation"),
     Bug("unread-is-down", ASSEMBLE, "unread=sight is None and row.only_old_conditions and bool(row.node)", "unread=False",
-        "tests/kube/capi/test_assemble.py::test_at_v1beta2_a_machine_with_older_conditions_alone_is_unread"),
+        "tests/kube/capi/test_assemble.py::test_v1beta2_machine_with_only_legacy_conditions_is_marked_unread"),
     Bug("new-machine-unread", ASSEMBLE, " and row.only_old_conditions and bool(row.node)", " and row.only_old_conditions",
-        "tests/kube/capi/test_assemble.py::test_without_a_node_or_without_any_condition_it_is_down_and_not_unread"),
+        "tests/kube/capi/test_assemble.py::test_machine_without_node_or_conditions_is_unknown_but_not_unread"),
     Bug("stands-in-for-ever", ASSEMBLE, "(row.stand_in if before_1_9 else None)", "row.stand_in",
-        "tests/kube/capi/test_assemble.py::test_one_machine_with_newer_conditions_tells_that_the_older_ones_say_nothing"),
+        "tests/kube/capi/test_assemble.py::test_legacy_conditions_are_ignored_once_any_machine_has_v1beta2_conditions"),
     Bug("available-is-ready", MACHINES, 'healthy, condition(item, where, "Available").status)', "healthy, ready.status)",
-        "tests/kube/capi/test_machine_readiness.py::test_available_is_a_condition_of_its_own"),
+        "tests/kube/capi/test_machine_readiness.py::test_available_is_read_independently_of_ready"),
     Bug("min-ready-elsewhere", ROWS, 'if version == "v1beta2" else ("spec", "minReadySeconds")', 'if version else ("spec", "minReadySeconds")',
-        "tests/kube/capi/test_rows.py::test_min_ready_seconds_and_gates_make_ready_mean_more"),
+        "tests/kube/capi/test_rows.py::test_min_ready_seconds_and_readiness_gates_are_parsed"),
     Bug("gates-unseen", ASSEMBLE, "gated=row.gates or ", "gated=",
-        "tests/kube/capi/test_assemble.py::test_min_ready_and_gates_are_told_of_their_pool"),
+        "tests/kube/capi/test_assemble.py::test_pool_exposes_min_ready_seconds_and_readiness_gates"),
     Bug("unknown-is-met", MACHINES, "elif found.status is not Ready.TRUE:", "elif found.status is Ready.FALSE:", UNMET),
     Bug("missing-is-met", MACHINES, '            yield f"{kind} is missing"\n', "            pass\n", UNMET),
     Bug("requirement-forgotten", OBSERVE, "rows.machine_row(item, version, self.parameters.required_conditions)", "rows.machine_row(item, version)",
@@ -108,24 +110,24 @@ BUGS = (
     Bug("any-address", MACHINES, "return filter(is_ip, ", "return iter(", ADDRESSES),
     Bug("any-host-name", MACHINES, "if _HOST_NAME.fullmatch(name))", "if name)", ADDRESSES),
     Bug("every-look-whole", OBSERVE, "whole = not self.kinds", "whole = True",
-        "tests/kube/capi/test_observe.py::test_whole_is_a_look_that_listed_every_kind"),
+        "tests/kube/capi/test_observe.py::test_snapshot_is_whole_only_when_poll_listed_every_kind"),
     Bug("restore-unsaid", OBSERVE, "restored=self.cluster.went_back()", 'restored=""',
-        "tests/kube/capi/test_observe.py::test_a_resource_version_that_went_back_is_said_for_good"),
+        "tests/kube/capi/test_observe.py::test_resource_version_regression_stays_in_all_later_snapshots"),
     Bug("older-list-forgotten", LISTS, "            self._fell_behind(stale)\n", "",
         OLDER + "list_is_remembered_also_when_the_server_catches_up"),
     Bug("older-object-unseen", LISTS, "if int(version) < newest:", "if False:", OLDER + "state_of_one_object_is_remembered"),
     Bug("storm-of-reads", CLIENT, "still = min(self.reads.owed(), seconds)", "still = 0.0",
-        "tests/kube/test_pace.py::test_when_everything_changes_all_the_time_two_reads_a_second_are_made"),
+        "tests/kube/test_pace.py::test_constant_changes_cause_at_most_two_reads_per_second"),
     Bug("storm-of-lists", RUN, "still = min(self.observer.pace.owed(), seconds)", "still = 0.0",
-        STORMS + "test_without_a_milestone_fifteen_a_minute_over_any_ten_minutes"),
+        STORMS + "test_event_storm_without_progress_causes_at_most_15_requests_a_minute"),
     Bug("milestone-without-worth", RUN, "if look.memory.progress != memory.progress:", "if False:",
-        STORMS + "test_a_milestone_is_followed_by_closer_looks"),
+        STORMS + "test_progress_milestone_allows_more_frequent_polls_in_event_storm"),
     Bug("storm-of-watches", CLIENT, "max(self.reads.count(), self._watches.count())", "self.reads.count()",
-        "tests/kube/api/test_watch.py::test_watches_that_something_ends_again_and_again_begin_twice_a_minute"),
+        "tests/kube/api/test_watch.py::test_repeatedly_closed_watches_restart_at_most_twice_a_minute"),
     Bug("retry-after-for-one-call", CALLS, "left = self._away_until - self.clock.monotonic()", "left = 0.0",
-        "tests/kube/api/test_reads.py::test_a_wish_also_holds_for_the_calls_after_it"),
+        "tests/kube/api/test_reads.py::test_retry_after_also_delays_later_calls"),
     Bug("instant-crashes", FIELDS, "except (ValueError, OverflowError):", "except ZeroDivisionError:",
         "tests/kube/test_fields.py::test_a_wrong_type_is_malformed"),
     Bug("seconds-without-bounds", FIELDS, "if not 0 <= value <= MAX_SECONDS:", "if False:",
-        "tests/kube/capi/test_rows.py::test_seconds_that_kubernetes_cannot_hold_are_malformed"),
+        "tests/kube/capi/test_rows.py::test_out_of_range_or_non_integer_min_ready_seconds_is_malformed"),
 )  # fmt: skip

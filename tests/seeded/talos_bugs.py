@@ -1,4 +1,4 @@
-"""Seeded bugs of the Talos client: who counts as the machine, as open, as silent, and how long anything takes."""
+"""Seeded bugs in the Talos client: machine identity, detection of open and unreachable endpoints, and timeouts."""
 
 from tests.seeded.bug import Bug
 
@@ -38,7 +38,7 @@ BUGS = (
         "guards/talos/methods.py",
         "await within(connection.limits.call, self._answer(connection, request))",
         "await self._answer(connection, request)",
-        "tests/talos/test_no_answer.py::test_one_question_that_hangs_is_enough",
+        "tests/talos/test_no_answer.py::test_one_hanging_call_makes_the_machine_unreachable",
     ),
     Bug(
         "t-stranger-hides-a-silence",

@@ -1,4 +1,4 @@
-"""Each seeded bug is caught by the test that is named for it: what a rule's removal breaks is known, not hoped."""
+"""Mutation tests: each seeded bug must make its named test fail."""
 
 import multiprocessing
 import os
@@ -41,15 +41,22 @@ TABLES = (
 BUGS = tuple(bug for table in TABLES for bug in table.BUGS)
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("guards", "workflows", "tests", "ci")
-"""What a tree has of its own."""
+"""The packages that each copy of the repository must import from its own tree."""
 OTHERS = ("pytest", "hypothesis", "jsonschema", "hera.workflows", "kubernetes.client", "typer", "rich.console", "yaml")
-"""What all trees share: loaded once, by a process that is forked for each bug. It takes longer than a named test."""
+"""Third-party modules that the fork server preloads once for all bugs, because importing them takes
+longer than a test.
+"""
 FOREIGN = 99
-"""Exit code when the packages were not the tree's own; pytest ends with 1 when a test failed, 2 to 5 otherwise."""
+"""The exit code for packages that were imported from outside the tree. pytest uses 1 for a failed test, and 2 to 5 for
+other errors.
+"""
 
 
 def run(tree: Path, *tests: str) -> tuple[int, str]:
-    """These tests of the tree, with the tree's own packages, in a process of their own: exit code and output."""
+    """Run the tests against the tree's own packages, and return the exit code and output.
+
+    Call it in a separate process.
+    """
     for name in [name for name in sys.modules if name.partition(".")[0] in PACKAGES]:
         del sys.modules[name]
     sys.path[:] = [str(tree), *(each for each in sys.path if Path(each).resolve() != ROOT)]
@@ -68,7 +75,7 @@ def run(tree: Path, *tests: str) -> tuple[int, str]:
 
 
 def processes() -> ProcessPoolExecutor:
-    """One for each core, and a new one for each task."""
+    """Return a process pool with one worker per core and a new process for each task."""
     context = multiprocessing.get_context("forkserver")
     context.set_forkserver_preload(list(OTHERS))
     return ProcessPoolExecutor(os.cpu_count(), context, max_tasks_per_child=1)
@@ -78,16 +85,19 @@ MADE_HERE = shutil.ignore_patterns(".git", ".venv", "build", "node_modules", ".*
 
 
 def copy(folder: Path) -> Path:
-    """All of the repository, with what Python has compiled: most of a named test's time would go into that."""
+    """Copy the repository with its compiled bytecode, because compiling would take most of each test's time."""
     return Path(shutil.copytree(ROOT, folder / "whole", ignore=MADE_HERE))
 
 
 def caught(bug: Bug, whole: Path, folder: Path) -> str:
-    """ "" when the named test fails because of the bug, else what happened instead. `whole`: what `copy` has made."""
+    """Apply the bug and run its test. Return "" if the test fails, else what happened instead.
+
+    `whole` is the tree that `copy` returned.
+    """
     tree = Path(shutil.copytree(whole, folder, copy_function=os.link))
     path = tree / bug.file
     text = path.read_text().replace(bug.old, bug.new)
-    path.unlink()  # the other trees have the same file
+    path.unlink()  # the file is hard-linked into the other trees
     path.write_text(text)
     code, said = run(tree, bug.test)
     shutil.rmtree(tree)
@@ -96,13 +106,13 @@ def caught(bug: Bug, whole: Path, folder: Path) -> str:
     return "" if failed else f"{bug.test} ended with {code}\n{said[-800:]}"
 
 
-def test_the_named_tests_pass_without_a_bug(tmp_path: Path) -> None:
+def test_tests_named_by_seeded_bugs_pass_on_unmodified_code(tmp_path: Path) -> None:
     with processes() as pool:
         code, said = pool.submit(run, copy(tmp_path), *sorted({bug.test for bug in BUGS})).result()
     assert code == 0, said[-3000:]
 
 
-def test_every_bug_is_caught(tmp_path: Path) -> None:
+def test_every_seeded_bug_fails_its_named_test(tmp_path: Path) -> None:
     whole = copy(tmp_path)
     with processes() as pool:
         found = list(pool.map(caught, BUGS, repeat(whole), [tmp_path / bug.name for bug in BUGS]))

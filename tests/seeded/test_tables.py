@@ -1,21 +1,21 @@
-"""The tables of seeded bugs fit the code they are about, also where nobody has the minutes to try each bug."""
+"""Fast checks that the tables of seeded bugs still match the code, without the minutes needed to try each bug."""
 
 import re
 
 from tests.seeded.test_seeded_bugs import BUGS, ROOT
 
 
-def test_names_are_unique() -> None:
+def test_seeded_bug_names_are_unique() -> None:
     assert len({bug.name for bug in BUGS}) == len(BUGS) > 0
 
 
-def test_each_bug_is_one_change_of_the_code() -> None:
+def test_each_seeded_bug_matches_exactly_one_place_in_its_file() -> None:
     texts = {bug.file: (ROOT / bug.file).read_text() for bug in BUGS}
     found = {bug.name: texts[bug.file].count(bug.old) for bug in BUGS if bug.old != bug.new}
     assert found == dict.fromkeys((bug.name for bug in BUGS), 1)
 
 
-def test_each_bug_names_a_test_that_there_is() -> None:
+def test_each_seeded_bug_names_an_existing_test() -> None:
     named = {bug.name: bug.test.partition("[")[0].split("::") for bug in BUGS}
     texts = {file: (ROOT / file).read_text() for file, _ in named.values()}
     lost = [bug for bug, (file, test) in named.items() if not re.search(rf"^def {test}\(", texts[file], re.MULTILINE)]

@@ -1,6 +1,7 @@
-"""A simulated cluster as an API server on a loopback port, for processes of their own.
+"""A simulated cluster, served as an API server on a loopback port for separate processes.
 
-Simulated time passes only while nobody asks anything: a look costs none, and a process that is stopped loses it.
+Simulated time passes only while no requests arrive: a poll takes no time, and the clock runs on while a process is
+stopped.
 """
 
 import json
@@ -20,9 +21,9 @@ from guards.kube.errors import Conflict, Forbidden, Invalid, NotFound, NotServed
 from guards.simulator import Simulation
 
 IDLE = 0.04
-"""Real seconds without a request after which time passes."""
+"""Real seconds without a request after which simulated time advances."""
 TICK = 20.0
-"""Simulated seconds that pass at once."""
+"""Simulated seconds that pass in one tick."""
 NOT_SIMULATED = (access.WORKFLOW_TEMPLATE_KIND, access.TASK_RESULT)
 KINDS = (*(kind for kind in vars(access).values()
            if isinstance(kind, Kind) and kind not in NOT_SIMULATED),
@@ -32,19 +33,23 @@ OBJECT = re.compile(r"/apis?/(?:[^/]+/)?v[^/]+/namespaces/(?P<namespace>[^/]+)/(
 
 
 class Management:
-    """`seen`: method and path of every request, in order. `on_delete` is told a Machine's UID before it is deleted."""
+    """An HTTP API server for the simulated management cluster.
+
+    `seen` lists the method and path of every request, in order. `on_delete` is called with a Machine's UID before its
+    deletion.
+    """
 
     def __init__(self, simulation: Simulation, lock: threading.RLock, to_wire: Callable[[str], str]) -> None:
         self.simulation, self.lock, self.to_wire = simulation, lock, to_wire
         self.seen: list[str] = []
         self.on_delete: Callable[[str], None] = lambda uid: None
         self.before_answer: Callable[[], None] = lambda: None
-        """Called when a request has been carried out and nobody knows yet; may take its time."""
+        """A callback that runs after a request is executed and before its response is sent. It may block."""
         self.works: Callable[[], bool] = lambda: False
-        """Whether somebody is about to ask something."""
+        """A callback that returns whether a client is busy and about to send a request."""
         self.news = threading.Condition()
         self.ticks: dict[str, int] = {}
-        """Kind -> how often a watch of it was woken."""
+        """The number of times that the watches of each kind were woken."""
         self.closed = False
         self._asked_at = float("inf")
         self.server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(self))
@@ -67,17 +72,20 @@ class Management:
             self.news.notify_all()
 
     def busy(self) -> None:
-        """Somebody asks something, here or elsewhere; the first request of all lets time begin."""
+        """Record a request to this or another server, which delays the next tick.
+
+        Simulated time starts with the first request.
+        """
         if self.seen:
             self._asked_at = time.monotonic()
 
     def until(self, holds: Callable[[], bool], seconds: float) -> bool:
-        """Wait until something that a request changes is so."""
+        """Wait until `holds` is true, checking it after each request or tick. Return False on timeout."""
         with self.news:
             return self.news.wait_for(holds, timeout=seconds)
 
     def woken(self, kind: str) -> bool:
-        """Wait for the next tick of this kind, or for a while; False when the server is closed."""
+        """Wait up to 5 s for the next tick of this kind. Return False if the server is closed."""
         with self.news:
             told = self.ticks.get(kind, 0)
             self.news.wait_for(lambda: self.closed or self.ticks.get(kind, 0) > told, 5)
@@ -93,7 +101,7 @@ class Management:
             with self.lock:
                 changed = {kind.name for kind in self.simulation.wait(TICK)}
             with self.news:
-                # Every tick also wakes the Machines' watch: a real pollInterval would be hours of this world.
+                # Every tick also wakes the Machines' watch: a real pollInterval would be hours of simulated time.
                 for kind in changed | {"Machine"}:
                     self.ticks[kind] = self.ticks.get(kind, 0) + 1
                 self.news.notify_all()
@@ -202,7 +210,7 @@ def _handler(management: Management) -> type[BaseHTTPRequestHandler]:
             self.wfile.write(data)
 
         def date_time_string(self, timestamp: float | None = None) -> str:
-            """The Date header, by which the client sets its clock."""
+            """Return the simulated time for the Date header, by which the client sets its clock."""
             return f"{management.simulation.now():%a, %d %b %Y %H:%M:%S} GMT"
 
         def _watch(self, kind: str) -> None:

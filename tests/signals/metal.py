@@ -27,7 +27,10 @@ SERVERS = 6
 
 
 class Metal:
-    """Six servers: the control plane's and the workers'. `on_reboot` is told a Machine's UID before it is rebooted."""
+    """Talos API servers for the six control-plane and worker hosts.
+
+    `on_reboot` is called with a Machine's UID before its reboot.
+    """
 
     def __init__(self, machines: SimulatedTalos, lock: threading.RLock, authority: Authority) -> None:
         self.talos, self.lock = machines, lock
@@ -43,7 +46,7 @@ class Metal:
         return text.replace(f'"{SIMULATED}', f'"{self.prefix}')
 
     def reached(self, member: Member) -> Member:
-        """An etcd member where its peers reach it here."""
+        """Return the etcd member with its peer URLs rewritten to the loopback addresses."""
         return replace(member, peer_urls=tuple(url.replace(SIMULATED, self.prefix) for url in member.peer_urls))
 
     def close(self) -> None:
@@ -52,7 +55,10 @@ class Metal:
 
 
 def _free_block() -> tuple[socket.socket, str]:
-    """Addresses that no other run of these tests on this computer uses, and what keeps them ours."""
+    """Reserve a block of loopback addresses that no other test run uses.
+
+    Return the reserving socket and the address prefix.
+    """
     for block in range(16, 250):
         with suppress(OSError):
             return socket.create_server((f"127.{block}.0.1", PORT)), f"127.{block}."
@@ -60,7 +66,7 @@ def _free_block() -> tuple[socket.socket, str]:
 
 
 class Simulated(Apid):
-    """One server; which machine lives on it now, the world says."""
+    """The Talos API of one host, which answers for the machine that the simulation currently runs on it."""
 
     def __init__(self, metal: Metal, address: str) -> None:
         self.seen: list[tuple[str, Message]] = []

@@ -1,4 +1,6 @@
-"""A hanging machine in a simulated cluster, and the pods of the step that may reboot or delete it: real processes."""
+"""A test environment with a hung machine in a simulated cluster, and real processes for the step that may reboot or
+delete it.
+"""
 
 import json
 import os
@@ -27,13 +29,13 @@ HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
 NEW = {"workers": f"{WORKERS}-4", "control-plane": f"{CONTROL_PLANE}-4"}
 ALWAYS = datetime(2020, 1, 1, tzinfo=UTC), datetime(2040, 1, 1, tzinfo=UTC)
-"""Certificates of both worlds: the simulated one has its own date."""
+"""A certificate validity period that covers both the real date and the simulated one."""
 PATIENCE = {"stuckAfter": "3m", "workersTimeout": "20m", "controlPlaneTimeout": "20m", "maxRemediations": "2"}
 
 
 @dataclass(frozen=True)
 class Arrived:
-    """One destructive request, and what the Lease said when it reached its server."""
+    """One reboot or delete request, and the state of the Lease when it reached its server."""
 
     action: str
     uid: str
@@ -43,14 +45,14 @@ class Arrived:
 
 @dataclass
 class Stage:
-    """`step` is started by hand, as often as Argo would start a pod of it."""
+    """A simulated cluster with a hung machine. The test starts a process for `step` whenever Argo would start a pod."""
 
     step: str
     heals: bool
     folder: Path
     seed: int = 7
     parameters: dict[str, str] = field(default_factory=dict)
-    """More than every pod gets."""
+    """Workflow parameters to pass to every pod in addition to the defaults."""
     acts: list[Arrived] = field(default_factory=list)
     pods: list["subprocess.Popen[str]"] = field(default_factory=list)
 
@@ -80,7 +82,7 @@ class Stage:
     # pods
 
     def start(self) -> "subprocess.Popen[str]":
-        """Argo starts a pod of the step; its output is in `said` when it has ended."""
+        """Start a process for the step, as Argo would start a pod. Its output is piped to `stdout`."""
         if self.pods:
             with self.management.lock:
                 self.bench.again()
@@ -101,7 +103,7 @@ class Stage:
         return pod
 
     def reached(self, holds: Callable[[], bool], pod: "subprocess.Popen[str]", seconds: float = 60) -> bool:
-        """Wait until `holds`, looked at with every request; False when the pod has ended before."""
+        """Wait until `holds` is true, checking it after every request. Return False if the pod exits first."""
         ended = False
 
         def either() -> bool:
@@ -109,30 +111,30 @@ class Stage:
             ended = pod.poll() is not None
             return ended or holds()
 
-        # A pod that ends makes no request: time goes on without it, and its ticks are news, too.
+        # An exited pod sends no requests, but simulated time goes on and each tick also wakes this wait.
         assert self.management.until(either, seconds), f"nothing for {seconds} s: {self.management.seen[-3:]}"
         return not ended
 
     @property
     def intended(self) -> bool:
-        """An act is on record, whatever came of it."""
+        """Return whether the Lease records a remediation action, whatever its outcome."""
         return bool(self.lease()[1])
 
     def lease(self) -> tuple[str, tuple[Act, ...]]:
-        """Its holder and the acts on record; nobody and nothing while there is none."""
+        """Return the Lease's holder and recorded remediation actions. Both are empty if there is no Lease."""
         with self.management.lock:
             if self.bench.simulation.find("Lease", LEASE_NAME) is None:
                 return "", ()
             lease = self.bench.simulation.get(LEASE, "default", LEASE_NAME)
             return lease["spec"]["holderIdentity"], ledger_of(lease).acts
 
-    # judgement
+    # invariants
 
     def _arrived(self, action: str, uid: str) -> None:
         self.acts.append(Arrived(action, uid, *self.lease()))
 
     def violations(self) -> list[str]:
-        """What the invariants S-* forbid and has happened all the same, by the servers' own books."""
+        """Return the violations of the S-* safety invariants, based on the requests that the servers received."""
         world, found = self.bench.simulation, []
         for act in self.acts:
             if sum((one.action, one.uid) == (act.action, act.uid) for one in self.acts) > 1:
@@ -163,8 +165,10 @@ class Stage:
 
 
 def works(pod: "subprocess.Popen[str]") -> bool:
-    """Whether a thread of the process runs, or waits for a processor: on a busy computer that is no idleness."""
-    with suppress(OSError):  # it, or one of its threads, has just ended
+    """Return whether a thread of the process is running or runnable, so that CPU starvation does
+    not count as idleness.
+    """
+    with suppress(OSError):  # the process or one of its threads has just ended
         threads = os.listdir(f"/proc/{pod.pid}/task")
         return any(state(pod.pid, thread) in ("R", "D") for thread in threads)
     return False

@@ -1,7 +1,7 @@
-"""Signals at random moments to the real process that may reboot and delete, against real servers: T17.
+"""Send signals at random moments to the real process that may reboot and delete, against real servers (T17).
 
-A moment is a request, counted from the start of a pod or from the intent of an act. A failing run names its seed, and
-`ROLLOUT_TEST_SEED=… python -m pytest tests/signals` begins with it.
+A moment is a request, counted from the start of a pod or from the recorded intent of a remediation action. A failing
+run prints its seed; `ROLLOUT_TEST_SEED=… python -m pytest tests/signals` starts with that seed.
 """
 
 import os
@@ -23,15 +23,18 @@ from tests.remediation.bench import UID
 from tests.signals.stage import NEW, Arrived, Stage
 
 GRACE = 30
-"""Seconds from SIGTERM until Kubernetes kills it, its default. It needs a fraction of one; a starved computer more."""
+"""Kubernetes' default seconds from SIGTERM to SIGKILL.
+
+The process needs under a second, or more on an overloaded host.
+"""
 ENDS = (Exit.DONE, Exit.REFUSED, Exit.TIMED_OUT)
 BEFORE_IT_BEGAN = -signal.SIGTERM
-"""Python was still loading: 143 in a container, and Argo starts the next pod."""
+"""The return code after SIGTERM during Python's startup. It is 143 in a container, and Argo starts the next pod."""
 SEED = int(os.environ.get("ROLLOUT_TEST_SEED") or random.SystemRandom().randrange(1_000_000))
 RUNS = 5
-"""Of each case, at least."""
+"""The minimum number of runs for each case."""
 ACTS = 3
-"""As many must have been sent by then; a signal often comes before an act, or instead of it."""
+"""The minimum number of remediation actions sent per case. A signal often precedes or prevents an action."""
 CASES = (("workers", True), ("workers", False), ("control-plane", True), ("control-plane", False))
 
 
@@ -50,7 +53,7 @@ def last_word(pod: "subprocess.Popen[str]") -> str:
 
 
 def terminate(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
-    """The pod is evicted; another one starts."""
+    """Simulate an eviction with SIGTERM and return the next pod."""
     pod.send_signal(signal.SIGTERM)
     code = pod.wait(GRACE)
     said = last_word(pod)
@@ -59,14 +62,14 @@ def terminate(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[s
 
 
 def kill(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
-    """The node loses its power; another pod starts."""
+    """Simulate a node's power loss with SIGKILL and return the next pod."""
     pod.kill()
     last_word(pod)
     return stage.start()
 
 
 def freeze(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
-    """The virtual machine stands still for minutes of the cluster's time."""
+    """Simulate a frozen virtual machine by stopping the process for minutes of simulated time."""
     pod.send_signal(signal.SIGSTOP)
     Event().wait(0.3)
     pod.send_signal(signal.SIGCONT)
@@ -74,7 +77,7 @@ def freeze(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]
 
 
 def revive(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
-    """A node that was given up with its pod comes back, while another pod of the step is at work."""
+    """Simulate a lost node whose pod resumes while its replacement pod is running. Return the replacement."""
     pod.send_signal(signal.SIGSTOP)
     successor = stage.start()
     goal = len(stage.management.seen) + 120
@@ -84,9 +87,9 @@ def revive(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]
 
 
 def strike(stage: Stage, dice: random.Random, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
-    """One signal at one moment. The pod that is at work then."""
+    """Send one random signal at a random moment and return the pod that is active afterwards."""
     what = dice.choice((terminate, kill, freeze, revive))
-    if dice.random() < 0.6:  # around an act, where it matters
+    if dice.random() < 0.6:  # around a remediation action, where it matters
         stage.reached(lambda: stage.intended, pod)
     goal = len(stage.management.seen) + dice.randrange(1, 12 if stage.intended else 150)
     if not stage.reached(lambda: len(stage.management.seen) >= goal, pod):
@@ -108,8 +111,8 @@ def play(stage: Stage, seed: int) -> None:
 
 
 @pytest.mark.parametrize("stage", [("workers", True)], indirect=True)
-def test_the_judge_is_not_blind(stage: Stage) -> None:
-    """Each invariant, broken by an entry in the servers' books."""
+def test_invariant_checker_detects_each_kind_of_violation(stage: Stage) -> None:
+    """Break each invariant with a fabricated record of received requests."""
     uid = stage.bench.simulation.uid("Machine", NEW["workers"])
     act = Act(Action.REBOOT, NEW["workers"], uid, stage.bench.simulation.now(), UID, "pool", 2, State.INTENDED)
     good = Arrived("reboot", uid, f"argo/run/{UID}", (act,))
@@ -129,7 +132,7 @@ def test_the_judge_is_not_blind(stage: Stage) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("stage", [("workers", False)], indirect=True)
-def test_without_a_signal_it_reboots_and_deletes(stage: Stage) -> None:
+def test_hung_machine_is_rebooted_then_deleted_when_no_signal_is_sent(stage: Stage) -> None:
     said = last_word(stage.start())
     assert [act.action for act in stage.acts] == ["reboot", "delete"], said
     assert stage.violations() == []
@@ -137,8 +140,8 @@ def test_without_a_signal_it_reboots_and_deletes(stage: Stage) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("stage", [("workers", True)], indirect=True)
-def test_signals_in_the_middle_of_an_act(stage: Stage) -> None:
-    """Evicted, killed, and given up but alive: one after the other, from the moment the act is on record."""
+def test_signals_during_remediation_do_not_repeat_the_action(stage: Stage) -> None:
+    """Once the action is recorded, pods are evicted, killed, and replaced while still alive, in that order."""
     on_record, go_on = Event(), Event()
 
     def hold() -> None:
@@ -164,7 +167,7 @@ def test_signals_in_the_middle_of_an_act(stage: Stage) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("step", "heals"), CASES)
-def test_signals_at_random_moments(step: str, heals: bool, tmp_path: Path) -> None:
+def test_signals_at_random_moments_violate_no_safety_invariant(step: str, heals: bool, tmp_path: Path) -> None:
     acts = 0
     for seed in range(SEED, SEED + 8 * RUNS):
         if seed >= SEED + RUNS and acts >= ACTS:

@@ -1,4 +1,4 @@
-"""Reading the simulated cluster the way a person with kubectl would: from the wire, not from its records."""
+"""Helpers that read the simulated cluster through its API, as kubectl would, and not from its internal records."""
 
 from dataclasses import dataclass, field
 from typing import Any
@@ -17,7 +17,7 @@ def machines(simulation: Simulation, pool: str) -> list[dict[str, Any]]:
 
 
 def ready(machine: dict[str, Any]) -> str:
-    """Status of the v1beta2 condition Ready; Unknown when it is not there."""
+    """Return the status of the v1beta2 Ready condition, or Unknown if it is missing."""
     status = machine.get("status", {})
     new = status.get("v1beta2", status)
     found = [c["status"] for c in new.get("conditions", []) if c["type"] == "Ready"]
@@ -25,7 +25,7 @@ def ready(machine: dict[str, Any]) -> str:
 
 
 def pair(simulation: Simulation, pool: str) -> tuple[int, int]:
-    """(deleting, notReady), as the runbook counts."""
+    """Return the pool's numbers of deleting and not Ready machines, as the runbook counts them."""
     items = machines(simulation, pool)
     return sum("deletionTimestamp" in m["metadata"] for m in items), sum(ready(m) != "True" for m in items)
 
@@ -38,7 +38,7 @@ class Recording:
     pool: str
     counts: list[tuple[int, int, int]] = field(default_factory=list)
     down: int = 0
-    """The largest number of slots without a serving machine."""
+    """The largest number of replicas without a serving machine."""
 
     def __post_init__(self) -> None:
         self.look()
@@ -57,7 +57,7 @@ class Recording:
 
 
 def run_until_rolled(simulation: Simulation, pool: str, limit: float = 20_000) -> None:
-    """Let the world work until every machine of the pool is up to date and Ready."""
+    """Advance the simulation until every machine of the pool is up to date and Ready."""
     wanted = simulation.pool(pool)
 
     def rolled() -> bool:

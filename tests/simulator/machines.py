@@ -1,4 +1,4 @@
-"""Asking and deleting simulated machines as the guards do: by what is on the wire."""
+"""Helpers that query and delete simulated machines as the guards do, using only API objects."""
 
 from datetime import timedelta
 
@@ -10,7 +10,7 @@ from tests.simulator.conftest import NAMESPACE
 
 
 def target(simulation: Simulation, name: str) -> Target:
-    """The machine as Cluster API shows it."""
+    """Return the Talos query target for a machine, built from its Machine object."""
     item = simulation.get(MACHINE, NAMESPACE, name)
     metadata, status = item["metadata"], item.get("status", {})
     return Target(
@@ -31,7 +31,7 @@ def view(talos: SimulatedTalos, asked: Target) -> EtcdView | Unanswered:
 
 
 def itself(simulation: Simulation, name: str) -> Answer:
-    """What the machine would say about itself, if it were asked and answered."""
+    """Return the Talos answer that the machine would give if it were reachable."""
     machine = next(each for each in simulation.machines() if each.name == name)
     booted_at = int(machine.booted_at.timestamp()) if machine.booted_at else 0
     return Answer(
@@ -44,6 +44,6 @@ def reboot(simulation: Simulation, talos: SimulatedTalos, name: str) -> None:
 
 
 def delete(simulation: Simulation, name: str, **seen: str) -> None:
-    """Delete the Machine as it is now, except for what is named."""
+    """Delete the Machine with its current UID and resourceVersion as preconditions, unless `seen` overrides them."""
     metadata = simulation.get(MACHINE, NAMESPACE, name)["metadata"] | seen
     simulation.delete(MACHINE, NAMESPACE, name, metadata["uid"], metadata["resourceVersion"])

@@ -1,4 +1,4 @@
-"""Each rehearsal once, for all tests that look at one."""
+"""Cached rehearsals, so that each is simulated once for all tests."""
 
 from functools import cache
 
@@ -14,5 +14,5 @@ def played(name: str, api: str = "v1beta2") -> Rehearsal:
 
 @cache
 def story(name: str) -> Rehearsal:
-    """Of a fault, by its name or its rule, where there is no scenario of that name."""
+    """Return the rehearsal of a fault, given its name or rule id. Use it where no regular scenario has that name."""
     return example(name)

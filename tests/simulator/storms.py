@@ -1,4 +1,4 @@
-"""Every object changes every second, and nothing comes of it."""
+"""Helpers for event storms, in which watched objects change every second without any progress."""
 
 from collections.abc import Callable
 from io import StringIO
@@ -15,7 +15,7 @@ TEN_MINUTES = 600
 
 
 def lists_in_a_storm(scenario: str) -> tuple[Exit, list[float]]:
-    """How the shipped step `workers` ended, and the simulated second of each list before that."""
+    """Run the `workers` step in an event storm. Return its exit code and the simulated time of each list request."""
     world, lists = SCENARIOS[scenario].simulation(), []
     ask = world.list
 
@@ -36,5 +36,5 @@ def lists_in_a_storm(scenario: str) -> tuple[Exit, list[float]]:
 
 
 def busiest(lists: list[float]) -> int:
-    """The most lists in any ten minutes."""
+    """Return the highest number of list requests in any ten minutes."""
     return max(sum(began <= at < began + TEN_MINUTES for at in lists) for began in lists)

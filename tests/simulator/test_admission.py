@@ -41,7 +41,7 @@ def test_a_held_deployment_does_not_observe_its_generation(world):
     [({}, ["w-1"]), ({"floor": 0}, ["w-1"]), ({"floor": 3}, []), ({"generation": 9}, []), ({"uid": "other"}, []),
      ({"revokedAt": "2026-01-05T00:00:00Z"}, [])],
 )  # fmt: skip
-def test_a_worker_permit_admits_one_write(world, changes, expected):
+def test_worker_permit_admits_one_removal_and_only_if_it_matches(world, changes, expected):
     permit_worker(world, **changes)
     assert removed(world) == expected
 
@@ -49,7 +49,7 @@ def test_a_worker_permit_admits_one_write(world, changes, expected):
 @pytest.mark.parametrize(
     ("target", "count"), [("Machine/cp-1", 1), ("Machine/cp-2", 0), ("MachineDeployment/w", 3), ("Cluster/homelab", 6)]
 )
-def test_an_override_opens_its_target(world, target, count):
+def test_override_allows_removals_only_for_its_target(world, target, count):
     permits.override(world, target)
     assert len(removed(world)) == count
 
@@ -64,7 +64,7 @@ def test_back_off_ends_with_an_event_or_the_resync(world, nudged, within):
     assert removed(world, within) == ["w-1"]
 
 
-def test_a_lagging_cache_admits_a_withdrawn_permit(world):
+def test_lagging_admission_cache_admits_a_withdrawn_permit(world):
     world.admission.lag = 30
     permits.patch(world, permits=[{"kind": "Machine", "name": "cp-1", "uid": world.machine("cp-1").uid}])
     assert removed(world, 20) == []
@@ -81,14 +81,14 @@ def test_a_lagging_cache_admits_a_withdrawn_permit(world):
         (lambda world: world.change("w", deletion_order="Newest"), "w-3"),
     ],
 )
-def test_deletion_order(world, prepare, victim):
+def test_worker_deletion_order_follows_readiness_annotation_and_policy(world, prepare, victim):
     prepare(world)
     world.advance(60)
     permit_worker(world)
     assert removed(world) == [victim]
 
 
-def test_scaling_down_while_held_is_one_write_with_the_rollout(world):
+def test_scale_down_during_held_rollout_needs_a_permit_for_both_removals(world):
     world.change("w", replicas=2)
     permit_worker(world)
     assert removed(world) == []
@@ -107,7 +107,7 @@ def test_a_failed_delete_is_retried_without_a_permit(world):
     assert removed(world) == ["cp-1"]
 
 
-def test_the_status_subresource(world):
+def test_permit_status_subresource_enforces_conflicts_rbac_and_dry_run_probe(world):
     first = world.get(ROLLOUT_PERMIT, "default", "capi-rollout-homelab")
     world.admission.frozen = world.admission.cached
     probe = world.update_status(ROLLOUT_PERMIT, "default", first | {"status": {"run": "a"}}) | {

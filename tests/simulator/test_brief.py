@@ -1,4 +1,4 @@
-"""What a newcomer sees of a rehearsal: few lines, none too long, and nothing left unexplained."""
+"""The brief `rehearse` output has few lines, fits the terminal's width and explains what it shows."""
 
 from io import StringIO
 
@@ -12,7 +12,7 @@ from workflows.rehearse.slots import READY, Frame, Slot, worst
 
 
 @pytest.mark.thorough
-def test_the_demo_has_never_two_machines_down() -> None:
+def test_demo_scenario_never_has_two_machines_down() -> None:
     demo = played("one-by-one")
     assert worst(demo.frames)[0] == 1
     assert all(slot.state == READY and slot.now != slot.was for slot in demo.frames[-1].slots)
@@ -21,20 +21,20 @@ def test_the_demo_has_never_two_machines_down() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_it_fits_on_a_screen(name: str) -> None:
+def test_brief_output_fits_35_lines_and_the_screen_width(name: str) -> None:
     lines = text(played(name)).splitlines()
     assert len(lines) <= 35
     assert [line for line in lines if len(line) > WIDTH and not line.startswith("    kubectl ")] == []
 
 
 @pytest.mark.thorough
-def test_two_machines_down_are_a_hand_over_or_a_breach() -> None:
+def test_two_machines_down_are_shown_as_allowed_only_for_brief_overlap() -> None:
     assert "control-plane 2 for 19 s (brief overlap, allowed [G3])" in text(played("healthy"))
     late = text(played("too-late-nodes"))
     assert "allowed [G3]" not in late.partition("exit code 3")[2]
 
 
-def test_a_terminal_sees_the_table_fill() -> None:
+def test_table_is_redrawn_progressively_on_a_terminal() -> None:
     screen = StringIO()
     play(played("one-by-one"), Console(file=screen, force_terminal=True, width=80, highlight=False), longest=0)
     shown = screen.getvalue()
@@ -43,7 +43,7 @@ def test_a_terminal_sees_the_table_fill() -> None:
     assert "together 1" in shown
 
 
-def test_long_names_leave_room_for_the_rest() -> None:
+def test_long_successor_name_is_shortened_to_fit_the_table() -> None:
     """At 100 columns two names of 30 characters fit, two of 31 do not."""
     for length, successor in ((28, f"{'w' * 28}-3"), (29, "…-3")):
         frame = Frame(60.0, (Slot("workers", f"{'w' * length}-1", f"{'w' * length}-3", "booting", 0.0),))
@@ -56,6 +56,6 @@ def test_the_table_fits_in_sixty_columns() -> None:
     assert max(len(row) for row, _ in table(played("one-by-one").frames[-1], 60)) <= 60
 
 
-def test_the_brake_has_a_line_of_its_own() -> None:
+def test_pause_command_is_printed_on_its_own_line() -> None:
     brake = "    kubectl -n default annotate taloscontrolplane homelab-cp cluster.x-k8s.io/paused=true"
     assert f"{brake} --field-manager=flux-client-side-apply" in text(played("too-late-nodes")).splitlines()

@@ -1,4 +1,4 @@
-"""What real clusters do to an observer: clocks that are set, facts that come late or vanish, votes of the dead."""
+"""Simulated irregularities of real clusters: clock changes, late or missing status, and dead etcd voters."""
 
 from datetime import timedelta
 from random import Random
@@ -20,7 +20,7 @@ def simulation(request: pytest.FixtureRequest) -> Simulation:
     return Simulation(timings=LAB, remediator=True, api=request.param)
 
 
-def test_a_clock_that_is_set_moves_what_is_stamped_from_then_on(simulation: Simulation) -> None:
+def test_server_clock_step_affects_only_later_timestamps(simulation: Simulation) -> None:
     began, before = simulation.now(), machines(simulation, WORKERS)
     clocks.step_server(simulation, 3600)
     assert (simulation.now(), simulation.server_ahead()) == (began, timedelta(hours=1))
@@ -30,7 +30,7 @@ def test_a_clock_that_is_set_moves_what_is_stamped_from_then_on(simulation: Simu
     assert metadata["deletionTimestamp"] == f"{began + timedelta(hours=1):%Y-%m-%dT%H:%M:%SZ}"
 
 
-def test_a_machine_whose_clock_is_set_tells_another_boot_and_the_same_uptime(simulation: Simulation) -> None:
+def test_machine_clock_step_shifts_boot_time_but_not_uptime(simulation: Simulation) -> None:
     talos = SimulatedTalos(simulation)
     before = answer(talos, target(simulation, FIRST))
     clocks.step_machine(simulation, FIRST, 60)
@@ -40,7 +40,7 @@ def test_a_machine_whose_clock_is_set_tells_another_boot_and_the_same_uptime(sim
     assert (after.boot_time - before.boot_time, after.up_for) == (60, before.up_for)
 
 
-def test_parts_of_a_status_vanish_and_come_back(simulation: Simulation) -> None:
+def test_machine_status_fields_can_be_dropped_and_restored(simulation: Simulation) -> None:
     record, whole = faults.named(simulation, FIRST), simulation.get(MACHINE, NAMESPACE, FIRST)["status"]
     for missing, gone in (("Ready", "Unknown"), (gaps.CONDITIONS, "Unknown"), (gaps.ADDRESSES, "True")):
         gaps.lose(simulation, record, missing)
@@ -50,7 +50,7 @@ def test_parts_of_a_status_vanish_and_come_back(simulation: Simulation) -> None:
         assert simulation.get(MACHINE, NAMESPACE, FIRST)["status"] == whole
 
 
-def test_a_controller_that_lags_writes_later(simulation: Simulation) -> None:
+def test_lagging_controller_updates_ready_condition_only_after_its_lag(simulation: Simulation) -> None:
     lags.hold_back(simulation, faults.named(simulation, FIRST), 30)
     faults.not_ready(simulation, FIRST)
     simulation.advance(29)
@@ -71,7 +71,7 @@ def test_after_an_outage_machines_are_reported_one_by_one(simulation: Simulation
     assert sorted(set(unseen), reverse=True) == [6, 5, 4, 3, 2, 1, 0]
 
 
-def test_another_version_is_served_from_one_moment_to_the_next(simulation: Simulation) -> None:
+def test_switching_served_api_version_keeps_machines_ready(simulation: Simulation) -> None:
     other = "v1beta1" if simulation.api == "v1beta2" else "v1beta2"
     before = machines(simulation, WORKERS)
     simulation.serve(other)
@@ -80,7 +80,7 @@ def test_another_version_is_served_from_one_moment_to_the_next(simulation: Simul
     assert [ready(m) for m in after] == [ready(m) for m in before] == ["True"] * 3
 
 
-def test_a_dead_voter_counts(simulation: Simulation) -> None:
+def test_dead_etcd_voter_counts_toward_quorum_size(simulation: Simulation) -> None:
     etcd_faults.outlive(simulation, f"{CP}-1")
     assert [m.name for m in simulation.etcd.voters] == [f"{CP}-{n}" for n in (1, 2, 3, 1)]
     assert simulation.etcd.has_quorum
@@ -88,12 +88,12 @@ def test_a_dead_voter_counts(simulation: Simulation) -> None:
     assert not simulation.etcd.has_quorum, "2 of 4, where 2 of 3 machines run"
 
 
-def test_a_member_may_be_called_otherwise_than_its_machine(simulation: Simulation) -> None:
+def test_etcd_member_name_can_differ_from_machine_name(simulation: Simulation) -> None:
     etcd_faults.rename_member(simulation, f"{CP}-1", "somebody")
     assert simulation.etcd.voters[0].name == "somebody"
 
 
-def test_a_server_that_keeps_its_name_hides_the_dead_member_of_its_last_machine(simulation: Simulation) -> None:
+def test_reused_host_name_keeps_dead_etcd_member_from_being_removed(simulation: Simulation) -> None:
     """An external delete leaves the member to the provider's audit, which goes by host name and may come too late."""
     simulation.servers.named, simulation.etcd.audited = True, False
     old = target(simulation, f"{CP}-3")

@@ -1,4 +1,4 @@
-"""The true etcd: who is a member when, what a loss of members costs, and what its members say about it."""
+"""The simulated etcd: membership changes, quorum loss, and the status that each member reports."""
 
 from collections.abc import Callable
 
@@ -20,7 +20,7 @@ def lab(control_planes: int = 3) -> tuple[Simulation, SimulatedTalos]:
 
 
 def names(simulation: Simulation) -> list[str]:
-    """Machine numbers of the members, learners with an L."""
+    """Return the machine numbers of the etcd members, with an L after each learner."""
     return [m.machine.name.removeprefix(f"{CP}-") + "L" * m.learner for m in simulation.etcd.members]
 
 
@@ -36,7 +36,7 @@ def provider_sees_health(simulation: Simulation) -> bool:
 
 
 def changes(simulation: Simulation) -> list[list[str]]:
-    """The member lists from now on, each change once."""
+    """Return a list that records the current etcd membership and each later change."""
     found = [names(simulation)]
     simulation.each_event.append(lambda: None if found[-1] == names(simulation) else found.append(names(simulation)))
     return found
@@ -45,7 +45,7 @@ def changes(simulation: Simulation) -> list[list[str]]:
 # The members' own views
 
 
-def test_all_members_tell_the_same_story() -> None:
+def test_all_members_report_the_same_leader_and_member_list() -> None:
     simulation, talos = lab(7)
     views = [seen(simulation, talos, number) for number in range(1, 8)]
     members = views[0].members
@@ -68,7 +68,7 @@ def test_the_leader_moves_when_its_machine_dies() -> None:
     assert seen(simulation, talos, 2).leader == 0, "one of three elects nobody"
 
 
-def test_what_a_single_view_may_show() -> None:
+def test_injected_etcd_faults_appear_in_the_members_views() -> None:
     simulation, talos = lab()
     etcd_faults.raise_alarm(simulation, f"{CP}-1")
     assert [seen(simulation, talos, n).alarms for n in (1, 2)] == [
@@ -90,7 +90,7 @@ def members_id(simulation: Simulation, number: int) -> int:
 
 
 @pytest.mark.parametrize("ill", [etcd_faults.stop_etcd, etcd_faults.leave_etcd])
-def test_a_machine_whose_etcd_does_not_run_is_silent_about_it_alone(ill: Callable[[Simulation, str], None]) -> None:
+def test_machine_without_running_etcd_answers_all_but_etcd_queries(ill: Callable[[Simulation, str], None]) -> None:
     simulation, talos = lab()
     ill(simulation, f"{CP}-2")
     asked = target(simulation, f"{CP}-2")
@@ -106,7 +106,7 @@ def test_a_machine_whose_etcd_does_not_run_is_silent_about_it_alone(ill: Callabl
 
 
 @pytest.mark.parametrize(("voters", "spare"), [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (7, 3)])
-def test_so_many_members_may_die(voters: int, spare: int) -> None:
+def test_quorum_survives_only_the_loss_of_a_minority_of_voters(voters: int, spare: int) -> None:
     simulation, _ = lab(voters)
     for number in range(1, spare + 1):
         faults.power_loss(simulation, f"{CP}-{number}")
@@ -116,7 +116,7 @@ def test_so_many_members_may_die(voters: int, spare: int) -> None:
     assert simulation.etcd_quorum_lost
 
 
-def test_a_loss_is_remembered() -> None:
+def test_quorum_loss_stays_recorded_after_recovery() -> None:
     simulation, _ = lab()
     simulation.at(10, lambda: [faults.power_loss(simulation, f"{CP}-{n}") for n in (1, 2)])
     simulation.at(20, lambda: [faults.recover(simulation, f"{CP}-{n}") for n in (1, 2)])
@@ -138,7 +138,7 @@ def test_a_learner_does_not_vote() -> None:
     assert simulation.etcd_quorum_lost, "one of two voters"
 
 
-def test_a_reboot_beside_a_dead_member_costs_the_quorum_and_is_to_blame() -> None:
+def test_quorum_loss_is_attributed_to_reboot_while_another_member_is_down() -> None:
     simulation, talos = lab()
     faults.power_loss(simulation, f"{CP}-1")
     reboot(simulation, talos, f"{CP}-2")
@@ -148,7 +148,7 @@ def test_a_reboot_beside_a_dead_member_costs_the_quorum_and_is_to_blame() -> Non
     assert not simulation.etcd_lost_by(target(simulation, f"{CP}-3").uid)
 
 
-def test_a_reboot_that_is_over_or_took_nothing_is_not_to_blame() -> None:
+def test_quorum_loss_is_not_attributed_to_finished_reboot_or_reboot_of_stopped_member() -> None:
     simulation, talos = lab()
     reboot(simulation, talos, f"{CP}-2")
     simulation.advance(60)
@@ -161,7 +161,7 @@ def test_a_reboot_that_is_over_or_took_nothing_is_not_to_blame() -> None:
     assert not simulation.etcd_lost_by(), "2 came back and died by itself, 3 had no etcd to take away"
 
 
-def test_a_delete_is_to_blame_even_after_the_audit() -> None:
+def test_quorum_loss_is_attributed_to_delete_even_after_member_was_removed() -> None:
     simulation, _ = lab()
     simulation.plan(f"{CP}-4", boot=NEVER)
     delete(simulation, f"{CP}-1")
@@ -172,7 +172,7 @@ def test_a_delete_is_to_blame_even_after_the_audit() -> None:
     assert simulation.etcd_lost_by(*simulation.deletes_by_api)
 
 
-def test_a_delete_is_not_to_blame_for_a_loss_that_it_does_not_explain() -> None:
+def test_quorum_loss_is_not_attributed_to_delete_that_made_no_difference() -> None:
     simulation, _ = lab(4)
     simulation.plan(f"{CP}-5", boot=NEVER)
     delete(simulation, f"{CP}-1")
@@ -186,7 +186,7 @@ def test_a_delete_is_not_to_blame_for_a_loss_that_it_does_not_explain() -> None:
 # Membership
 
 
-def test_the_provider_rolls_by_graceful_leaves() -> None:
+def test_rollout_removes_each_member_gracefully_before_adding_a_learner() -> None:
     simulation, _ = lab()
     lists = changes(simulation)
     simulation.change(CP, config="2")
@@ -196,7 +196,7 @@ def test_the_provider_rolls_by_graceful_leaves() -> None:
     assert not simulation.etcd_quorum_lost
 
 
-def test_the_provider_takes_the_member_before_the_machine() -> None:
+def test_provider_removes_etcd_member_before_deleting_the_machine() -> None:
     simulation, _ = lab()
     simulation.change(CP, config="2")
     simulation.advance(60, lambda: any(m.deleted for m in simulation.machines()))
@@ -205,7 +205,7 @@ def test_the_provider_takes_the_member_before_the_machine() -> None:
     assert (names(simulation), first.powered) == (["2", "3"], True)
 
 
-def test_a_learner_votes_only_once_a_quorum_says_so() -> None:
+def test_learner_is_promoted_only_while_etcd_has_quorum() -> None:
     simulation, _ = lab()
     simulation.plan(f"{CP}-4", settle=50)
     simulation.change(CP, config="2")
@@ -235,7 +235,7 @@ def test_a_deleted_machine_leaves_a_stale_member_until_the_audit() -> None:
 
 
 def test_the_audit_waits_until_every_machine_has_a_node() -> None:
-    """Machine 4 is still to come when 2 goes: its stale member stays, and 4 cannot join beside it."""
+    """Machine 4 has not booted when machine 2 is deleted, so the stale member stays and 4 cannot join."""
     simulation, _ = lab()
     simulation.plan(f"{CP}-4", boot=100)
     simulation.change(CP, config="2")
@@ -249,7 +249,7 @@ def test_the_audit_waits_until_every_machine_has_a_node() -> None:
     assert simulation.etcd_lost_by()
 
 
-def test_with_five_members_the_audit_comes_late_and_all_ends_well() -> None:
+def test_five_member_rollout_completes_despite_late_removal_of_stale_member() -> None:
     simulation, _ = lab(5)
     simulation.plan(f"{CP}-6", boot=100)
     simulation.change(CP, config="2")
@@ -262,8 +262,8 @@ def test_with_five_members_the_audit_comes_late_and_all_ends_well() -> None:
     assert not simulation.etcd_quorum_lost
 
 
-def test_a_member_that_left_blocks_the_roll_until_its_machine_reboots() -> None:
-    """CACPPT #237 and #262: EtcdClusterHealthyCondition is False because of it, and the provider never goes on."""
+def test_member_that_left_etcd_blocks_rollout_until_its_machine_reboots() -> None:
+    """The missing member makes EtcdClusterHealthyCondition False, and the provider stalls (CACPPT #237 and #262)."""
     simulation, talos = lab()
     etcd_faults.leave_etcd(simulation, f"{CP}-1")
     simulation.change(CP, config="2")
@@ -276,7 +276,7 @@ def test_a_member_that_left_blocks_the_roll_until_its_machine_reboots() -> None:
     assert not simulation.etcd_quorum_lost
 
 
-def test_a_member_that_left_blocks_the_roll_until_its_machine_is_deleted() -> None:
+def test_member_that_left_etcd_blocks_rollout_until_its_machine_is_deleted() -> None:
     simulation, _ = lab()
     etcd_faults.leave_etcd(simulation, f"{CP}-1")
     simulation.change(CP, config="2")
@@ -297,8 +297,8 @@ def test_a_reboot_starts_etcd_again(ill: Callable[[Simulation, str], None]) -> N
     assert not seen(simulation, talos, 2).learner
 
 
-def test_nobody_leaves_gracefully_where_the_rest_would_have_no_spare() -> None:
-    """etcd's mayRemoveMember: with one of three down, taking another out is refused; a dead one may go."""
+def test_graceful_leave_is_refused_while_one_of_three_members_is_down() -> None:
+    """As in etcd's mayRemoveMember: with one of three members down, only the dead one may be removed."""
     simulation, _ = lab()
     faults.power_loss(simulation, f"{CP}-1")
     first, second, third = simulation.machines(simulation.control_plane)
@@ -311,7 +311,7 @@ def test_nobody_leaves_gracefully_where_the_rest_would_have_no_spare() -> None:
     assert names(simulation) == ["2", "3"], "without a quorum nothing is removed, not even by force"
 
 
-def test_a_member_without_a_name_is_not_audited() -> None:
+def test_provider_audit_keeps_a_member_without_a_name() -> None:
     simulation, _ = lab()
     etcd_faults.unstart(simulation, f"{CP}-2")
     simulation.look_again()

@@ -1,4 +1,6 @@
-"""One fault at every single request of a run: an outage changes nothing, a missing permission never ends well."""
+"""Inject a fault at each request of a run: an outage never changes the result, and a missing permission always fails
+it.
+"""
 
 from functools import cache
 from io import StringIO
@@ -17,7 +19,7 @@ WORKERS = "homelab-workers"
 
 
 class Faulty(Simulation):
-    """Fails the request with this number."""
+    """A simulation that raises `error` at the request with the given number."""
 
     def __init__(self, number: int, error: KubeError) -> None:
         super().__init__(timings=LAB, workers={WORKERS: 2})
@@ -31,7 +33,7 @@ class Faulty(Simulation):
 
 
 def run(simulation: Simulation) -> Result:
-    """preflight and workers, the steps of a run with scope workers."""
+    """Run the `preflight` and `workers` steps of a run with scope workers, and return the last result."""
     parameters = Parameters(cluster_name="homelab", scope="workers")
     world = Environment(simulation, simulation, Journal(StringIO()))
     ending = run_step("preflight", world, parameters)
@@ -40,7 +42,7 @@ def run(simulation: Simulation) -> Result:
 
 @cache
 def length() -> int:
-    """Requests of the run without a fault."""
+    """Return the number of requests in a run without faults."""
     simulation = Faulty(0, Unreachable())
     assert run(simulation).exit == Exit.DONE
     assert simulation.requests > 50
@@ -48,20 +50,20 @@ def length() -> int:
 
 
 @pytest.mark.thorough
-def test_no_single_outage_changes_the_ending() -> None:
+def test_run_succeeds_despite_a_timeout_at_any_single_request() -> None:
     endings = {number: run(Faulty(number, Unreachable("timed out"))) for number in range(1, length() + 1)}
     assert {number: ending for number, ending in endings.items() if ending.exit != Exit.DONE} == {}
 
 
 @pytest.mark.thorough
-def test_no_permission_lost_in_mid_run_goes_unnoticed() -> None:
+def test_forbidden_response_at_any_request_fails_run_with_forbidden_exit_code() -> None:
     endings = {number: run(Faulty(number, Forbidden("no"))) for number in range(1, length() + 1)}
     assert {ending.exit for ending in endings.values()} == {Exit.FORBIDDEN}
 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch"])
 @pytest.mark.parametrize("plural", ["machines", "machinesets", "machinedeployments", "clusters"])
-def test_a_permission_that_was_never_there_is_named_before_the_roll(verb: str, plural: str) -> None:
+def test_permission_missing_from_the_start_fails_run_and_is_named(verb: str, plural: str) -> None:
     simulation = Faulty(0, Unreachable())
     simulation.revoked.add((verb, plural))
     ending = run(simulation)

@@ -1,4 +1,4 @@
-"""The two doors: what is refused, what waits, what the wire looks like in both versions."""
+"""The simulator's API interfaces: rejected requests, watches, and objects in both Cluster API versions."""
 
 import dataclasses
 import json
@@ -35,7 +35,7 @@ def listed(simulation: Simulation, kind: Kind, namespace: str = NAMESPACE, label
     return simulation.list(kind, namespace, labels, lambda item: item)
 
 
-def test_what_the_access_table_does_not_list_is_forbidden() -> None:
+def test_requests_outside_the_access_table_are_forbidden() -> None:
     simulation = Simulation()
     with pytest.raises(Forbidden, match='cannot list resource "workflows"'):
         listed(simulation, WORKFLOW, "argo")
@@ -48,7 +48,7 @@ def test_what_the_access_table_does_not_list_is_forbidden() -> None:
     assert simulation.allowed("list", MACHINE.group, MACHINE.plural, NAMESPACE)
 
 
-def test_a_named_permission_holds_for_that_name_alone() -> None:
+def test_permission_with_resource_name_applies_only_to_that_name() -> None:
     simulation = Simulation()
     lease = (LEASE.group, LEASE.plural, NAMESPACE)
     assert simulation.allowed("create", *lease)
@@ -67,7 +67,7 @@ def test_an_infrastructure_kind_is_discovered() -> None:
         simulation.discovered(INFRASTRUCTURE, "DevMachine")
 
 
-def test_a_revoked_permission_is_missed() -> None:
+def test_revoked_permission_fails_access_review_and_request() -> None:
     simulation = Simulation()
     simulation.revoked.add(("list", "machines"))
     assert not simulation.allowed("list", MACHINE.group, MACHINE.plural, NAMESPACE)
@@ -75,7 +75,7 @@ def test_a_revoked_permission_is_missed() -> None:
         listed(simulation, MACHINE)
 
 
-def test_versions_that_are_not_served_are_told() -> None:
+def test_served_version_follows_api_setting_and_unserved_versions_raise() -> None:
     new, old = Simulation(), Simulation(api="v1beta1")
     assert (new.served_version(MACHINE), old.served_version(MACHINE)) == ("v1beta2", "v1beta1")
     assert old.served_version(TALOS_CONFIG) == "v1alpha3"
@@ -88,7 +88,7 @@ def test_versions_that_are_not_served_are_told() -> None:
         Simulation(api="v1beta3")
 
 
-def test_named_objects_and_lists() -> None:
+def test_get_of_unknown_name_raises_and_list_filters_by_label() -> None:
     simulation = Simulation()
     with pytest.raises(NotFound):
         simulation.get(CLUSTER, NAMESPACE, "other")
@@ -100,7 +100,7 @@ def test_named_objects_and_lists() -> None:
     assert len(listed(simulation, METAL_MACHINE)) == len(listed(simulation, TALOS_CONFIG)) == 6
 
 
-def test_a_reader_that_drops_fields_does_not_harm_the_world() -> None:
+def test_mutating_listed_objects_does_not_change_the_simulation() -> None:
     simulation = Simulation()
     for item in listed(simulation, TALOS_CONFIG):
         item.pop("status")
@@ -119,7 +119,7 @@ def test_waiting_ends_early_only_for_watched_kinds() -> None:
     assert (simulation.now() - began).total_seconds() < 40
 
 
-def test_a_management_outage_hides_the_world_and_its_end_announces_everything() -> None:
+def test_management_outage_fails_all_requests_and_its_end_wakes_all_watches() -> None:
     simulation = Simulation(timings=LAB)
     simulation.watch([MACHINE, MACHINE_DEPLOYMENT], NAMESPACE, CLUSTER_LABEL)
     faults.cut_management(simulation, 100)
@@ -138,7 +138,7 @@ def test_a_management_outage_hides_the_world_and_its_end_announces_everything() 
     assert simulation.machine(f"{WORKERS}-1") is None
 
 
-def test_a_dead_node_shows_in_the_new_ready_and_not_in_the_old_one() -> None:
+def test_dead_node_changes_v1beta2_ready_but_not_deprecated_v1beta1_ready() -> None:
     simulation = Simulation(timings=LAB)
     faults.power_loss(simulation, f"{WORKERS}-1")
     assert simulation.down_now("workers") == 1, "down at once"
@@ -151,7 +151,7 @@ def test_a_dead_node_shows_in_the_new_ready_and_not_in_the_old_one() -> None:
     assert old["Ready"] == "True"
 
 
-def test_a_workload_outage_goes_dark_after_the_graces() -> None:
+def test_workload_outage_fails_probe_after_50_seconds_and_makes_ready_unknown_after_5_minutes() -> None:
     simulation = Simulation(timings=LAB)
     faults.cut_workload(simulation)
     probe = {}
@@ -166,7 +166,7 @@ def test_a_workload_outage_goes_dark_after_the_graces() -> None:
 
 
 def snapshots(api: str, seed: int) -> list[Snapshot]:
-    """Every look of a whole roll with a dead node and an outage of the workload API."""
+    """Return the snapshot of every poll in a rollout with a dead node and a workload API outage."""
     simulation = Simulation(api=api, seed=seed)
     observer = Observer(simulation, simulation, Parameters(cluster_name="homelab"))
     simulation.change("homelab-cp", version="v1.35.1")
@@ -218,7 +218,7 @@ def test_the_same_seed_gives_the_same_trace_in_every_process() -> None:
     assert trace("1") == trace("2") != ""
 
 
-def test_seeds_differ() -> None:
+def test_different_seeds_produce_different_machines() -> None:
     def world(seed: int) -> str:
         return json.dumps(listed(Simulation(seed=seed), MACHINE))
 

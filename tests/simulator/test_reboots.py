@@ -1,4 +1,4 @@
-"""A reboot through the Talos API: what it takes, what it heals, and where it does not happen."""
+"""Simulated reboots through the Talos API: their effects, the faults that they fix, and when they do not happen."""
 
 from dataclasses import replace
 
@@ -34,7 +34,7 @@ def machine(simulation: Simulation, name: str) -> MachineRecord:
 
 
 def roll_until_new(simulation: Simulation) -> None:
-    """The first worker is replaced by one that comes as far as it is going to."""
+    """Replace the first worker and advance until its successor is stuck before Ready."""
     simulation.change(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(120)
     assert not machine(simulation, NEW).ready()
@@ -46,7 +46,7 @@ def seen(simulation: Simulation, talos: SimulatedTalos, name: str) -> Answer:
     return found
 
 
-def test_a_reboot_takes_the_machine_away_and_brings_it_back_with_another_boot(
+def test_rebooted_machine_is_unreachable_then_returns_with_new_boot_id(
     simulation: Simulation, talos: SimulatedTalos
 ) -> None:
     before, boot_id = seen(simulation, talos, OLD), simulation.get(MACHINE, NAMESPACE, OLD)["status"]["nodeInfo"]
@@ -71,9 +71,7 @@ def test_a_reboot_takes_the_machine_away_and_brings_it_back_with_another_boot(
     assert simulation.down_now("workers") == 0
 
 
-def test_a_quick_reboot_shows_in_the_boot_id_although_no_condition_moved(
-    simulation: Simulation, talos: SimulatedTalos
-) -> None:
+def test_quick_reboot_changes_boot_id_but_no_condition(simulation: Simulation, talos: SimulatedTalos) -> None:
     faults.break_down(simulation, OLD)
     seen = []
     for _ in range(2):
@@ -107,7 +105,7 @@ def test_a_machine_that_hangs_in_its_first_boot_is_healed_by_a_reboot(
     assert machine(simulation, NEW).serving
 
 
-def test_a_hang_in_the_middle_of_a_boot_stays(simulation: Simulation) -> None:
+def test_machine_that_hangs_during_boot_does_not_recover_by_itself(simulation: Simulation) -> None:
     simulation.plan(NEW, ready=100)
     simulation.change(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(60)
@@ -117,7 +115,7 @@ def test_a_hang_in_the_middle_of_a_boot_stays(simulation: Simulation) -> None:
     assert not machine(simulation, NEW).serving
 
 
-def test_a_hang_may_be_planned_for_a_machine_to_come(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_hang_can_be_injected_before_the_machine_exists(simulation: Simulation, talos: SimulatedTalos) -> None:
     faults.hang(simulation, NEW)
     roll_until_new(simulation)
     reboot(simulation, talos, NEW)
@@ -126,7 +124,7 @@ def test_a_hang_may_be_planned_for_a_machine_to_come(simulation: Simulation, tal
 
 
 @pytest.mark.parametrize("plan", [{}, {"boot": NEVER}])
-def test_what_is_broken_needs_a_new_machine(
+def test_broken_machine_is_fixed_by_replacement_but_not_by_reboot(
     simulation: Simulation, talos: SimulatedTalos, plan: dict[str, float]
 ) -> None:
     faults.break_down(simulation, NEW)
@@ -143,7 +141,7 @@ def test_what_is_broken_needs_a_new_machine(
     assert machine(simulation, f"{WORKERS}-5").serving
 
 
-def test_a_reboot_in_the_boot_begins_it_again(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_reboot_during_boot_restarts_the_boot(simulation: Simulation, talos: SimulatedTalos) -> None:
     simulation.plan(NEW, ready=200)
     simulation.change(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(60, lambda: (m := simulation.machine(NEW)) is not None and m.node is not None)
@@ -155,7 +153,9 @@ def test_a_reboot_in_the_boot_begins_it_again(simulation: Simulation, talos: Sim
     assert machine(simulation, NEW).serving
 
 
-def test_a_power_cut_during_a_reboot_ends_it(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_power_loss_during_reboot_keeps_machine_down_until_recovery(
+    simulation: Simulation, talos: SimulatedTalos
+) -> None:
     reboot(simulation, talos, OLD)
     faults.power_loss(simulation, OLD)
     simulation.advance(600)
@@ -176,7 +176,7 @@ def test_a_power_cut_during_a_reboot_ends_it(simulation: Simulation, talos: Simu
         (None, None, True),
     ],
 )
-def test_what_the_answer_to_a_reboot_says_and_what_happens(
+def test_each_reboot_fault_determines_the_error_and_whether_the_machine_reboots(
     simulation: Simulation, talos: SimulatedTalos, fault: RebootFault, error: type[Exception] | None, happens: bool
 ) -> None:
     faults.reboot_fault(simulation, OLD, fault)
@@ -189,7 +189,7 @@ def test_what_the_answer_to_a_reboot_says_and_what_happens(
 
 
 @pytest.mark.parametrize("stage", ["installing", "upgrading", "resetting", "rebooting", "shutting down"])
-def test_a_sequence_that_holds_the_lock_swallows_the_reboot(
+def test_reboot_is_ignored_while_another_talos_sequence_is_running(
     simulation: Simulation, talos: SimulatedTalos, stage: str
 ) -> None:
     faults.stage(simulation, OLD, stage)
@@ -199,7 +199,9 @@ def test_a_sequence_that_holds_the_lock_swallows_the_reboot(
 
 
 @pytest.mark.parametrize("why", [NoAnswer.UNREACHABLE, NoAnswer.UNKNOWN_AUTHORITY, NoAnswer.DENIED])
-def test_who_does_not_talk_to_us_is_not_rebooted(simulation: Simulation, talos: SimulatedTalos, why: NoAnswer) -> None:
+def test_unreachable_or_unauthenticated_machine_is_not_rebooted(
+    simulation: Simulation, talos: SimulatedTalos, why: NoAnswer
+) -> None:
     faults.silence(simulation, OLD, why)
     with pytest.raises(NotConnected):
         reboot(simulation, talos, OLD)
@@ -208,8 +210,10 @@ def test_who_does_not_talk_to_us_is_not_rebooted(simulation: Simulation, talos: 
     assert simulation.reboots == {}
 
 
-def test_a_reboot_hits_nobody_else_who_has_the_address_now(simulation: Simulation, talos: SimulatedTalos) -> None:
-    """facts/capi-talos §7: after a delete the replacement may be in the same server."""
+def test_reboot_is_not_sent_to_another_machine_that_reuses_the_address(
+    simulation: Simulation, talos: SimulatedTalos
+) -> None:
+    """After a delete, the replacement may run on the same server (facts/capi-talos §7)."""
     old = itself(simulation, OLD)
     simulation.change(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(60, lambda: (m := simulation.machine(NEW)) is not None and m.server != "")

@@ -1,7 +1,10 @@
-"""The shipped guards in simulated worlds: golden timelines, and random worlds against the truth.
+"""The real guards in simulated clusters: golden timelines, and random clusters compared with the simulator's true
+state.
 
-A golden is written only on request: UPDATE_GOLDEN=1 python -m pytest tests/simulator/test_rehearsals.py
-One random world again: WORLD_SEED=<seed> python -m pytest tests/simulator/test_rehearsals.py; more: WORLDS=500
+Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/simulator/test_rehearsals.py
+
+Repeat one random cluster: WORLD_SEED=<seed> python -m pytest tests/simulator/test_rehearsals.py. Run more with
+WORLDS=500.
 """
 
 import math
@@ -38,7 +41,7 @@ REPLAY = "again: WORLD_SEED={seed} python -m pytest tests/simulator/test_rehears
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_the_timeline_is_the_golden_one(name: str) -> None:
+def test_scenario_timeline_matches_golden_file(name: str) -> None:
     rehearsal = played(name)
     assert rehearsal.exit == SCENARIOS[name].expected, timeline(rehearsal)
     path = GOLDEN / f"{name}.txt"
@@ -48,31 +51,33 @@ def test_the_timeline_is_the_golden_one(name: str) -> None:
     assert timeline(rehearsal) == path.read_text(encoding="utf-8")
 
 
-def test_every_golden_has_its_scenario() -> None:
+def test_golden_files_and_scenarios_correspond_one_to_one() -> None:
     assert sorted(path.stem for path in GOLDEN.glob("*.txt")) == sorted(SCENARIOS)
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_an_old_api_gives_the_same_timeline_and_nothing_secret(name: str) -> None:
+def test_v1beta1_gives_the_same_timeline_and_no_secret_is_leaked(name: str) -> None:
     new, old = played(name), played(name, "v1beta1")
     assert new.lines == old.lines
     assert CANARY not in new.model_dump_json()
 
 
 @pytest.mark.thorough
-def test_overrides_reach_the_guards() -> None:
+def test_parameter_overrides_change_the_rehearsal_result() -> None:
     rehearsal = rehearse("late-nodes", overrides={"handoverGrace": "0s"})
     assert rehearsal.exit == Exit.REFUSED
     assert "[G2]" in rehearsal.sentence
 
 
-def test_an_unknown_scenario_names_the_nearest() -> None:
+def test_unknown_scenario_error_suggests_the_closest_name() -> None:
     with pytest.raises(ValueError, match="did you mean second-failure"):
         rehearse("second-failur")
 
 
-def test_output_for_people_pipes_and_programs(capsys: pytest.CaptureFixture[str]) -> None:
+def test_rehearsal_prints_plain_to_pipe_colored_to_terminal_and_json_on_request(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     pipe, terminal = StringIO(), StringIO()
     failed = played("second-failure")
     show(failed, console=Console(file=pipe), log=True)
@@ -91,13 +96,17 @@ GRACE = timedelta(minutes=2)
 
 @dataclass
 class Offence:
-    """Watches the API's own counts for the first instant at which a scope was over the runbook's budget."""
+    """An observer that records when a scope first exceeded the runbook's budget, by the API's own counts."""
 
     simulation: Simulation
     at: float = math.inf
-    """By the letter of G3: whoever is up to date and has a Node may be starting during a hand-over."""
+    """The time of the first violation by the letter of G3: any up-to-date machine with a Node may be starting in a
+    handover.
+    """
     suspected: float = math.inf
-    """The same without the new machines that have been Ready before: those fail, they do not start."""
+    """The time of the first violation if a new machine that has already been Ready counts as failed and not as
+    starting.
+    """
     been_ready: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
@@ -117,7 +126,9 @@ class Offence:
                     self.suspected = min(self.suspected, now)
 
     def _starting(self, down: list[MachineRecord]) -> MachineRecord | None:
-        """The new machine of a hand-over: one control-plane machine deleting, one other down."""
+        """Return the new machine of a handover, in which one control-plane machine is deleting and one other is down,
+        or None.
+        """
         new = [m for m in down if m.deleted is None]
         since = [self.simulation.now() - m.deleted for m in down if m.deleted is not None]
         if len(down) != 2 or len(new) != 1 or since[0] >= GRACE or new[0].pool.scope != "control-plane":
@@ -126,7 +137,7 @@ class Offence:
 
 
 def drive(simulation: Simulation) -> tuple[Result, str]:
-    """preflight, control-plane, workers with default parameters; the ending and what was said."""
+    """Run `preflight`, `control-plane` and `workers` with default parameters. Return the last result and the log."""
     said = StringIO()
     world = Environment(simulation, simulation, Journal(said))
     parameters = Parameters(cluster_name="homelab")
@@ -140,7 +151,9 @@ def drive(simulation: Simulation) -> tuple[Result, str]:
 
 
 def random_world(random: Random, seed: int) -> Simulation:
-    """3 or 5 control-plane machines, 2 to 6 workers; versions or configurations change, of one scope or both."""
+    """Return a cluster of 3 or 5 control-plane machines and 2 to 6 workers, with a random change to
+    one scope or both.
+    """
     simulation = Simulation(
         seed=seed,
         api=random.choice(["v1beta2", "v1beta1"]),
@@ -156,7 +169,7 @@ def random_world(random: Random, seed: int) -> Simulation:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_healthy_world_never_ends_in_breach(seed: int) -> None:
+def test_random_healthy_cluster_completes_without_budget_violation(seed: int) -> None:
     print(REPLAY.format(seed=seed))
     simulation = random_world(Random(seed), seed)
     deleting, down = [], []
@@ -170,7 +183,7 @@ def test_a_healthy_world_never_ends_in_breach(seed: int) -> None:
 
 
 def strike(simulation: Simulation, random: Random) -> None:
-    """While a new machine is coming up, another one of its scope becomes NotReady, at a random moment."""
+    """Make another machine of the pool NotReady at a random moment while a new machine starts."""
     pool = random.choice([pool for pool in simulation.pools() if pool.generation > 1])
     coming = f"{pool.name}-{pool.replicas + random.randint(1, pool.replicas)}"
 
@@ -183,7 +196,9 @@ def strike(simulation: Simulation, random: Random) -> None:
 
 
 def strike_beside_a_deletion(simulation: Simulation, random: Random) -> None:
-    """The same while an old machine is deleting, so that two machines are down and one of them goes on purpose."""
+    """Make another machine of the pool NotReady while an old one is deleting, so that two are down, one of them on
+    purpose.
+    """
     pool = random.choice([pool for pool in simulation.pools() if pool.generation > 1])
     leaving = f"{pool.name}-{random.randint(1, pool.replicas)}"
 
@@ -201,7 +216,7 @@ def strike_beside_a_deletion(simulation: Simulation, random: Random) -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("blow", [strike, strike_beside_a_deletion])
-def test_a_second_failure_ends_at_the_first_offending_look(
+def test_second_failure_fails_run_at_first_poll_over_budget(
     seed: int, blow: Callable[[Simulation, Random], None]
 ) -> None:
     print(REPLAY.format(seed=seed))

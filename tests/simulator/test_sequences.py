@@ -9,14 +9,14 @@ from tests.simulator.conftest import NAMESPACE, Recording, machines, run_until_r
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 SLOT = [(1, 0, 3), (1, 1, 3), (0, 0, 2), (0, 1, 3), (0, 0, 3)]
-"""One worker: delete, noticed, gone, created, Ready."""
+"""The (deleting, notReady, machines) counts during one worker's replacement: deleted, noticed, gone, created, Ready."""
 
 
 def lab(**world: object) -> Simulation:
     return Simulation(timings=LAB, **world)
 
 
-def test_a_worker_roll_repeats_the_recorded_slot_three_times() -> None:
+def test_worker_rollout_repeats_recorded_replacement_sequence_for_each_machine() -> None:
     simulation = lab()
     recording = Recording(simulation, WORKERS)
     simulation.change(WORKERS, config="homelab-workers-2")
@@ -36,7 +36,9 @@ def test_ten_workers_never_have_two_down() -> None:
 
 
 def control_plane_roll(ready_after: float) -> list[tuple[int, int]]:
-    """(deleting, notReady) of a control plane whose Nodes are Ready so many seconds after they register."""
+    """Return the (deleting, notReady) counts of a control-plane rollout whose Nodes are Ready `ready_after` seconds
+    after they register.
+    """
     simulation = lab()
     for number in range(4, 7):
         simulation.plan(f"{CP}-{number}", ready=ready_after)
@@ -46,22 +48,24 @@ def control_plane_roll(ready_after: float) -> list[tuple[int, int]]:
     return recording.pairs
 
 
-def test_a_control_plane_with_quick_nodes_stays_at_one() -> None:
+def test_control_plane_with_fast_nodes_has_at_most_one_machine_not_ready() -> None:
     pairs = control_plane_roll(0.5)
     assert pairs == [(0, 0), *[(1, 0), (1, 1), (0, 0), (0, 1), (0, 0)] * 3]
 
 
-def test_a_control_plane_with_late_nodes_hands_over() -> None:
+def test_control_plane_with_late_nodes_has_two_machines_not_ready_during_handover() -> None:
     assert max(control_plane_roll(6)) == (1, 2)
 
 
-def test_a_control_plane_with_very_late_nodes_takes_all_three() -> None:
+def test_control_plane_with_very_late_nodes_has_all_three_machines_not_ready() -> None:
     pairs = control_plane_roll(30)
     assert pairs.index((1, 1)) < pairs.index((1, 2)) < pairs.index((0, 2)) < pairs.index((1, 3))
 
 
-def test_the_status_of_the_control_plane_is_no_witness() -> None:
-    """3 of 3 ready while a Machine is being deleted, and observedGeneration is current: facts §2.3."""
+def test_control_plane_status_stays_ready_while_a_machine_is_deleting() -> None:
+    """The status reports 3 of 3 ready and a current observedGeneration while a Machine is being
+    deleted (facts §2.3).
+    """
     simulation = lab()
     simulation.change(CP, config="2")
     simulation.advance(100, lambda: any(m["status"].get("phase") == "Deleting" for m in machines(simulation, CP)))
@@ -70,7 +74,7 @@ def test_the_status_of_the_control_plane_is_no_witness() -> None:
     assert item["status"]["observedGeneration"] == item["metadata"]["generation"]
 
 
-def test_a_version_bump_blocks_the_new_worker_until_the_control_plane_is_through() -> None:
+def test_version_bump_blocks_new_worker_until_control_plane_is_upgraded() -> None:
     simulation = lab()
     simulation.change(CP, version="v1.36.0")
     simulation.change(WORKERS, version="v1.36.0")
@@ -82,7 +86,7 @@ def test_a_version_bump_blocks_the_new_worker_until_the_control_plane_is_through
     run_until_rolled(simulation, WORKERS)
 
 
-def test_workers_ahead_of_the_control_plane_wait_for_ever() -> None:
+def test_worker_newer_than_control_plane_is_blocked_by_version_skew_check() -> None:
     simulation = lab()
     simulation.change(WORKERS, version="v1.36.0")
     simulation.advance(3600)
@@ -91,7 +95,7 @@ def test_workers_ahead_of_the_control_plane_wait_for_ever() -> None:
     assert '"KubernetesVersionSkew" preflight check failed' in str(sets)
 
 
-def test_a_configuration_change_of_both_rolls_both_at_once() -> None:
+def test_config_change_to_control_plane_and_workers_rolls_out_both_at_once() -> None:
     simulation = lab()
     simulation.change(CP, config="2")
     simulation.change(WORKERS, config="homelab-workers-2")
@@ -99,7 +103,7 @@ def test_a_configuration_change_of_both_rolls_both_at_once() -> None:
     assert (simulation.down_now("control-plane"), simulation.down_now("workers")) == (1, 1)
 
 
-def test_a_worker_that_is_down_already_goes_first() -> None:
+def test_not_ready_worker_is_deleted_first() -> None:
     simulation = lab()
     faults.not_ready(simulation, f"{WORKERS}-3")
     simulation.change(WORKERS, config="homelab-workers-2")
@@ -134,7 +138,7 @@ def test_a_surge_machine_gets_no_server() -> None:
     assert simulation.down_now("workers") == 0
 
 
-def test_a_stuck_drain_says_so_for_ever() -> None:
+def test_stuck_drain_keeps_reporting_draining_node() -> None:
     simulation = lab()
     simulation.plan(f"{WORKERS}-1", drain=NEVER)
     simulation.change(WORKERS, config="homelab-workers-2")
@@ -146,7 +150,7 @@ def test_a_stuck_drain_says_so_for_ever() -> None:
     assert len(machines(simulation, WORKERS)) == 3
 
 
-def test_a_paused_control_plane_stops_after_the_machine_in_hand() -> None:
+def test_paused_control_plane_stops_after_the_current_machine() -> None:
     simulation = lab()
     simulation.change(CP, config="2")
     simulation.advance(60, lambda: simulation.machine(f"{CP}-4") is not None)

@@ -1,6 +1,6 @@
-"""Every rule that protects a stuck machine has a story that anybody can play: `rehearse R-own-node`.
+"""Every rule that protects a stuck machine has a scenario to simulate, such as `rehearse R-own-node`.
 
-The goldens are written only on request: UPDATE_GOLDEN=1 python -m pytest tests/simulator/test_stories.py
+Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/simulator/test_stories.py
 """
 
 import os
@@ -26,23 +26,23 @@ READ = (
     "remediation/held-by-hook",
     "exits/long-outage",
 )
-"""Stories that are kept word for word: what may be done, why nothing is, and exit code 69."""
+"""The scenarios with golden files: remediation actions, reasons against them, and exit code 69."""
 
 
-def test_every_rule_has_a_story_or_a_reason_why_not() -> None:
+def test_every_remediation_rule_has_a_scenario_or_a_listed_exemption() -> None:
     assert {rule: rule in BY_RULE for rule in PROTECTING} == {rule: rule not in NOT_PLAYED for rule in PROTECTING}
     assert set(BY_RULE) <= RULES
 
 
 @pytest.mark.parametrize("rule", NOT_PLAYED)
-def test_what_is_not_played_is_tested_where_the_table_says(rule: str) -> None:
+def test_rule_without_scenario_appears_in_its_listed_test_file(rule: str) -> None:
     _, file = NOT_PLAYED[rule]
     assert rule in (ROOT / file).read_text()
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("rule", [rule for rule in PROTECTING if rule not in NOT_PLAYED])
-def test_the_story_of_a_rule_shows_it_at_work(rule: str) -> None:
+def test_scenario_of_each_rule_logs_that_the_rule_blocked_remediation(rule: str) -> None:
     fault, played = BY_RULE[rule], story(rule)
     assert played.exit == fault.expected, timeline(played)
     withheld = "remediation deferred" if rule == "R-withheld" else "not remediated"
@@ -54,7 +54,7 @@ def test_the_story_of_a_rule_shows_it_at_work(rule: str) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", [name for name, fault in FAULTS.items() if fault.rule not in PROTECTING])
-def test_every_other_fault_ends_as_the_list_says(name: str) -> None:
+def test_other_fault_scenarios_end_with_expected_exit_code_and_rule(name: str) -> None:
     fault, played = FAULTS[name], story(name)
     assert played.exit == fault.expected, timeline(played)
     assert f"[{fault.rule}]" in timeline(played) or not fault.rule
@@ -62,7 +62,7 @@ def test_every_other_fault_ends_as_the_list_says(name: str) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("file", READ)
-def test_the_story_is_the_golden_one(file: str) -> None:
+def test_fault_scenario_timeline_matches_golden_file(file: str) -> None:
     path = GOLDEN / f"{file}.txt"
     name = path.stem
     if os.environ.get("UPDATE_GOLDEN") == "1":
@@ -70,5 +70,5 @@ def test_the_story_is_the_golden_one(file: str) -> None:
     assert timeline(story(name)) == path.read_text(encoding="utf-8")
 
 
-def test_every_golden_has_its_story() -> None:
+def test_golden_files_and_listed_scenarios_correspond_one_to_one() -> None:
     assert sorted(f"{path.parent.name}/{path.stem}" for path in GOLDEN.glob("*/*")) == sorted(READ)

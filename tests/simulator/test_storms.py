@@ -1,4 +1,4 @@
-"""How often the shipped steps list anything while everything changes all the time."""
+"""The rate of the steps' list requests during a constant storm of watch events."""
 
 import pytest
 
@@ -7,11 +7,11 @@ from guards.kube.pace import WATCHES
 from tests.simulator.storms import busiest, lists_in_a_storm
 
 ALLOWED = 150 - (WATCHES[0] + 10 * WATCHES[1])
-"""Lists in ten minutes without a milestone: 15 a minute, less the watches that may begin."""
+"""The list requests allowed in ten minutes without a milestone: 15 a minute, minus the watches that may start."""
 
 
 @pytest.mark.thorough
-def test_without_a_milestone_fifteen_a_minute_over_any_ten_minutes() -> None:
+def test_event_storm_without_progress_causes_at_most_15_requests_a_minute() -> None:
     code, lists = lists_in_a_storm("stuck")
     assert code is Exit.TIMED_OUT
     still = [at for at in lists if at > lists[-1] - 25 * 60]
@@ -19,7 +19,7 @@ def test_without_a_milestone_fifteen_a_minute_over_any_ten_minutes() -> None:
 
 
 @pytest.mark.thorough
-def test_a_milestone_is_followed_by_closer_looks() -> None:
+def test_progress_milestone_allows_more_frequent_polls_in_event_storm() -> None:
     code, lists = lists_in_a_storm("healthy")
     assert code is Exit.DONE
     assert busiest(lists) > ALLOWED

@@ -1,4 +1,4 @@
-"""What the simulated machines say about themselves, and the credential to ask them with."""
+"""The simulated Talos API: the machines' responses and the client credential."""
 
 from datetime import timedelta
 
@@ -32,12 +32,14 @@ def why(talos: SimulatedTalos, asked: Target) -> NoAnswer:
     return found.why
 
 
-def test_it_is_the_door_that_the_guards_know(talos: SimulatedTalos) -> None:
+def test_simulated_talos_implements_the_client_interface_with_operator_role(talos: SimulatedTalos) -> None:
     door: TalosMachines = talos
     assert door.credential().roles == ("os:operator",)
 
 
-def test_every_machine_says_what_it_is(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_every_machine_reports_address_hostname_stage_and_version(
+    simulation: Simulation, talos: SimulatedTalos
+) -> None:
     targets = [target(simulation, name) for name in ALL]
     found = talos.ask(targets)
     assert found.begun_at == simulation.now()
@@ -53,7 +55,7 @@ def test_every_machine_says_what_it_is(simulation: Simulation, talos: SimulatedT
         assert said.version in os_image
 
 
-def test_addresses_are_those_of_the_servers_in_both_versions(simulation: Simulation) -> None:
+def test_machine_addresses_are_the_same_in_both_api_versions(simulation: Simulation) -> None:
     addresses = [target(simulation, name).addresses for name in ALL]
     assert addresses == [(f"10.90.1.{n}",) for n in range(1, 7)]
     old = Simulation(timings=LAB, api="v1beta1")
@@ -62,8 +64,10 @@ def test_addresses_are_those_of_the_servers_in_both_versions(simulation: Simulat
     assert hostnames == [{"type": "Hostname", "address": ALL[0]}]
 
 
-def test_a_new_machine_is_of_no_cluster_then_boots_then_runs(simulation: Simulation, talos: SimulatedTalos) -> None:
-    """Never "running" before its boot is over, never an address before the infrastructure is ready."""
+def test_new_machine_reports_unknown_authority_then_booting_then_running(
+    simulation: Simulation, talos: SimulatedTalos
+) -> None:
+    """A machine reports "running" only after its boot, and has an address only once its infrastructure is ready."""
     address = target(simulation, f"{WORKERS}-1").addresses
     simulation.change(WORKERS, config=f"{WORKERS}-2")
     said: list[str] = []
@@ -84,7 +88,7 @@ def test_a_new_machine_is_of_no_cluster_then_boots_then_runs(simulation: Simulat
     assert said == ["unlisted unknown authority", "listed booting", "listed running"]
 
 
-def test_a_machine_that_shuts_down_is_out_of_reach(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_deleted_machine_is_unreachable_once_it_shuts_down(simulation: Simulation, talos: SimulatedTalos) -> None:
     asked = target(simulation, f"{WORKERS}-1")
     simulation.plan(f"{WORKERS}-1", drain=10, shutdown=100)
     faults.delete(simulation, f"{WORKERS}-1")
@@ -106,7 +110,7 @@ def test_a_machine_without_a_node_shuts_down_like_the_others(simulation: Simulat
 
 
 @pytest.mark.parametrize("silence", list(NoAnswer))
-def test_silence_is_an_answer_for_the_machine_and_its_etcd(
+def test_silenced_machine_gives_the_same_failure_for_machine_and_etcd_queries(
     simulation: Simulation, talos: SimulatedTalos, silence: NoAnswer
 ) -> None:
     asked = target(simulation, f"{CP}-2")
@@ -121,17 +125,17 @@ def test_silence_is_an_answer_for_the_machine_and_its_etcd(
     assert isinstance(answer(talos, asked), Answer)
 
 
-def test_a_dead_machine_is_out_of_reach(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_powered_off_machine_is_unreachable(simulation: Simulation, talos: SimulatedTalos) -> None:
     asked = target(simulation, f"{WORKERS}-1")
     faults.power_loss(simulation, f"{WORKERS}-1")
     assert why(talos, asked) is NoAnswer.UNREACHABLE
 
 
-def test_without_an_address_nobody_is_asked(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_machine_without_an_address_is_not_queried(simulation: Simulation, talos: SimulatedTalos) -> None:
     assert why(talos, Target("uid", "none", "", (), control_plane=False)) is NoAnswer.NOT_ASKED
 
 
-def test_the_first_address_that_answers_counts(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_first_responding_address_is_used(simulation: Simulation, talos: SimulatedTalos) -> None:
     asked = target(simulation, f"{WORKERS}-1")
     second = Target(asked.uid, asked.name, asked.node, ("10.90.99.1", *asked.addresses), control_plane=False)
     said = answer(talos, second)
@@ -148,7 +152,9 @@ def test_another_machine_may_answer_at_a_virtual_address(simulation: Simulation,
     assert (said.address, said.hostname) == ("10.90.0.1", f"{CP}-2")
 
 
-def test_the_credential_holds_for_a_year_and_then_no_more(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_credential_is_valid_for_a_year_and_rejected_after_expiry(
+    simulation: Simulation, talos: SimulatedTalos
+) -> None:
     assert talos.credential().not_after == simulation.now() + timedelta(days=365)
     talos.not_after, talos.roles = simulation.now() + timedelta(minutes=9), ("os:admin",)
     assert talos.credential().roles == ("os:admin",)
@@ -158,7 +164,7 @@ def test_the_credential_holds_for_a_year_and_then_no_more(simulation: Simulation
 
 
 @pytest.mark.parametrize("error", [NoCredential("no key default.homelab"), BadCredential("not PEM")])
-def test_without_a_credential_nobody_is_asked_or_rebooted(
+def test_no_machine_is_queried_or_rebooted_without_a_usable_credential(
     simulation: Simulation, talos: SimulatedTalos, error: NoCredential | BadCredential
 ) -> None:
     talos.unusable = error

@@ -1,4 +1,4 @@
-"""What a client may write, and when the API server says no: Leases, Events, the deletion of a Machine, Workflows."""
+"""Writes that the simulated API server accepts or rejects: Leases, Events, Machine deletions and Workflows."""
 
 from typing import Any
 
@@ -45,7 +45,7 @@ def remediator() -> Simulation:
     return Simulation(timings=LAB, remediator=True)
 
 
-def test_a_created_lease_has_what_the_server_sets_and_reads_back(simulation: Simulation) -> None:
+def test_created_lease_gets_server_set_metadata_and_can_be_read_back(simulation: Simulation) -> None:
     simulation.advance(60)
     body = lease(annotations={"capi-rollout/budget": "[]"})
     stored = simulation.create(LEASE, NAMESPACE, body)
@@ -57,7 +57,7 @@ def test_a_created_lease_has_what_the_server_sets_and_reads_back(simulation: Sim
     assert simulation.get(LEASE, NAMESPACE, NAME) == stored
 
 
-def test_a_taken_name_is_a_conflict_and_a_free_one_gets_another_uid(simulation: Simulation) -> None:
+def test_duplicate_create_conflicts_and_recreated_lease_gets_new_uid(simulation: Simulation) -> None:
     first = simulation.create(LEASE, NAMESPACE, lease())
     with pytest.raises(Conflict, match="already exists"):
         simulation.create(LEASE, NAMESPACE, lease("other"))
@@ -68,7 +68,7 @@ def test_a_taken_name_is_a_conflict_and_a_free_one_gets_another_uid(simulation: 
     assert simulation.create(LEASE, NAMESPACE, lease())["metadata"]["uid"] != first["metadata"]["uid"]
 
 
-def test_of_two_writers_who_read_the_same_state_one_wins(simulation: Simulation) -> None:
+def test_second_update_from_the_same_resource_version_conflicts(simulation: Simulation) -> None:
     first = simulation.create(LEASE, NAMESPACE, lease())
     second = simulation.get(LEASE, NAMESPACE, NAME)
     first["spec"]["holderIdentity"], second["spec"]["holderIdentity"] = "first", "second"
@@ -79,7 +79,7 @@ def test_of_two_writers_who_read_the_same_state_one_wins(simulation: Simulation)
     assert simulation.get(LEASE, NAMESPACE, NAME)["spec"]["holderIdentity"] == "first"
 
 
-def test_an_update_replaces_and_keeps_what_is_the_servers(simulation: Simulation) -> None:
+def test_update_replaces_object_but_keeps_uid_and_creation_timestamp(simulation: Simulation) -> None:
     stored = simulation.create(LEASE, NAMESPACE, lease(annotations={"a": "1"}, labels={"l": "1"}))
     simulation.advance(60)
     changed = lease("other", resourceVersion=stored["metadata"]["resourceVersion"], annotations={"b": "2"})
@@ -97,7 +97,7 @@ def test_an_update_that_changes_nothing_makes_no_new_version(simulation: Simulat
     assert simulation.update(LEASE, NAMESPACE, stored) == stored
 
 
-def test_an_update_says_which_object_in_which_state(simulation: Simulation) -> None:
+def test_update_requires_existing_object_resource_version_and_matching_uid(simulation: Simulation) -> None:
     with pytest.raises(NotFound):
         simulation.update(LEASE, NAMESPACE, lease(resourceVersion="1"))
     stored = simulation.create(LEASE, NAMESPACE, lease())
@@ -108,7 +108,7 @@ def test_an_update_says_which_object_in_which_state(simulation: Simulation) -> N
         simulation.update(LEASE, NAMESPACE, stored)
 
 
-def test_what_a_client_keeps_is_not_the_world(simulation: Simulation) -> None:
+def test_mutating_client_copies_does_not_change_the_stored_lease(simulation: Simulation) -> None:
     body = lease(annotations={"a": "1"})
     stored = simulation.create(LEASE, NAMESPACE, body)
     for mine in (body, stored, simulation.get(LEASE, NAMESPACE, NAME)):
@@ -135,7 +135,7 @@ def test_what_a_client_keeps_is_not_the_world(simulation: Simulation) -> None:
         ({}, {"resourceVersion": "1"}, "resourceVersion should not be set"),
     ],
 )
-def test_what_the_server_refuses(
+def test_lease_with_invalid_spec_or_metadata_is_rejected(
     simulation: Simulation, spec: dict[str, Any], metadata: dict[str, Any], message: str
 ) -> None:
     body = lease(**metadata)
@@ -174,7 +174,7 @@ def test_writes_outside_the_access_table_are_forbidden(simulation: Simulation, r
             account.update(MACHINE, NAMESPACE, {})
 
 
-def test_writes_reach_nobody_during_an_outage(simulation: Simulation) -> None:
+def test_write_during_management_outage_fails_and_stores_nothing(simulation: Simulation) -> None:
     faults.cut_management(simulation, 10)
     with pytest.raises(Unreachable):
         simulation.create(LEASE, NAMESPACE, lease())
@@ -183,7 +183,7 @@ def test_writes_reach_nobody_during_an_outage(simulation: Simulation) -> None:
 
 
 def delete(simulation: Simulation, name: str, **seen: str) -> None:
-    """As seen now, except what is named."""
+    """Delete the Machine with its current UID and resourceVersion as preconditions, unless `seen` overrides them."""
     metadata = simulation.get(MACHINE, NAMESPACE, name)["metadata"] | seen
     simulation.delete(MACHINE, NAMESPACE, name, metadata["uid"], metadata["resourceVersion"])
 
@@ -198,14 +198,14 @@ def test_only_the_remediator_deletes_machines(simulation: Simulation, remediator
 
 
 @pytest.mark.parametrize("seen", [{"uid": "another"}, {"uid": ""}, {"resourceVersion": "1"}, {"resourceVersion": ""}])
-def test_a_machine_in_another_state_is_not_deleted(remediator: Simulation, seen: dict[str, str]) -> None:
+def test_delete_with_wrong_uid_or_resource_version_conflicts(remediator: Simulation, seen: dict[str, str]) -> None:
     with pytest.raises(Conflict, match="in precondition"):
         delete(remediator, f"{WORKERS}-1", **seen)
     assert "deletionTimestamp" not in remediator.get(MACHINE, NAMESPACE, f"{WORKERS}-1")["metadata"]
     assert remediator.deletes_by_api == []
 
 
-def test_a_change_between_look_and_delete_is_a_conflict(remediator: Simulation) -> None:
+def test_change_between_read_and_delete_is_a_conflict(remediator: Simulation) -> None:
     seen = remediator.get(MACHINE, NAMESPACE, f"{WORKERS}-1")["metadata"]
     faults.not_ready(remediator, f"{WORKERS}-1")
     with pytest.raises(Conflict, match="ResourceVersion in precondition"):
@@ -226,8 +226,8 @@ def test_every_accepted_delete_is_counted_and_the_second_changes_nothing(remedia
     assert names == [f"{WORKERS}-2", f"{WORKERS}-3", f"{WORKERS}-4"], "gone and replaced by its MachineSet"
 
 
-def test_an_outdated_machine_may_come_back_outdated(remediator: Simulation) -> None:
-    """facts/capi-talos §7: the old MachineSet recreates it with the old spec, as nobody reduced its replicas."""
+def test_deleted_outdated_machine_can_be_recreated_with_the_old_spec(remediator: Simulation) -> None:
+    """The old MachineSet recreates the machine, because its replicas were not reduced (facts/capi-talos §7)."""
     faults.pause(remediator, "MachineDeployment", WORKERS)
     remediator.change(WORKERS, version="v1.35.1")
     delete(remediator, f"{WORKERS}-1")
@@ -240,7 +240,7 @@ def test_an_outdated_machine_may_come_back_outdated(remediator: Simulation) -> N
     run_until_rolled(remediator, WORKERS)
 
 
-def test_workflows_are_there_change_and_go(simulation: Simulation) -> None:
+def test_simulated_workflow_can_be_created_updated_and_deleted(simulation: Simulation) -> None:
     nodes = {"homelab-1": {"displayName": "workers", "phase": "Running"}}
     simulation.put_workflow("homelab", "uid-1", nodes=nodes)
     before = simulation.get(WORKFLOW, RUN_NAMESPACE, "homelab")

@@ -1,4 +1,6 @@
-"""Runs that have ended: their steps have watched a simulated cluster, and Argo has kept what they said."""
+"""Helpers that run the steps against a simulated cluster and store their outputs in a finished
+Workflow, as Argo does.
+"""
 
 import io
 from datetime import datetime
@@ -20,7 +22,7 @@ class Killed(BaseException):
 
 
 def ended(scenario: str, folder: Path, queued: float = 0, **arguments: str) -> Person:
-    """The world of a rehearsal, after a run that a change has started. `folder`: for what its pods write."""
+    """Return the scenario's simulation after a triggered run has ended. The pods write their outputs to `folder`."""
     return finish(world(scenario), folder, queued, **{**SCENARIOS[scenario].parameters, **arguments})
 
 
@@ -62,7 +64,7 @@ def _pod(verb: str, folder: Path, end: Result, began: datetime, now: datetime) -
 
 
 def _show(simulation: Person, pods: list[dict[str, Any]], phase: str) -> None:
-    """Argo writes it into the Workflow."""
+    """Write the pods and the phase into the Workflow's status, as Argo does."""
     found = simulation.get(WORKFLOW, RUN_NAMESPACE, RUN)
     nodes = {
         each["templateName"] if each["type"] == "Retry" else str(number): each

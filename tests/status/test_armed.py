@@ -49,7 +49,7 @@ def paused(look: Look) -> list[str]:
         ((down("w-1"), down("w-2"), machine("w-3")), "scope", []),
     ],
 )
-def test_it_pauses_the_rolling_pools_of_the_violated_budget(
+def test_armed_brake_pauses_the_rolling_pools_of_the_violated_budget(
     machines: tuple[Machine, ...], budget_scope: str, expected: list[str]
 ) -> None:
     assert paused(polled(snapshot(*machines), budgetScope=budget_scope)) == expected
@@ -60,7 +60,7 @@ def test_etcd_keeps_its_own_limit_within_a_larger_cluster_budget() -> None:
     assert paused(polled(seen, budgetScope="cluster", maxConcurrentUnavailable=2)) == [CP]
 
 
-def test_it_waits_until_a_clock_jump_is_over() -> None:
+def test_armed_brake_waits_until_a_clock_jump_is_over() -> None:
     jumped = [
         replace(snapshot(*WORKERS_VIOLATED, at=after(second)), server_ahead=timedelta(hours=1))
         for second in (10, 40, 70, 100)
@@ -97,7 +97,7 @@ def test_a_violation_that_is_inferred_or_intended_pauses_nothing(seen: Snapshot)
         (Gate(overrides=(Override("MachineDeployment", WORKERS, "jo", "repair"),)), [WORKERS]),
     ],
 )
-def test_it_leaves_alone_what_the_gate_holds(gate: Gate, expected: list[str]) -> None:
+def test_armed_brake_skips_pools_that_the_gate_holds(gate: Gate, expected: list[str]) -> None:
     seen = replace(snapshot(*CP_VIOLATED, *WORKERS_VIOLATED), gate=gate)
     assert paused(polled(seen, enforce=True)) == expected
 
@@ -111,7 +111,7 @@ def violated() -> Person:
     return simulation
 
 
-def test_it_pauses_the_pool_and_its_sets_from_the_second_poll_on(violated: Person) -> None:
+def test_armed_brake_pauses_pool_and_machine_sets_at_second_poll(violated: Person) -> None:
     eyes, said = reader(violated), []
     act, records = armed(violated, said.append), [violated.pool(WORKERS), *violated.all("MachineSet")]
 

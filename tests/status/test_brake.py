@@ -1,4 +1,4 @@
-"""The brake stops every controller of a rolling pool, and release lifts no pause but its own."""
+"""`brake` pauses every controller of a rolling pool, and `release` removes only the pauses that `brake` set."""
 
 from collections.abc import Callable
 
@@ -21,7 +21,7 @@ from workflows.status.brake import goes_on
 
 @pytest.fixture
 def rolling() -> Person:
-    """The first worker is being replaced."""
+    """Return a simulation in which the first worker is being replaced."""
     simulation = Person(seed=1)
     simulation.change(WORKERS, config="2")
     simulation.advance(200)
@@ -80,7 +80,7 @@ def test_no_machine_is_created_until_the_release(rolling: Person) -> None:
     assert unbraked(poller(rolling).look()) == ()
 
 
-def test_a_half_paused_pool_is_completed_and_only_our_half_is_released(rolling: Person) -> None:
+def test_brake_pauses_sets_of_already_paused_deployment_and_release_keeps_the_earlier_pause(rolling: Person) -> None:
     faults.pause(rolling, "MachineDeployment", WORKERS)
     brake(rolling)
     assert lose_a_worker(rolling) == set()
@@ -100,7 +100,7 @@ def test_the_printed_commands_cover_the_sets_of_a_paused_deployment_that_lacks_a
     assert [each.labels[key] for each in rolling.all("MachineSet")] == [value, value]
 
 
-def test_a_paused_old_set_does_not_hide_a_rolling_pool(rolling: Person) -> None:
+def test_brake_pauses_rolling_pool_whose_old_machine_set_is_already_paused(rolling: Person) -> None:
     faults.pause(rolling, "MachineSet", rolling.all("MachineSet")[0].name)
     brake(rolling)
     assert [bool(each.by) for each in pauses(rolling)] == [False, True, True]
@@ -153,7 +153,7 @@ def test_a_rejected_write_does_not_keep_the_rest_from_being_paused(monkeypatch: 
 
 
 @pytest.mark.thorough
-def test_it_says_what_it_does_not_stop() -> None:
+def test_brake_names_the_machine_whose_deletion_continues() -> None:
     both = world("healthy", 3)
     while not any(machine.deleting_since for machine in poller(both).look().machines):
         both.advance(5)
@@ -172,7 +172,7 @@ def test_release_restores_the_annotations(rolling: Person) -> None:
 
 
 @pytest.mark.parametrize("value", ["true", "", "disk swap", f"{pause.OURS}a colleague"])
-def test_a_pause_that_replaces_ours_after_it_was_read_is_kept(rolling: Person, value: str) -> None:
+def test_release_keeps_pause_annotation_overwritten_after_it_was_read(rolling: Person, value: str) -> None:
     brake(rolling)
     ours, record = pauses(rolling)[-1], rolling.pool(WORKERS)
     record.annotations[PAUSED_ANNOTATION] = value
@@ -196,7 +196,7 @@ def test_a_pause_written_between_read_and_write_is_kept(rolling: Person, monkeyp
     assert rolling.is_paused(rolling.pool(WORKERS))
 
 
-def test_a_brake_of_an_earlier_release_is_released(rolling: Person) -> None:
+def test_release_removes_brake_annotations_written_by_an_earlier_version(rolling: Person) -> None:
     record = rolling.pool(WORKERS)
     before = dict(record.annotations)
     record.annotations |= {PAUSED_ANNOTATION: "true", "capi-rollout/braked": "jo@desk 2026-01-05 00:03 UTC"}
@@ -218,7 +218,9 @@ def test_a_brake_of_an_earlier_release_is_released(rolling: Person) -> None:
         pytest.param("MachineSet", "true", "jo", [], "", id="marker inherited from the deployment"),
     ],
 )
-def test_whose_pause_it_is(kind: str, value: str | None, marker: str | None, managers: list[str], by: str) -> None:
+def test_pause_owner_is_derived_from_annotations_and_field_managers(
+    kind: str, value: str | None, marker: str | None, managers: list[str], by: str
+) -> None:
     def entry(manager: str, key: str) -> Object:
         return {"manager": manager, "fieldsV1": {"f:metadata": {"f:annotations": {f"f:{key}": {}}}}}
 

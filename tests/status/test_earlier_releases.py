@@ -34,7 +34,7 @@ def recorded(release: str, name: str) -> Any:
 
 
 def report(workflow: dict[str, Any]) -> Report:
-    """None of the run's Machines exists any more."""
+    """Return the workflow's report for a cluster in which none of the run's Machines exists any more."""
     return compose(Remains(workflow, reader(world("converged")).look(), (), ()))
 
 
@@ -43,27 +43,27 @@ def pairs(found: Report) -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_the_commands_of_a_failed_run_become_a_field(release: str) -> None:
+def test_commands_in_legacy_failure_message_are_parsed_into_a_field(release: str) -> None:
     run = report(recorded(release, "second-failure")["workflow"]).run
     assert (run.exit, run.commands) == (3, PAUSE)
     assert run.reason.endswith("[G2]")
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_the_commands_in_a_lease_become_a_field(release: str) -> None:
+def test_commands_in_legacy_lease_outcome_are_parsed_into_a_field(release: str) -> None:
     last = ledger_of(recorded(release, "second-failure")["lease"]).outcome
     assert last is not None
     assert (last.exit, last.commands) == (3, PAUSE)
     assert last.sentence.endswith("[G2]")
 
 
-def test_an_enforced_run_from_before_replacement_records() -> None:
+def test_enforced_run_without_replacement_records_reports_machines_and_permits() -> None:
     found = report(recorded("de0afab", "enforced")["workflow"])
     assert (found.run.exit, found.replaced, found.replacements, found.missing) == (0, 3, (), ())
     assert (pairs(found), sum(each.granted for each in found.permits)) == ([("1", "4"), ("2", "5"), ("3", "6")], 3)
 
 
-def test_a_run_without_a_timeline_has_no_count() -> None:
+def test_run_without_timeline_has_no_count_of_replaced_machines() -> None:
     found = report(recorded("5176d21", "second-failure")["workflow"])
     assert (found.replaced, found.slots) == (None, ())
     assert found.missing
@@ -83,14 +83,14 @@ def test_the_machine_that_the_old_counter_missed_is_counted(newer_template: bool
     assert found.missing == ()
 
 
-def test_a_timeline_with_an_outage_keeps_its_machines_and_findings() -> None:
+def test_legacy_timeline_with_outage_keeps_its_machines_and_findings() -> None:
     found = report(recorded("86dd1b7", "blind")["workflow"])
     assert (pairs(found), found.replaced) == ([("1", "4"), ("2", "5"), ("3", "6")], 3)
     assert [slot.down for slot in found.slots if slot.scope == "control-plane"] == [timedelta(0)] * 3
     assert [mark.rule for mark in found.marks] == ["G4"] * 4
 
 
-def test_a_timeline_of_a_failed_run_ends_with_its_rule() -> None:
+def test_legacy_timeline_of_failed_run_reports_the_violated_rule() -> None:
     found = report(recorded("86dd1b7", "second-failure")["workflow"])
     assert [slot.spans[-1].state for slot in found.slots] == [State.STARTING, State.DOWN]
     assert [(mark.rule, mark.grave, "kubectl" in mark.what) for mark in found.marks] == [("G2", True, False)]
@@ -115,12 +115,12 @@ def slots(lines: list[Line], ended_at: datetime, present: Iterable[Machine] = ()
 
 
 def told(*said: Line) -> list[list[tuple[str, State, float]]]:
-    """Of each place: machine, state, and for how many minutes. The run ends after an hour."""
+    """Return the machine, state and minutes of each span, per replica. The run ends after an hour."""
     found = slots(list(said), NOON + timedelta(hours=1))
     return [[(s.machine, s.state, s.time / timedelta(minutes=1)) for s in slot.spans] for slot in found]
 
 
-def test_a_new_machine_takes_the_place_that_is_empty() -> None:
+def test_new_machine_is_assigned_to_the_empty_replica() -> None:
     found = told(
         counted(0, 3), counted(1, 2, "w-1"), counted(3, 2), counted(4, 2, down="w-4"), counted(10, 3),
         counted(11, 2, "w-2", "w-2"),
@@ -131,12 +131,12 @@ def test_a_new_machine_takes_the_place_that_is_empty() -> None:
     ]
 
 
-def test_of_two_empty_places_the_one_whose_machine_has_gone_is_filled_first() -> None:
+def test_new_machine_is_assigned_to_replica_whose_machine_is_gone_before_one_still_deleting() -> None:
     found = told(counted(0, 3), counted(1, 1, "w-1, w-2"), counted(2, 1, "w-1"), counted(3, 1, "w-1", "w-1, w-4"))
     assert [place[-1][0] for place in found] == ["w-1", "w-4"]
 
 
-def test_a_machine_that_fails_by_itself_replaces_none() -> None:
+def test_existing_machine_that_fails_is_not_treated_as_a_replacement() -> None:
     found = told(counted(0, 3), counted(1, 2, "w-1"), counted(2, 2), counted(3, 1, down="w-3"), counted(4, 2))
     assert found[1] == [("w-3", State.DOWN, 1), ("w-3", State.READY, 56)]
     assert found[0][-1] == ("w-1", State.ABSENT, 58)
@@ -147,7 +147,7 @@ def test_a_new_machine_that_fails_later_is_down_and_not_starting() -> None:
     assert [state for _, state, _ in found[0]] == [State.DELETING, State.STARTING, State.READY, State.DOWN]
 
 
-def test_a_machine_that_nobody_could_see_was_not_down() -> None:
+def test_unreachable_machine_does_not_count_as_down() -> None:
     unseen = Line(at=NOON, step="workers", text="  workers: cannot be seen, not counted as down: w-1, w-2 [G4]")
     lines = [counted(0, 3, down="w-1, w-2"), unseen, counted(1, 3, down="w-2"), counted(2, 3)]
     places = slots(lines, NOON + timedelta(hours=1))
@@ -155,13 +155,13 @@ def test_a_machine_that_nobody_could_see_was_not_down() -> None:
     assert [place.down for place in places] == [timedelta(0)] * 2
 
 
-def test_what_a_long_list_does_not_name_has_not_changed() -> None:
+def test_machine_omitted_from_truncated_list_keeps_its_state() -> None:
     found = told(counted(0, 2, "w-1"), counted(1, 2, "w-8, w-9 and 7 more"))
     assert found[0] == [("w-1", State.DELETING, 60)]
 
 
-def test_where_lines_are_missing_the_machines_tell_who_came() -> None:
-    """w-4 came for w-1; w-5 for one whose end nobody has told; w-6 is on its way."""
+def test_replacements_are_inferred_from_machines_when_timeline_lines_are_missing() -> None:
+    """w-4 replaced w-1, w-5 replaced a machine whose deletion is not in the timeline, and w-6 is starting."""
     new = [
         machine(f"w-{n}", created_at=NOON + timedelta(minutes=at), ready_since=NOON + timedelta(minutes=at + 5))
         for n, at in ((4, 10), (5, 20), (6, 30))
@@ -175,7 +175,7 @@ def test_where_lines_are_missing_the_machines_tell_who_came() -> None:
     assert [slot.spans[-1].since for slot in found] == [NOON + timedelta(minutes=at) for at in (15, 25, 35)]
 
 
-def test_what_a_machine_waits_for_is_told_to_the_end_of_its_clause() -> None:
+def test_wait_reason_is_parsed_up_to_the_end_of_its_clause() -> None:
     drain = "MachineDeployment w: 1 deleting (w-1: DrainingNode: not completed (Node w-1)), 1 outdated (w-2)"
     (place,) = slots([counted(0, 2, "w-1"), waits(0, drain), counted(5, 2)], NOON + timedelta(hours=1))
     assert [(span.state, span.waits_for) for span in place.spans] == [
@@ -183,7 +183,7 @@ def test_what_a_machine_waits_for_is_told_to_the_end_of_its_clause() -> None:
     ]  # fmt: skip
 
 
-def test_a_machine_that_went_before_a_gap_is_not_paired_with_a_later_one() -> None:
+def test_machine_deleted_before_timeline_gap_is_not_paired_with_a_later_one() -> None:
     cut = Line(at=None, step="workers", text="… lines left out: 9 …")
     found = told(counted(1, 2, "w-1"), cut, counted(30, 2, "w-3"), counted(31, 2), counted(32, 2, down="w-6"))
     assert [place[-1][:2] for place in found] == [("w-1", State.UNSEEN), ("w-6", State.STARTING)]

@@ -1,4 +1,4 @@
-"""A run is followed to its end, whoever started it, and every change is told once."""
+"""Following a run to its end, regardless of how it was started, prints every change once."""
 
 from datetime import timedelta
 
@@ -18,13 +18,13 @@ BREACH = run("Failed", node("report", "Failed", "main: Error (exit code 3): w-1 
 
 
 def end(simulation: object, workflow: dict[str, object]) -> None:
-    """The Workflow that is there has become this one."""
+    """Give the stored Workflow the status of `workflow`."""
     found = simulation.get(WORKFLOW, RUN_NAMESPACE, RUN)  # type: ignore[attr-defined]
     simulation.update(WORKFLOW, RUN_NAMESPACE, found | {"status": workflow["status"]})  # type: ignore[attr-defined]
 
 
 @pytest.mark.parametrize(("last", "code"), [(ROLLED, Exit.DONE), (BREACH, Exit.REFUSED)])
-def test_a_run_is_followed_to_its_end_and_says_how_it_ended(last: dict[str, object], code: Exit) -> None:
+def test_follow_returns_the_exit_code_of_the_finished_run(last: dict[str, object], code: Exit) -> None:
     simulation = world("converged")
     put(simulation, run("Running", node("workers", "Running"), tcpGeneration="2"))
     simulation.at(60, lambda: end(simulation, last))
@@ -35,13 +35,13 @@ def test_a_run_is_followed_to_its_end_and_says_how_it_ended(last: dict[str, obje
     assert [run.exit for run in runs] == [None] * (len(shown) - 1) + [int(code)]
 
 
-def test_a_run_that_ended_before_is_not_the_one_that_is_waited_for() -> None:
+def test_follow_ignores_a_run_that_had_already_ended() -> None:
     simulation = world("converged")
     put(simulation, ROLLED)
     assert follow(reader(simulation), lambda _: None, timedelta(minutes=1)).exit is Exit.CLI_TIMEOUT
 
 
-def test_a_run_that_vanishes_has_no_outcome() -> None:
+def test_follow_fails_with_unknown_outcome_if_workflow_is_deleted() -> None:
     simulation = world("converged")
     put(simulation, run("Running"))
     simulation.at(60, lambda: simulation.drop_workflow(RUN))
@@ -50,7 +50,7 @@ def test_a_run_that_vanishes_has_no_outcome() -> None:
     assert "not established" in found.sentence
 
 
-def test_runs_that_may_not_be_read_are_no_runs_that_are_not_there(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_forbidden_workflow_list_is_reported_as_unread_not_as_no_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     simulation = world("healthy", 3)
     ask = simulation.list
 
@@ -66,7 +66,7 @@ def test_runs_that_may_not_be_read_are_no_runs_that_are_not_there(monkeypatch: p
 
 
 @pytest.mark.thorough
-def test_every_change_is_told_once() -> None:
+def test_every_machine_change_is_printed_once() -> None:
     simulation = world("healthy")
     eyes, told, before = reader(simulation), [], None
     while simulation.engine.seconds < 600:
@@ -84,7 +84,7 @@ def test_every_change_is_told_once() -> None:
     ]
 
 
-def test_a_burst_of_events_holds_no_person_back_and_a_storm_only_until_the_next_milestone() -> None:
+def test_rate_limit_allows_a_burst_and_throttles_a_storm_until_next_milestone() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)
     eyes.watch()

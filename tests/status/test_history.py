@@ -94,7 +94,7 @@ def test_a_killed_pod_loses_details_but_no_machine(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_dropped_events_do_not_change_the_count(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dropped_events_do_not_change_the_replaced_count(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(event_log.SHARES, MachineChanged.type, 0.2)
     simulation = finish(rolling(), tmp_path)
     assert later(stored(simulation)).missing
@@ -112,7 +112,7 @@ def test_rewording_the_log_changes_nothing_but_the_log(tmp_path: Path, monkeypat
     assert found.model_dump(exclude={"log"}) == expected.model_dump(exclude={"log"})
 
 
-def test_the_commands_of_a_run_do_not_depend_on_argos_message(tmp_path: Path) -> None:
+def test_suggested_commands_survive_truncated_argo_node_messages(tmp_path: Path) -> None:
     workflow = stored(ended("second-failure", tmp_path))
     expected = read_run(workflow).result
     for node in workflow["status"]["nodes"].values():
@@ -129,7 +129,7 @@ def test_an_older_template_that_collects_no_events_still_has_a_report(rolled: Wo
     assert found.log
 
 
-def test_a_run_without_its_exit_hook_has_the_count_of_its_steps(rolled: Workflow) -> None:
+def test_replaced_count_falls_back_to_step_outputs_without_exit_hook(rolled: Workflow) -> None:
     assert later(edited(rolled, "replaced", lambda _: None)).replaced == 3
 
 
@@ -153,7 +153,7 @@ def test_enforce_mode_reports_its_permits(tmp_path: Path) -> None:
 
 
 def change(second: int, machine: str, state: State) -> MachineChanged:
-    """The pool is the first letter of the name."""
+    """Return a state change of a worker whose pool is the first letter of its name."""
     return MachineChanged(after(second), machine, state, "workers", machine[0])
 
 
@@ -166,17 +166,17 @@ def test_a_machine_replaces_only_one_of_its_own_pool() -> None:
     assert found == [("a-1", "a-1", State.ABSENT), ("b-1", "b-2", State.STARTING)]
 
 
-def test_a_machine_that_was_starting_already_does_not_replace_the_next_one_to_go() -> None:
+def test_machine_already_starting_at_first_poll_is_not_paired_with_deleting_one() -> None:
     found = paired(Started(after(0)), change(0, "a-2", State.DELETING), change(0, "a-4", State.STARTING))
     assert found == [("a-2", "a-2", State.DELETING), ("", "a-4", State.STARTING)]
 
 
-def test_the_next_attempt_closes_what_it_does_not_mention() -> None:
+def test_step_retry_marks_unmentioned_machines_as_absent_or_ready() -> None:
     found = paired(change(0, "a-1", State.DELETING), change(0, "a-2", State.DOWN), Started(after(9)))
     assert found == [("a-1", "a-1", State.ABSENT), ("a-2", "a-2", State.READY)]
 
 
-def test_a_slot_whose_events_were_dropped_is_unknown_and_takes_no_later_machine() -> None:
+def test_replica_with_dropped_events_is_unknown_and_not_paired_with_later_machine() -> None:
     gap = Dropped(after(5), "machine", 30)
     found = paired(
         change(0, "a-1", State.ABSENT), gap, change(8, "a-9", State.ABSENT), change(9, "a-19", State.STARTING)

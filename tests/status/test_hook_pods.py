@@ -32,13 +32,15 @@ def blocked(template: str, path: str) -> Run:
         ("stage", f"{MACHINE}[1].replace(0)", ""),
     ],
 )
-def test_a_pod_beside_the_step_is_shown_but_does_not_rule_out_a_report(template: str, path: str, hook: str) -> None:
+def test_blocked_hook_or_round_pod_is_shown_without_marking_run_as_unable_to_start(
+    template: str, path: str, hook: str
+) -> None:
     found = blocked(template, path)
     assert (found.step, found.waits, found.cannot_start) == ("control-plane", f"{hook}ImagePullBackOff", False)
 
 
 @pytest.mark.parametrize("template", ["preflight", "workers", "wait", "conclude", "report"])
-def test_a_step_without_a_pod_cannot_start(template: str) -> None:
+def test_step_pod_in_image_pull_back_off_marks_run_as_unable_to_start(template: str) -> None:
     assert blocked(template, f"run[2].{template}(0)").cannot_start
 
 

@@ -1,4 +1,4 @@
-"""A narrow terminal loses nothing."""
+"""The status layout loses no content on a narrow terminal."""
 
 import io
 
@@ -20,13 +20,13 @@ class Terminal(io.StringIO):
         return True
 
 
-def test_a_column_without_room_goes_below_its_row_and_an_empty_one_takes_none() -> None:
+def test_column_that_does_not_fit_moves_below_its_row_and_empty_column_is_omitted() -> None:
     assert list(table(ROWS, 25)) == [["NAME  FOR  WAITS FOR"], ["w-1   4m   a pod to leave"], ["w-2"]]
     assert list(table(ROWS, 24)) == [["NAME  FOR"], ["w-1   4m", "  waits for: a pod to", "  leave"], ["w-2"]]
 
 
 @pytest.mark.parametrize("width", [60, 80, 140])
-def test_the_brake_can_be_pasted_from_a_screen_that_is_redrawn(width: int) -> None:
+def test_pause_command_can_be_copied_from_live_screen_at_any_width(width: int) -> None:
     status, out = document(reader(world("too-late-nodes", 11)).look()), Terminal()
     with shown(Console(file=out, width=width, height=50, _environ={})) as show:
         show(status)
@@ -36,8 +36,8 @@ def test_the_brake_can_be_pasted_from_a_screen_that_is_redrawn(width: int) -> No
     assert brake.split() in [line.split() for line in pasted.splitlines()]
 
 
-def test_what_is_said_meanwhile_stays_above_the_screen() -> None:
-    """That an armed brake has been pulled, for one."""
+def test_message_printed_during_live_display_is_preserved() -> None:
+    """An example of such a message is that an armed brake has paused a pool."""
     out = Terminal()
     with shown(Console(file=out, width=80, height=50, _environ={})):
         say("brake: paused")

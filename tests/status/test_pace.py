@@ -1,4 +1,4 @@
-"""How far a machine is, and how long that takes here, told by the other machines of its pool."""
+"""Machine phases and duration estimates, derived from the other machines of the pool."""
 
 from datetime import timedelta
 
@@ -30,7 +30,7 @@ from workflows.status.pace import Delay, Phase, Source, Usual, delay, paces, pha
 
 MINUTE = timedelta(minutes=1)
 NEW = [machine(f"w-{n}", created_at=after(60 * n), ready_since=after(60 * (n + 6))) for n in (-32, -22, -12)]
-"""One every ten minutes, each Ready after six; the next one is due to have come two minutes ago."""
+"""Machines created ten minutes apart, each Ready after six. The next one was due two minutes ago."""
 
 
 @pytest.mark.parametrize(
@@ -49,11 +49,11 @@ NEW = [machine(f"w-{n}", created_at=after(60 * n), ready_since=after(60 * (n + 6
         (machine("w-1", updating="kubelet"), Phase.UPDATING, LONG_AGO),
     ],
 )
-def test_how_far_a_machine_is(seen: Machine, expected: Phase, began: object) -> None:
+def test_phase_and_its_start_time_are_derived_from_machine_state(seen: Machine, expected: Phase, began: object) -> None:
     assert (phase(seen), since(seen)) == (expected, began)
 
 
-def test_machines_tell_what_is_usual() -> None:
+def test_usual_durations_are_derived_from_machine_timestamps() -> None:
     found = pace(NEW)
     assert found == Pace(turn=10 * MINUTE, starting=6 * MINUTE, machines=3)
     usual = Usual(found, Source.THIS_ROLL)
@@ -61,23 +61,23 @@ def test_machines_tell_what_is_usual() -> None:
     assert usual.of(Phase.SETTLING) is None
 
 
-def test_machines_that_were_created_together_tell_of_no_turn() -> None:
+def test_machines_created_together_give_no_replacement_interval() -> None:
     together = [machine(f"w-{n}", created_at=after(n), ready_since=after(360 + n)) for n in (1, 2, 3)]
     assert pace(together) == Pace(None, 6 * MINUTE, 3)
 
 
-# -- what the next roll is told
+# -- durations stored for the next rollout
 
 
 BEFORE = {str(pool(WORKERS)): Pace(turn=20 * MINUTE, starting=15 * MINUTE, machines=3)}
 
 
 def seen(snapshot: Snapshot, minutes: float = -60) -> Look:
-    """By a run that began so many minutes from noon."""
+    """Return the poll of a run that started `minutes` after noon."""
     return Look(snapshot, Memory(started_at=after(60 * minutes)), parameters())
 
 
-def test_a_roll_that_is_through_is_the_last_one() -> None:
+def test_completed_rollout_replaces_the_stored_pace() -> None:
     assert learnt(BEFORE, seen(snapshot(*NEW))) == {str(pool(WORKERS)): pace(NEW)}
 
 
@@ -89,17 +89,17 @@ FOUR = (pool(WORKERS, replicas=4),)
     [seen(snapshot(*NEW, old("w-7"), pools=FOUR)), seen(snapshot(*NEW), minutes=-15), seen(snapshot())],
     ids=["goes on", "was somebody else's", "nothing was replaced"],
 )
-def test_any_other_leaves_the_one_before(look: Look) -> None:
+def test_stored_pace_is_kept_unless_this_run_completed_a_rollout(look: Look) -> None:
     assert learnt(BEFORE, look) == BEFORE
 
 
-def test_only_the_pools_that_were_rolled_last_are_kept() -> None:
+def test_only_paces_of_most_recently_rolled_pools_are_stored() -> None:
     many = {f"MachineDeployment w-{n}": BEFORE[str(pool(WORKERS))] for n in range(POOLS)}
     found = list(learnt({**BEFORE, **many}, seen(snapshot(*NEW))))
     assert (len(found), found[0], found[-1]) == (POOLS, "MachineDeployment w-1", str(pool(WORKERS)))
 
 
-def test_it_survives_its_writing_and_what_cannot_be_read_is_none() -> None:
+def test_pace_round_trips_through_lease_and_malformed_annotation_is_ignored() -> None:
     kept = {key: text for key, text in annotations(Ledger(paces=BEFORE)).items() if text}
     assert list(kept) == [PACE]
     lease = {"name": "capi-rollout-homelab", "namespace": "default"}
@@ -107,7 +107,7 @@ def test_it_survives_its_writing_and_what_cannot_be_read_is_none() -> None:
     assert ledger_of({"metadata": lease | {"annotations": {PACE: "[1]"}}}) == Ledger()
 
 
-# -- what is left
+# -- remaining time
 
 
 def left(*machines: Machine, **before: Pace) -> tuple[timedelta, Source] | None:
@@ -116,18 +116,18 @@ def left(*machines: Machine, **before: Pace) -> tuple[timedelta, Source] | None:
     return found and (found.time, found.source)
 
 
-def test_the_last_roll_tells_else_this_one_so_far() -> None:
+def test_time_left_uses_last_rollout_and_falls_back_to_current_one() -> None:
     rolling = (*NEW, starting("w-7", after(-120)), old("w-3"))
     assert left(*rolling) == (10 * MINUTE + 4 * MINUTE, Source.THIS_ROLL)
     assert left(*rolling, **BEFORE) == (20 * MINUTE + 13 * MINUTE, Source.LAST_ROLL)
 
 
-def test_an_empty_place_takes_as_long_as_a_machine_needs_to_start() -> None:
+def test_time_left_for_missing_replica_is_the_usual_startup_time() -> None:
     assert left(*NEW[:2]) == (6 * MINUTE, Source.THIS_ROLL)
 
 
-def test_workers_come_after_a_control_plane_that_changes_its_version() -> None:
-    """Cluster API creates none before; unless it was told not to look, or the version stays."""
+def test_time_left_adds_workers_after_control_plane_version_upgrade() -> None:
+    """Cluster API creates no worker during a control-plane version change, unless that preflight check is skipped."""
     before = {str(pool(scope)): Pace(10 * MINUTE, 6 * MINUTE, 3) for scope in (CP, WORKERS)}
 
     def minutes(version: str, scope: str = "all", **changes: object) -> float | None:
@@ -143,12 +143,12 @@ def test_workers_come_after_a_control_plane_that_changes_its_version() -> None:
     assert minutes("v1.10.0", "workers") is None
 
 
-def test_nothing_left_and_nothing_known_are_none() -> None:
+def test_time_left_is_none_without_remaining_work_or_known_pace() -> None:
     assert left() is None
     assert left(old("w-1", created_at=LONG_AGO), old("w-2"), old("w-3")) is None
 
 
-def test_while_a_machine_stalls_nobody_knows() -> None:
+def test_time_left_is_none_while_a_machine_is_stalled() -> None:
     assert left(*NEW, starting("w-7", after(-31 * 60)), old("w-3"), **BEFORE) is None
 
 
@@ -159,7 +159,7 @@ def test_while_a_machine_stalls_nobody_knows() -> None:
         (29, None, Delay.NONE), (29, 10, Delay.SLOW),
     ],
 )  # fmt: skip
-def test_twice_as_long_as_usual_is_slow_and_stuck_after_is_stalled(
+def test_machine_is_slow_beyond_twice_usual_time_and_stalled_beyond_stuck_after(
     minutes: int, usual: int | None, expected: Delay
 ) -> None:
     one = starting("w-1", after(-60 * minutes))
@@ -167,8 +167,8 @@ def test_twice_as_long_as_usual_is_slow_and_stuck_after_is_stalled(
     assert delay(one, look, None if usual is None else usual * MINUTE) is expected
 
 
-def test_a_machine_that_has_just_come_further_is_slow_and_does_not_stall() -> None:
-    """Created 40 minutes ago; its server was ready a minute ago."""
+def test_machine_with_recent_milestone_is_slow_but_not_stalled() -> None:
+    """The machine was created 40 minutes ago, and its infrastructure became ready a minute ago."""
     one = starting("w-1", after(-40 * 60), infrastructure_ready=True)
     reached = {one.uid: Milestone(one.name, one.scope, Rank.INFRASTRUCTURE_READY, after(-60))}
     look = Look(snapshot(one), Memory(started_at=after(-41 * 60), milestones=reached), parameters())

@@ -28,7 +28,7 @@ BRAKED = snapshot(old("cp-1"), old("w-1"), old("gpu-1", pool="gpu"), pools=POOLS
         (POOLS, {"enforce": True}, Gate(missing="not found"), POOLS[1:]),
     ],
 )
-def test_pools_in_parallel(released, given, gate, together) -> None:
+def test_release_detects_pools_that_would_exceed_a_budget_together(released, given, gate, together) -> None:
     look = Look(replace(BRAKED, gate=gate), Memory(started_at=NOON), parameters(**given))
     assert in_parallel(look, released) == together
 

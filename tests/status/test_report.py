@@ -1,6 +1,6 @@
-"""A run after the fact, told by what it has left behind.
+"""The report of a finished run, built from its Workflow, Lease and Events.
 
-A golden is written only on request: UPDATE_GOLDEN=1 python -m pytest tests/status/test_report.py
+Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/status/test_report.py
 """
 
 import os
@@ -41,7 +41,7 @@ def report(simulation: Person, name: str = "") -> Report:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("scenario", ["healthy", "second-failure", "stuck-drain", "thirteen", "blind"])
-def test_a_run_is_told_as_in_the_golden_one(scenario: str, tmp_path: Path) -> None:
+def test_text_and_markdown_reports_match_golden_file(scenario: str, tmp_path: Path) -> None:
     found = report(ended(scenario, tmp_path))
     text = "\n".join([*lines(found), "", "markdown:", *markdown(found), ""])
     path = GOLDEN / f"report-{scenario}.txt"
@@ -51,7 +51,7 @@ def test_a_run_is_told_as_in_the_golden_one(scenario: str, tmp_path: Path) -> No
     assert text == path.read_text(encoding="utf-8")
 
 
-# -- what is left
+# -- data left by a finished run
 
 
 def finished(**outputs: str) -> dict[str, Any]:
@@ -60,22 +60,22 @@ def finished(**outputs: str) -> dict[str, Any]:
 
 
 def of(workflow: dict[str, Any]) -> Report:
-    """A run that began with the last minutes of a year."""
+    """Return the report of the workflow as a run that started in the last minutes of a year."""
     metadata = workflow["metadata"] | {"uid": "u-1", "creationTimestamp": "2025-12-31T23:57:00Z"}
     return compose(Remains(workflow | {"metadata": metadata}, reader(world("converged")).look(), (), ()))
 
 
-def test_its_lines_have_no_year_and_find_it() -> None:
+def test_year_of_timeline_lines_is_inferred_across_new_year() -> None:
     found = of(finished(timeline="12-31 23:59:00 one\n01-01 00:01:00 two"))
     assert [line.at and line.at.year for line in found.log] == [2025, 2026]
 
 
-def test_what_was_cut_or_lost_is_said() -> None:
+def test_truncated_or_lost_timeline_is_listed_as_missing() -> None:
     assert of(finished(timeline="… lines left out: 7 …")).missing == ("workers: … lines left out: 7 …",)
     assert "killed" in of(finished()).missing[0]
 
 
-def test_acts_and_warnings_of_others_are_part_of_it() -> None:
+def test_report_includes_own_remediations_and_warning_events_of_other_controllers() -> None:
     simulation = world("converged")
     deleting = "01-05 00:00:00 workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)"
     workflow = finished(timeline=deleting)
@@ -99,7 +99,7 @@ def event(name: str, kind: str, by: str, at: datetime) -> dict[str, Any]:
     }  # fmt: skip
 
 
-def test_what_may_not_be_read_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_forbidden_lease_and_events_are_listed_as_missing(monkeypatch: pytest.MonkeyPatch) -> None:
     simulation = world("converged")
     put(simulation, finished(timeline="01-05 00:00:00 all good"))
     listed, got = simulation.list, simulation.get
@@ -120,7 +120,7 @@ def test_what_may_not_be_read_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     ]
 
 
-def test_a_run_that_goes_on_or_has_gone_has_no_report() -> None:
+def test_report_is_refused_for_running_or_absent_workflow() -> None:
     simulation = world("converged")
     with pytest.raises(NothingLeft, match=r"homelab.* Next: capi-rollout"):
         report(simulation)
@@ -130,7 +130,7 @@ def test_a_run_that_goes_on_or_has_gone_has_no_report() -> None:
 
 
 @pytest.mark.thorough
-def test_the_lease_has_the_last_word_of_a_run_that_has_gone(tmp_path: Path) -> None:
+def test_status_message_of_deleted_workflow_is_read_from_lease(tmp_path: Path) -> None:
     simulation = ended("second-failure", tmp_path)
     simulation.drop_workflow(RUN)
     with pytest.raises(NothingLeft, match=rf"{RUN} ended at .* with exit code 3: workers: 2 machines are not Ready"):
@@ -146,7 +146,7 @@ def test_only_commands_are_wider_than_the_terminal() -> None:
     assert "longest for: deleting, 5m" in "".join(lines(found, 30)), "and nothing is cut off"
 
 
-# -- the page
+# -- the HTML page
 
 
 class Tags(HTMLParser):
@@ -162,7 +162,7 @@ class Tags(HTMLParser):
 
 
 def hostile() -> Report:
-    """Whatever others may write somewhere has been written by somebody who means harm."""
+    """Return a report with an injection payload in every field that third parties can write."""
     found = of(finished(summary=NASTY, timeline=f"12-31 23:59:00 {NASTY} [G6]\n{NASTY}"))
     spans = slots([MachineChanged(NOON, "w-1", State.DELETING, "workers")], NOON + timedelta(hours=1))[0].spans
     named = Slot(
@@ -172,7 +172,7 @@ def hostile() -> Report:
     return found.model_copy(update={"slots": (named,), "cluster": NASTY, "steps": (step,)})
 
 
-def test_nothing_that_others_wrote_is_more_than_text_on_the_page() -> None:
+def test_untrusted_text_is_escaped_in_html_report() -> None:
     text = page(hostile())
     tags = Tags(text)
     assert "script" not in tags.found
@@ -182,14 +182,14 @@ def test_nothing_that_others_wrote_is_more_than_text_on_the_page() -> None:
     assert NASTY in "".join(drawing.itertext())
 
 
-def test_nothing_that_others_wrote_is_markup_in_markdown() -> None:
+def test_untrusted_text_is_escaped_in_markdown_report() -> None:
     text = "\n".join(markdown(hostile()))
     assert not re.search(r"(?<!\\)[<>*]", text)
     rows = [line for line in text.splitlines() if line.startswith("| ")]
     assert {len(re.findall(r"(?<!\\)\|", row)) for row in rows} == {7}
 
 
-def test_a_machine_that_went_down_at_the_last_look_can_be_seen() -> None:
+def test_machine_that_failed_at_last_poll_has_visible_bar_in_html_report() -> None:
     last = slots([MachineChanged(NOON, "w-1", State.DOWN, "workers")], NOON)
     text = page(hostile().model_copy(update={"slots": last}))
     assert re.search(r'<rect class="down" [^>]* width="8.0"', text)

@@ -32,7 +32,7 @@ def test_a_complete_rollout_closes_each_replacement_after_its_soak_time(tmp_path
 
 
 @pytest.mark.thorough
-def test_a_failed_run_names_what_it_left_open(tmp_path: Path) -> None:
+def test_report_of_failed_run_lists_replacements_left_open(tmp_path: Path) -> None:
     simulation = rolling(enforce=True)
     faults.hook(simulation, f"{WORKERS}-1")
     found = later(stored(finish(simulation, tmp_path, enforce="true", workersTimeout="10m")))
@@ -55,6 +55,8 @@ def test_a_failed_run_names_what_it_left_open(tmp_path: Path) -> None:
     ],
     ids=["inherited", "inherited and open", "of a later run", "closed by hand", "lost", "lost but stored", "twice"],
 )
-def test_incomplete_events(past: History, records: tuple[Replacement, ...], failed: bool, expected: list) -> None:
+def test_replacements_are_reconstructed_from_incomplete_events_and_stored_records(
+    past: History, records: tuple[Replacement, ...], failed: bool, expected: list
+) -> None:
     found = replacements(past, Records(records), after(5), failed=failed)
     assert [(each.opened_at, each.closed_at, each.left_open) for each in found] == expected

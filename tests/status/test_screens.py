@@ -1,6 +1,6 @@
-"""What a person sees of a cluster, as it is printed at 80 columns.
+"""The output of `status` and `explain` for a cluster, printed at 80 columns.
 
-A golden is written only on request: UPDATE_GOLDEN=1 python -m pytest tests/status/test_screens.py
+Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/status/test_screens.py
 """
 
 import json
@@ -29,7 +29,7 @@ GOLDEN = Path(__file__).parent / "golden"
 SCHEMA = Draft202012Validator(
     json.loads((Path(__file__).parents[2] / "status.schema.json").read_text(encoding="utf-8"))
 )
-"""What programs have been promised of `status -o json`."""
+"""A validator for the published schema of `status -o json`."""
 UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
 LOCK = "Waiting for capi-rollout/Mutex/default/homelab lock. Lock status: 0/1"
 NO_LEADER = "EtcdClusterHealthy is False: no leader"
@@ -43,14 +43,14 @@ def watched(scenario: str, minutes: float, **arguments: str) -> Simulation:
 
 
 def left(scenario: str, minutes: float) -> Simulation:
-    """The pod of the run has gone, and none has come in its place."""
+    """Return a simulation whose run lost its pod 12 minutes ago and has no new one."""
     simulation = watched(scenario, minutes)
     simulation.advance(12 * 60)
     return simulation
 
 
 def rolled_again(minutes: float) -> Simulation:
-    """A run has seen the first roll to its end, and another one watches the next."""
+    """Return a simulation in which one run completed a rollout and a second run supervises the next."""
     with TemporaryDirectory() as folder:
         simulation = ended("healthy", Path(folder))
     simulation.drop_workflow(RUN)
@@ -60,7 +60,9 @@ def rolled_again(minutes: float) -> Simulation:
 
 
 def failed_again() -> Simulation:
-    """A run that had acknowledged the one before it has ended badly too: the next one has to, as well."""
+    """Return a simulation whose run failed after acknowledging an earlier failure, so the next run must acknowledge
+    too.
+    """
     with TemporaryDirectory() as folder:
         simulation = ended("second-failure", Path(folder), acknowledge="true")
     simulation.advance(120)
@@ -99,7 +101,7 @@ def printed(now: Situation) -> str:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SITUATIONS)
-def test_the_screen_is_the_golden_one(name: str) -> None:
+def test_status_screen_matches_golden_file_and_json_matches_schema(name: str) -> None:
     now = reader(SITUATIONS[name]()).look()
     SCHEMA.validate(document(now).model_dump(mode="json", by_alias=True))
     text = printed(now)
@@ -111,7 +113,9 @@ def test_the_screen_is_the_golden_one(name: str) -> None:
 
 
 def held_up(seconds: float) -> Situation:
-    """A control plane to replace whose provider waits for etcd. Its last machine has been Ready for so long."""
+    """Return an outdated control plane whose provider waits for etcd and whose newest machine has been Ready for
+    `seconds`.
+    """
     simulation = with_run("converged", 0, run("Running", node("control-plane", "Running")))
     commit(simulation)
     now = reader(simulation).look()
@@ -124,7 +128,7 @@ def held_up(seconds: float) -> Situation:
 
 
 def test_a_provider_that_waits_for_etcd_is_explained_once() -> None:
-    """And not in the half minute in which it has not found a new machine there yet."""
+    """The explanation is omitted for the first 30 s, before the provider has noticed the new machine in etcd."""
     assert "Its provider" not in explanation(held_up(30))[0]
     paragraph, commands = explanation(held_up(300))
     assert paragraph.count(NO_LEADER) == 1
@@ -132,7 +136,7 @@ def test_a_provider_that_waits_for_etcd_is_explained_once() -> None:
     assert commands == (f"kubectl -n default describe taloscontrolplane {CONTROL_PLANE}",)
 
 
-def test_a_machine_set_that_may_not_create_a_machine_is_explained_once() -> None:
+def test_machine_set_blocked_by_version_skew_is_explained_once() -> None:
     simulation = with_run("converged", 0, run("Running", node("workers", "Running")))
     simulation.change(WORKERS, version="v1.36.0")
     simulation.advance(600)
@@ -144,13 +148,13 @@ def test_a_machine_set_that_may_not_create_a_machine_is_explained_once() -> None
     assert insight.commands == (f"kubectl -n default describe machinedeployment {WORKERS}",)
 
 
-def test_between_two_machines_what_the_provider_misses_is_no_warning() -> None:
+def test_provider_wait_is_not_explained_while_a_replica_is_missing() -> None:
     now = held_up(300)
     short = replace(now.look.snapshot, machines=now.look.snapshot.machines[1:])
     assert "Its provider" not in explanation(replace(now, look=replace(now.look, snapshot=short)))[0]
 
 
-def test_a_run_in_the_queue_is_explained_though_no_machine_is_waited_for() -> None:
+def test_queued_run_is_explained_even_if_cluster_is_converged() -> None:
     second = run("Pending", message=LOCK)
     second["metadata"]["name"] = "second"
     simulation = with_run("converged", 0, second)
@@ -167,11 +171,11 @@ def test_only_commands_are_wider_than_the_screen(width: int) -> None:
     assert [line for line, _ in lines if len(line) > width and not line.startswith("    kubectl ")] == []
 
 
-def test_versions_are_told_in_their_order() -> None:
+def test_versions_are_deduplicated_and_sorted_numerically() -> None:
     assert in_order_of_age(["v1.10.0", "v1.9.10", "", "v1.9.9", "v1.10.0"]) == ("v1.9.9", "v1.9.10", "v1.10.0")
 
 
-def test_a_command_names_the_namespace_where_it_has_to() -> None:
+def test_suggested_command_includes_non_default_cluster_namespace() -> None:
     seen = reader(world("converged")).look().look.snapshot
     elsewhere = replace(seen, cluster=replace(seen.cluster, namespace="fleet"))
     assert ours("release", elsewhere) == "capi-rollout release --cluster homelab --cluster-namespace fleet"

@@ -1,4 +1,4 @@
-"""A person's look: by whose budgets it goes, and what it takes over from a run."""
+"""The CLI's view of a cluster: which parameters it applies, and which state it takes from a run."""
 
 import io
 from datetime import timedelta
@@ -20,8 +20,8 @@ from workflows.status.run import read_run
 from workflows.status.situation import Reader
 
 
-def test_those_of_the_run_and_where_it_says_none_the_clusters() -> None:
-    """A run that is empty there has them looked up by its steps: the site has them for the cluster."""
+def test_run_parameters_take_precedence_and_empty_ones_fall_back_to_config_file() -> None:
+    """For an empty run parameter, the steps use the cluster's value from the config file."""
     simulation = world("healthy")
     put(simulation, run("Running", stuckAfter="7m", workersTimeout=""))
     of_site = parameters(workersTimeout="4h", stuckAfter="9m")
@@ -32,7 +32,7 @@ def test_those_of_the_run_and_where_it_says_none_the_clusters() -> None:
     assert (found.stuck_after, found.workers_timeout) == (timedelta(minutes=7), timedelta(hours=4))
 
 
-def test_who_has_submitted_a_run_is_known_and_argos_server_knows_better() -> None:
+def test_creator_comes_from_annotation_unless_argo_creator_label_is_set() -> None:
     simulation, workflow = world("converged"), run()
     workflow["metadata"]["annotations"] = {"capi-rollout/submitted-by": "ann@laptop"}
     put(simulation, workflow)
@@ -44,7 +44,7 @@ def test_who_has_submitted_a_run_is_known_and_argos_server_knows_better() -> Non
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_beside_a_run_of_one_scope_the_other_pool_has_not_come_in_mid_run(scope: str) -> None:
+def test_explanation_follows_the_scope_of_the_run_while_both_pools_roll_out(scope: str) -> None:
     simulation = world("healthy")
     supervised(simulation, 3, scope=scope)
     now = reader(simulation).look()
@@ -62,7 +62,7 @@ def test_a_pool_that_no_step_watches_has_no_deadline() -> None:
 
 
 @pytest.mark.thorough
-def test_a_run_that_has_ended_and_left_its_lease_watches_nothing() -> None:
+def test_finished_run_that_still_holds_lease_is_not_shown_as_watching() -> None:
     simulation = world("healthy")
     supervised(simulation, 3)
     assert reader(simulation).look().watcher
@@ -73,7 +73,7 @@ def test_a_run_that_has_ended_and_left_its_lease_watches_nothing() -> None:
     assert "the run fails at" not in explanation(now)[0]
 
 
-def test_who_asks_for_one_scope_is_told_of_its_machines_only() -> None:
+def test_status_for_one_scope_lists_only_its_machines() -> None:
     simulation = world("converged")
     poller = Poller(Observer(simulation, simulation, parameters(scope="workers")), simulation, Journal(io.StringIO()))
     assert {machine.pool for machine in document(Reader(simulation, poller, RUN_NAMESPACE).look()).machines} == {
@@ -81,7 +81,7 @@ def test_who_asks_for_one_scope_is_told_of_its_machines_only() -> None:
     }
 
 
-def test_a_pool_that_grows_is_no_breach_and_excuses_nothing_once_it_is_whole() -> None:
+def test_scale_up_is_no_budget_violation_and_does_not_excuse_a_later_one() -> None:
     simulation = world("converged")
     eyes = reader(simulation)
 
@@ -100,7 +100,7 @@ def test_a_pool_that_grows_is_no_breach_and_excuses_nothing_once_it_is_whole() -
     assert breached_after(0)
 
 
-def test_machines_that_nobody_sees_are_not_called_available() -> None:
+def test_unreachable_workload_cluster_is_explained_as_g4_outage() -> None:
     simulation = world("converged")
     faults.cut_workload(simulation)
     simulation.advance(90)

@@ -1,4 +1,4 @@
-"""Which workers Cluster API would never create beside their control plane."""
+"""The version skew at which Cluster API refuses to create workers for a control plane."""
 
 import pytest
 
@@ -18,7 +18,9 @@ from tests.core.builders import CP, WORKERS, pool
         ("v1.37.0", "", None),
     ],
 )
-def test_how_far_versions_may_be_apart(wanted: str, served: str, expected: str | None) -> None:
+def test_workers_must_be_at_most_three_minors_behind_and_not_newer_unless_check_is_skipped(
+    wanted: str, served: str, expected: str | None
+) -> None:
     workers, control_plane = pool(WORKERS, version=wanted), pool(CP, version=served)
     found = never_created(workers, control_plane)
     assert found is None if expected is None else expected in str(found)

@@ -1,4 +1,4 @@
-"""Simulated clusters as a person sees them, with or without a run that watches."""
+"""Simulated clusters as the CLI sees them, with or without a supervising run."""
 
 import builtins
 import io
@@ -29,9 +29,9 @@ LABELS = run_metadata("homelab", "default", "all")["labels"]
 
 
 class Person(Simulation):
-    """The caller is no pod, but somebody with a kubeconfig of an administrator.
+    """A simulation whose caller has an administrator's kubeconfig instead of a pod's permissions.
 
-    `nodes`: those of the management cluster; None = they may not be read.
+    `nodes` holds the management cluster's Nodes. None if listing them is forbidden.
     """
 
     nodes: ClassVar[Any] = []
@@ -47,7 +47,7 @@ class Person(Simulation):
         return True
 
     def update(self, kind: Kind, namespace: str, body: Object) -> Object:
-        """Also the annotations of a pool, MachineSet or Machine, which no pod may write."""
+        """Update an object, including the annotations of a pool, MachineSet or Machine, which no pod may write."""
         record = self.find(kind.name, body["metadata"]["name"])
         if not isinstance(record, Pool | SetRecord | MachineRecord):
             return super().update(kind, namespace, body)
@@ -59,7 +59,7 @@ class Person(Simulation):
 
 
 def world(scenario: str, minutes: float = 0) -> Person:
-    """The world of a rehearsal, so many minutes after its first look."""
+    """Return the simulation of a rehearsal scenario, advanced by `minutes`."""
     workers, provider = SCENARIOS[scenario].workers, SCENARIOS[scenario].parameters.get("controlPlaneProvider", "talos")
     simulation = Person(seed=3, cluster="homelab", workers={"homelab-workers": workers}, provider=provider)
     SCENARIOS[scenario].prepare(simulation)
@@ -88,7 +88,9 @@ def node(template: str, phase: str, message: str = "", **outputs: str) -> dict[s
 
 
 def attempts(pod: dict[str, Any]) -> Iterator[dict[str, Any]]:
-    """A step has one node above those of its pods, which runs for as long as one of them may."""
+    """Yield the pod's node and, except for `report`, its parent Retry node, which runs while the pod is pending or
+    running.
+    """
     yield pod
     if pod["templateName"] != "report":
         busy = pod["phase"] in ("Pending", "Running")
@@ -96,7 +98,7 @@ def attempts(pod: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 def run(phase: str = "Running", *pods: dict[str, Any], message: str = "", **arguments: str) -> dict[str, Any]:
-    """A Workflow of ours."""
+    """Return a rollout Workflow with the given phase, pods and arguments."""
     nodes = [node for pod in pods for node in attempts(pod)]
     given = [{"name": name, "value": value} for name, value in arguments.items()]
     return {
@@ -113,13 +115,13 @@ def run(phase: str = "Running", *pods: dict[str, Any], message: str = "", **argu
 
 
 def put(simulation: Simulation, workflow: dict[str, Any]) -> str:
-    """Argo has this Workflow; its UID."""
+    """Create the Workflow in the simulation and return its UID."""
     uid: str = simulation.create(WORKFLOW, RUN_NAMESPACE, workflow)["metadata"]["uid"]
     return uid
 
 
 def supervised(simulation: Simulation, minutes: float, **arguments: str) -> None:
-    """A run watches for so long, as a step does: what it learns is in the Lease."""
+    """Supervise the cluster for `minutes` as a step does, storing the run state in the Lease."""
     step = Scope.CONTROL_PLANE if arguments.get("scope") == Scope.CONTROL_PLANE else Scope.WORKERS
     uid = put(simulation, run("Running", node(step.value, "Running"), **arguments))
     own = parameters(workflowName=RUN, workflowNamespace=RUN_NAMESPACE, workflowUid=uid, **arguments)

@@ -1,4 +1,6 @@
-"""The verb `backstop` over real sockets: what it starts, what it leaves, and that one failure hides nobody else."""
+"""The `backstop` command over real sockets: which runs it starts or skips, and that one failure does not block the
+others.
+"""
 
 import subprocess
 import sys
@@ -63,7 +65,7 @@ Look = Callable[..., Result]
 
 
 def serve(api: FakeApi, *found: dict[str, Any], namespace: str = "default") -> None:
-    """These TalosControlPlanes exist in the namespace. A Workflow is created under the name that was asked for."""
+    """Serve these TalosControlPlanes in the namespace."""
     answer = {
         "apiVersion": "controlplane.cluster.x-k8s.io/v1alpha3",
         "kind": "TalosControlPlaneList",
@@ -95,7 +97,7 @@ def workflow(name: str) -> dict[str, Any]:
     return {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": metadata}
 
 
-def test_a_run_is_addressed_to_the_controller_instance(api: FakeApi, look: Look) -> None:
+def test_created_workflow_has_the_controller_instance_id_label(api: FakeApi, look: Look) -> None:
     serve(api, control_plane("homelab-control-plane"))
     accept(api, "capi-homelab-control-plane-2b1c5f0e-g7")
 
@@ -105,7 +107,7 @@ def test_a_run_is_addressed_to_the_controller_instance(api: FakeApi, look: Look)
     assert run["metadata"]["labels"]["workflows.argoproj.io/controller-instanceid"] == "platform"
 
 
-def test_a_lost_change_gets_its_run(api: FakeApi, look: Look) -> None:
+def test_control_plane_generation_without_a_run_gets_a_workflow(api: FakeApi, look: Look) -> None:
     serve(api, control_plane("homelab-control-plane"))
     accept(api, "capi-homelab-control-plane-2b1c5f0e-g7")
 
@@ -138,7 +140,7 @@ def test_a_lost_change_gets_its_run(api: FakeApi, look: Look) -> None:
     ]
 
 
-def test_a_run_that_is_there_is_never_created_again(api: FakeApi, look: Look) -> None:
+def test_existing_workflow_is_not_created_again(api: FakeApi, look: Look) -> None:
     serve(api, control_plane("cp"))
     api.replies["GET", f"{WORKFLOWS}/capi-cp-2b1c5f0e-g7"] = (200, workflow("capi-cp-2b1c5f0e-g7"))
 
@@ -148,7 +150,7 @@ def test_a_run_that_is_there_is_never_created_again(api: FakeApi, look: Look) ->
     assert says(ending.sentence, "default/cp", "already has run")
 
 
-def test_the_sensor_may_be_faster(api: FakeApi, look: Look) -> None:
+def test_workflow_created_concurrently_by_sensor_is_not_an_error(api: FakeApi, look: Look) -> None:
     serve(api, control_plane("cp"))
     api.replies["POST", WORKFLOWS] = status(409, "already exists", reason="AlreadyExists")
 
@@ -168,13 +170,13 @@ LEFT = {
 
 
 @pytest.mark.parametrize("case", LEFT)
-def test_what_needs_no_run(case: str, api: FakeApi, look: Look) -> None:
+def test_no_run_for_deleting_unlabelled_or_long_unchanged_control_plane(case: str, api: FakeApi, look: Look) -> None:
     serve(api, LEFT[case])
 
     assert (look().exit, api.posts()) == (Exit.DONE, [])
 
 
-def test_the_youngest_manager_of_the_spec_counts(api: FakeApi, look: Look) -> None:
+def test_spec_age_comes_from_the_newest_managed_fields_entry(api: FakeApi, look: Look) -> None:
     serve(api, control_plane("cp", manager(OLD), manager(YOUNG), manager(OLD)))
     accept(api, "capi-cp-2b1c5f0e-g7")
 
@@ -182,7 +184,7 @@ def test_the_youngest_manager_of_the_spec_counts(api: FakeApi, look: Look) -> No
 
 
 @pytest.mark.parametrize("managers", [[manager(None)], [{"operation": "Update"}]], ids=["no time", "no fields"])
-def test_an_unknown_age_is_left_to_a_person(managers: list[Any], api: FakeApi, look: Look) -> None:
+def test_unknown_spec_age_starts_no_run_and_suggests_submit(managers: list[Any], api: FakeApi, look: Look) -> None:
     serve(api, control_plane("cp", *managers))
 
     ending = look()
@@ -191,7 +193,7 @@ def test_an_unknown_age_is_left_to_a_person(managers: list[Any], api: FakeApi, l
     assert ending.sentence.endswith("next: capi-rollout submit --cluster homelab --cluster-namespace default")
 
 
-def test_an_empty_namespace_is_said(api: FakeApi, look: Look) -> None:
+def test_namespace_without_control_planes_is_reported_and_succeeds(api: FakeApi, look: Look) -> None:
     serve(api)
 
     ending = look()
@@ -200,7 +202,7 @@ def test_an_empty_namespace_is_said(api: FakeApi, look: Look) -> None:
     assert says(ending.sentence, "no TalosControlPlane", "namespace default")
 
 
-def test_what_cannot_be_read_keeps_no_other_from_its_run(api: FakeApi, look: Look) -> None:
+def test_unreadable_namespace_or_control_plane_does_not_block_other_runs(api: FakeApi, look: Look) -> None:
     serve(api, control_plane("broken", generation="seven"), control_plane("new", generation=0), control_plane("cp"))
     api.replies["GET", f"{GROUP}/v1alpha3/namespaces/closed/taloscontrolplanes"] = status(403, "no", reason="Forbidden")
     accept(api, "capi-cp-2b1c5f0e-g7")
@@ -226,7 +228,7 @@ FAILURES = {
 
 
 @pytest.mark.parametrize("case", FAILURES)
-def test_a_failure_is_an_exit_code_and_never_no_run(case: str, api: FakeApi, look: Look) -> None:
+def test_api_failure_gives_its_exit_code_and_names_the_control_plane(case: str, api: FakeApi, look: Look) -> None:
     verb, path, answer, code = FAILURES[case]
     serve(api, control_plane("cp"))
     api.replies[verb, path] = answer
@@ -239,7 +241,7 @@ def test_a_failure_is_an_exit_code_and_never_no_run(case: str, api: FakeApi, loo
 
 
 @pytest.mark.thorough
-def test_the_process(api: FakeApi, tmp_path: Path) -> None:
+def test_backstop_subprocess_starts_a_run_and_exits_0(api: FakeApi, tmp_path: Path) -> None:
     serve(api, control_plane("cp"))
     accept(api, "capi-cp-2b1c5f0e-g7")
     command = [sys.executable, "-m", "guards", "backstop", "--namespaces", "default", "--workflow-namespace", "argo"]
@@ -252,7 +254,7 @@ def test_the_process(api: FakeApi, tmp_path: Path) -> None:
     assert len(api.posts()) == 1
 
 
-def test_a_kubeadm_control_plane_names_its_cluster_by_its_owner(api: FakeApi, look: Look) -> None:
+def test_cluster_name_of_kubeadm_control_plane_comes_from_owner_reference(api: FakeApi, look: Look) -> None:
     version = {"apiVersion": "controlplane.cluster.x-k8s.io/v1beta2"}
     owned = control_plane("cp", labels={}, ownerReferences=[{"kind": "Cluster", "name": "edge"}])
     found = {"kind": "KubeadmControlPlaneList", "metadata": {"resourceVersion": "10"}}

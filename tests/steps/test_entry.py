@@ -1,4 +1,4 @@
-"""The entry of a step, in this process: what it is given, who hears of a signal, and what the last word is."""
+"""The entry point of a step, tested in-process: its inputs, signal handling and final status message."""
 
 import gc
 import io
@@ -33,7 +33,7 @@ def _process_as_before() -> Iterator[None]:
 
 @pytest.fixture
 def said(monkeypatch: pytest.MonkeyPatch) -> io.StringIO:
-    """What the step prints: a journal keeps the standard output that there was when it was imported."""
+    """Capture the step's output. A Journal otherwise keeps the standard output from the time of its import."""
     out = io.StringIO()
     monkeypatch.setattr(entry, "_journal", lambda: Journal(out))
     return out
@@ -41,7 +41,7 @@ def said(monkeypatch: pytest.MonkeyPatch) -> io.StringIO:
 
 @pytest.fixture
 def timers(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
-    """Those that would end this process, not started."""
+    """Record the timers that would end this process, without starting them."""
     made: list[Any] = []
 
     def timer(*arguments: object) -> Any:
@@ -53,28 +53,32 @@ def timers(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
 
 
 @pytest.mark.parametrize("given", [True, False], ids=["as arguments", "on the command line"])
-def test_bad_input_is_the_last_word(given: bool, said: io.StringIO, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_flag_value_exits_2_and_is_printed(
+    given: bool, said: io.StringIO, monkeypatch: pytest.MonkeyPatch
+) -> None:
     wrong = ["workers", "--cluster-name", "homelab", "--scope", "worker"]
     monkeypatch.setattr(sys, "argv", ["guards", *([] if given else wrong)])
     assert entry.main(wrong if given else None) == 2
     assert says(said.getvalue(), "--scope", "'worker'")
 
 
-def test_no_cluster_is_bad_input(tmp_path: Path, said: io.StringIO, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_kubeconfig_exits_2_with_a_hint(
+    tmp_path: Path, said: io.StringIO, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
     monkeypatch.setenv("HOME", str(tmp_path))
     assert entry.main(["workers", "--cluster-name", "homelab"]) == 2
     assert "Next: pass --kubeconfig" in said.getvalue()
 
 
-def test_a_step_that_waits_for_hours_has_its_garbage_collected(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_garbage_collection_is_enabled_while_the_step_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     collected: list[bool] = []
     monkeypatch.setattr(start, "start", lambda *_: collected.append(gc.isenabled()))
     entry.main([])
     assert collected == [True]
 
 
-def test_a_step_works_in_a_thread_that_keeps_nobody_from_ending(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_step_runs_in_daemon_thread_with_signal_handler_installed(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: dict[str, object] = {}
 
     def step(argv: list[str], journal: Journal, stop: threading.Event) -> int:
@@ -96,7 +100,7 @@ def test_a_step_works_in_a_thread_that_keeps_nobody_from_ending(monkeypatch: pyt
 
 
 @pytest.mark.parametrize(("sent", "code"), [(signal.SIGTERM, 75), (signal.SIGINT, 130)])
-def test_a_signal_stops_the_step_and_has_its_own_code(
+def test_sigterm_and_sigint_stop_the_step_with_exit_codes_75_and_130(
     sent: signal.Signals, code: int, timers: list[Any], said: io.StringIO, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     stops: list[threading.Event] = []
@@ -117,14 +121,14 @@ def test_a_signal_stops_the_step_and_has_its_own_code(
     assert (at_the_latest.daemon, started) == (True, "started")
 
 
-def test_only_a_pod_of_the_template_writes_what_argo_reads(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_argo_outputs_are_written_only_inside_a_workflow_pod(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(entry.NODE_NAME, raising=False)
     assert entry._journal()._outputs is None
     monkeypatch.setenv(entry.NODE_NAME, "node-1")
     assert entry._journal()._outputs is not None
 
 
-def test_the_cluster_is_the_one_that_was_named_and_its_client_hears_of_a_signal(
+def test_client_gets_the_given_kubeconfig_context_and_stop_event(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("guards.start.connect", lambda *named: named)
@@ -136,7 +140,7 @@ def test_the_cluster_is_the_one_that_was_named_and_its_client_hears_of_a_signal(
 
 
 def environment_of(verb: str, stop: threading.Event, monkeypatch: pytest.MonkeyPatch, **given: str) -> Any:
-    """What a step with these parameters gets to work with."""
+    """Return the Environment that a step with these parameters receives."""
     found: list[Any] = []
 
     def run_step(_verb: str, environment: Any, _parameters: object) -> Any:
@@ -153,7 +157,7 @@ def environment_of(verb: str, stop: threading.Event, monkeypatch: pytest.MonkeyP
 @pytest.mark.parametrize(
     ("verb", "allowed", "talks"), [("workers", 1, True), ("workers", 0, False), ("preflight", 2, False)]
 )
-def test_only_a_step_that_may_act_talks_to_the_machines(
+def test_only_a_step_that_may_remediate_gets_a_talos_client(
     verb: str, allowed: int, talks: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("guards.talos.client.TalosClient", lambda file, _now, stop=None: (str(file), stop))
@@ -162,7 +166,7 @@ def test_only_a_step_that_may_act_talks_to_the_machines(
     assert found.talos == (("/var/run/capi-rollout/talos/default.homelab", stop) if talks else None)
 
 
-def test_a_step_notifies_whom_its_parameters_name(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_notification_receiver_is_built_from_parameters(monkeypatch: pytest.MonkeyPatch) -> None:
     stop, given = threading.Event(), {"notify": "ntfy", "notifySecret": "phone", "workflowNamespace": "argo"}
     assert environment_of("workers", stop, monkeypatch).receiver is None
     assert environment_of("workers", stop, monkeypatch, **given).receiver == Receiver(

@@ -1,4 +1,4 @@
-"""What a run comes to, counted by its steps and written by its report, for Argo's metrics."""
+"""The figures for Argo's metrics, which the steps count and the `report` step writes."""
 
 from pathlib import Path
 

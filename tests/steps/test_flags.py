@@ -1,4 +1,4 @@
-"""Input: four sources, one precedence, every bad value named before anything is touched."""
+"""Step input: the precedence of its four sources, and that every invalid value is reported before the step starts."""
 
 import json
 from pathlib import Path
@@ -26,14 +26,14 @@ def test_flag_beats_file_beats_environment_beats_default(tmp_path: Path) -> None
     assert read_command(["workers", "--cluster-name=x"], {}).parameters.poll_interval.total_seconds() == 30
 
 
-def test_a_flag_is_written_in_full() -> None:
-    """Another release may have a second one that begins like it."""
+def test_abbreviated_flag_is_rejected() -> None:
+    """Another release may add a second flag with the same prefix."""
     with pytest.raises(BadInput, match="unrecognized arguments: --cluster-na=x"):
         read_command(["workers", "--cluster-name=x", "--cluster-na=x"], {})
 
 
 @pytest.mark.parametrize("name", ["", "a" * 64, "A", "a_b", "a.b", "-a", "a\n", "../a", "a,b=c", "{{x}}", "a b", "ä"])
-def test_names_that_are_none(name: str) -> None:
+def test_invalid_cluster_name_is_rejected(name: str) -> None:
     with pytest.raises(BadInput, match="clusterName"):
         read_parameters({"clusterName": name})
 
@@ -71,43 +71,43 @@ def test_bad_values_are_named_with_their_flag(name: str, value: str) -> None:
         ("StorageSettled, example.com/Quiet,StorageSettled", ("StorageSettled", "example.com/Quiet")),
     ],
 )
-def test_required_conditions_are_types_with_commas_between_them(text: str, types: tuple[str, ...]) -> None:
+def test_required_conditions_are_split_at_commas_and_deduplicated(text: str, types: tuple[str, ...]) -> None:
     assert read_parameters({"clusterName": "x", "requiredConditions": text}).required_conditions == types
 
 
-def test_a_template_that_does_not_send_them_requires_none() -> None:
+def test_required_conditions_default_to_empty() -> None:
     assert read_parameters({"clusterName": "x"}).required_conditions == ()
 
 
-def test_zero_means_zero() -> None:
+def test_handover_grace_of_zero_is_accepted() -> None:
     assert read_parameters({"clusterName": "x", "handoverGrace": "0s"}).handover_grace.total_seconds() == 0
 
 
-def test_every_bad_value_is_told_at_once() -> None:
+def test_all_invalid_values_are_reported_in_one_error() -> None:
     with pytest.raises(BadInput, match=r"scope.*pollInterval"):
         read_parameters({"clusterName": "x", "scope": "y", "pollInterval": "30"})
 
 
-def test_another_contract_is_78_whatever_else_is_wrong() -> None:
+def test_contract_mismatch_exits_78_before_other_validation() -> None:
     with pytest.raises(BadInput, match="contract '2'") as caught:
         read_parameters({"contract": "2", "clusterName": "?", "new": "1"})
     assert caught.value.exit is Exit.CONTRACT
 
 
-def test_a_parameter_this_image_does_not_know_is_78() -> None:
+def test_unknown_parameter_exits_78() -> None:
     with pytest.raises(BadInput, match="sends new") as caught:
         read_parameters({"clusterName": "x", "new": "1"})
     assert caught.value.exit is Exit.CONTRACT
 
 
 @pytest.mark.parametrize("text", ["", "{", "{}", "[1]", '[{"name":"a"}]', '[{"name":"a","value":1}]'])
-def test_a_parameter_file_of_another_shape(tmp_path: Path, text: str) -> None:
+def test_malformed_parameter_file_is_rejected(tmp_path: Path, text: str) -> None:
     (tmp_path / "p.json").write_text(text)
     with pytest.raises(BadInput, match=r"p\.json"):
         read_command(["workers", str(tmp_path / "p.json")], {})
 
 
-def test_a_name_twice_in_the_file(tmp_path: Path) -> None:
+def test_duplicate_name_in_parameter_file_is_rejected(tmp_path: Path) -> None:
     rows = [{"name": "clusterName", "value": "a"}, {"name": "clusterName", "value": "b"}]
     (tmp_path / "p.json").write_text(json.dumps(rows))
     with pytest.raises(BadInput, match="twice"):
@@ -115,7 +115,7 @@ def test_a_name_twice_in_the_file(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("argv", [[], ["roll"], ["workers", "--cluster", "x"], ["workers", "--nonsense"]])
-def test_wrong_usage(argv: list[str]) -> None:
+def test_missing_or_unknown_command_or_flag_points_to_help(argv: list[str]) -> None:
     with pytest.raises(BadInput, match="--help"):
         read_command(argv, {"CAPI_ROLLOUT_CLUSTER_NAME": "x"})
 
@@ -130,7 +130,7 @@ def test_help_has_examples(capsys: pytest.CaptureFixture[str]) -> None:
     assert "\n  control-plane  supervise the control plane" in told
 
 
-def test_help_tells_of_every_flag_what_it_takes(
+def test_help_shows_value_default_and_environment_variable_of_each_flag(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLUMNS", "500")
@@ -151,7 +151,7 @@ def test_help_tells_of_every_flag_what_it_takes(
         assert [flag for flag in flags if flag.startswith(begins) and flag.endswith(ends)], begins
 
 
-def test_how_the_management_cluster_is_reached() -> None:
+def test_kubeconfig_and_context_flags_are_parsed_and_default_to_none() -> None:
     command = read_command(["workers", "--cluster-name", "x", "--kubeconfig", "k", "--context", "c"], {})
     assert (command.verb, command.kubeconfig, command.context) == ("workers", "k", "c")
     command = read_command(["preflight", "--cluster-name", "x"], {})
@@ -169,7 +169,7 @@ def test_how_the_management_cluster_is_reached() -> None:
         ),
     ],
 )
-def test_a_bad_value_is_told_with_what_is_expected(texts: dict[str, str], said: str) -> None:
+def test_error_for_invalid_value_states_what_is_expected(texts: dict[str, str], said: str) -> None:
     with pytest.raises(BadInput) as caught:
         read_parameters(texts)
     assert str(caught.value) == said
@@ -197,14 +197,14 @@ def test_the_backstop_takes_its_own_parameters_only(tmp_path: Path) -> None:
         (["workers", "--cluster-name", "x", "--namespaces", "a"], "--namespaces: not a flag of workers"),
     ],
 )
-def test_flags_that_belong_to_another_verb(argv: list[str], said: str) -> None:
+def test_missing_invalid_or_other_commands_flags_are_usage_errors(argv: list[str], said: str) -> None:
     with pytest.raises(BadInput) as caught:
         read_command(argv, {})
     assert caught.value.exit is Exit.USAGE
     assert said in str(caught.value)
 
 
-def test_the_backstop_of_another_release_is_78(tmp_path: Path) -> None:
+def test_backstop_with_contract_mismatch_exits_78(tmp_path: Path) -> None:
     path = file(tmp_path / "p.json", namespaces="default", workflowNamespace="argo", contract="2")
     with pytest.raises(BadInput) as caught:
         read_command(["backstop", path], {})

@@ -1,4 +1,4 @@
-"""What a step leaves behind: lines, last word, outputs, progress; and none of it can change a verdict."""
+"""A step's log lines, status message, outputs and progress. A failure to write them never changes the result."""
 
 import io
 from datetime import UTC, datetime
@@ -20,7 +20,7 @@ def pod(tmp_path: Path) -> tuple[Journal, io.StringIO]:
     return Journal(out, outputs=tmp_path / "outputs", **files), out
 
 
-def test_one_line_per_change_not_per_look() -> None:
+def test_line_is_logged_only_when_it_changed_since_last_poll() -> None:
     out = io.StringIO()
     journal = Journal(out)
     journal.say(NOW, "a", "b")
@@ -30,7 +30,7 @@ def test_one_line_per_change_not_per_look() -> None:
     assert [line.split(" ", 1)[1] for line in out.getvalue().splitlines()] == ["a", "b", "c", "b"]
 
 
-def test_the_last_word_is_everywhere(tmp_path: Path) -> None:
+def test_status_message_is_written_to_log_termination_log_and_outputs(tmp_path: Path) -> None:
     journal, out = pod(tmp_path)
     journal.end(NOW, Result(Exit.REFUSED, "two machines are down", Decision.REFUSED))
     assert (tmp_path / "log").read_text() == "two machines are down"
@@ -39,7 +39,7 @@ def test_the_last_word_is_everywhere(tmp_path: Path) -> None:
     assert out.getvalue() == "12:00:05 exit 3: two machines are down\n"
 
 
-def test_text_from_outside_is_one_bounded_line(tmp_path: Path) -> None:
+def test_untrusted_text_is_sanitized_to_one_line_of_bounded_size(tmp_path: Path) -> None:
     journal, out = pod(tmp_path)
     journal.end(NOW, Result(Exit.DONE, "a\nb\x1b[31m" + "é" * 10_000))
     assert out.getvalue().count("\n") == 1
@@ -48,14 +48,14 @@ def test_text_from_outside_is_one_bounded_line(tmp_path: Path) -> None:
     assert len((tmp_path / "outputs/summary").read_bytes()) <= 8192
 
 
-def test_a_line_is_there_at_once(tmp_path: Path) -> None:
-    """A pod that is killed has said it."""
+def test_log_line_is_flushed_immediately(tmp_path: Path) -> None:
+    """The line must not be lost if the pod is killed."""
     with (tmp_path / "stdout").open("w") as out:
         Journal(out).line(NOW, "the first look")
         assert (tmp_path / "stdout").read_text() == "12:00:05 the first look\n"
 
 
-def test_outputs_that_cannot_be_written_change_nothing(tmp_path: Path) -> None:
+def test_unwritable_outputs_raise_no_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     closed = io.StringIO()
     closed.close()
@@ -67,7 +67,7 @@ def test_outputs_that_cannot_be_written_change_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("progress", [True, False])
-def test_a_pod_has_the_files_that_argo_and_kubernetes_read(
+def test_pod_journal_writes_termination_log_outputs_and_progress_file(
     progress: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     log, done = tmp_path / "termination-log", tmp_path / "progress"
@@ -88,14 +88,14 @@ def test_a_pod_has_the_files_that_argo_and_kubernetes_read(
     assert (done.read_text() if done.exists() else "") == ("1/2\n" if progress else "")
 
 
-def test_without_a_termination_log_there_is_none(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_termination_log_is_not_created(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journals, "TERMINATION_LOG", tmp_path / "none")
     monkeypatch.setattr(journals, "OUTPUTS", tmp_path / "outputs")
     Journal.of_pod({}).end(NOW, Result(Exit.DONE, "all is well"))
     assert not (tmp_path / "none").exists()
 
 
-def test_the_first_last_word_stands_and_nothing_follows_it(tmp_path: Path) -> None:
+def test_first_result_is_final_and_later_output_is_dropped(tmp_path: Path) -> None:
     journal, out = pod(tmp_path)
     first = Result(Exit.INTERRUPTED, "interrupted")
     assert journal.end(NOW, first) is first

@@ -1,4 +1,4 @@
-"""The table of parameters: what a row says of a field, and what a value may be."""
+"""The parameter table: how its rows are derived from fields, and which values are valid."""
 
 from datetime import timedelta
 
@@ -16,8 +16,10 @@ class Fields(BaseModel):
     workflow_name: str = Field("", json_schema_extra={"examples": ["run"]})
 
 
-def test_a_row_says_all_of_its_field() -> None:
-    """Arguments of the WorkflowTemplate, flags, names in the environment and the reference are made of it."""
+def test_parameter_spec_captures_name_default_choices_and_description_of_field() -> None:
+    """The WorkflowTemplate's arguments, the flags, the environment variables and the reference are generated from these
+    rows.
+    """
     assert _knobs(Fields) == (
         Knob("clusterName", "cluster_name", None, (), "Of the Cluster.", own=False),
         Knob("scope", "scope", "all", ("all", "control-plane", "workers"), "", own=False),
@@ -27,7 +29,7 @@ def test_a_row_says_all_of_its_field() -> None:
     )
 
 
-def test_a_program_may_give_values_instead_of_text() -> None:
+def test_parameters_accept_typed_values_as_well_as_strings() -> None:
     text = {"clusterName": "lab", "pollInterval": "1m", "maxRemediations": "2", "requiredConditions": "A,B"}
     text["tcpGeneration"] = "12"
     values = {"cluster_name": "lab", "poll_interval": timedelta(minutes=1), "max_remediations": 2}
@@ -57,7 +59,7 @@ def test_a_program_may_give_values_instead_of_text() -> None:
         ),
     ],
 )
-def test_a_value_that_is_none_says_what_is_expected(name: str, value: str, said: str) -> None:
+def test_invalid_value_error_states_the_expected_format(name: str, value: str, said: str) -> None:
     with pytest.raises(ValidationError) as caught:
         Parameters.model_validate({"clusterName": "lab", name: value})
     assert [error["msg"] for error in caught.value.errors()] == [f"Value error, {said}"]
@@ -71,6 +73,6 @@ def test_a_value_that_is_none_says_what_is_expected(name: str, value: str, said:
         ("workers", [Scope.WORKERS]),
     ],
 )
-def test_a_run_judges_the_machines_of_its_scope(asked: str, covered: list[Scope]) -> None:
+def test_scope_parameter_determines_which_scopes_are_covered(asked: str, covered: list[Scope]) -> None:
     run = Parameters.model_validate({"clusterName": "lab", "scope": asked})
     assert [scope for scope in (Scope.CONTROL_PLANE, Scope.WORKERS) if run.covers(scope)] == covered

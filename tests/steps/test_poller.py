@@ -1,4 +1,4 @@
-"""How a step waits, and sits out an outage: second by second, against a clock and an observer that only count."""
+"""How a step waits between polls and through an API outage, tested with a fake clock and observer."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -21,11 +21,11 @@ BEGIN = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
 @dataclass
 class Counting:
-    """Clock and observer in one. `events`: second at which a kind changes -> that kind."""
+    """A fake clock and observer that records waits and polls. `events` maps a second to the kind that changes then."""
 
     events: dict[float, Kind] = field(default_factory=dict)
     owes: float = 0
-    """Seconds until the pace allows the next look."""
+    """Seconds until the rate limiter allows the next poll."""
     second: float = 0
     waits: list[float] = field(default_factory=list)
     looks: list[frozenset[Kind]] = field(default_factory=list)
@@ -57,14 +57,14 @@ def poller(world: Any) -> tuple[Poller, StringIO]:
     return Poller(world, world, Journal(out)), out
 
 
-def test_a_period_without_a_change_is_waited_for_in_whole() -> None:
+def test_wait_without_changes_lasts_the_whole_period() -> None:
     world = Counting(owes=4)
     assert poller(world)[0].wait(timedelta(seconds=10)) is False
     assert world.waits == [4, 6]
 
 
 @pytest.mark.parametrize(("owes", "waits"), [(0.001, [0.001, 9.999]), (0.0005, [9.9995])])
-def test_what_is_shorter_than_a_millisecond_is_not_slept(owes: float, waits: list[float]) -> None:
+def test_delay_under_a_millisecond_is_skipped(owes: float, waits: list[float]) -> None:
     world = Counting(owes=owes)
     poller(world)[0].wait(timedelta(seconds=10))
     assert world.waits == waits
@@ -80,7 +80,7 @@ def test_a_change_ends_the_wait_and_is_read_once() -> None:
     assert world.looks == [{MACHINE}, frozenset()]
 
 
-def test_changes_do_not_hurry_the_pace_and_none_is_forgotten() -> None:
+def test_changes_wait_for_the_rate_limit_and_are_all_read_at_next_poll() -> None:
     world = Counting({1: MACHINE, 2: CLUSTER}, owes=4)
     polls, _ = poller(world)
     assert polls.wait(timedelta(seconds=10)) is True
@@ -89,20 +89,20 @@ def test_changes_do_not_hurry_the_pace_and_none_is_forgotten() -> None:
     assert world.looks == [{MACHINE, CLUSTER}]
 
 
-def test_a_period_shorter_than_the_pace_leads_to_no_look() -> None:
+def test_wait_shorter_than_rate_limit_delay_triggers_no_poll() -> None:
     world = Counting({1: MACHINE}, owes=60)
     assert poller(world)[0].wait(timedelta(seconds=10)) is False
     assert world.second == 10
 
 
-def test_a_whole_look_lists_every_kind() -> None:
+def test_full_poll_lists_every_kind() -> None:
     world = Counting()
     poller(world)[0].look(whole=True)
     assert world.looks == [world.kinds]
 
 
 def failing(world: Counting, *errors: KubeError, until: float = float("inf")) -> Callable[[], str]:
-    """A question that fails with these, then with the last of them, until that second."""
+    """Return a request that raises `errors` in turn, repeating the last one, until the second `until`."""
     left = list(errors)
 
     def ask() -> str:
@@ -113,7 +113,7 @@ def failing(world: Counting, *errors: KubeError, until: float = float("inf")) ->
     return ask
 
 
-def test_an_outage_is_asked_about_every_five_seconds_and_told_once() -> None:
+def test_outage_is_retried_every_five_seconds_and_logged_once() -> None:
     world = Counting()
     polls, out = poller(world)
     assert polls.reachable(failing(world, Unreachable("refused"), until=20)) == "there"
@@ -122,7 +122,7 @@ def test_an_outage_is_asked_about_every_five_seconds_and_told_once() -> None:
     assert says(line, "12:00:00", "refused", "15m")
 
 
-def test_an_outage_may_not_last_for_a_quarter_of_an_hour_and_the_next_one_counts_anew() -> None:
+def test_outage_fails_after_15_minutes_counted_from_its_own_start() -> None:
     world = Counting()
     polls, _ = poller(world)
     polls.reachable(failing(world, Malformed("odd"), until=600))
@@ -140,14 +140,14 @@ def test_an_outage_may_not_last_for_a_quarter_of_an_hour_and_the_next_one_counts
         ([Malformed("odd"), Unreachable("refused")], Exit.UNREACHABLE),
     ],
 )
-def test_starting_again_helps_where_the_api_was_away_at_any_time(errors: list[KubeError], code: Exit) -> None:
+def test_long_outage_has_retryable_exit_code_if_api_was_ever_unreachable(errors: list[KubeError], code: Exit) -> None:
     world = Counting()
     with pytest.raises(OutageTooLong) as caught:
         poller(world)[0].reachable(failing(world, *errors))
     assert caught.value.exit is code
 
 
-def test_what_changes_during_an_outage_is_read_after_it() -> None:
+def test_changes_during_an_outage_are_read_afterwards() -> None:
     world = Counting({2: CLUSTER, 6: MACHINE}, owes=3)
     polls, _ = poller(world)
     polls.reachable(failing(world, Unreachable("refused"), until=8))
@@ -156,7 +156,7 @@ def test_what_changes_during_an_outage_is_read_after_it() -> None:
 
 
 @pytest.mark.parametrize(("events", "second", "renewed"), [({}, 25, [10, 20, 25]), ({12.0: MACHINE}, 12, [10])])
-def test_the_lease_is_kept_while_a_step_waits(events: dict[float, Kind], second: float, renewed: list[float]) -> None:
+def test_lease_is_renewed_while_a_step_waits(events: dict[float, Kind], second: float, renewed: list[float]) -> None:
     world, kept = Counting(events), []
     session: Any = SimpleNamespace(
         renew_every=timedelta(seconds=10), renew_and_store=lambda _look: kept.append(world.second)

@@ -41,7 +41,7 @@ def start(*arguments: str, **environment: str) -> "subprocess.Popen[str]":
     )
 
 
-def test_bad_input_is_2_and_one_line(tmp_path: Path) -> None:
+def test_invalid_flag_exits_2_without_stderr_output(tmp_path: Path) -> None:
     process = start("workers", "--cluster-name", "homelab", "--scope", "worker")
     out, err = process.communicate(timeout=20)
     assert process.returncode == 2
@@ -50,12 +50,12 @@ def test_bad_input_is_2_and_one_line(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("sent", "code"), [(signal.SIGTERM, 75), (signal.SIGINT, 130)])
-def test_a_signal_ends_a_step_that_waits_for_an_answer(tmp_path: Path, sent: signal.Signals, code: int) -> None:
+def test_signal_ends_a_step_blocked_on_an_api_request(tmp_path: Path, sent: signal.Signals, code: int) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         server = f"http://127.0.0.1:{silent.getsockname()[1]}"
         config = kubeconfig(tmp_path / "config", server)
         process = start("workers", "--cluster-name", "homelab", "--kubeconfig", str(config))
-        connection, _ = silent.accept()  # it asks, nobody answers
+        connection, _ = silent.accept()  # the step connects and gets no response
         process.send_signal(sent)
         out, err = process.communicate(timeout=20)
         connection.close()
@@ -74,7 +74,7 @@ program._goodbye(journal, signal.SIGTERM)
 """
 
 
-def test_a_log_that_is_blocked_does_not_keep_a_process_that_is_told_to_go() -> None:
-    """The node's log driver stands still; the grace period must not run out over a last word."""
+def test_sigterm_ends_the_process_even_if_logging_is_blocked() -> None:
+    """If the node's log driver hangs, writing the status message must not use up the grace period."""
     done = subprocess.run([sys.executable, "-c", BLOCKED], cwd=ROOT, check=False, timeout=20)
     assert done.returncode == 75

@@ -1,6 +1,6 @@
-"""The WorkflowTemplate of the release before works with this image: a run in progress may get the new one in between.
+"""The previous release's WorkflowTemplate works with this image, because a run in progress may get the new image.
 
-`recorded/release-before.json` holds what its steps are given and what Argo collects of them.
+`recorded/release-before.json` holds the inputs of its steps and the outputs that Argo collects.
 """
 
 import io
@@ -27,7 +27,7 @@ TAG = re.compile(r"\{\{(.*?)\}\}")
 
 
 def sent(verb: str, folder: Path) -> Path:
-    """The file that Argo makes of a step's inputs."""
+    """Write the parameter file that Argo builds from a step's inputs, and return its path."""
     values = OURS | {f"workflow.parameters.{name}": value for name, value in GIVEN.items()}
     inputs = RECORDED["steps"][verb]["inputs"]
     rows = [{"name": name, "value": TAG.sub(lambda tag: values[tag[1]], text)} for name, text in inputs.items()]
@@ -36,14 +36,14 @@ def sent(verb: str, folder: Path) -> Path:
     return path
 
 
-def test_all_of_its_steps_are_recorded() -> None:
+def test_recording_covers_every_step_of_the_previous_template() -> None:
     assert list(RECORDED["steps"]) == [verb for verb in STEPS if verb not in ("wait", "conclude")]
     assert all(step["command"] == ["python", "-m", "guards", verb] for verb, step in RECORDED["steps"].items())
     assert all(step["source"] == "{{inputs.parameters}}" for step in RECORDED["steps"].values())
 
 
 @pytest.mark.parametrize("verb", RECORDED["steps"])
-def test_what_it_sends_is_understood(verb: str, tmp_path: Path) -> None:
+def test_inputs_of_the_previous_template_are_accepted(verb: str, tmp_path: Path) -> None:
     parameters = read_command([verb, str(sent(verb, tmp_path))], {"CAPI_ROLLOUT_NODE_NAME": "w-1"}).parameters
 
     assert isinstance(parameters, Parameters)
@@ -52,7 +52,7 @@ def test_what_it_sends_is_understood(verb: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("verb", RECORDED["steps"])
-def test_what_it_collects_is_written(verb: str, tmp_path: Path) -> None:
+def test_outputs_that_the_previous_template_collects_are_written(verb: str, tmp_path: Path) -> None:
     Journal(io.StringIO(), outputs=tmp_path).end(NOW, Result(Exit.DONE, "done", Decision.ROLL))
 
     for name, path in RECORDED["steps"][verb]["outputs"].items():

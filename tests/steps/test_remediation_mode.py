@@ -1,4 +1,4 @@
-"""Whether a step may act or only watches, and what it says of that in its first line."""
+"""When a step may remediate or only watches, and how its first log line states that."""
 
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
@@ -16,7 +16,7 @@ POD = {"maxRemediations": "2", "workflowUid": "uid-1", "nodeName": "node-1"}
 
 
 def environment(credential: Credential | None) -> Any:
-    """With machines that have this credential, or none."""
+    """Return a fake environment whose Talos client has this credential, or none."""
 
     def read() -> Credential:
         if credential is None:
@@ -39,13 +39,13 @@ OPERATOR = Credential(("os:operator",), NOW + timedelta(days=1))
         ({}, None, "no such file"),
     ],
 )
-def test_only_a_pod_with_a_budget_and_a_credential_may_act(
+def test_remediation_requires_workflow_pod_max_remediations_and_credential(
     changes: dict[str, str], credential: Credential | None, why: str | None
 ) -> None:
     assert _why_it_only_watches(environment(credential), parameters(**POD | changes)) == why
 
 
-def test_without_machines_to_talk_to_it_only_watches() -> None:
+def test_step_without_talos_client_only_watches() -> None:
     site: Any = SimpleNamespace(talos=None)
     assert "not enabled" in str(_why_it_only_watches(site, parameters(**POD)))
 
@@ -59,5 +59,7 @@ def test_without_machines_to_talk_to_it_only_watches() -> None:
         ({"maxRemediations": "0"}, "maxRemediations is 0", "watch mode"),
     ],
 )
-def test_the_first_line_says_what_it_may_do(changes: dict[str, str], only_watches: str | None, said: str) -> None:
+def test_first_log_line_states_allowed_remediations_or_watch_mode(
+    changes: dict[str, str], only_watches: str | None, said: str
+) -> None:
     assert _may_do(parameters(**POD | changes), only_watches) == said

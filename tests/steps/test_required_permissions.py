@@ -1,4 +1,4 @@
-"""What a step must be permitted to do before it begins, and how it ends where no rule has decided."""
+"""The permissions that a step needs before it starts, and its results in cases that no rule decides."""
 
 import io
 from datetime import timedelta
@@ -34,8 +34,8 @@ from tests.steps.test_steps import Run
         ("list workflows", "reboot-delete", Exit.DONE),
     ],
 )
-def test_a_step_that_may_act_needs_what_it_would_use_from_the_beginning(right: str, remediate: str, code: Exit) -> None:
-    """Not in the middle of a night, when a machine is stuck."""
+def test_remediating_step_checks_the_permissions_it_needs_at_startup(right: str, remediate: str, code: Exit) -> None:
+    """A missing permission must not first surface when a machine is stuck."""
     bench = Bench(parameters={"remediate": remediate})
     verb, plural = right.split()
     bench.simulation.revoked.add((verb, plural))
@@ -51,7 +51,7 @@ def test_a_step_outside_of_a_workflow_writes_no_lease() -> None:
 
 
 @pytest.mark.parametrize(("scope", "code"), [("all", Exit.DONE), ("workers", Exit.REFUSED)])
-def test_without_workers_there_is_nothing_to_wait_for_unless_they_were_asked_for(scope: str, code: Exit) -> None:
+def test_cluster_without_workers_succeeds_unless_scope_is_workers(scope: str, code: Exit) -> None:
     simulation = Simulation()
     pool = simulation.find("MachineDeployment", WORKERS)
     assert pool
@@ -61,7 +61,7 @@ def test_without_workers_there_is_nothing_to_wait_for_unless_they_were_asked_for
     assert ("has no MachineDeployment: no workers to wait for" in ending.sentence) is (scope == "all")
 
 
-def test_preflight_is_told_of_a_run_that_holds_the_lease() -> None:
+def test_preflight_refuses_while_another_run_holds_the_lease() -> None:
     running = Bench()
     running.run()
     running.roll()
@@ -70,8 +70,8 @@ def test_preflight_is_told_of_a_run_that_holds_the_lease() -> None:
     assert "[fence]" in ending.sentence
 
 
-def test_a_run_that_nobody_started_by_a_workflow_asks_for_none() -> None:
-    """From a shell there is no namespace of runs: whether a newer one exists cannot be asked."""
+def test_preflight_outside_a_workflow_skips_the_check_for_a_newer_run() -> None:
+    """From a shell there is no Workflow namespace in which to search for a newer run."""
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version="v1.35.1")
     run = Run(simulation)
@@ -86,12 +86,12 @@ class OddLease(Simulation):
         return super().get(kind, namespace, name)
 
 
-def test_a_report_that_cannot_release_the_lease_says_so() -> None:
+def test_report_step_mentions_failure_to_release_the_lease() -> None:
     ending = Bench("report", OddLease(remediator=True)).run(scope="all")
     assert says(ending.sentence, "Lease", "its holder is 3")
 
 
-def test_only_preflight_decides_whether_the_others_begin() -> None:
+def test_only_preflight_sets_a_decision_on_failure() -> None:
     simulation = Simulation()
     simulation.revoked.add(("list", "machines"))
     assert Run(simulation).step("preflight").decision is Decision.REFUSED
@@ -106,7 +106,7 @@ def test_only_preflight_decides_whether_the_others_begin() -> None:
         (3600, True, Exit.TIMED_OUT, Decision.REFUSED),
     ],
 )
-def test_preflight_refuses_nothing_too_soon_for_what_it_does_not_see_yet(
+def test_preflight_waits_for_late_machine_status_before_refusing(
     held_back: float, cut_again: bool, code: Exit, decision: Decision
 ) -> None:
     """After an outage of the workload API machines are reported one by one."""
@@ -126,7 +126,7 @@ def test_preflight_refuses_nothing_too_soon_for_what_it_does_not_see_yet(
 
 
 @pytest.mark.parametrize(("seen_at", "told"), [(NOON, "12:00:00"), (None, "12:00:09")])
-def test_the_last_word_bears_the_time_of_the_look_it_is_about(
+def test_status_message_is_stamped_with_the_time_of_its_poll(
     seen_at: object, told: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     simulation, out = Simulation(start=NOON), io.StringIO()
@@ -152,7 +152,7 @@ LAST = LastRun(UID, RUN, {}, exit=3, sentence="two are down", at=NOON - timedelt
     ],
     ids=["died", "tried again by a person", "first", "under way", "another run"],
 )
-def test_a_verdict_of_a_pod_that_died_before_its_last_word_holds(
+def test_retried_pod_reuses_the_result_stored_by_a_pod_that_died(
     last: LastRun | None, attempts: int, expected: Result | None
 ) -> None:
     bench = Bench()

@@ -1,4 +1,4 @@
-"""A run that was given nothing has its cluster's value, else the site's."""
+"""An empty run parameter falls back to the cluster's value, then to the config file's default."""
 
 import json
 from datetime import timedelta
@@ -26,7 +26,7 @@ VALUES = json.dumps(
         ({"clusterName": "own"}, 6),
     ],
 )
-def test_what_the_run_says_goes_first_then_its_cluster_then_the_site(given: dict[str, str], hours: int) -> None:
+def test_run_value_overrides_cluster_value_which_overrides_default(given: dict[str, str], hours: int) -> None:
     found = read_parameters({**given, "siteValues": VALUES})
     assert (found.workers_timeout, found.stuck_after) == (timedelta(hours=hours), timedelta(minutes=40))
 
@@ -46,6 +46,6 @@ BAD_VALUES = [
     ["{", "[]", '{"lab/homelab": 3}', '{"": {"workersTimeout": null}}', *BAD_YAML]
     + [f"defaults:\n  {value}\n" for value in BAD_VALUES],
 )
-def test_what_is_no_table_of_texts_is_refused(text: str) -> None:
+def test_malformed_site_values_parameter_is_rejected(text: str) -> None:
     with pytest.raises(BadInput, match="siteValues: "):
         read_parameters({"clusterName": "homelab", "siteValues": text})

@@ -1,4 +1,4 @@
-"""The verbs against a simulated management cluster: endings, permissions, outages."""
+"""The steps against a simulated management cluster: results, permissions and outages."""
 
 import io
 from dataclasses import dataclass, field
@@ -20,7 +20,7 @@ from tests.core.builders import parameters
 
 @dataclass
 class Run:
-    """One verb against one simulation, and what it printed."""
+    """A runner that executes steps against one simulation and captures their output."""
 
     simulation: Simulation
     out: io.StringIO = field(default_factory=io.StringIO)
@@ -40,7 +40,7 @@ def rolling() -> Simulation:
     return simulation
 
 
-def test_the_last_line_is_the_ending() -> None:
+def test_last_log_line_is_the_status_message() -> None:
     run = Run(Simulation())
     ending = run.step("preflight")
     assert ending.exit is Exit.DONE
@@ -50,7 +50,7 @@ def test_the_last_line_is_the_ending() -> None:
 @pytest.mark.parametrize("verb", ["preflight", "control-plane", "workers"])
 @pytest.mark.parametrize("right", [("list", "machines"), ("watch", "machinesets"), ("get", "clusters"),
                                    ("get", "leases"), ("list", "talosconfigs")])  # fmt: skip
-def test_a_missing_permission_is_77_at_once_and_named(verb: str, right: tuple[str, str]) -> None:
+def test_missing_permission_exits_77_immediately_and_is_named(verb: str, right: tuple[str, str]) -> None:
     simulation = rolling()
     simulation.revoked.add(right)
     before = simulation.now()
@@ -62,29 +62,29 @@ def test_a_missing_permission_is_77_at_once_and_named(verb: str, right: tuple[st
 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch"])
-def test_infrastructure_that_is_not_granted_is_no_missing_permission(verb: str) -> None:
-    """Which kinds there are, only the cluster tells; it may change in mid-run."""
+def test_missing_infrastructure_permission_does_not_fail_preflight_as_forbidden(verb: str) -> None:
+    """The infrastructure kinds are known only from the cluster, and may change during a run."""
     simulation = rolling()
     simulation.revoked.add((verb, "metalmachines"))
     ending = Run(simulation).step("preflight")
     assert ending.exit is not Exit.FORBIDDEN
 
 
-def test_workers_need_no_right_on_the_control_plane() -> None:
+def test_workers_scope_needs_no_control_plane_permissions() -> None:
     simulation = Simulation()
     simulation.revoked |= {(verb, kind) for verb in ("get", "list", "watch")
                            for kind in ("taloscontrolplanes", "talosconfigs", "metalmachines")}  # fmt: skip
     assert Run(simulation).step("preflight", scope="workers").exit is Exit.DONE
 
 
-def test_the_own_workflow_must_be_readable_in_a_pod() -> None:
+def test_pod_needs_permission_to_read_its_own_workflow() -> None:
     simulation = Simulation()
     simulation.revoked.add(("get", "workflows"))
     assert Run(simulation).step("preflight", workflowNamespace="argo").exit is Exit.FORBIDDEN
 
 
 @pytest.mark.thorough
-def test_a_permission_that_goes_in_mid_run_ends_it_with_77() -> None:
+def test_permission_revoked_during_run_exits_77() -> None:
     simulation = rolling()
     simulation.at(300, lambda: simulation.revoked.add(("list", "machines")))
     ending = Run(simulation).step("workers")
@@ -92,7 +92,7 @@ def test_a_permission_that_goes_in_mid_run_ends_it_with_77() -> None:
     assert "machines" in ending.sentence
 
 
-def test_an_unknown_cluster_says_where_to_look() -> None:
+def test_unknown_cluster_is_refused_with_command_to_list_clusters() -> None:
     ending = Run(Simulation()).step("preflight", clusterName="homelap")
     assert ending.exit is Exit.REFUSED
     assert "homelap" in ending.sentence
@@ -116,7 +116,7 @@ def test_a_step_does_not_start_on_a_cluster_on_hold() -> None:
 
 
 @pytest.mark.parametrize(("away", "code"), [(0, Exit.CONTRACT), (60, Exit.UNREACHABLE)])
-def test_an_object_that_stays_unreadable_is_no_outage_to_start_again_after(away: int, code: Exit) -> None:
+def test_persistently_malformed_object_exits_78_unless_api_was_also_unreachable(away: int, code: Exit) -> None:
     simulation = rolling()
     simulation.cluster.annotations["note"] = 1  # type: ignore[assignment]
     simulation.at(60, lambda: faults.cut_management(simulation, away))
@@ -126,7 +126,7 @@ def test_an_object_that_stays_unreadable_is_no_outage_to_start_again_after(away:
 
 
 @pytest.mark.parametrize(("minutes", "code"), [(14, Exit.DONE), (16, Exit.UNREACHABLE)])
-def test_an_outage_is_sat_out_for_a_quarter_of_an_hour(minutes: int, code: Exit) -> None:
+def test_management_api_outage_is_tolerated_for_15_minutes(minutes: int, code: Exit) -> None:
     simulation = rolling()
     simulation.at(60, lambda: setattr(simulation, "reachable", False))
 
@@ -141,7 +141,7 @@ def test_an_outage_is_sat_out_for_a_quarter_of_an_hour(minutes: int, code: Exit)
 
 
 class Restored(Simulation):
-    """From request 40 on its lists are older than what was seen, and stay so."""
+    """A simulation of an etcd restore: after 40 requests, every response is older than the state already seen."""
 
     def _call(self) -> None:
         super()._call()
@@ -149,7 +149,7 @@ class Restored(Simulation):
             raise WentBack("list machines: stale list, for 300s: was etcd restored from a backup? Next: compare")
 
 
-def test_a_restored_etcd_is_a_refusal_and_no_bug() -> None:
+def test_restored_etcd_fails_the_step_as_refused() -> None:
     simulation = Restored()
     simulation.change("homelab-workers", version="v1.35.1")
     ending = Run(simulation).step("workers", scope="workers")
@@ -164,14 +164,14 @@ class NoMachines(Simulation):
         return super()._served(kind)
 
 
-def test_a_kind_that_is_not_served_is_78() -> None:
+def test_kind_not_served_at_supported_version_exits_78() -> None:
     ending = Run(NoMachines()).step("preflight")
     assert ending.exit is Exit.CONTRACT
     assert "v1beta3" in ending.sentence
 
 
 class OneWorkflow(Simulation):
-    """Knows one Workflow by name."""
+    """A simulation that serves one Workflow by name."""
 
     workflow = ""
     phase = "Pending"
@@ -195,8 +195,8 @@ def test_superseded_only_by_an_existing_run_of_the_live_generation(exists: bool,
     assert ending.decision == decision
 
 
-def test_a_run_that_has_ended_overtakes_nobody() -> None:
-    """Somebody took it out of the queue: the older one looks after the live generation."""
+def test_finished_run_of_newer_generation_does_not_supersede() -> None:
+    """The newer run was taken out of the queue, so the older one handles the live generation."""
     simulation = OneWorkflow()
     simulation.change("homelab-cp", version="v1.35.1")
     live = simulation.control_plane
@@ -205,8 +205,10 @@ def test_a_run_that_has_ended_overtakes_nobody() -> None:
 
 
 @pytest.mark.thorough
-def test_a_full_run_costs_few_requests_while_it_waits() -> None:
-    """Idle: one look a poll interval, of the Cluster, its control plane and its Machines; all kinds every 5 minutes."""
+def test_idle_step_makes_at_most_15_requests_a_minute() -> None:
+    """An idle step reads the Cluster, its control plane and its Machines once per poll interval, and all kinds every 5
+    minutes.
+    """
     simulation = Simulation()
     simulation.change("homelab-cp", version="v1.35.1")
     simulation.plan("homelab-cp-4", boot=float("inf"))

@@ -1,4 +1,4 @@
-"""The loop of a step: look, decide, store, say, wait. Its verdicts are given here, everything else is as in a pod."""
+"""The loop of a step: poll, decide, store, log, wait. The verdicts are scripted; the loop runs as in a pod."""
 
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
@@ -22,7 +22,7 @@ WAITS = Verdict(None, "workers: w-1 is not Ready", look_within=timedelta(seconds
 
 @dataclass
 class World(Counting):
-    """Clock and observer, in which these machines are seen at each look."""
+    """A fake clock and observer that returns `machines` at each poll."""
 
     machines: list[Any] = field(default_factory=lambda: [old("w-1")])
     forgiven: list[float] = field(default_factory=list)
@@ -42,7 +42,7 @@ class World(Counting):
 
 @dataclass
 class Session:
-    """What is kept in the Lease, and when."""
+    """A fake Lease session that records when state is stored."""
 
     stored: list[datetime] = field(default_factory=list)
     step = Scope.WORKERS
@@ -62,7 +62,7 @@ class Session:
 
 
 def supervised(world: World, monkeypatch: pytest.MonkeyPatch, *verdicts: Verdict) -> tuple[Result, Session, list[str]]:
-    """How it ends when the looks lead to these verdicts, what was stored, and what was said."""
+    """Run the loop with these verdicts. Return its result, the Lease session and the log lines."""
     left = list(verdicts)
     monkeypatch.setattr(run, "decide", lambda _look, scope: left.pop(0) if scope is Scope.WORKERS else None)
     polls, out = poller(world)
@@ -70,7 +70,7 @@ def supervised(world: World, monkeypatch: pytest.MonkeyPatch, *verdicts: Verdict
     return run.supervise(polls, world.seen(), session), session, out.getvalue().splitlines()
 
 
-def test_it_looks_again_until_a_verdict_ends_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_loop_polls_until_a_verdict_has_an_exit_code(monkeypatch: pytest.MonkeyPatch) -> None:
     world = World()
     ending, session, said = supervised(world, monkeypatch, WAITS, WAITS, Verdict(Exit.REFUSED, "two are down"))
     at = BEGIN + timedelta(seconds=14)
@@ -81,14 +81,14 @@ def test_it_looks_again_until_a_verdict_ends_it(monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.parametrize("relist", [True, False])
-def test_a_verdict_may_want_every_kind_listed(relist: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verdict_can_request_a_relist_of_every_kind(relist: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     world = World()
     supervised(world, monkeypatch, replace(WAITS, relist=relist), Verdict(Exit.DONE, "done"))
     assert world.looks == [world.kinds if relist else frozenset()]
 
 
-def test_progress_lets_the_next_look_come_sooner(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A roll is looked at often while machines are replaced, and seldom while it hangs."""
+def test_progress_resets_the_poll_rate_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A rollout is polled often while machines are replaced, and rarely while it is stuck."""
     world = World()
 
     def replaced(_look: object, _scope: object) -> Verdict:

@@ -13,7 +13,7 @@ from tests.core.builders import NOON
 
 
 @pytest.mark.parametrize(("left", "suspend"), [(None, "indefinite"), (timedelta(days=7, seconds=0.2), "604801s")])
-def test_a_wait_never_ends_early_and_its_text_is_no_template(
+def test_suspend_duration_is_rounded_up_and_reason_contains_no_argo_template(
     tmp_path: Path, left: timedelta | None, suspend: str
 ) -> None:
     wait = Wait("approval", "seen {{{workflow.uid}}}", key="spec:workers")

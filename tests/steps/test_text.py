@@ -1,4 +1,4 @@
-"""Text from outside and durations, as people read and write them."""
+"""Sanitizing untrusted text, and parsing and formatting durations."""
 
 from datetime import timedelta
 
@@ -12,14 +12,14 @@ from guards.text import cut, printable, split_login
     ("text", "line"),
     [("abcd", "abcd"), ("abcde", "abc…"), ("a\nb", "a b"), ("\x1b[m", " [m"), ("äöü€", "äöü€"), ("", "")],
 )
-def test_one_line_of_so_many_characters(text: str, line: str) -> None:
+def test_printable_replaces_control_characters_and_truncates(text: str, line: str) -> None:
     assert printable(text, 4) == line
 
 
 @pytest.mark.parametrize(
     ("text", "kept"), [("abcdef", "abcdef"), ("abcdefg", "abc…"), ("äöü", "äöü"), ("äöüß", "ä…"), ("€€€", "€…")]
 )
-def test_so_many_bytes_and_no_half_character(text: str, kept: str) -> None:
+def test_cut_limits_bytes_without_splitting_a_character(text: str, kept: str) -> None:
     assert cut(text, 6) == kept
 
 
@@ -27,7 +27,7 @@ def test_so_many_bytes_and_no_half_character(text: str, kept: str) -> None:
     ("text", "seconds"),
     [("1h2m3s", 3723), ("90m", 5400), ("45s", 45), ("0s", 0), ("2h", 7200), ("1.5h", 5400), ("1.1h0.5m", 3990)],
 )
-def test_a_duration_has_units(text: str, seconds: int) -> None:
+def test_duration_with_units_is_parsed(text: str, seconds: int) -> None:
     assert parse_duration(text) == timedelta(seconds=seconds)
 
 
@@ -44,7 +44,7 @@ def test_a_duration_has_units(text: str, seconds: int) -> None:
         ("1000000s", "write for example 30s"),
     ],
 )
-def test_what_is_none_says_how_to_write_it(text: str, hint: str) -> None:
+def test_invalid_duration_error_suggests_a_valid_form(text: str, hint: str) -> None:
     with pytest.raises(ValueError, match=f"^'{text}' is not a .*: {hint}"):
         parse_duration(text)
 
@@ -52,12 +52,12 @@ def test_what_is_none_says_how_to_write_it(text: str, hint: str) -> None:
 @pytest.mark.parametrize(
     ("text", "seconds"), [("0", 0), ("10m0s", 600), ("1.5h", 5400), ("20ms", 0.02), ("1h0m0.5s", 3600.5)]
 )
-def test_a_duration_as_go_prints_it(text: str, seconds: float) -> None:
+def test_go_duration_is_parsed_to_seconds(text: str, seconds: float) -> None:
     assert go_seconds(text) == seconds
 
 
 @pytest.mark.parametrize("text", ["", "5", "x", "10m0", "-5m", "1m " + "x" * 90])
-def test_what_go_does_not_print_is_refused_and_quoted_in_short(text: str) -> None:
+def test_invalid_go_duration_is_rejected_with_truncated_quote(text: str) -> None:
     with pytest.raises(ValueError, match=f"^'{text[:40]}' is not a duration like 10m0s$"):
         go_seconds(text)
 
@@ -66,7 +66,7 @@ def test_what_go_does_not_print_is_refused_and_quoted_in_short(text: str) -> Non
     ("seconds", "text"),
     [(3723, "1h2m3s"), (5400, "1h30m"), (3600, "1h"), (60, "1m"), (59.9, "59s"), (0, "0s"), (-5, "0s"), (1, "1s")],
 )
-def test_a_duration_is_told_in_its_shortest_form(seconds: float, text: str) -> None:
+def test_duration_is_formatted_in_its_shortest_form(seconds: float, text: str) -> None:
     assert format_duration(timedelta(seconds=seconds)) == text
 
 

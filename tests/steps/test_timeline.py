@@ -1,4 +1,4 @@
-"""What an attempt said stays with the run: bounded, whole where it fits, else its beginning and its end."""
+"""Each attempt's log is stored with the run as a bounded timeline: whole if it fits, else its beginning and its end."""
 
 import gzip
 import io
@@ -31,7 +31,7 @@ SIZES = st.integers(0, 200)
 SAID = (st.lists(SIZES, max_size=10) | st.lists(SIZES, min_size=20, max_size=60)).map(
     lambda sizes: [f"{number}: {'é' * size}" for number, size in enumerate(sizes)]
 )
-"""Lines of which each fits into half of the smallest limit."""
+"""A strategy for lists of log lines, each of which fits into half of the smallest limit."""
 
 
 def told(limit: int, said: list[str]) -> list[str]:
@@ -42,7 +42,7 @@ def told(limit: int, said: list[str]) -> list[str]:
 
 
 @given(SAID, st.integers(900, 5_000))
-def test_it_is_never_larger_and_says_how_much_is_missing(said: list[str], limit: int) -> None:
+def test_timeline_stays_within_limit_and_counts_omitted_lines(said: list[str], limit: int) -> None:
     found = told(limit, said)
 
     assert len("\n".join(found).encode()) <= limit
@@ -59,7 +59,7 @@ def test_it_is_never_larger_and_says_how_much_is_missing(said: list[str], limit:
 
 
 @pytest.mark.thorough
-def test_a_wait_of_days_keeps_its_beginning_and_its_end() -> None:
+def test_very_long_timeline_keeps_first_and_last_lines() -> None:
     timeline = Timeline()
     for number in range(100_000):
         timeline.add(f"look {number}")
@@ -69,15 +69,15 @@ def test_a_wait_of_days_keeps_its_beginning_and_its_end() -> None:
     assert len(timeline._first) + len(timeline._last) < 2_000, "what is left out is forgotten"
 
 
-def test_one_line_that_is_larger_than_all_of_it_is_cut() -> None:
+def test_line_larger_than_the_limit_is_truncated() -> None:
     found = told(1_000, ["first", "x" * 10_000, "é" * 10_000, "last"])
 
     assert len("\n".join(found).encode()) <= 1_000
     assert (found[0], found[-1]) == ("first", "last")
 
 
-def test_both_halves_are_filled_to_the_last_byte() -> None:
-    """Ten bytes each, with the ends of lines; the rest is for the line between them."""
+def test_head_and_tail_of_timeline_are_filled_to_the_last_byte() -> None:
+    """Head and tail get ten bytes each, including newlines. The rest is reserved for the omission marker."""
     assert told(60, ["123456789", "abc", "defgh", "x"]) == ["123456789", "… lines left out: 1 …", "defgh", "x"]
     assert told(60, ["123456789", "abc", "defgh", "x", "1234567"])[1:] == ["… lines left out: 2 …", "x", "1234567"]
     assert told(60, ["abcdefghijk", "é"]) == ["abcdef…", "é"]
@@ -88,7 +88,7 @@ def journal(tmp_path: Path) -> Journal:
     return Journal(io.StringIO(), outputs=tmp_path)
 
 
-def test_the_output_is_the_log_with_its_days(journal: Journal, tmp_path: Path) -> None:
+def test_timeline_output_is_the_log_with_dates(journal: Journal, tmp_path: Path) -> None:
     journal.say(NOW, "one is down", "two are old")
     journal.say(NOW + timedelta(hours=1), "one is down")
     journal.line(NOW + timedelta(hours=1), "cp-2\x1b[31m is back\nreally")
@@ -103,7 +103,7 @@ def test_the_output_is_the_log_with_its_days(journal: Journal, tmp_path: Path) -
 
 
 @pytest.mark.thorough
-def test_an_attempt_has_its_bytes_and_a_run_has_its_own(journal: Journal, tmp_path: Path) -> None:
+def test_timeline_is_limited_to_16_kib_per_attempt_and_64_kib_per_run(journal: Journal, tmp_path: Path) -> None:
     for number in range(10_000):
         journal.line(NOW, f"{number:05} ü")
     of_an_attempt = Journal(io.StringIO(), outputs=tmp_path / "attempt")
@@ -119,13 +119,13 @@ def test_an_attempt_has_its_bytes_and_a_run_has_its_own(journal: Journal, tmp_pa
 
 
 class Broken(io.StringIO):
-    """Standard output that nobody reads any more."""
+    """A standard output whose writes fail, as with a closed pipe."""
 
     def write(self, text: str) -> int:
         raise OSError(text)
 
 
-def test_what_could_not_be_printed_is_kept(tmp_path: Path) -> None:
+def test_timeline_keeps_lines_when_stdout_fails(tmp_path: Path) -> None:
     journal = Journal(Broken(), outputs=tmp_path)
     journal.line(NOW, "one is down")
     journal.end(NOW, Result(Exit.INTERRUPTED, "interrupted"))
@@ -133,11 +133,11 @@ def test_what_could_not_be_printed_is_kept(tmp_path: Path) -> None:
     assert len((tmp_path / "timeline").read_text().splitlines()) == 2
 
 
-# --- all of a run ---
+# --- the timeline of a whole run ---
 
 
 def with_timelines(nodes: list[dict[str, Any]], *said: str | None) -> list[dict[str, Any]]:
-    """The nodes of a step; its attempts have said this, None where Argo has collected nothing."""
+    """Add a timeline output to each attempt in a step's nodes. None adds no output."""
     pods = [node for node in nodes if node["type"] == "Pod"]
     for node, text in zip(pods, said, strict=True):
         node["outputs"]["parameters"] += [] if text is None else [{"name": "timeline", "value": text}]
@@ -176,16 +176,16 @@ RUN = [
 ]
 
 
-def test_step_by_step_attempt_by_attempt_oldest_first() -> None:
+def test_run_timeline_is_ordered_by_step_and_attempt() -> None:
     assert list(lines(a_run(), "uid-1")) == RUN
 
 
-def test_nothing_of_another_run_of_the_same_name() -> None:
+def test_workflow_with_same_name_but_other_uid_gives_no_timeline() -> None:
     assert list(lines(a_run(), "uid-2")) == []
 
 
-def test_nodes_that_argo_has_packed_are_read_too() -> None:
-    """It does above 1 MiB, which fifty attempts with a timeline each may reach."""
+def test_timeline_is_read_from_compressed_nodes() -> None:
+    """Argo compresses the nodes above 1 MiB, which fifty attempts with a timeline each may reach."""
     run = a_run()
     run["status"]["compressedNodes"] = b64encode(
         gzip.compress(json.dumps(run["status"].pop("nodes")).encode())
@@ -203,13 +203,13 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("case", BROKEN)
-def test_nodes_that_cannot_be_unpacked_are_not_no_nodes(case: str) -> None:
+def test_corrupt_compressed_nodes_raise_malformed(case: str) -> None:
     with pytest.raises(Malformed, match="compressedNodes"):
         nodes_of({"status": {"compressedNodes": BROKEN[case]}})
 
 
 class Management(Simulation):
-    """Knows our Workflow; `fails` at the second question for it."""
+    """A simulation that serves the run's Workflow and raises `fails` at the second request for it."""
 
     def __init__(self, fails: KubeError | None = None) -> None:
         super().__init__()
@@ -224,14 +224,14 @@ class Management(Simulation):
 
 
 def report(management: Management, outputs: Path) -> tuple[Result, str]:
-    """How `report` ends, and its timeline."""
+    """Run the `report` step and return its result and timeline."""
     journal = Journal(io.StringIO(), outputs=outputs)
     ours = parameters(workflowName="run", workflowNamespace="argo", workflowUid="uid-1")
     ending = run_step("report", Environment(management, management, journal), ours)
     return ending, (outputs / "timeline").read_text()
 
 
-def test_the_report_repeats_what_the_steps_said(tmp_path: Path) -> None:
+def test_report_step_repeats_the_timelines_of_all_steps(tmp_path: Path) -> None:
     ending, timeline = report(Management(), tmp_path)
 
     assert ending.exit is Exit.DONE
@@ -240,7 +240,7 @@ def test_the_report_repeats_what_the_steps_said(tmp_path: Path) -> None:
     assert last.endswith(f"ok: {ending.sentence}")
 
 
-def test_a_report_that_cannot_repeat_it_says_so_and_keeps_its_outcome(tmp_path: Path) -> None:
+def test_report_step_logs_unreadable_timelines_and_keeps_its_result(tmp_path: Path) -> None:
     ending, timeline = report(Management(Unreachable("connection refused")), tmp_path)
 
     assert ending.exit is Exit.DONE

@@ -60,7 +60,7 @@ def test_a_stuck_machine_is_notified_once_and_never_remediated() -> None:
     assert [message.event for message in sent] == [Event.STARTED, Event.WAITING]
 
 
-def test_an_enforced_run_never_goes_without_its_lease() -> None:
+def test_enforced_run_without_lease_permission_fails_and_grants_nothing() -> None:
     cluster = Cluster("w")
     assert (cluster.run().exit, cluster.grants) == (Exit.FORBIDDEN, [])
 

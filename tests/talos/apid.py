@@ -29,7 +29,10 @@ MEMBERS = ((0xC1, "cp-1"), (0xC2, "cp-2"), (0xC3, "cp-3"))
 
 
 class Apid:
-    """One machine. `answers`: by method, what it says; `seen`: every request that reached it, also refused ones."""
+    """A fake Talos API of one machine.
+
+    `answers` holds the response per method; `seen` lists every request, even refused ones.
+    """
 
     def __init__(self, hostname: str, member: int = 0xC1) -> None:
         self.seen: list[tuple[str, Message]] = []
@@ -76,7 +79,7 @@ def healthy(hostname: str, member: int) -> dict[str, Answer]:
 
 
 def stat(boot_time: int = 1_800_000_000, seconds: float = 3600) -> talos.SystemStat:
-    """Of a machine with two processors that has been running for so many seconds."""
+    """Return the SystemStat of a machine with two processors and an uptime of `seconds`."""
     spent = talos.CPUStat(user=seconds / 4, idle=seconds / 2, iowait=seconds / 8, steal=seconds / 8)
     return talos.SystemStat(boot_time=boot_time, cpu_total=talos.CPUStat(idle=2 * seconds), cpu=[spent, spent])
 
@@ -112,7 +115,7 @@ def context(pair: Pair, clients: Authority | None) -> ssl.SSLContext:
 
 
 class Machines:
-    """Addresses with something behind them, all on one port. Close it, and the port is silent."""
+    """Test servers on several loopback addresses that share one port. `close` stops them all."""
 
     def __init__(self, port: int = 0) -> None:
         with socket.create_server(("127.0.0.1", 0)) as free:
@@ -125,7 +128,7 @@ class Machines:
         self._over = threading.Event()
 
     def serve(self, apid: Apid, address: str, tls: ssl.SSLContext) -> None:
-        """A real apid at an address."""
+        """Serve `apid` over gRPC at the address."""
 
         async def start() -> None:
             server = Server([apid])
@@ -135,7 +138,10 @@ class Machines:
         self._await(start())
 
     def misbehave(self, address: str, act: Act, tls: ssl.SSLContext | None = None) -> None:
-        """Something else: `act` gets each connection, and an event that is set when the test is over."""
+        """Serve raw connections at the address.
+
+        `act` gets each connection and an event that is set when the test ends.
+        """
         listener = socket.create_server((address, self.port))
         self._listeners.append(listener)
 

@@ -16,14 +16,14 @@ from tests.talos.apid import Apid, Machines, context
 from tests.talos.pki import NOW, Authority, talosconfig
 
 PATIENT = Limits(connect=5, handshake=5, call=5, machine=10, round=20)
-"""Nothing runs out, also on a busy computer."""
+"""Timeouts that never expire, even on a busy host."""
 QUICK = Limits(connect=0.3, handshake=0.3, call=0.6, machine=0.9, round=5)
-"""For tests in which something does."""
+"""Short timeouts for tests that expect one to expire."""
 
 
 @dataclass
 class Lab:
-    """The cluster `default/homelab`."""
+    """The fake machines and the talosconfig of the cluster `default/homelab`."""
 
     folder: Path
     authority: Authority
@@ -47,7 +47,7 @@ class Lab:
 
 @pytest.fixture(autouse=True)
 def _oldest_python(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Connections end as in Python 3.11.2, which cannot abort one that has been closed twice; later ones can."""
+    """Emulate Python 3.11.2, which unlike later versions cannot abort a TLS connection that was closed twice."""
 
     def abort(transport: Any) -> None:
         transport._closed = True
@@ -70,5 +70,5 @@ def lab(tmp_path: Path, authority: Authority) -> Iterator[Lab]:
 
 
 def target(node: str, *addresses: str, control_plane: bool = True) -> Target:
-    """The machine of a Node; its UID is `uid-` and the Node's name."""
+    """Return the query target for a Node's machine, with the UID `uid-<node>`."""
     return Target(f"uid-{node}", f"machine-{node}", node, addresses, control_plane)

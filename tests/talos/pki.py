@@ -15,11 +15,11 @@ from cryptography.x509.oid import NameOID
 
 DAY = timedelta(days=1)
 TALOS_LABEL, PKCS8_LABEL = b" ED25519 PRIVATE KEY-", b" PRIVATE KEY-"
-"""Talos labels PKCS#8 in its own way, which OpenSSL does not know."""
+"""The PEM labels of a private key. Talos uses its own label for PKCS#8, which OpenSSL does not recognize."""
 
 
 def now() -> datetime:
-    """TLS judges certificates by the real clock, so these tests live in the present."""
+    """Return the real time, because TLS validates certificates against the real clock."""
     return datetime.fromtimestamp(time.time(), UTC)
 
 
@@ -42,7 +42,7 @@ class Authority:
         assert isinstance(loaded, Ed25519PrivateKey)
         self._key, certificate = loaded, x509.load_pem_x509_certificate(self.crt)
         self._name = certificate.subject
-        # By the key's identifier TLS tells authorities apart that have the same name, as all of Talos have.
+        # TLS uses the key identifier to distinguish authorities with the same name, which all Talos ones share.
         identifier = certificate.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
         self._identifier = x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier)
 
@@ -66,7 +66,7 @@ class Authority:
 
 
 def _own(organization: str) -> Pair:
-    """A new authority's own certificate."""
+    """Return the self-signed certificate and key of a new authority."""
     key, name = Ed25519PrivateKey.generate(), _name(NameOID.ORGANIZATION_NAME, organization)
     builder = _certificate(name, name, key, NOW - DAY, NOW + 365 * DAY)
     builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)

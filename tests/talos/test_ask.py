@@ -1,4 +1,4 @@
-"""A round of questions to healthy machines, and which machine an address belongs to."""
+"""Querying healthy machines over the Talos API, and determining which machine is behind an address."""
 
 from datetime import timedelta
 
@@ -17,7 +17,7 @@ UP_FOR = timedelta(hours=1)
 MEMBERS = tuple(Member(number, name, False, (peer(name),)) for number, name in apid.MEMBERS)
 
 
-def test_machines_tell_who_they_are_and_control_planes_their_etcd(lab: Lab) -> None:
+def test_machines_report_identity_and_control_plane_machines_also_etcd(lab: Lab) -> None:
     lab.machine("cp-1", "127.0.0.1")
     lab.machine("cp-2", "127.0.0.2", member=0xC2)
     worker = lab.machine("worker-1", "127.0.0.3")
@@ -42,7 +42,7 @@ def test_each_member_is_asked_for_its_own_list(lab: Lab) -> None:
     assert [request.query_local for name, request in machine.seen if name == "EtcdMemberList"] == [True]
 
 
-def test_what_etcd_reports_about_itself_is_taken_over(lab: Lab) -> None:
+def test_etcd_errors_alarms_and_learners_are_included_in_the_view(lab: Lab) -> None:
     machine = lab.machine("cp-1", "127.0.0.1")
     status = talos.EtcdMemberStatus(member_id=0xC1, leader=0, is_learner=True, errors=["etcdserver: no leader"])
     alarms = [talos.EtcdMemberAlarm(member_id=0xC2, alarm=alarm) for alarm in (1, 2, 0, 9)]
@@ -58,8 +58,8 @@ def test_what_etcd_reports_about_itself_is_taken_over(lab: Lab) -> None:
     assert view == EtcdView(0xC1, 0, True, ("etcdserver: no leader",), told, members)
 
 
-def test_texts_of_a_machine_are_cut(lab: Lab) -> None:
-    """They go into messages and into the Argo UI; a machine may say anything."""
+def test_long_strings_from_a_machine_are_truncated(lab: Lab) -> None:
+    """The strings are untrusted, and appear in messages and in the Argo UI."""
     machine = lab.machine("cp-1", "127.0.0.1")
     status = talos.EtcdMemberStatus(member_id=1, errors=["e" * 201, "e" * 200])
     rows = [talos.EtcdMember(id=1, hostname="h" * 254, peer_urls=["u" * 301, "u" * 300])]
@@ -84,7 +84,7 @@ STAGES = "unknown booting installing maintenance running rebooting shutting-down
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("number", "stage"), list(enumerate(STAGES.split())))
-def test_stages_have_talos_own_names(lab: Lab, number: int, stage: str) -> None:
+def test_stage_numbers_map_to_talos_stage_names(lab: Lab, number: int, stage: str) -> None:
     lab.machine("worker-1", "127.0.0.1").answers["Get"] = machine_status(number, ready=True)
     answer = lab.client().ask([target("worker-1", "127.0.0.1", control_plane=False)]).machines["uid-worker-1"]
     assert isinstance(answer, Answer)
@@ -104,7 +104,7 @@ def test_etcd_may_fail_while_the_machine_answers(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-def test_an_address_that_another_machine_answers_is_passed_over(lab: Lab) -> None:
+def test_address_answered_by_another_machine_is_skipped(lab: Lab) -> None:
     holder = lab.machine("cp-2", "127.0.0.2", "127.0.0.9", member=0xC2)  # .9 is virtual, and cp-2 has it now
     lab.machine("cp-1", "127.0.0.1")
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.1"), target("cp-2", "127.0.0.9")])
@@ -119,7 +119,7 @@ def test_an_address_that_another_machine_answers_is_passed_over(lab: Lab) -> Non
     assert [name for name, _ in holder.seen].count("EtcdStatus") == 1, "a stranger is not asked about etcd"
 
 
-def test_a_stranger_at_every_address_is_told_and_its_etcd_is_not_taken(lab: Lab) -> None:
+def test_other_machine_at_every_address_is_reported_and_its_etcd_view_is_not_used(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.2", "127.0.0.9", member=0xC2)
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.2")])
     answer = found.machines["uid-cp-1"]
@@ -129,7 +129,7 @@ def test_a_stranger_at_every_address_is_told_and_its_etcd_is_not_taken(lab: Lab)
     assert found.etcd["uid-cp-1"] == Unanswered(NoAnswer.BROKEN, text)
 
 
-def test_a_stranger_does_not_hide_that_the_machine_is_silent(lab: Lab) -> None:
+def test_machine_is_unreachable_although_another_answers_at_its_virtual_address(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.9", member=0xC2)
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.1")])
     for answer in (found.machines["uid-cp-1"], found.etcd["uid-cp-1"]):
@@ -139,7 +139,7 @@ def test_a_stranger_does_not_hide_that_the_machine_is_silent(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-def test_a_machine_without_node_is_whoever_is_no_other_node(lab: Lab) -> None:
+def test_machine_without_node_matches_a_host_that_is_no_other_machines_node(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.9", member=0xC2)
     lab.machine("cp-3", "127.0.0.3", member=0xC3)
     found = lab.client().ask([target("", "127.0.0.9", "127.0.0.3"), target("cp-2", "127.0.0.9")])
@@ -166,21 +166,23 @@ def test_a_machine_without_node_is_whoever_is_no_other_node(lab: Lab) -> None:
         ("cp-1.home.lan", "cp-1.other.lan", False),
     ],
 )
-def test_host_names_are_compared_as_people_mean_them(hostname: str, node: str, same: bool) -> None:
+def test_host_name_matches_node_name_after_normalizing_case_domain_and_characters(
+    hostname: str, node: str, same: bool
+) -> None:
     assert same_host(hostname, node) is same
 
 
-# Whether there is anything to ask
+# Missing addresses, credentials or targets
 
 
 @pytest.mark.parametrize(("addresses", "seen"), [((), "none"), (("cp-1.home.lan",), "cp-1.home.lan")])
-def test_without_an_ip_address_nothing_is_asked(lab: Lab, addresses: tuple[str, ...], seen: str) -> None:
+def test_machine_without_an_ip_address_is_not_queried(lab: Lab, addresses: tuple[str, ...], seen: str) -> None:
     found = lab.client().ask([target("cp-1", *addresses)])
     silent = Unanswered(NoAnswer.NOT_ASKED, f"machine-cp-1: addresses {seen}; expected an IP address")
     assert found.machines == found.etcd == {"uid-cp-1": silent}
 
 
-def test_without_a_credential_nobody_is_asked(lab: Lab) -> None:
+def test_no_machine_is_queried_without_a_credential(lab: Lab) -> None:
     machine = lab.machine("cp-1", "127.0.0.1")
     lab.file.unlink()
     found = lab.client().ask([target("cp-1", "127.0.0.1"), target("w", "127.0.0.1", control_plane=False)])
@@ -190,7 +192,7 @@ def test_without_a_credential_nobody_is_asked(lab: Lab) -> None:
     assert machine.seen == []
 
 
-def test_nobody_to_ask_is_an_empty_round(lab: Lab) -> None:
+def test_query_without_targets_returns_empty_result(lab: Lab) -> None:
     found = lab.client().ask([])
     assert (found.machines, found.etcd, found.begun_at) == ({}, {}, NOW)
 

@@ -33,8 +33,8 @@ WHOLE = TALOS.public_bytes(Encoding.DER)
 
 
 @pytest.mark.parametrize("kind", TYPES)
-def test_every_role_is_found_whatever_it_is_written_in(kind: _ASN1Type) -> None:
-    """One that is overlooked could be os:admin."""
+def test_every_role_is_read_in_each_asn1_string_type(kind: _ASN1Type) -> None:
+    """An overlooked role could be os:admin."""
     roles = ["os:operator", "os:admin", "o" * 64]
     subject = name(*(x509.NameAttribute(ROLE, role, kind) for role in roles), x509.NameAttribute(NAME, "Zürich"))
     read = from_der(certificate(subject, name(x509.NameAttribute(COUNTRY, "CH"))).public_bytes(Encoding.DER))
@@ -43,33 +43,33 @@ def test_every_role_is_found_whatever_it_is_written_in(kind: _ASN1Type) -> None:
     assert read.issuer == (("C", "CH"),)
 
 
-def test_a_name_without_and_with_several_values_in_a_part() -> None:
+def test_empty_name_and_multi_valued_rdn_are_parsed() -> None:
     both = x509.RelativeDistinguishedName([x509.NameAttribute(ROLE, "os:admin"), x509.NameAttribute(NAME, "a")])
     read = from_der(certificate(x509.Name([both]), name()).public_bytes(Encoding.DER))
     assert (values(read.subject, "O"), read.issuer) == (["os:admin"], ())
 
 
 @pytest.mark.parametrize("year", [1950, 1999, 2000, 2049, 2050, 2099])
-def test_dates(year: int) -> None:
-    """From 2050 on a year has four digits."""
+def test_validity_dates_are_parsed_from_1950_to_2099(year: int) -> None:
+    """From 2050 on, certificates encode the year with four digits."""
     begin, end = datetime(year, 2, 28, 23, 59, 58, tzinfo=UTC), datetime(year, 12, 31, 1, 2, 3, tzinfo=UTC)
     read = from_der(certificate(name(), name(), begin, end).public_bytes(Encoding.DER))
     assert (read.begin, read.end) == (begin, end)
 
 
-def test_the_first_of_several_counts() -> None:
-    """OpenSSL presents that one."""
+def test_first_certificate_of_a_pem_bundle_is_used() -> None:
+    """OpenSSL presents the first certificate."""
     first, second = (Authority().client([role]).crt for role in ("os:operator", "os:admin"))
     assert values(from_pem(b"a remark\n" + first + second).subject, "O") == ["os:operator"]
 
 
 @pytest.mark.parametrize("text", [b"", BEGIN, BEGIN + END])
-def test_no_certificate(text: bytes) -> None:
+def test_pem_without_certificate_raises_value_error(text: bytes) -> None:
     with pytest.raises(ValueError, match=r"PEM|ASN\.1|asn1"):
         from_pem(text)
 
 
-def test_a_certificate_that_is_cut_off() -> None:
+def test_truncated_certificate_raises_value_error() -> None:
     from_der(WHOLE)
     for length in range(len(WHOLE)):
         with pytest.raises(ValueError, match=r"ASN\.1|asn1"):
@@ -77,8 +77,8 @@ def test_a_certificate_that_is_cut_off() -> None:
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")  # cryptography reads some irregular certificates with a warning
-def test_a_byte_that_is_wrong_raises_no_other_error() -> None:
-    """Strangers send what they like."""
+def test_corrupted_byte_raises_nothing_but_value_error() -> None:
+    """Unknown servers can send arbitrary bytes."""
     for at in range(len(WHOLE)):
         for wrong in (0x00, 0x03, 0x30, 0x7F, 0x80, 0x84, 0xFF):
             with suppress(ValueError):

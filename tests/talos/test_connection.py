@@ -1,4 +1,6 @@
-"""One connection to a server in the same loop: open when that has greeted, made once, and its end has a reason."""
+"""A connection to an in-process server: it opens after the HTTP/2 greeting, never reconnects, and
+records why it ended.
+"""
 
 import asyncio
 import ssl
@@ -18,11 +20,11 @@ HOME = "127.0.0.1"
 Act = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 Look = Callable[[Connection], Awaitable[None]]
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-"""Of every HTTP/2 client (RFC 9113, 3.4)."""
+"""The connection preface of every HTTP/2 client (RFC 9113, 3.4)."""
 
 
 def connected(authority: Authority, act: Act, look: Look, tls: bool = True, limits: Limits | None = None) -> Connection:
-    """The connection after `look`, to a server that does `act`."""
+    """Run `look` on a connection to a server that runs `act`, and return the connection."""
     ours = judged(FILE, talosconfig(authority).encode(), NOW).tls
     its: ssl.SSLContext | None = context(authority.machine(HOME), authority) if tls else None
 
@@ -50,7 +52,7 @@ async def silent(reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) ->
     await reader.read()
 
 
-def test_it_is_open_when_the_machine_has_greeted_and_only_then_do_we(authority: Authority) -> None:
+def test_client_sends_preface_only_after_the_servers_settings_frame(authority: Authority) -> None:
     heard: list[bytes] = []
 
     async def greet(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -73,7 +75,7 @@ def test_it_is_open_when_the_machine_has_greeted_and_only_then_do_we(authority: 
     assert isinstance(connection.certificate, bytes)
 
 
-def test_it_is_never_made_a_second_time(authority: Authority) -> None:
+def test_lost_connection_is_never_reopened(authority: Authority) -> None:
     """Another machine may be at the address by then."""
 
     async def look(connection: Connection) -> None:
@@ -87,7 +89,7 @@ def test_it_is_never_made_a_second_time(authority: Authority) -> None:
     connected(authority, go, look)
 
 
-def test_what_is_no_greeting_is_why_it_was_lost(authority: Authority) -> None:
+def test_non_http2_greeting_is_recorded_as_cause_of_connection_loss(authority: Authority) -> None:
     async def http_1(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
         await reader.read()
@@ -100,7 +102,7 @@ def test_what_is_no_greeting_is_why_it_was_lost(authority: Authority) -> None:
 
 
 @pytest.mark.thorough
-def test_a_server_that_says_nothing_is_waited_for_within_the_limit(authority: Authority) -> None:
+def test_silent_server_times_out_at_the_handshake_limit(authority: Authority) -> None:
     async def look(connection: Connection) -> None:
         with pytest.raises(TimeoutError, match=r"^no complete response within 0\.1 s$"):
             await connection.open()

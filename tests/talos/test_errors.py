@@ -1,4 +1,4 @@
-"""Every error of sockets, TLS, HTTP/2 and gRPC, by itself: what it says about a machine, to the letter."""
+"""The classification and exact message for each socket, TLS, HTTP/2 and gRPC error."""
 
 import errno
 import ssl
@@ -30,7 +30,7 @@ def connection(doing: str = "Version", lost: BaseException | None = None) -> Any
 
 
 def tls(reason: str | None) -> ssl.SSLError:
-    """As OpenSSL's errors arrive; it has no name for some."""
+    """Return an SSLError as OpenSSL raises it. `reason` is None for errors that have no name."""
     error = ssl.SSLError(1, "the text")
     error.reason = reason  # type: ignore[assignment]
     return error
@@ -86,12 +86,14 @@ REFUSED = "our client certificate is refused"
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, Exception) else None,
 )  # fmt: skip
-def test_an_error_says_this_of_a_machine(error: Exception, doing: str, why: NoAnswer, seen: str) -> None:
+def test_each_error_maps_to_its_failure_reason_and_message(
+    error: Exception, doing: str, why: NoAnswer, seen: str
+) -> None:
     found = silent(error, connection(doing))
     assert (found.why, found.text) == (why, f"10.0.0.1: {doing}: {seen}, expected {EXPECTED[why]}")
 
 
-def test_what_ended_the_connection_says_more_than_that_it_is_gone() -> None:
+def test_cause_of_connection_loss_takes_precedence_over_generic_lost_error() -> None:
     lost = tls("TLSV1_ALERT_UNKNOWN_CA")
     for gone in (StreamTerminatedError("Connection lost"), NotSent("the connection was lost")):
         assert silent(gone, connection(lost=lost)).why is NoAnswer.DENIED
@@ -99,13 +101,13 @@ def test_what_ended_the_connection_says_more_than_that_it_is_gone() -> None:
     assert silent(Nonsense("no version"), connection(lost=lost)).why is NoAnswer.BROKEN
 
 
-def test_what_a_machine_says_is_cut_at_300_characters() -> None:
+def test_error_text_from_machine_is_truncated_to_300_characters() -> None:
     text = silent(Nonsense("x" * 400), connection()).text
     assert text == f"10.0.0.1: Version: {'x' * 299}…, expected a valid Talos API response"
 
 
 @pytest.mark.parametrize("status", Status)
-def test_only_a_no_is_a_refusal(status: Status) -> None:
+def test_only_definite_grpc_rejections_count_as_refusal(status: Status) -> None:
     no = {Status.PERMISSION_DENIED, Status.UNAUTHENTICATED, Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}
     assert refused(GRPCError(status)) is (status in no)
 
@@ -119,10 +121,10 @@ def test_only_a_no_is_a_refusal(status: Status) -> None:
         (ConnectionResetError("ALERT CERTIFICATE"), False),
     ],
 )
-def test_who_asks_for_a_certificate(error: Exception, asks: bool) -> None:
+def test_certificate_required_alert_is_distinguished_from_other_errors(error: Exception, asks: bool) -> None:
     assert asks_for_a_certificate(error) is asks
 
 
 @pytest.mark.parametrize("certificate", [None, b"", b"no certificate"])
-def test_who_shows_no_certificate_is_not_judged(certificate: bytes | None) -> None:
+def test_server_without_parsable_certificate_is_not_classified(certificate: bytes | None) -> None:
     assert _judge(certificate, wants=False) is None

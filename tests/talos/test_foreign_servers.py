@@ -1,4 +1,4 @@
-"""Who else may be at a machine's address: each is told for what it is, and none hides that the machine is silent."""
+"""Other servers at a machine's address are identified, and never mask that the machine is unreachable."""
 
 import socket
 import ssl
@@ -18,10 +18,10 @@ from tests.talos.pki import DAY, NOW, Authority, talosconfig
 from tests.talos.test_no_answer import HOME, asked
 
 Place = Callable[[Lab, str], None]
-"""Puts somebody at an address of the lab."""
+"""A function that starts a server at an address of the lab."""
 
 
-# Strangers, each at an address
+# Foreign servers, each at an address
 
 
 def plain_http(lab: Lab, address: str) -> None:
@@ -33,13 +33,13 @@ def ssh(lab: Lab, address: str) -> None:
 
 
 def web_server(lab: Lab, address: str) -> None:
-    """TLS and HTTP/1 with a certificate of somebody else."""
+    """Start an HTTP/1 server with a TLS certificate from an unrelated authority."""
     tls = context(Authority(name="Example Inc.").machine(address), None)
     lab.machines.misbehave(address, lambda secure, over: said(secure, over, b"HTTP/1.1 200 OK\r\n\r\n"), tls)
 
 
 def web_server_2(lab: Lab, address: str) -> None:
-    """TLS and HTTP/2, which asks for no client certificate: as a Talos machine in maintenance mode, but not Talos."""
+    """Start a non-Talos HTTP/2 server that, like Talos in maintenance mode, asks for no client certificate."""
     lab.machines.serve(Apid("web"), address, context(Authority(name="Example Inc.").machine(address), None))
 
 
@@ -56,7 +56,7 @@ def another_cluster(lab: Lab, address: str) -> None:
 
 
 def maintenance(lab: Lab, address: str) -> None:
-    """As Talos does it: an authority without a name, and a name that says what it is."""
+    """Start a server like Talos in maintenance mode: an unnamed authority and the maintenance service's common name."""
     pair = Authority(name="").machine(address, name="maintenance-service.talos.dev")
     lab.machines.serve(Apid("cp-1"), address, context(pair, None))
 
@@ -67,7 +67,10 @@ def said(connection: socket.socket, over: threading.Event, text: bytes) -> None:
 
 
 def refusing(plain: socket.socket, tls: ssl.SSLContext) -> None:
-    """TLS 1.3: the client believes that the handshake is over, and hears of the refusal as an alert afterwards."""
+    """Reject the client's certificate.
+
+    In TLS 1.3 the client gets the alert only after it has finished its handshake.
+    """
     with tls.wrap_socket(plain, server_side=True, do_handshake_on_connect=False) as secure, suppress(ssl.SSLError):
         secure.do_handshake()
 
@@ -83,7 +86,7 @@ STRANGERS = [
 
 
 @pytest.mark.parametrize(("put", "seen"), STRANGERS)
-def test_a_stranger_is_told_for_what_it_is(lab: Lab, put: Place, seen: str) -> None:
+def test_foreign_server_is_classified_as_foreign_and_described(lab: Lab, put: Place, seen: str) -> None:
     put(lab, HOME)
     answer = asked(lab)
     assert seen in answer.text
@@ -91,7 +94,7 @@ def test_a_stranger_is_told_for_what_it_is(lab: Lab, put: Place, seen: str) -> N
 
 
 @pytest.mark.parametrize(("put", "seen"), STRANGERS)
-def test_a_stranger_hides_no_silence(lab: Lab, put: Place, seen: str) -> None:
+def test_machine_is_unreachable_despite_foreign_server_at_its_other_address(lab: Lab, put: Place, seen: str) -> None:
     put(lab, "127.0.0.2")
     answer = asked(lab, "127.0.0.2", HOME)
     assert answer.why is NoAnswer.UNREACHABLE
@@ -101,25 +104,27 @@ def test_a_stranger_hides_no_silence(lab: Lab, put: Place, seen: str) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("put", "seen"), STRANGERS)
-def test_a_stranger_hides_no_answer(lab: Lab, put: Place, seen: str) -> None:
+def test_machine_answer_is_used_despite_foreign_server_at_its_other_address(lab: Lab, put: Place, seen: str) -> None:
     put(lab, HOME)
     lab.machine("cp-1", "127.0.0.2")
     assert isinstance(lab.client().ask([target("cp-1", HOME, "127.0.0.2")]).machines["uid-cp-1"], Answer)
 
 
 @pytest.mark.thorough
-def test_a_slow_stranger_uses_up_nobody_elses_time(lab: Lab) -> None:
+def test_slow_foreign_server_does_not_use_up_the_timeout_for_other_addresses(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     lab.machine("cp-1", "127.0.0.2")
     found = lab.client(Limits(handshake=60, machine=1)).ask([target("cp-1", HOME, "127.0.0.2")])
     assert isinstance(found.machines["uid-cp-1"], Answer)
 
 
-# Nobody's certificate
+# Certificates of an unknown authority
 
 
 def plain_maintenance(lab: Lab, address: str) -> None:
-    """Without the name, but Talos' own, and it asks for no certificate."""
+    """Start a server with a Talos certificate that lacks the maintenance name, and that asks for no
+    client certificate.
+    """
     lab.machines.serve(Apid("cp-1"), address, context(Authority().machine(address), None))
 
 
@@ -131,14 +136,14 @@ def test_maintenance_mode_is_recognised(lab: Lab, put: Place) -> None:
     assert "TLS handshake: maintenance mode:" in answer.text
 
 
-def test_maintenance_mode_is_a_sign_of_life(lab: Lab) -> None:
+def test_maintenance_mode_at_one_address_means_machine_is_not_unreachable(lab: Lab) -> None:
     maintenance(lab, "127.0.0.2")
     answer = asked(lab, HOME, "127.0.0.2", "127.0.0.3")
     assert answer.why is NoAnswer.UNKNOWN_AUTHORITY, "unreachable is only who gives no sign of life anywhere"
 
 
 @pytest.mark.parametrize("mutual", [True, False])
-def test_nothing_is_asked_insecurely(lab: Lab, mutual: bool) -> None:
+def test_no_request_is_sent_to_a_server_of_an_unknown_authority(lab: Lab, mutual: bool) -> None:
     other, machine = Authority(), Apid("cp-1")
     lab.machines.serve(machine, HOME, context(other.machine(HOME), other if mutual else None))
     assert asked(lab).why is NoAnswer.UNKNOWN_AUTHORITY
@@ -146,8 +151,8 @@ def test_nothing_is_asked_insecurely(lab: Lab, mutual: bool) -> None:
 
 
 @pytest.mark.thorough
-def test_what_cannot_be_seen_is_not_guessed(lab: Lab) -> None:
-    """Another authority's machine that hangs after the handshake: it may want a certificate or not."""
+def test_hanging_server_of_unknown_authority_is_reported_as_ambiguous(lab: Lab) -> None:
+    """The server hangs after the handshake, so it is unknown whether it requires a client certificate."""
     tls = context(Authority().machine(HOME), None)
     lab.machines.misbehave(HOME, lambda secure, over: said(secure, over, b""), tls)
     answer = asked(lab, limits=QUICK)
@@ -183,8 +188,8 @@ def test_a_client_certificate_that_has_expired_for_the_machine_is_denied(lab: La
     assert says(answer.text, "machine's clock", "SSLV3_ALERT_CERTIFICATE_EXPIRED")
 
 
-def test_an_alert_before_its_certificate_is_not_about_ours(lab: Lab) -> None:
-    """Anybody can send one: only a machine of this cluster can refuse us."""
+def test_alert_before_server_certificate_is_classified_as_broken_not_denied(lab: Lab) -> None:
+    """Any server can send an alert. Only a verified machine of this cluster can deny access."""
 
     def alert(plain: socket.socket, over: threading.Event) -> None:
         plain.recv(4096)
@@ -204,14 +209,14 @@ def after_tls(lab: Lab, act: Callable[[socket.socket, threading.Event], None]) -
 
 
 @pytest.mark.thorough
-def test_a_machine_that_never_greets_is_unreachable(lab: Lab) -> None:
+def test_machine_that_never_completes_http2_greeting_is_unreachable(lab: Lab) -> None:
     after_tls(lab, lambda secure, over: said(secure, over, bytes.fromhex("000000 04 00")))  # half of a frame's header
     answer = asked(lab, limits=QUICK)
     assert answer.why is NoAnswer.UNREACHABLE
     assert says(answer.text, "HTTP/2 greeting", "0.3 s")
 
 
-def test_a_machine_that_goes_before_it_greets_is_unreachable(lab: Lab) -> None:
+def test_machine_that_closes_before_http2_greeting_is_unreachable(lab: Lab) -> None:
     after_tls(lab, lambda secure, _: secure.close())
     answer = asked(lab)
     assert answer.why is NoAnswer.UNREACHABLE
@@ -219,7 +224,7 @@ def test_a_machine_that_goes_before_it_greets_is_unreachable(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-def test_we_say_nothing_before_the_greeting(lab: Lab) -> None:
+def test_client_sends_nothing_before_the_servers_http2_greeting(lab: Lab) -> None:
     heard = []
 
     def no_greeting(secure: socket.socket, over: threading.Event) -> None:
@@ -253,7 +258,7 @@ def frames(text: str, seen: str, id: str) -> object:
         frames("000000 04 00 00000000 000001 ff 00 00000000 00", "UnknownFrameReceived", id="unknown"),
     ],
 )
-def test_a_machine_that_breaks_the_rules_of_http_2_is_broken(lab: Lab, said_first: bytes, seen: str) -> None:
+def test_machine_that_violates_http2_is_classified_as_broken(lab: Lab, said_first: bytes, seen: str) -> None:
     after_tls(lab, lambda secure, over: said(secure, over, said_first))
     answer = asked(lab)
     assert answer.why is NoAnswer.BROKEN

@@ -1,4 +1,4 @@
-"""What a connection is made of, without a machine: the first bytes of an HTTP/2 server, and a limit that holds."""
+"""Connection helpers, tested without a machine: parsing an HTTP/2 server's first bytes, and enforcing timeouts."""
 
 import asyncio
 import socket
@@ -10,11 +10,11 @@ from guards.talos.client import _runner
 from guards.talos.connection import Connection, Limits, NotHttp2, _connected, greets, within
 
 SETTINGS = bytes.fromhex("00000c 04 00 00000000 f0f000000001 000300000064")
-"""Two settings of the connection: one that nobody knows, and how many requests at once."""
+"""A SETTINGS frame with two settings: an unknown one, and the maximum number of concurrent streams."""
 
 
 @pytest.mark.parametrize("length", range(len(SETTINGS)))
-def test_a_greeting_is_waited_for_until_it_is_whole(length: int) -> None:
+def test_partial_settings_frame_is_not_yet_a_greeting(length: int) -> None:
     assert greets(SETTINGS[:length]) is False
     assert greets(SETTINGS + SETTINGS[:length]) is True, "what follows it is not part of it"
 
@@ -30,11 +30,11 @@ def test_a_greeting_is_waited_for_until_it_is_whole(length: int) -> None:
         ("000000 04 00 00000001", False),
         ("000000 04 00 01000000", False),
         ("000005 04 00 00000000", False),
-        ("004002 04 00 00000000", False),  # 16,386 bytes: longer than anybody may send unasked
+        ("004002 04 00 00000000", False),  # 16,386 bytes: above the default maximum frame size
         ("010002 04 00 00000000", False),
     ],
 )
-def test_only_settings_of_the_connection_are_a_greeting(header: str, greeting: bool) -> None:
+def test_only_valid_settings_frame_on_stream_0_is_a_greeting(header: str, greeting: bool) -> None:
     said = bytes.fromhex(header)
     if greeting:
         assert greets(said) is True
@@ -44,7 +44,7 @@ def test_only_settings_of_the_connection_are_a_greeting(header: str, greeting: b
     assert str(caught.value) == f"not an HTTP/2 server, it begins with {said + b'x' * 31!r}"
 
 
-def test_a_limit_holds_whatever_the_work_does_with_being_cancelled() -> None:
+def test_timeout_is_raised_even_if_the_task_swallows_cancellation() -> None:
     cancelled = []
 
     async def stubborn() -> None:
@@ -62,7 +62,7 @@ def test_a_limit_holds_whatever_the_work_does_with_being_cancelled() -> None:
     assert cancelled == [True], "what nobody waits for any more does not go on"
 
 
-def test_work_that_is_done_in_time_gives_its_result_or_its_error() -> None:
+def test_task_finished_before_timeout_returns_its_result_or_error() -> None:
     async def work(result: int) -> int:
         return 6 // result
 
@@ -71,8 +71,10 @@ def test_work_that_is_done_in_time_gives_its_result_or_its_error() -> None:
         asyncio.run(within(60, work(0)))
 
 
-def test_a_connection_is_made_in_the_family_of_its_address_and_holds_up_nobody() -> None:
-    """Debugging, asyncio refuses a socket that blocks: a machine that is off would keep all others from being asked."""
+def test_socket_is_non_blocking_and_uses_the_family_of_its_address() -> None:
+    """In debug mode asyncio rejects a blocking socket, with which one powered-off machine would delay all other
+    queries.
+    """
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
         asyncio.run(_connected("127.0.0.1", port), debug=True).close()
@@ -85,15 +87,15 @@ async def _refused(address: str, port: int) -> tuple[socket.socket | BaseExcepti
     return await asyncio.gather(_connected(address, port), return_exceptions=True)
 
 
-def test_a_request_names_the_machine_it_is_for() -> None:
+def test_http2_authority_is_the_machines_address_and_port() -> None:
     async def made() -> Connection:
         return Connection("10.0.0.1", 50000, ssl.create_default_context(), Limits())
 
     assert asyncio.run(made())._authority == "10.0.0.1:50000"
 
 
-def test_a_connection_that_breaks_is_told_by_its_answer_only(caplog: pytest.LogCaptureFixture) -> None:
-    """asyncio would log it, with a traceback."""
+def test_transport_errors_are_not_logged_by_asyncio(caplog: pytest.LogCaptureFixture) -> None:
+    """By default asyncio logs such an error with a traceback."""
     with _runner() as runner:
         runner.get_loop().call_exception_handler({"message": "Fatal error on transport"})
     assert caplog.records == []

@@ -1,4 +1,6 @@
-"""TLS without a network: what we offer and show to a machine, and what its certificate says of a stranger."""
+"""In-memory TLS handshakes: what the client presents to a machine, and how unknown servers are classified by
+certificate.
+"""
 
 import ssl
 from datetime import timedelta
@@ -19,7 +21,7 @@ HOME = "127.0.0.1"
 
 
 def shaken(ours: ssl.SSLContext, its: ssl.SSLContext, address: str = HOME) -> tuple[ssl.SSLObject, ssl.SSLObject]:
-    """Both ends after the handshake."""
+    """Perform an in-memory TLS handshake and return the client and server ends."""
     to_it, to_us = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = ours.wrap_bio(to_us, to_it, server_hostname=address), its.wrap_bio(to_it, to_us, server_side=True)
     left = [*ends, *ends]
@@ -32,7 +34,7 @@ def shaken(ours: ssl.SSLContext, its: ssl.SSLContext, address: str = HOME) -> tu
     return ends
 
 
-def test_a_machine_is_offered_http_2_and_shown_our_role(authority: Authority) -> None:
+def test_handshake_negotiates_http2_and_presents_the_client_role(authority: Authority) -> None:
     ours = judged(Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW).tls
     us, it = shaken(ours, context(authority.machine(HOME), authority))
     assert (us.selected_alpn_protocol(), us.version()) == ("h2", "TLSv1.3")
@@ -42,21 +44,21 @@ def test_a_machine_is_offered_http_2_and_shown_our_role(authority: Authority) ->
 
 
 @pytest.mark.parametrize("other", ["address", "authority"])
-def test_another_machine_is_shown_nothing(other: str, authority: Authority) -> None:
+def test_handshake_fails_for_certificate_of_other_address_or_authority(other: str, authority: Authority) -> None:
     ours = judged(Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW).tls
     issuer, address = (authority, "127.0.0.2") if other == "address" else (Authority(), HOME)
     with pytest.raises(ssl.SSLCertVerificationError):
         shaken(ours, context(issuer.machine(address), authority))
 
 
-def test_a_stranger_is_looked_at_without_showing_anything() -> None:
+def test_probe_of_unknown_server_presents_no_client_certificate() -> None:
     us, it = shaken(_unverified(), context(Authority().machine("127.0.0.2"), None))
     assert (us.selected_alpn_protocol(), us.version()) == ("h2", "TLSv1.3")
     assert us.getpeercert(binary_form=True)
     assert it.getpeercert(binary_form=True) is None
 
 
-def test_the_whole_issuer_of_a_stranger_is_told() -> None:
+def test_full_issuer_of_a_foreign_server_is_reported() -> None:
     issuer = name(x509.NameAttribute(ROLE, "Example Inc."), x509.NameAttribute(NAME, "web"))
     found = _judge(certificate(name(), issuer).public_bytes(Encoding.DER), wants=True)
     assert found == (NoAnswer.FOREIGN, SERVER.replace("Inc.", "Inc.,CN=web"))
@@ -79,7 +81,7 @@ SERVER = "another TLS server, its certificate was issued by 'O=Example Inc.'"
         ("Example Inc.", "", None, (NoAnswer.FOREIGN, SERVER)),
     ],
 )
-def test_a_certificate_and_what_it_asks_for_tell_who_it_is(
+def test_unknown_server_is_classified_by_certificate_and_client_certificate_request(
     issuer: str, name: str, wants: bool | None, found: tuple[NoAnswer, str] | None
 ) -> None:
     pem = Authority(name=issuer).machine(HOME, end=NOW + timedelta(days=1), name=name).crt

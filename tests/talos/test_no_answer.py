@@ -1,4 +1,7 @@
-"""Why a machine gave no usable answer: every way over real sockets, each bounded, none an exception."""
+"""Every reason why a machine gives no usable answer, over real sockets.
+
+Each is bounded by a timeout, and none raises.
+"""
 
 import socket
 import threading
@@ -24,7 +27,7 @@ NO_PROCESSORS = talos.SystemStat(boot_time=1, cpu_total=talos.CPUStat(idle=1))
 
 
 def asked(lab: Lab, *addresses: str, limits: Limits = PATIENT) -> Unanswered:
-    """The silence of a control-plane machine; its etcd is as silent."""
+    """Query a control-plane machine and return its failure, asserting that its etcd query failed in the same way."""
     found = lab.client(limits).ask([target("cp-1", *addresses or (HOME,))])
     answer = found.machines["uid-cp-1"]
     assert isinstance(answer, Unanswered), answer
@@ -32,7 +35,7 @@ def asked(lab: Lab, *addresses: str, limits: Limits = PATIENT) -> Unanswered:
     return answer
 
 
-# Nobody there, or too slow
+# Unreachable or too slow
 
 
 def test_a_closed_port_is_unreachable(lab: Lab) -> None:
@@ -41,7 +44,7 @@ def test_a_closed_port_is_unreachable(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-def test_a_socket_that_says_nothing_is_unreachable(lab: Lab) -> None:
+def test_server_that_never_responds_is_unreachable(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     text = "127.0.0.1: TLS handshake: no complete response within 0.3 s, expected an answer of the Talos API"
     assert asked(lab, limits=QUICK) == Unanswered(NoAnswer.UNREACHABLE, text)
@@ -53,7 +56,7 @@ def test_a_connection_that_is_cut_is_unreachable(lab: Lab) -> None:
 
 
 def drip(connection: socket.socket, over: threading.Event) -> None:
-    """A healthy host name, one byte at a time: every read makes progress, the whole answer takes five seconds."""
+    """Send a response one byte at a time, so that every read makes progress but the whole takes five seconds."""
     frames = bytes.fromhex("000000040000000000")  # SETTINGS, empty
     frames += bytes.fromhex("00010001040000000100") + bytes(255)  # HEADERS of stream 1, 256 bytes
     for byte in frames:
@@ -63,7 +66,7 @@ def drip(connection: socket.socket, over: threading.Event) -> None:
 
 
 @pytest.mark.thorough
-def test_a_slow_drip_does_not_outlast_the_limit(lab: Lab) -> None:
+def test_byte_by_byte_response_times_out_at_the_call_limit(lab: Lab) -> None:
     tls = context(lab.authority.machine(HOME), lab.authority)
     lab.machines.misbehave(HOME, drip, tls)
     text = "127.0.0.1: Hostname: no complete response within 0.3 s, expected an answer of the Talos API"
@@ -71,7 +74,7 @@ def test_a_slow_drip_does_not_outlast_the_limit(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-def test_one_question_that_hangs_is_enough(lab: Lab) -> None:
+def test_one_hanging_call_makes_the_machine_unreachable(lab: Lab) -> None:
     lab.machine("cp-1", HOME).answers["SystemStat"] = hang
     answer = asked(lab, limits=Limits(call=0.3, machine=5))
     text = "127.0.0.1: SystemStat: no complete response within 0.3 s, expected an answer of the Talos API"
@@ -79,7 +82,7 @@ def test_one_question_that_hangs_is_enough(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-def test_the_round_ends_although_a_machine_may_take_longer(lab: Lab) -> None:
+def test_overall_timeout_ends_query_before_per_machine_timeout(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     lab.machine("cp-2", "127.0.0.2")
     found = lab.client(Limits(handshake=60, machine=60, round=2)).ask(
@@ -92,7 +95,7 @@ def test_the_round_ends_although_a_machine_may_take_longer(lab: Lab) -> None:
 
 @pytest.mark.thorough
 def test_one_silent_machine_does_not_use_up_the_time_of_the_others(lab: Lab) -> None:
-    """Forty that hang for 0.3 s each, one after the other, would take longer than the round."""
+    """Queried in sequence, forty machines that hang for 0.3 s each would exceed the overall timeout."""
     wanted = [target(f"cp-{n}", f"127.0.1.{n}") for n in range(1, 41)]
     for each in wanted:
         lab.machines.misbehave(each.addresses[0], lambda _, over: over.wait() and None)
@@ -101,11 +104,13 @@ def test_one_silent_machine_does_not_use_up_the_time_of_the_others(lab: Lab) -> 
     assert len(found.machines) == len(wanted)
 
 
-# Not for us, or not as promised
+# Denied requests and invalid certificates
 
 
 @pytest.mark.parametrize(("addresses", "end"), [(("127.0.0.7",), NOW + DAY), ((HOME,), NOW - timedelta(seconds=1))])
-def test_a_certificate_for_another_address_or_time_is_broken(lab: Lab, addresses: tuple[str, ...], end: object) -> None:
+def test_certificate_with_wrong_address_or_expired_is_classified_as_broken(
+    lab: Lab, addresses: tuple[str, ...], end: object
+) -> None:
     machine = Apid("cp-1")
     pair = lab.authority.machine(*addresses, end=end)  # type: ignore[arg-type]
     lab.machines.serve(machine, HOME, context(pair, lab.authority))
@@ -115,7 +120,7 @@ def test_a_certificate_for_another_address_or_time_is_broken(lab: Lab, addresses
     assert machine.seen == []
 
 
-def test_a_role_that_may_not_ask_is_denied(lab: Lab) -> None:
+def test_role_without_read_permission_is_denied(lab: Lab) -> None:
     lab.file.write_text(talosconfig(lab.authority, "os:etcd:backup"))
     lab.machine("cp-1", HOME)
     text = "127.0.0.1: Hostname: not authorized (PERMISSION_DENIED), expected to be accepted with our talosconfig"
@@ -134,14 +139,14 @@ def test_a_role_that_may_not_ask_is_denied(lab: Lab) -> None:
         (Status.UNKNOWN, NoAnswer.BROKEN),
     ],
 )
-def test_a_status_says_why(lab: Lab, status: Status, why: NoAnswer) -> None:
+def test_grpc_status_determines_the_failure_reason(lab: Lab, status: Status, why: NoAnswer) -> None:
     lab.machine("cp-1", HOME).answers["Get"] = GRPCError(status, "line one\nline two")
     answer = asked(lab)
     assert answer.why is why
     assert f"127.0.0.1: Get: line one line two ({status.name}), expected " in answer.text
 
 
-# Answers that are none
+# Invalid responses
 
 
 async def hang(stream: object) -> None:
@@ -151,7 +156,7 @@ async def hang(stream: object) -> None:
 
 
 async def silence(stream: Any) -> None:
-    """OK, and no message."""
+    """Respond with status OK and no message."""
     stream._send_message_done = True  # grpclib's server would not let this happen
 
 
@@ -183,7 +188,9 @@ def resource(kind: str, spec: cosi.Spec | None = None) -> cosi.GetResponse:
         ("Get", silence, "OK without a message"),
     ],
 )
-def test_an_answer_without_its_content_is_broken(lab: Lab, method: str, reply: Reply, seen: str) -> None:
+def test_response_with_missing_or_invalid_content_is_classified_as_broken(
+    lab: Lab, method: str, reply: Reply, seen: str
+) -> None:
     lab.machine("cp-1", HOME).answers[method] = reply
     text = f"127.0.0.1: {method}: {seen}, expected a valid Talos API response"
     assert asked(lab) == Unanswered(NoAnswer.BROKEN, text)
@@ -212,7 +219,9 @@ def etcd_members(*ids: int) -> talos.EtcdMemberListResponse:
         ("EtcdMemberList", etcd_members(7, 8, 7), "member ids [7, 7, 8]"),
     ],
 )
-def test_a_view_of_etcd_without_its_content_is_broken(lab: Lab, method: str, reply: Reply, seen: str) -> None:
+def test_etcd_response_with_missing_or_invalid_content_is_classified_as_broken(
+    lab: Lab, method: str, reply: Reply, seen: str
+) -> None:
     lab.machine("cp-1", HOME).answers[method] = reply
     found = lab.client().ask([target("cp-1", HOME)])
     assert isinstance(found.machines["uid-cp-1"], Answer)
@@ -223,7 +232,7 @@ def test_a_view_of_etcd_without_its_content_is_broken(lab: Lab, method: str, rep
 # Several addresses
 
 
-def test_the_next_address_is_tried(lab: Lab) -> None:
+def test_second_address_is_used_when_the_first_is_unreachable(lab: Lab) -> None:
     lab.machine("cp-1", "127.0.0.2")
     answer = lab.client().ask([target("cp-1", "127.0.0.1", "127.0.0.2")]).machines["uid-cp-1"]
     assert isinstance(answer, Answer)
@@ -231,7 +240,7 @@ def test_the_next_address_is_tried(lab: Lab) -> None:
 
 
 def test_answers_of_one_machine_come_over_one_connection(lab: Lab) -> None:
-    """A virtual address may move between two questions: what a second connection says is not of the same machine."""
+    """A virtual address may move between two calls, so a second connection could reach another machine."""
 
     async def cut(stream: object) -> None:
         stream._stream._transport.abort()  # type: ignore[attr-defined]

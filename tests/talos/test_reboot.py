@@ -1,4 +1,4 @@
-"""One reboot is one request: refused for certain, done, or nobody knows."""
+"""A reboot is a single request, whose outcome is refused, done or unknown."""
 
 import socket
 import threading
@@ -24,7 +24,7 @@ from tests.talos.test_no_answer import hang, silence
 HOME = "127.0.0.1"
 ITSELF = Answer(HOME, "cp-1", "v1.13.9", 1_800_000_000, timedelta(hours=1), "running")
 ASKED = ["Hostname", "SystemStat", "Reboot"]
-"""Who it is, and then the one request, all over one connection."""
+"""The calls of a reboot, all over one connection: two that verify the machine's identity, then the request."""
 
 
 def reboot(client: TalosClient, mode: RebootMode = RebootMode.POWERCYCLE) -> None:
@@ -50,22 +50,24 @@ def test_a_reboot_is_sent_once_in_the_wanted_mode(lab: Lab, mode: RebootMode) ->
         ("unknown", RebootMode.FORCE, "FORCE"),
     ],
 )
-def test_force_is_a_power_cycle_where_talos_lacks_it(lab: Lab, version: str, wanted: RebootMode, sent: str) -> None:
+def test_force_mode_falls_back_to_power_cycle_before_talos_1_12(
+    lab: Lab, version: str, wanted: RebootMode, sent: str
+) -> None:
     machine = lab.machine("cp-1", HOME)
     with closing(lab.client().connect(replace(ITSELF, version=version))) as channel:
         channel.reboot(wanted)
     assert machine.seen[-1][1] == talos.RebootRequest(mode=sent)
 
 
-# Nothing was sent, or the machine has said no
+# Nothing was sent, or the machine refused
 
 
-def test_a_closed_port_is_not_connected_to(lab: Lab) -> None:
+def test_closed_port_raises_not_connected(lab: Lab) -> None:
     with pytest.raises(NotConnected, match=r"127\.0\.0\.1: connect: Connection refused"):
         reboot(lab.client())
 
 
-def test_another_authority_is_not_connected_to(lab: Lab) -> None:
+def test_certificate_of_another_authority_raises_not_connected(lab: Lab) -> None:
     other, machine = Authority(), Apid("cp-1")
     lab.machines.serve(machine, HOME, context(other.machine(HOME), None))
     with pytest.raises(NotConnected, match="maintenance mode or another cluster's machine"):
@@ -74,7 +76,7 @@ def test_another_authority_is_not_connected_to(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-def test_a_socket_that_says_nothing_is_not_connected_to(lab: Lab) -> None:
+def test_silent_server_raises_not_connected(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     with pytest.raises(NotConnected, match=r"no complete response within 0\.3 s"):
         reboot(lab.client(QUICK))
@@ -90,7 +92,7 @@ def test_a_role_that_may_not_reboot_is_refused(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize("status", [Status.UNAUTHENTICATED, Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION])
-def test_a_no_is_refused(lab: Lab, status: Status) -> None:
+def test_definite_grpc_rejection_raises_refused(lab: Lab, status: Status) -> None:
     machine = lab.machine("cp-1", HOME)
     machine.answers["Reboot"] = GRPCError(status, "no")
     with pytest.raises(Refused, match=status.name):
@@ -98,7 +100,7 @@ def test_a_no_is_refused(lab: Lab, status: Status) -> None:
     assert [name for name, _ in machine.seen] == ASKED
 
 
-def test_a_client_certificate_that_tls_refuses_is_not_connected_to(lab: Lab) -> None:
+def test_rejected_client_certificate_raises_not_connected(lab: Lab) -> None:
     lab.file.write_text(talosconfig(lab.authority, client=Authority().client(["os:operator"])))
     tls = context(lab.authority.machine(HOME), lab.authority)
     lab.machines.misbehave(HOME, lambda plain, _: refusing(plain, tls))
@@ -106,7 +108,7 @@ def test_a_client_certificate_that_tls_refuses_is_not_connected_to(lab: Lab) -> 
         reboot(lab.client())
 
 
-def test_without_a_credential_it_is_not_connected_to(lab: Lab) -> None:
+def test_missing_credential_raises_not_connected(lab: Lab) -> None:
     machine = lab.machine("cp-1", HOME)
     lab.file.unlink()
     with pytest.raises(NotConnected, match="no such file"):
@@ -122,7 +124,7 @@ def test_without_a_credential_it_is_not_connected_to(lab: Lab) -> None:
     ],
     ids=["cp-2", "rebooted"],
 )
-def test_only_the_machine_and_the_boot_that_answered_is_rebooted(
+def test_reboot_is_not_sent_if_hostname_or_boot_time_changed(
     lab: Lab, hostname: str, boot_time: int, seen: str
 ) -> None:
     """A virtual address has moved on, or the machine has just rebooted by itself."""
@@ -133,7 +135,7 @@ def test_only_the_machine_and_the_boot_that_answered_is_rebooted(
     assert [name for name, _ in machine.seen] == ASKED[:2]
 
 
-def test_a_machine_that_does_not_say_who_it_is_is_not_connected_to(lab: Lab) -> None:
+def test_failed_hostname_query_raises_not_connected(lab: Lab) -> None:
     machine = lab.machine("cp-1", HOME)
     machine.answers["Hostname"] = GRPCError(Status.UNAVAILABLE, "machined is gone")
     with pytest.raises(NotConnected, match=r"127\.0\.0\.1: Hostname: machined is gone"):
@@ -141,11 +143,11 @@ def test_a_machine_that_does_not_say_who_it_is_is_not_connected_to(lab: Lab) -> 
     assert [name for name, _ in machine.seen] == ASKED[:1]
 
 
-# Nobody knows
+# Unknown outcome
 
 
 async def cut(stream: object) -> None:
-    """The machine goes down with the answer still on its way."""
+    """Abort the connection, as if the machine went down before its response arrived."""
     stream._stream._transport.abort()  # type: ignore[attr-defined]
 
 
@@ -160,9 +162,7 @@ async def cut(stream: object) -> None:
         (GRPCError(Status.INTERNAL, "x"), r"x \(INTERNAL\)"),
     ],
 )
-def test_an_answer_that_is_lost_leaves_it_unproven_and_is_not_asked_for_again(
-    lab: Lab, answer: object, seen: str
-) -> None:
+def test_lost_reboot_response_raises_unproven_and_is_not_retried(lab: Lab, answer: object, seen: str) -> None:
     machine = lab.machine("cp-1", HOME)
     machine.answers["Reboot"] = answer  # type: ignore[assignment]
     with pytest.raises(Unproven, match=f"whether it reboots is unknown: 127.0.0.1: {seen}" if answer is cut else seen):
@@ -170,7 +170,7 @@ def test_an_answer_that_is_lost_leaves_it_unproven_and_is_not_asked_for_again(
     assert [name for name, _ in machine.seen] == ASKED, "one request, ever"
 
 
-def test_a_machine_that_dies_before_it_greets_is_not_connected_to(lab: Lab) -> None:
+def test_connection_closed_before_http2_greeting_raises_not_connected(lab: Lab) -> None:
     """The handshake alone proves nothing: the request waits for the greeting."""
     heard = []
 
@@ -196,8 +196,8 @@ def test_after_a_signal_nothing_is_rebooted(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-def test_a_channel_waits_for_what_is_looked_at_meanwhile(lab: Lab) -> None:
-    """The rounds and looks of seconds come between its opening and its use; other loops run meanwhile."""
+def test_open_reboot_channel_stays_usable_across_other_queries(lab: Lab) -> None:
+    """Seconds of queries and polls, in other event loops, pass between opening the channel and using it."""
     machine = lab.machine("cp-1", HOME)
     client = lab.client()
     with closing(client.connect(ITSELF)) as channel:
@@ -207,8 +207,8 @@ def test_a_channel_waits_for_what_is_looked_at_meanwhile(lab: Lab) -> None:
     assert machine.seen[-1][0] == "Reboot"
 
 
-def test_a_channel_whose_machine_has_gone_leaves_it_unproven(lab: Lab) -> None:
-    """The request may have left: that nobody was there is no refusal."""
+def test_reboot_over_a_lost_connection_raises_unproven(lab: Lab) -> None:
+    """The request may have been sent, so a lost connection is not a refusal."""
     machine = lab.machine("cp-1", HOME)
     with closing(lab.client(QUICK).connect(ITSELF)) as channel:
         channel._connection._line.cut()

@@ -1,4 +1,4 @@
-"""What bounds a round, and what counts when a machine is silent at several addresses."""
+"""The timeouts of a round of Talos queries, and which failure is reported when a machine fails at several addresses."""
 
 import asyncio
 import socket
@@ -22,7 +22,7 @@ ASKED = SimpleNamespace(address=HOME, doing="Version", lost=None)
 
 @pytest.fixture
 def silent() -> Iterator[socket.socket]:
-    """Somebody who lets us connect, and never says a word."""
+    """Yield a listening socket that lets clients connect and never responds."""
     with socket.create_server((HOME, 0)) as server:
         server.setblocking(False)
         yield server
@@ -41,7 +41,7 @@ def port(silent: socket.socket) -> int:
         (replace(LONG, machine=0.1), "127.0.0.1: TLS handshake: no complete response within 0."),
     ],
 )
-def test_neither_a_round_nor_a_machine_outlasts_its_limit(limits: Limits, text: str, port: int) -> None:
+def test_query_ends_at_the_round_or_per_machine_timeout(limits: Limits, text: str, port: int) -> None:
     tls = ssl.create_default_context()
     wanted = [target("cp-1", HOME)]
     ((uid, found),) = asyncio.run(asyncio.wait_for(ask_all(wanted, tls, port, limits), 20)).items()
@@ -53,7 +53,7 @@ def test_neither_a_round_nor_a_machine_outlasts_its_limit(limits: Limits, text: 
 
 
 @pytest.mark.thorough
-def test_a_question_and_a_look_have_what_is_left_of_the_machines_time(port: int) -> None:
+def test_call_and_certificate_probe_are_limited_to_the_machines_remaining_time(port: int) -> None:
     first = Unanswered(NoAnswer.UNKNOWN_AUTHORITY, "first")
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)
     asked: Any = ASKED
@@ -72,7 +72,7 @@ def test_a_question_and_a_look_have_what_is_left_of_the_machines_time(port: int)
 @pytest.mark.parametrize(
     ("why", "looked_at"), [(NoAnswer.UNKNOWN_AUTHORITY, True), (NoAnswer.UNREACHABLE, False), (NoAnswer.DENIED, False)]
 )
-def test_only_who_has_an_unknown_certificate_is_looked_at_once_more(
+def test_only_a_server_with_unknown_authority_is_probed_again(
     why: NoAnswer, looked_at: bool, silent: socket.socket, port: int
 ) -> None:
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)
@@ -89,7 +89,7 @@ def test_only_who_has_an_unknown_certificate_is_looked_at_once_more(
         assert looked_at
 
 
-def test_any_sign_of_life_counts_more_than_none_and_a_stranger_is_none() -> None:
+def test_failures_at_several_addresses_are_ranked_from_denied_to_foreign() -> None:
     told = ("DENIED", "UNKNOWN_AUTHORITY", "BROKEN", "UNREACHABLE", "NOT_ASKED", "FOREIGN")
     silences = [Unanswered(NoAnswer[name], name) for name in told]
     while silences:

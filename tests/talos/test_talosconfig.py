@@ -1,4 +1,4 @@
-"""Which talosconfig is usable, and what is said of one that is not: never a word of what is in it."""
+"""Validation of a talosconfig. Error messages never quote its contents."""
 
 import base64
 import ssl
@@ -29,7 +29,7 @@ def client(authority: Authority) -> Pair:
 
 
 def refused(content: str | bytes, now: datetime = BEGIN) -> str:
-    """What is seen and expected; the rest of the message is the same for all."""
+    """Return the specific part of the BadCredential message for this content, without the common prefix and suffix."""
     with pytest.raises(BadCredential) as caught:
         judged(FILE, content if isinstance(content, bytes) else content.encode(), now)
     begin, end = f"{FILE}: ", f". {NEXT.format(folder='/talos')}"
@@ -40,14 +40,14 @@ def refused(content: str | bytes, now: datetime = BEGIN) -> str:
 
 
 def with_value(authority: Authority, client: Pair, name: str, value: object) -> str:
-    """A talosconfig of which one value is another one; None leaves it out."""
+    """Return a talosconfig with one value replaced. None unsets the value."""
     content = document(authority.crt, client)
     context = content["contexts"]["homelab"]  # type: ignore[index]
     context[name] = value
     return yaml.safe_dump(content)
 
 
-def test_its_roles_and_its_end_are_known_and_tls_verifies_the_machine(authority: Authority, tmp_path: Path) -> None:
+def test_valid_talosconfig_yields_roles_expiry_and_verifying_tls_context(authority: Authority, tmp_path: Path) -> None:
     file = tmp_path / "default.homelab"
     file.write_text(talosconfig(authority, client=authority.client(["os:operator", "r" * 61, "a\nb"], BEGIN, END)))
     login = load(file, BEGIN)
@@ -57,7 +57,7 @@ def test_its_roles_and_its_end_are_known_and_tls_verifies_the_machine(authority:
     assert len(login.tls.get_ca_certs()) == 1, "nobody but this cluster's authority is believed"
 
 
-def test_a_cluster_without_one_is_only_watched(tmp_path: Path) -> None:
+def test_missing_talosconfig_raises_no_credential_and_disables_remediation(tmp_path: Path) -> None:
     file = tmp_path / "default.homelab"
     with pytest.raises(NoCredential) as caught:
         load(file, BEGIN)
@@ -65,7 +65,7 @@ def test_a_cluster_without_one_is_only_watched(tmp_path: Path) -> None:
     assert str(caught.value) == expected + NEXT.format(folder=tmp_path)
 
 
-def test_one_that_cannot_be_read_is_not_taken_for_none(tmp_path: Path) -> None:
+def test_unreadable_talosconfig_is_an_error_and_not_treated_as_missing(tmp_path: Path) -> None:
     with pytest.raises(BadCredential, match=r": not readable \(Is a directory\), expected a talosconfig\. Next: "):
         load(tmp_path, BEGIN)
 
@@ -88,19 +88,19 @@ def test_one_that_cannot_be_read_is_not_taken_for_none(tmp_path: Path) -> None:
         ("context: a\ncontexts: {a: {}}", "its context has no `ca`, expected `ca`, `crt` and `key`"),
     ],
 )  # fmt: skip
-def test_what_is_no_talosconfig(content: str | bytes, said: str) -> None:
+def test_malformed_talosconfig_is_rejected_with_a_reason(content: str | bytes, said: str) -> None:
     assert refused(content) == said
 
 
-def test_an_error_does_not_carry_the_lines_around_a_fault() -> None:
-    """The one of YAML quotes them, and one of them is the private key."""
+def test_yaml_error_is_not_chained_to_avoid_leaking_the_key() -> None:
+    """A YAML error quotes the surrounding lines, which include the private key."""
     with pytest.raises(BadCredential) as caught:
         judged(FILE, b"key: c2VjcmV0\nca: [", BEGIN)
     assert (caught.value.__cause__, caught.value.__context__) == (None, None)
 
 
 @pytest.mark.parametrize("name", ["ca", "crt", "key"])
-def test_each_of_its_three_values_is_base64_of_pem(name: str, authority: Authority, client: Pair) -> None:
+def test_ca_crt_and_key_must_be_present_as_base64_pem(name: str, authority: Authority, client: Pair) -> None:
     absent = f"its context has no `{name}`, expected `ca`, `crt` and `key`"
     assert refused(with_value(authority, client, name, None)) == absent
     damaged = "%" + base64.b64encode(authority.crt).decode()
@@ -115,7 +115,7 @@ def encrypted(client: Pair) -> bytes:
     return key.private_bytes(serialization.Encoding.PEM, *form)
 
 
-def test_pem_of_something_else_is_told_for_each_value(authority: Authority, client: Pair) -> None:
+def test_invalid_certificate_and_mismatched_or_encrypted_key_are_rejected(authority: Authority, client: Pair) -> None:
     def said(name: str, pem: bytes) -> str:
         return refused(with_value(authority, client, name, base64.b64encode(pem).decode()))
 
@@ -127,7 +127,7 @@ def test_pem_of_something_else_is_told_for_each_value(authority: Authority, clie
     assert said("key", encrypted(client)) == no_fit
 
 
-def test_its_certificate_is_valid_from_its_first_second_to_before_its_last(authority: Authority, client: Pair) -> None:
+def test_client_certificate_validity_includes_start_and_excludes_end(authority: Authority, client: Pair) -> None:
     content, second = talosconfig(authority, client=client), timedelta(seconds=1)
     valid = "its client certificate is valid from 2026-01-01T00:00:00Z to 2026-02-01T00:00:00Z, expected one that is "
     assert refused(content, BEGIN - second) == f"{valid}valid now, 2025-12-31T23:59:59Z"
@@ -135,6 +135,6 @@ def test_its_certificate_is_valid_from_its_first_second_to_before_its_last(autho
     assert judged(FILE, content.encode(), END - second).credential.roles == ("os:operator",)
 
 
-def test_a_certificate_without_a_role_may_do_nothing(authority: Authority) -> None:
+def test_client_certificate_without_a_role_is_rejected(authority: Authority) -> None:
     said = "its client certificate has no Organization, and so no role, expected the role os:operator"
     assert refused(talosconfig(authority, client=authority.client([], BEGIN, END))) == said

@@ -1,4 +1,7 @@
-"""Programs that the test cluster brings along; who asks for one is marked `cluster`, and fails without it."""
+"""Fixtures for the programs built with the test cluster.
+
+Tests that use one are marked `cluster` and fail without it.
+"""
 
 import shutil
 from collections.abc import Callable
@@ -10,7 +13,7 @@ from ci.cluster.settings import BIN
 
 @pytest.fixture(scope="session")
 def program() -> Callable[[str], str]:
-    """Path of a program that scripts/install --cluster builds."""
+    """Return a function that finds the path of a program built by scripts/install --cluster."""
 
     def path(name: str) -> str:
         found = shutil.which(name, path=str(BIN))

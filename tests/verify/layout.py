@@ -1,10 +1,13 @@
-"""GitOps trees written down in one file each, with their broken twins beside the lines that break.
+"""GitOps trees defined in one file each, with broken variants ("twins") marked beside the lines that they change.
 
-`=== PATH < PART … OLD=NEW` begins a file, made of layouts/PART.part; `=== PATH #~ TWIN` one that only the twin has.
-`=== without TWIN …`: what the parts break does no harm here.
-`line  #~ TWIN: other` is another line in that twin (nothing after the colon: an empty one), where its rule must find
-it; `line  #^ TWIN` is where, when that is another line. `line  #! RULE` is found there in the clean tree too. A twin is
-named `RULE` or `RULE.VARIANT`. The marks themselves are not in the files.
+`=== PATH < PART … OLD=NEW` begins a file made of layouts/PART.part. `=== PATH #~ TWIN` begins a file that only the twin
+has. `=== without TWIN …` drops twins that the parts define but that are harmless in this tree.
+
+`line #~ TWIN: other` replaces the line in that twin (with an empty one if nothing follows the colon), and the twin's
+rule must report it. `line #^ TWIN` marks the reported line if it is a different one. `line #! RULE` marks a finding
+that the clean tree has too.
+
+A twin is named `RULE` or `RULE.VARIANT`. The marks are not written to the files.
 """
 
 import re
@@ -18,7 +21,7 @@ _MARK = re.compile(r"(?:^|\s+)#([~^!]) ([\w.-]+)(?:: ?(.*?))?(?=\s+#[~^!] |$)")
 @dataclass
 class Twin:
     lines: dict[tuple[str, int], str] = field(default_factory=dict)
-    """(path, line) -> the line instead."""
+    """The replacement lines, by path and line number."""
     expected: set[tuple[str, int]] = field(default_factory=set)
     files: set[str] = field(default_factory=set)
 
@@ -29,10 +32,10 @@ class Layout:
     files: dict[str, list[str]] = field(default_factory=dict)
     twins: dict[str, Twin] = field(default_factory=dict)
     known: set[tuple[str, str, int]] = field(default_factory=set)
-    """(rule, path, line) of what is found in the clean tree."""
+    """The rule, path and line of each finding in the clean tree."""
 
     def written(self, folder: Path, twin: str = "") -> Path:
-        """The tree, clean or as a twin."""
+        """Write the clean tree, or its broken variant `twin`, into the folder and return the folder."""
         change = self.twins[twin] if twin else Twin()
         only = {path for each in self.twins.values() for path in each.files} - change.files
         for path in self.files.keys() - only:
@@ -67,7 +70,7 @@ def read(path: Path) -> Layout:
 def _begin(layout: Layout, line: str) -> str:
     head, _, twin = line[4:].partition(" #~ ")
     path, _, parts = head.partition(" < ")
-    path = f"{path}@{twin}" if twin else path  # one file may be another one in each twin
+    path = f"{path}@{twin}" if twin else path  # each twin may have its own version of a file
     layout.files[path] = []
     if twin:
         layout.twins.setdefault(twin, Twin()).files.add(path)

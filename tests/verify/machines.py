@@ -1,4 +1,4 @@
-"""A cluster of machines in a base, patched by an overlay, with edits at random: what verify's rules are about."""
+"""Random kustomize trees for testing verify's rules: a base with a cluster's machines, patched by an overlay."""
 
 import copy
 import random
@@ -14,7 +14,7 @@ STRATEGY = {"v1beta2": ("rollout", "strategy"), "v1beta1": ("strategy",)}
 
 
 def documents() -> list[dict[str, Any]]:
-    """The objects of the layouts' parts, without their marks."""
+    """Return the objects of the layout parts, without their test marks."""
     lines = [line for part in PARTS for line in ["---", *(FOLDER / f"{part}.part").read_text().splitlines()]]
     text = "\n".join(line.split("  #~ ")[0].split("  #^ ")[0] for line in lines)
     return [each for each in yaml.safe_load_all(text) if each]
@@ -45,7 +45,7 @@ def tree(seed: int) -> Files:
 
 
 def edit(r: random.Random, item: dict[str, Any]) -> None:
-    """One change of what somebody wrote."""
+    """Apply one random change to the object in place."""
     change = change_of(r, item)
     _merge(item, copy.deepcopy(change))
 

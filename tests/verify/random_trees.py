@@ -1,4 +1,4 @@
-"""Kustomizations made at random, right ones and ones with a fault, as people and their mistakes make them."""
+"""Randomly generated kustomizations, both valid and with typical mistakes."""
 
 import random
 import sys
@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 Files = dict[str, str]
-"""Path -> text."""
+"""File contents by path."""
 
 MD = "cluster.x-k8s.io"
 KINDS = [
@@ -28,7 +28,7 @@ KINDS = [
 
 
 class Maker:
-    """One tree. `r` decides everything."""
+    """A generator of one random kustomize tree. All choices come from `r`."""
 
     def __init__(self, r: random.Random) -> None:
         self.r = r
@@ -70,7 +70,7 @@ class Maker:
         return found
 
     def patch(self, of: dict[str, Any] | None = None) -> dict[str, Any]:
-        """A merge patch of an object; of none that there is, now and then."""
+        """Return a merge patch for an object, occasionally for one that does not exist."""
         item = of or self.r.choice(self.there)
         metadata: dict[str, Any] = {"name": self.one(*[item["metadata"]["name"]] * 30, "nobody")}
         if "namespace" in item["metadata"] and self.chance(0.97):
@@ -210,7 +210,7 @@ class Maker:
             content["configMapGenerator"] = [entry]
 
     def faults(self, folder: str, content: dict[str, Any]) -> None:
-        """Things that people get wrong."""
+        """Add one typical mistake to the kustomization."""
         faults: list[Callable[[], Any]] = [
             lambda: content.__setitem__("patch", [{"patch": "x"}]),
             lambda: content.__setitem__("resource", ["a.yaml"]),
@@ -245,7 +245,7 @@ class Maker:
 
     def bad_resource(self) -> Any:
         item = self.object()
-        self.there.pop()  # nobody patches it
+        self.there.pop()  # keep it from being patched
         fault = self.one("kind", "name", "metadata", "apiVersion", "null", "scalar", "list", "empty", "generateName")
         if fault in ("kind", "metadata", "apiVersion"):
             del item[fault]
@@ -272,7 +272,7 @@ class Maker:
         self.files[f"{folder}/kustomization.yaml"] = [content]
 
     def folder(self, folder: str) -> list[str]:
-        """Files with objects."""
+        """Add files with random objects to the folder and return their names."""
         names = []
         for number in range(self.r.randint(1, 3)):
             documents: list[Any] = [self.object() for _ in range(self.r.randint(1, 2))]
@@ -285,7 +285,7 @@ class Maker:
         return names
 
     def tree(self) -> Files:
-        """A base, now and then a component, and an overlay; `overlay` is what is built."""
+        """Return a tree with a base, sometimes a component, and the `overlay` to build."""
         self.kustomization("base", self.folder("base"))
         resources = ["../base"]
         if self.chance(0.3):

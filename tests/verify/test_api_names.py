@@ -1,4 +1,4 @@
-"""Kinds and fields that the API server does not know would pass every other rule."""
+"""Kinds and fields unknown to the API server are reported, because they would pass every other rule."""
 
 from pathlib import Path
 
@@ -31,6 +31,8 @@ WORKERS = "{template: {spec: {infrastructureRef: {%s: a}}}}"
         (f"{CORE}/v1beta2", "Cluster", "{controlPlaneRef: {apiVersion: a}}", True),
     ],
 )
-def test_a_kind_or_field_that_does_not_exist(version: str, kind: str, spec: str, wrong: bool, tmp_path: Path) -> None:
+def test_misspelt_kind_or_field_of_wrong_api_version_is_malformed(
+    version: str, kind: str, spec: str, wrong: bool, tmp_path: Path
+) -> None:
     found = ruled(tmp_path, {"a.yaml": item(version, kind, "a", spec)}, misspelt)
     assert [(each.rule, each.level) for each in found] == [("malformed", "error")] * wrong

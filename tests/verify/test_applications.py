@@ -1,4 +1,4 @@
-"""What an Application of Argo CD 3.5 applies, and where: which files of which folder, and how it reads them."""
+"""Which files an Argo CD 3.5 Application applies, how it reads them, and to which destination."""
 
 from pathlib import Path
 
@@ -47,7 +47,9 @@ def files_of(applier: Applier, folder: Path) -> str:
         ("name: '{{.name}}'", "", "{{.name}}"),
     ],
 )
-def test_where_it_applies_them(destination: str, namespace: str, realm: str, tmp_path: Path) -> None:
+def test_destination_determines_namespace_and_target_cluster(
+    destination: str, namespace: str, realm: str, tmp_path: Path
+) -> None:
     found = application(tree_of(tmp_path, f"source: {{path: lab}}, destination: {{{destination}}}", LAB))
     assert (found.label, found.namespace, found.realm.strip()) == ("Application lab", namespace, realm)
     assert (str(found.by), found.engine, found.sign) == ("Application argocd/lab", "Argo CD", "")
@@ -68,14 +70,16 @@ def test_where_it_applies_them(destination: str, namespace: str, realm: str, tmp
         ("include: '{a.yaml,b.yml}'", "a.yaml b.yml"),
     ],
 )
-def test_which_files_of_a_folder(directory: str, expected: str, tmp_path: Path) -> None:
-    """A star also stands for folders, other than in a shell."""
+def test_recurse_include_and_exclude_select_the_files_of_a_folder(
+    directory: str, expected: str, tmp_path: Path
+) -> None:
+    """Unlike in a shell, `*` also matches across folders."""
     tree = tree_of(tmp_path, f"source: {{path: lab, directory: {{{directory}}}}}", LAB)
     assert files_of(application(tree), tmp_path) == expected
     assert len(application(tree).objects) == len(expected.split())
 
 
-def test_two_applications_of_one_folder_read_it_each_in_its_own_way(tmp_path: Path) -> None:
+def test_applications_sharing_a_folder_each_use_their_own_directory_options(tmp_path: Path) -> None:
     options = (
         "recurse: true",
         "include: a.yaml",
@@ -105,8 +109,10 @@ def test_two_applications_of_one_folder_read_it_each_in_its_own_way(tmp_path: Pa
         ("helm: {releaseName: x}", KUSTOMIZATION | CHART, "Chart.yaml"),
     ],
 )
-def test_what_a_folder_is_taken_for(options: str, there: dict[str, str], expected: str, tmp_path: Path) -> None:
-    """What the source has options for; else a kustomization before a chart, and a chart before plain files."""
+def test_source_is_detected_as_kustomization_chart_or_plain_directory(
+    options: str, there: dict[str, str], expected: str, tmp_path: Path
+) -> None:
+    """The source's options decide. Without any, a kustomization precedes a chart, and a chart precedes plain files."""
     tree = tree_of(tmp_path, f"source: {{path: lab, {options}}}", LAB | there)
     assert files_of(application(tree), tmp_path) == expected
     assert (f"{tmp_path}/lab" in tree.charts.used) == (expected == "Chart.yaml")
@@ -125,7 +131,9 @@ def test_what_a_folder_is_taken_for(options: str, there: dict[str, str], expecte
         ("", "", []),
     ],
 )
-def test_where_it_takes_them_from(spec: str, expected: str, elsewhere: list[str], tmp_path: Path) -> None:
+def test_files_come_from_source_sources_or_hydrator_and_external_ones_are_noted(
+    spec: str, expected: str, elsewhere: list[str], tmp_path: Path
+) -> None:
     tree = tree_of(tmp_path, spec, LAB)
     assert files_of(application(tree), tmp_path) == expected
     assert [each.what for each in tree.elsewhere] == elsewhere
@@ -145,7 +153,7 @@ def test_where_it_takes_them_from(spec: str, expected: str, elsewhere: list[str]
         ("path: lab", [], []),
     ],
 )
-def test_a_path_that_is_not_there_is_wrong_only_in_this_repository(
+def test_missing_path_is_an_error_only_at_head_of_this_repository(
     source: str, rules: list[str], elsewhere: list[str], tmp_path: Path
 ) -> None:
     more = {
@@ -156,7 +164,7 @@ def test_a_path_that_is_not_there_is_wrong_only_in_this_repository(
     assert [each.what for each in tree.elsewhere] == elsewhere
 
 
-def test_of_an_object_in_two_sources_the_last_one_counts(tmp_path: Path) -> None:
+def test_last_source_wins_for_a_duplicate_object(tmp_path: Path) -> None:
     files = {"a/x.yaml": f"{THING}data: {{a: '1'}}\n", "b/x.yaml": f"{THING}data: {{a: '2'}}\n"}
     found = application(tree_of(tmp_path, "sources: [{path: a}, {path: b}]", files))
     assert [each.root.text("data", "a") for each in found.objects] == ["2"]
@@ -181,7 +189,9 @@ def shown(found: list[Finding], folder: Path) -> list[str]:
 
 
 @pytest.mark.parametrize("case", SAID)
-def test_what_is_said_of_how_it_makes_them(case: str, tmp_path: Path) -> None:
+def test_plugins_jsonnet_misplaced_options_and_duplicates_are_reported_for_machine_sources(
+    case: str, tmp_path: Path
+) -> None:
     options, files, expected = SAID[case]
     found = application(tree_of(tmp_path, f"source: {{path: lab, {options}}}", files)).problems
     assert shown(found, tmp_path) == expected
@@ -191,13 +201,17 @@ def test_what_is_said_of_how_it_makes_them(case: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("options", "command"), [("", "kustomize build "), (", kustomize: {namePrefix: x-}", "argocd app manifests lab")]
 )
-def test_a_kustomization_is_shown_by_who_changes_it(options: str, command: str, tmp_path: Path) -> None:
+def test_suggested_build_command_is_argocd_if_application_has_kustomize_options(
+    options: str, command: str, tmp_path: Path
+) -> None:
     tree = tree_of(tmp_path, f"source: {{path: lab{options}}}", MACHINES | UNFOLLOWED)
     assert [command in each.next for each in application(tree).problems if each.rule == "unread"] == [True]
 
 
 @pytest.mark.parametrize(("missing", "problems"), [("true", 0), ("false", 1)])
-def test_components_that_are_missing(missing: str, problems: int, tmp_path: Path) -> None:
+def test_missing_component_is_reported_unless_ignore_missing_components_is_set(
+    missing: str, problems: int, tmp_path: Path
+) -> None:
     component = {"part/kustomization.yaml": "kind: Component\nnameSuffix: '-1'\n"}
     options = f"{{components: [../part, ../gone], ignoreMissingComponents: {missing}}}"
     found = application(
@@ -217,13 +231,13 @@ def test_components_that_are_missing(missing: str, problems: int, tmp_path: Path
         ("path: lab, kustomize: {namePrefix: x}", "kustomize:"),
     ],
 )
-def test_each_is_told_at_its_line(source: str, line: str, tmp_path: Path) -> None:
+def test_each_source_problem_is_reported_at_its_line(source: str, line: str, tmp_path: Path) -> None:
     tree = tree_of(tmp_path, f"source: {{{source}}}", MACHINES, (REPOSITORY,))
     places = [each.place for each in application(tree).problems] + [each.at.place for each in tree.elsewhere]
     assert list(map(line_at, places)) == [line]
 
 
-def test_no_name_of_an_application_is_an_option(tmp_path: Path) -> None:
+def test_application_name_that_looks_like_a_flag_is_kept_out_of_suggested_command(tmp_path: Path) -> None:
     text = "apiVersion: argoproj.io/v1alpha1\nkind: Application\nmetadata: {name: --x}\nspec: {source: {chart: x}}\n"
     (found,) = loaded(tmp_path, {"by.yaml": text}).elsewhere
     assert "argocd app manifests APPLICATION >" in found.next

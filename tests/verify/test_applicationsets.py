@@ -1,4 +1,6 @@
-"""Which Applications the template of a set makes: their names, folders and clusters, and what is not known of them."""
+"""The Applications that an ApplicationSet's template generates: their names, folders, clusters and
+unresolved values.
+"""
 
 from pathlib import Path
 
@@ -47,7 +49,7 @@ TEMPLATES: dict[str, tuple[str, str, list[str]]] = {
 
 
 @pytest.mark.parametrize("case", TEMPLATES)
-def test_the_applications_of_a_template(case: str, tmp_path: Path) -> None:
+def test_template_generates_expected_names_folders_and_destinations(case: str, tmp_path: Path) -> None:
     generator, template, expected = TEMPLATES[case]
     applications = made(tree_of(tmp_path, generator, template))
     shown = [(each.label.removeprefix("Application "), each.folder, *each.realm.split()) for each in applications]
@@ -65,10 +67,10 @@ def test_the_applications_of_a_template(case: str, tmp_path: Path) -> None:
     ],
 )
 @pytest.mark.parametrize("several", [True, False])
-def test_what_a_set_does_to_machines_with_values_from_elsewhere_is_said(
+def test_source_options_with_unresolved_values_are_reported_if_source_has_machines(
     options: str, more: str, expected: list[str], several: bool, tmp_path: Path
 ) -> None:
-    """And what it applies is judged without that."""
+    """The source's objects are then validated without those options."""
     one = source("lab", options)
     template = f"{{metadata: {{name: x}}, spec: {{{f'sources: [{one}]' if several else f'source: {one}'}}}}}"
     files = {"lab/kustomization.yaml": "resources: [x.yaml]\n", "lab/x.yaml": POOL}
@@ -81,7 +83,7 @@ def test_what_a_set_does_to_machines_with_values_from_elsewhere_is_said(
     assert [each.problems for each in made(harmless)] == [[]]
 
 
-def test_an_application_of_a_set_is_one_of_argo_cd(tmp_path: Path) -> None:
+def test_generated_application_is_an_argo_cd_application_located_in_the_sets_file(tmp_path: Path) -> None:
     template = f"{{metadata: {{namespace: argocd}}, spec: {{source: {source()}}}}}"
     (application,) = made(tree_of(tmp_path, "{clusters: {}}", template))
     assert application.by
@@ -103,7 +105,7 @@ PATCHED = """
 """
 
 
-def test_a_patch_of_a_set_keeps_its_lines(tmp_path: Path) -> None:
+def test_templated_patch_keeps_its_source_line_numbers(tmp_path: Path) -> None:
     files = {"lab/kustomization.yaml": "resources: [x.yaml]\n", "lab/x.yaml": POOL}
     (application,) = made(tree_of(tmp_path, "{list: {elements: [{at: b}]}}", PATCHED, files=files))
     (item,) = application.objects

@@ -1,4 +1,4 @@
-"""Who applies what: Applications, sets of them, Flux, charts, and what nobody applies."""
+"""Which objects Applications, ApplicationSets, Flux and charts apply, and how unapplied objects are treated."""
 
 import re
 from pathlib import Path
@@ -51,14 +51,14 @@ GIT = f"git: {{repoURL: {REPOSITORY}, directories: [{{path: '*'}}, {{path: argoc
         (set_of(GIT, more=f"        {PATCHES}\n"), {("max-surge", "error")}),
     ],
 )
-def test_what_an_application_changes_on_the_way_is_judged(
+def test_changes_made_by_application_source_options_are_validated(
     app: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     config = {"sites/config.yaml": "folder: lab\n"}
     assert said(written(tmp_path, KUSTOMIZED | config | {"apps/app.yaml": app})) == expected
 
 
-def test_what_nobody_applies_is_a_warning_where_the_tree_says_who_applies_machines(tmp_path: Path) -> None:
+def test_error_in_unapplied_file_becomes_warning_once_an_application_applies_machines(tmp_path: Path) -> None:
     sample = CLUSTER.replace("homelab", "sample").replace("replicas: 3\n  version", "replicas: 1\n  version")
     files = KUSTOMIZED | {"samples/cluster.yaml": sample}
     assert said(written(tmp_path, files)) == {("control-plane-size", "error")}
@@ -69,7 +69,7 @@ def test_what_nobody_applies_is_a_warning_where_the_tree_says_who_applies_machin
     assert (found.unreached > 0, found.objects > 0) == (True, True)
 
 
-def test_a_template_to_be_filled_in_is_applied_by_nobody(tmp_path: Path) -> None:
+def test_template_with_unfilled_variables_gives_only_a_warning(tmp_path: Path) -> None:
     template = re.sub(r"homelab[\w-]*", r'"${CLUSTER_NAME}-\g<0>"', CLUSTER).replace(
         "replicas: 4", "replicas: ${WORKERS}"
     )
@@ -81,11 +81,11 @@ def test_a_template_to_be_filled_in_is_applied_by_nobody(tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("more", "rule"), [(f", patches: [{PATCH}]", "max-surge"), (", components: [../gone]", "build")]
 )
-def test_what_flux_writes_into_a_kustomization_is_judged(more: str, rule: str, tmp_path: Path) -> None:
+def test_patches_and_components_of_flux_kustomization_are_validated(more: str, rule: str, tmp_path: Path) -> None:
     assert said(written(tmp_path, KUSTOMIZED | {"flux.yaml": flux("machines", "./lab", more)})) == {(rule, "error")}
 
 
-def test_charts_from_elsewhere_are_one_warning(tmp_path: Path) -> None:
+def test_external_charts_are_reported_in_one_warning(tmp_path: Path) -> None:
     release = "---\napiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {{name: r{0}}}\nspec: {{chart: {{spec: {{chart: c{0}}}}}}}\n"
     files = KUSTOMIZED | {"releases.yaml": "".join(release.format(number) for number in range(9))}
     (found,) = report(written(tmp_path, files)).findings
@@ -100,13 +100,13 @@ RELEASE = (
 
 
 @pytest.mark.parametrize("by", [RELEASE, application(source="path: charts/lab"), ""])
-def test_a_chart_that_is_not_rendered_is_said_once(by: str, tmp_path: Path) -> None:
+def test_unrendered_chart_is_reported_once(by: str, tmp_path: Path) -> None:
     (found,) = report(written(tmp_path, KUSTOMIZED | CHART | ({"by.yaml": by} if by else {}))).findings
     assert (found.rule, str(found.level)) == ("unread", "warning")
     assert found.place.path.endswith("by.yaml" if by else "Chart.yaml")
 
 
-def test_a_hundred_charts_are_said_in_one_line(tmp_path: Path) -> None:
+def test_hundred_unrendered_charts_are_reported_in_one_finding(tmp_path: Path) -> None:
     charts = {f"charts/{i}/Chart.yaml": "apiVersion: v2\nname: x\nversion: 1.0.0\n" for i in range(100)}
     (found,) = texts(written(tmp_path, KUSTOMIZED | charts), "unread")
     assert "100 charts are not rendered" in found

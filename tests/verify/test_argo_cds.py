@@ -1,4 +1,4 @@
-"""Several Argo CDs in one tree: the right setting of one does not hide what another one lacks."""
+"""Several Argo CD instances in one tree: a correct setting in one does not hide a missing setting in another."""
 
 from pathlib import Path
 
@@ -46,7 +46,9 @@ PATCH = "resources: ['https://example.org/argo-cd/install.yaml']\npatches: [{pat
 @pytest.mark.parametrize("wrong", SIDES)
 @pytest.mark.parametrize("settings", [MISSING, WAITS], ids=["missing", "waits"])
 @pytest.mark.parametrize("case", PLACES)
-def test_each_argo_cd_is_judged_for_itself(case: str, settings: str, wrong: str, tmp_path: Path) -> None:
+def test_health_check_of_each_argo_cd_is_validated_separately(
+    case: str, settings: str, wrong: str, tmp_path: Path
+) -> None:
     files, expected = PLACES[case]
 
     def tree(wrong: str) -> dict[str, str]:
@@ -66,12 +68,12 @@ def test_each_argo_cd_is_judged_for_itself(case: str, settings: str, wrong: str,
     assert at(tmp_path, tree(wrong)) == {expected.format(wrong)}
 
 
-def test_where_the_tree_does_not_say_which_one_it_is_each_must_be_right(tmp_path: Path) -> None:
+def test_every_argo_cd_must_be_correct_if_the_responsible_one_is_ambiguous(tmp_path: Path) -> None:
     files = {"lab/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING}
     assert at(tmp_path, files) == {"b/cm.yaml"}
 
 
-def test_two_in_one_cluster_have_a_namespace_each(tmp_path: Path) -> None:
+def test_application_namespace_selects_among_argo_cds_in_one_cluster(tmp_path: Path) -> None:
     aside = MISSING.replace("namespace: argocd", "namespace: aside")
     files = {"lab/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": aside, "by.yaml": application()}
     assert at(tmp_path, files) == set()
@@ -79,8 +81,8 @@ def test_two_in_one_cluster_have_a_namespace_each(tmp_path: Path) -> None:
     assert at(tmp_path, {"by.yaml": by}) == {"b/cm.yaml"}
 
 
-def test_the_argo_cd_of_a_cluster_is_the_one_that_is_brought_there(tmp_path: Path) -> None:
-    """One cluster installs the Argo CD of another, and what that one is to apply."""
+def test_application_is_matched_to_the_argo_cd_deployed_to_its_cluster(tmp_path: Path) -> None:
+    """One cluster installs another cluster's Argo CD, along with the Applications for it."""
     there = "name: there"
     roots = (("argocd/1", there), ("argocd/2", ""), ("apps/far", there), ("apps/near", ""))
     files = {
@@ -95,7 +97,7 @@ def test_the_argo_cd_of_a_cluster_is_the_one_that_is_brought_there(tmp_path: Pat
     assert at(tmp_path, {"lab/x/x.yaml": CLUSTER}) == {"argocd/1/cm.yaml"}
 
 
-def test_a_sample_counts_for_nothing_beside_the_one_that_is_applied(tmp_path: Path) -> None:
+def test_unapplied_sample_argocd_cm_is_ignored_if_another_is_applied(tmp_path: Path) -> None:
     apps = application() + application("argocd", "path: argocd")
     files = {"lab/x.yaml": CLUSTER, "argocd/cm.yaml": RIGHT, "sample/cm.yaml": MISSING, "by.yaml": apps}
     assert at(tmp_path, files) == set()
@@ -107,7 +109,7 @@ OPERATOR = (
 )
 
 
-def test_what_is_set_otherwise_is_installed_where_it_is_nearest(tmp_path: Path) -> None:
+def test_health_check_set_through_operator_applies_to_the_nearest_argo_cd(tmp_path: Path) -> None:
     files = {f"{side}/x.yaml": MACHINES[side] for side in SIDES} | {f"{side}/cm.yaml": MISSING for side in SIDES}
     assert at(tmp_path, files | {"north/operator.yaml": OPERATOR}) == {"south/cm.yaml"}
 
@@ -118,7 +120,7 @@ KSOPS = (
 )
 
 
-def test_the_options_of_a_build_are_those_of_the_argo_cd_that_builds_it(tmp_path: Path) -> None:
+def test_kustomize_build_options_come_from_the_responsible_argo_cd(tmp_path: Path) -> None:
     files = {f"{side}/s/kustomization.yaml": "generators: [g.yaml]\n" for side in SIDES}
     files |= {f"{side}/s/g.yaml": KSOPS for side in SIDES}
     right = f"{RIGHT}  kustomize.buildOptions: --enable-alpha-plugins --enable-exec\n"
@@ -129,19 +131,19 @@ def test_the_options_of_a_build_are_those_of_the_argo_cd_that_builds_it(tmp_path
     assert (found.place.path, str(found.level)) == (f"{tmp_path}/south/s/g.yaml", "warning")
 
 
-def test_one_alone_is_meant_by_everybody(tmp_path: Path) -> None:
+def test_sole_argocd_cm_applies_to_all_machines_wherever_it_is(tmp_path: Path) -> None:
     files = {"lab/x.yaml": CLUSTER, "far/away/cm.yaml": MISSING}
     assert at(tmp_path, files) == {"far/away/cm.yaml"}
     others = {"lab/other.yaml": MISSING.replace("argocd-cm", "other"), "lab/s.yaml": MISSING.replace("ConfigMap", "X")}
     assert at(tmp_path, others) == {"far/away/cm.yaml"}
 
 
-def test_an_application_belongs_to_where_it_stands_whoever_brings_it(tmp_path: Path) -> None:
+def test_application_is_matched_to_argo_cd_by_its_own_path_not_its_parents(tmp_path: Path) -> None:
     files = {"root.yaml": application("root", "path: apps", "    directory: {recurse: true}\n"), "lab/x.yaml": CLUSTER}
     files |= {"apps/north/x.yaml": application(), "argocd/north/cm.yaml": RIGHT, "argocd/south/cm.yaml": MISSING}
     assert at(tmp_path, files) == set()
 
 
-def test_a_folder_says_nothing_of_the_namespace_of_its_argo_cd(tmp_path: Path) -> None:
+def test_plain_folder_is_matched_to_nearest_argo_cd_regardless_of_namespace(tmp_path: Path) -> None:
     files = {"a/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING.replace(", namespace: argocd", "")}
     assert at(tmp_path, files) == set()

@@ -1,4 +1,6 @@
-"""Appliers as they come into a cluster: one file in several clusters, changed by each, and beside other variables."""
+"""Applications and Flux Kustomizations as each cluster receives them: shared files, per-cluster
+patches and variables.
+"""
 
 from pathlib import Path
 
@@ -24,7 +26,7 @@ OTHER = {
 
 
 def overlays(kind: str, patched: str) -> dict[str, str]:
-    """Two clusters that use one base; one of them patches what is in it."""
+    """Return the overlays of two clusters that share one base. The cluster `patched` patches it."""
     patch = f"patches: [{{target: {{kind: {kind}}}, patch: '- {OTHER[kind]}'}}]\n"
     return {
         f"clusters/{each}/kustomization.yaml": f"resources: [../../base]\n{patch if each == patched else ''}"
@@ -35,7 +37,7 @@ def overlays(kind: str, patched: str) -> dict[str, str]:
 @pytest.mark.parametrize("patched", CLUSTERS)
 @pytest.mark.parametrize("kind", OTHER)
 @pytest.mark.parametrize("roots", [True, False])
-def test_a_base_that_two_clusters_use_is_judged_as_each_of_them_changes_it(
+def test_shared_base_is_validated_with_each_clusters_patches(
     kind: str, patched: str, roots: bool, tmp_path: Path
 ) -> None:
     machines = flux("machines", "./lab") if kind == "Kustomization" else application("machines")
@@ -58,7 +60,9 @@ OPEN = {"lab/all.yaml": CLUSTER.replace('maxSurge: "0%"', "maxSurge: ${SURGE}")}
 
 
 @pytest.mark.parametrize(("value", "expected"), [("0", set()), ("1", {("max-surge", "error")})])
-def test_variables_may_be_patched_or_generated(value: str, expected: set[tuple[str, str]], tmp_path: Path) -> None:
+def test_flux_variables_are_read_from_patched_or_generated_config_maps(
+    value: str, expected: set[tuple[str, str]], tmp_path: Path
+) -> None:
     patch = VARIABLES.format(value).replace("\n", "\\n")
     patched = {"base/vars.yaml": VARIABLES.format(2), "base/kustomization.yaml": "resources: [vars.yaml]\n"}
     patched["a/kustomization.yaml"] = f'resources: [../base, m.yaml]\npatches: [{{patch: "{patch}"}}]\n'
@@ -100,12 +104,12 @@ BOTH = {
 
 
 @pytest.mark.parametrize("case", BOTH)
-def test_two_appliers_of_one_cluster_are_one_too_many(case: str, tmp_path: Path) -> None:
+def test_objects_applied_twice_to_the_same_cluster_are_an_error(case: str, tmp_path: Path) -> None:
     by, expected = BOTH[case]
     assert said(written(tmp_path, KUSTOMIZED | {"by.yaml": by})) == expected
 
 
-def test_an_applier_that_nobody_lists_applies_nothing(tmp_path: Path) -> None:
+def test_application_not_listed_in_its_kustomization_is_ignored(tmp_path: Path) -> None:
     files = KUSTOMIZED | {"boot/lab.yaml": application(), "boot/old.yaml": application("old", more=f"    {PATCHES}\n")}
     files["boot/kustomization.yaml"] = "resources: [lab.yaml]  # old.yaml\n"
     assert said(written(tmp_path, files)) == set()
@@ -115,14 +119,14 @@ def test_an_applier_that_nobody_lists_applies_nothing(tmp_path: Path) -> None:
     ("kind", "group"),
     [("HelmChart", "helm.cattle.io"), ("GitRepo", "fleet.cattle.io"), ("ResourceSet", "fluxcd.controlplane.io")],
 )
-def test_what_others_apply_is_said(kind: str, group: str, tmp_path: Path) -> None:
+def test_unsupported_deployment_tools_give_an_unread_warning(kind: str, group: str, tmp_path: Path) -> None:
     item = f"apiVersion: {group}/v1\nkind: {kind}\nmetadata: {{name: x}}\nspec: {{chart: machines}}\n"
     assert said(written(tmp_path, KUSTOMIZED | {"x.yaml": item})) == {("unread", "warning")}
 
 
 @pytest.mark.thorough
-def test_what_a_cluster_makes_of_a_base_is_compared_with_what_it_made(tmp_path: Path) -> None:
-    """Two clusters write other disks into one base: neither is the other's past."""
+def test_each_clusters_build_is_compared_with_its_own_previous_build(tmp_path: Path) -> None:
+    """Two clusters patch one base differently, and neither build may be taken for the other's previous version."""
     files = {
         "lab/all.yaml": CLUSTER,
         "base/m.yaml": flux("machines", "./lab"),
@@ -142,7 +146,7 @@ def test_what_a_cluster_makes_of_a_base_is_compared_with_what_it_made(tmp_path: 
     assert said(tmp_path) == {("immutable", "error")}
 
 
-def test_a_set_for_clusters_that_are_not_in_the_tree_applies_each_folder_to_its_own(tmp_path: Path) -> None:
+def test_applicationset_with_unknown_clusters_applies_each_folder_to_a_separate_cluster(tmp_path: Path) -> None:
     files = {f"clusters/{each}/all.yaml": CLUSTER for each in CLUSTERS} | SETTINGS
     by = set_of("clusters: {}", "path: 'clusters/{{.name}}'\n      destination: {name: '{{.name}}'}")
     assert said(written(tmp_path, files | {"by.yaml": by})) == set()

@@ -1,4 +1,7 @@
-"""Trees that were made to keep a CI busy: each kind has an end, and the end is said. Small limits stand for the real ones."""
+"""Resource limits against trees crafted to exhaust CI: each limit is enforced and reported.
+
+The tests use smaller limits.
+"""
 
 import os
 import resource
@@ -62,7 +65,7 @@ MANY: dict[str, tuple[object, str, int, dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("kind", MANY)
-def test_more_than_a_tree_has_is_bad_usage(kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tree_exceeding_a_size_limit_exits_2(kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     module, limit, most, tree, text = MANY[kind]
     monkeypatch.setattr(module, limit, most)
     code, said_ = run(written(tmp_path, tree), monkeypatch)
@@ -70,8 +73,8 @@ def test_more_than_a_tree_has_is_bad_usage(kind: str, tmp_path: Path, monkeypatc
 
 
 @pytest.mark.thorough
-def test_work_has_an_end(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Whatever keeps it busy: an alarm stops Python's own loops and its expressions."""
+def test_verify_exits_2_at_its_time_limit(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """An alarm signal interrupts any work, including Python loops and expressions."""
     written(tmp_path, KUSTOMIZED)
     seen: list[int] = []
 
@@ -97,24 +100,27 @@ try:
 except deadline.TooMany as error:
     print(error, resource.getrlimit(resource.RLIMIT_DATA) == before)
 """
-"""A process that has more than the limit before it begins. Nothing is written into these bytes, so they cost nothing."""
+"""A script that holds more than the memory limit before the limit is set.
+
+The bytes are never written, so they use no RAM.
+"""
 
 
 @pytest.mark.thorough
 @pytest.mark.skipif(not deadline.USED.exists(), reason="only Linux says how much is used")
-def test_memory_has_an_end_beyond_what_the_process_has() -> None:
+def test_memory_limit_is_relative_to_memory_already_in_use() -> None:
     printed = subprocess.check_output([sys.executable, "-c", LARGE], text=True, cwd=Path(__file__).parents[2])
     assert printed == f"{2**25}\n64 MiB of memory True\n"
 
 
-def test_the_memory_of_other_threads_is_not_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_memory_limit_is_not_set_while_other_threads_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("threading.active_count", lambda: 2)
     before = resource.getrlimit(resource.RLIMIT_DATA)
     with at_most(deadline.SECONDS):
         assert resource.getrlimit(resource.RLIMIT_DATA) == before
 
 
-def test_plan_reads_commits_within_the_same_bounds(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_plan_git_exits_2_at_the_same_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     def greedy(*_: str) -> None:
         raise MemoryError
 
@@ -124,17 +130,17 @@ def test_plan_reads_commits_within_the_same_bounds(monkeypatch: pytest.MonkeyPat
 
 
 @pytest.mark.parametrize(("old", "new"), [("name: homelab\n", "name: 0x{}\n"), ("version: v1.", "version: v1.{}")])
-def test_a_number_without_end_is_no_crash(old: str, new: str, tmp_path: Path) -> None:
+def test_number_with_5000_digits_gives_findings_without_crashing(old: str, new: str, tmp_path: Path) -> None:
     assert report(written(tmp_path, {"all.yaml": CLUSTER.replace(old, new.format("1" * 5000))})).findings
 
 
-def test_what_only_begins_like_public_keys_is_read_once(tmp_path: Path) -> None:
+def test_secret_resembling_many_public_keys_is_flagged_without_hanging(tmp_path: Path) -> None:
     keys = "ssh-rsa AAAAB x " * 60
     secret = f'apiVersion: v1\nkind: Secret\nmetadata: {{name: s}}\nstringData: {{a: "{keys}\\n!"}}\n'
     assert said(written(tmp_path, {"s.yaml": secret})) == {("plaintext-secret", "error")}
 
 
-def test_what_patches_build_too_deep_is_no_crash(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_excessive_nesting_built_by_patches_exits_2(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     nested = "{a: " * 150 + "1" + "}" * 150
     patches = "".join(f"    - {{op: add, path: /spec{'/a' * (i * 150)}, value: {nested}}}\n" for i in range(8))
     text = f"resources: [all.yaml]\npatches:\n- target: {{kind: Cluster}}\n  patch: |\n{patches}"
@@ -142,8 +148,8 @@ def test_what_patches_build_too_deep_is_no_crash(tmp_path: Path, monkeypatch: py
     assert (code, "in each other" in said_) == (2, True)
 
 
-def test_a_base_by_a_million_ways_is_there_once(tmp_path: Path) -> None:
-    """Each level has two ways to the next: 2**20 in all."""
+def test_base_reached_by_a_million_paths_gives_a_bounded_number_of_findings(tmp_path: Path) -> None:
+    """Each level includes the next in two ways, giving 2**20 paths."""
     tree = {
         f"{name}{i}/kustomization.yaml": f"resources: [../a{i + 1}, ../b{i + 1}]\n" for i in range(20) for name in "ab"
     }
@@ -154,8 +160,8 @@ def test_a_base_by_a_million_ways_is_there_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_appliers_of_each_other_cost_no_more_than_their_number(tmp_path: Path) -> None:
-    """Each of 30 applies the folder with all of them."""
+def test_flux_kustomizations_that_apply_each_other_finish_with_duplicate_error(tmp_path: Path) -> None:
+    """Each of 30 Kustomizations applies the folder that contains them all."""
     tree = {f"a/{i}.yaml": flux(f"a{i}", "./a") for i in range(30)} | {"a/lab.yaml": CLUSTER}
     assert said(written(tmp_path, tree)) == {("twice", "error")}
 
@@ -165,7 +171,7 @@ HELM = '#!/bin/sh\nprintf "%s\\n" "$@" > "$0.given"\n'
 
 @pytest.fixture
 def helm(tmp_path: Path) -> Path:
-    """A program that only tells what it was given."""
+    """Return a fake helm that only records its arguments."""
     program = tmp_path / "bin/helm"
     program.parent.mkdir()
     program.write_text(HELM)
@@ -174,7 +180,7 @@ def helm(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("name", ["--post-renderer=./evil.sh", "-x", "lab"])
-def test_no_name_of_a_tree_is_an_option_of_helm(name: str, helm: Path, tmp_path: Path) -> None:
+def test_release_name_cannot_inject_a_helm_option(name: str, helm: Path, tmp_path: Path) -> None:
     by = {"by.yaml": application(source="path: chart", more=f"    helm: {{releaseName: {name}}}\n")}
     report(written(tmp_path / "tree", CHART | by), helm=str(helm))
     given = Path(f"{helm}.given").read_text().splitlines()
@@ -182,7 +188,9 @@ def test_no_name_of_a_tree_is_an_option_of_helm(name: str, helm: Path, tmp_path:
 
 
 @pytest.mark.parametrize(("target", "read"), [("/etc/hostname", False), ("../../outside", False), ("../values", True)])
-def test_no_link_of_a_chart_leads_out_of_the_tree(target: str, read: bool, helm: Path, tmp_path: Path) -> None:
+def test_chart_with_symlink_out_of_the_tree_is_not_rendered(
+    target: str, read: bool, helm: Path, tmp_path: Path
+) -> None:
     """helm follows links, and `.Files.Get` shows what it finds."""
     tree = written(tmp_path / "tree", CHART | {"values": "x", "../outside": "x"})
     os.symlink(target, tree / "chart/leak")
@@ -191,7 +199,7 @@ def test_no_link_of_a_chart_leads_out_of_the_tree(target: str, read: bool, helm:
     assert any("is a link out of this tree" in each for each in found) is not read
 
 
-def test_nor_does_a_link_behind_a_link(helm: Path, tmp_path: Path) -> None:
+def test_symlink_out_of_the_tree_behind_another_symlink_is_reported(helm: Path, tmp_path: Path) -> None:
     tree = written(tmp_path / "tree", CHART | {"shared/x": "x", "../outside": "x"})
     os.symlink("../shared", tree / "chart/files")
     os.symlink(".", tree / "shared/itself")

@@ -1,6 +1,6 @@
-"""Trees of people with something broken in them at random: whatever a file holds is read or said, never a crash.
+"""Realistic trees with random damage: `verify` reads or reports any file content and never crashes.
 
-One of them again: its seed is in the test's name, `pytest 'tests/verify/test_broken_trees.py::…[SEED]'`.
+To repeat one, use the seed in the test's name: `pytest 'tests/verify/test_broken_trees.py::…[SEED]'`.
 """
 
 import copy
@@ -20,19 +20,19 @@ ODD: list[Any] = [
     *(None, True, 0, -1, 3.5, "", "x\0", "${X}", "{{ x }}", "../..", "/etc/passwd", "*", "a: b", "\n", "01"),
     *([], {}, [None], [1, "a"], {"a": None}, {"": ""}, [[]]),
 ]
-"""Values that nobody expects."""
+"""Unexpected values to substitute into YAML documents."""
 STRAY = ["", "\t", "{", "[", "'", '"', "&a ", "*a ", "|", "---\n", "\n", "%", "<<: ", "? ", "\x85", "\u2028"]
-"""Text that a slip leaves in a file."""
+"""Stray characters that a typo might leave in a file."""
 
 
 def places(node: Any) -> list[tuple[Any, Any]]:
-    """(mapping or list, key) of every value."""
+    """Return the container and key of every nested value."""
     keys = list(node) if isinstance(node, dict) else range(len(node)) if isinstance(node, list) else ()
     return [each for key in keys for each in ((node, key), *places(node[key]))]
 
 
 def edited(r: random.Random, text: str) -> str:
-    """With one value replaced, taken out, or given twice; or one stray character."""
+    """Return the YAML text with one value replaced, removed or duplicated, or with stray characters inserted."""
     if r.random() < 0.25:
         at = r.randrange(len(text) + 1)
         return text[:at] + r.choice(STRAY) + text[at + r.randrange(6) :]
@@ -59,19 +59,19 @@ def broken(seed: int, folder: Path) -> Path:
         try:
             file.write_text(edited(r, file.read_text()))
         except (yaml.YAMLError, IndexError):
-            continue  # broken already, or nothing is in it
+            continue  # the file is already broken, or empty
     return folder
 
 
 @pytest.mark.parametrize("seed", [7, 9, 557, *range(1000, 1010)])
-def test_nothing_in_a_tree_is_a_crash(seed: int, tmp_path: Path) -> None:
-    with suppress(BadSettings):  # those are said, too
+def test_randomly_damaged_tree_does_not_crash_verify(seed: int, tmp_path: Path) -> None:
+    with suppress(BadSettings):  # a reported error, not a crash
         found = judge(str(broken(seed, tmp_path)))
         assert found.files + found.left_out > 0
 
 
 @pytest.mark.deep
 @pytest.mark.parametrize("first", range(0, 3000, 100))
-def test_nothing_in_many_trees_is_a_crash(first: int, tmp_path: Path) -> None:
+def test_thousands_of_randomly_damaged_trees_do_not_crash_verify(first: int, tmp_path: Path) -> None:
     for seed in range(first, first + 100):
-        test_nothing_in_a_tree_is_a_crash(seed, tmp_path / str(seed))
+        test_randomly_damaged_tree_does_not_crash_verify(seed, tmp_path / str(seed))

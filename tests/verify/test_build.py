@@ -1,4 +1,4 @@
-"""What a build keeps: the parts of it once each, what is wrong with it, and the command for that."""
+"""The result of a build: its deduplicated parts, its problems, and the command suggested for each."""
 
 import pytest
 
@@ -15,7 +15,7 @@ POOL = Object(written({"kind": "Pool", "metadata": {"name": "x"}}, HERE))
 
 
 def part(name: str) -> Build:
-    """With one of everything."""
+    """Return a Build with one object, generator, move, folder, file and problem."""
     build = Build(
         name, [POOL], [Object(POOL.root)], [Move(POOL, Node("lab", HERE))], folders={name}, files={f"{name}/x.yaml"}
     )
@@ -23,7 +23,7 @@ def part(name: str) -> Build:
     return build
 
 
-def test_what_comes_by_two_ways_is_told_once() -> None:
+def test_base_included_twice_contributes_its_problems_once() -> None:
     """Two folders use one base."""
     base, left, right, whole = (part(name) for name in ("base", "left", "right", "whole"))
     left.add(base)
@@ -54,9 +54,7 @@ def test_a_build_is_partial_when_one_of_its_parts_is(partial: tuple[bool, bool])
         (Place("apps/lab.yaml", 9), "helm template lab", "${EDITOR:-vi} +9 apps/lab.yaml"),
     ],
 )
-def test_what_stops_a_build_is_shown_by_kustomize_or_mended_where_it_is_written(
-    place: Place, prints: str, command: str
-) -> None:
+def test_build_error_suggests_kustomize_build_or_an_editor_command(place: Place, prints: str, command: str) -> None:
     build = Build("lab", files={FILE}, prints=prints)
     build.stop(place, "is empty")
     assert build.problems == [Finding("build", Level.ERROR, place, place.path, "is empty", command)]
@@ -64,8 +62,8 @@ def test_what_stops_a_build_is_shown_by_kustomize_or_mended_where_it_is_written(
 
 @pytest.mark.parametrize("prints", ["", "helm template lab"])
 @pytest.mark.parametrize("level", Level)
-def test_what_is_not_read_can_be_printed_and_verified(level: Level, prints: str) -> None:
-    """A warning is about objects that come from elsewhere: then what is missing here may be among them."""
+def test_unread_finding_suggests_command_to_render_and_verify(level: Level, prints: str) -> None:
+    """A warning concerns external objects, which may include those missing here, so it marks the build as partial."""
     build = Build("lab", prints=prints)
     build.unread(HERE, "is a chart", level)
     command = verify_what(prints or "kustomize build lab")
@@ -83,7 +81,7 @@ def test_what_is_not_read_can_be_printed_and_verified(level: Level, prints: str)
         (True, NoFit("two objects"), ["two objects", "the patch: two objects"]),
     ],
 )
-def test_what_is_missing_here_may_come_from_elsewhere(partial: bool, error: NoFit, said: list[str]) -> None:
+def test_missing_object_is_not_reported_for_a_partial_build(partial: bool, error: NoFit, said: list[str]) -> None:
     build = Build("lab", partial=partial)
     build.misfit(HERE, error)
     build.misfit(HERE, error, "the patch: ")

@@ -1,4 +1,4 @@
-"""What stops a build is said once, at the line to mend and in full. Each row is something that kustomize refuses."""
+"""Each build error is reported once, in full, at the line to fix. kustomize rejects every case listed here."""
 
 from pathlib import Path
 
@@ -55,7 +55,7 @@ def problems(build: Build) -> list[str]:
         ("resources:\n- list.yaml", [f"list.yaml:{line} {lacks}, and is in `resources` at {HERE}:2" for line, lacks in ((4, "has no metadata.name"), (5, "has no kind"), (6, "is not an object"))]),
         ("resources:\n- template.yaml", [f"{HERE}:2 template.yaml is not YAML: a key that is not text; nothing after it is verified"]),
         ("resources:\n- values.yaml", [f"values.yaml:1 has no kind, and is in `resources` at {HERE}:2"]),
-        ("resources:\n- broken.yaml", []),  # that it is not YAML is told already
+        ("resources:\n- broken.yaml", []),  # its YAML error is already reported
         (f"{WHOLE}generators:\n- gone.yaml", [f"{HERE}:3 gone.yaml is neither a file nor a kustomization folder in this tree"]),
         (f"{WHOLE}configurations:\n- gone.yaml", [f"{HERE}:3 gone.yaml does not exist"]),
         (f"{WHOLE}crds: [gone.yaml]", [f"{HERE}:2 gone.yaml does not exist"]),
@@ -76,12 +76,14 @@ def problems(build: Build) -> list[str]:
         (f"{WHOLE}replicas:\n- name: x", [f"{HERE}:3 `replicas` of 'x' fits none of Deployment, ReplicaSet, ReplicationController, StatefulSet; patch other kinds"]),
     ],
 )  # fmt: skip
-def test_what_stops_a_build(text: str, said: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_kustomize_build_error_is_reported_at_its_line(
+    text: str, said: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
     assert problems(built(Path("."), FILES | {HERE: text})) == said
 
 
-def test_an_absolute_path_may_be_a_file_and_no_folder(tmp_path: Path) -> None:
+def test_absolute_resource_path_is_allowed_for_a_file_but_not_a_folder(tmp_path: Path) -> None:
     text = f"resources:\n- {tmp_path}/x.yaml\n- {tmp_path}/base\ncomponents: [gone]"
     found = built(tmp_path, FILES | {HERE: text})
     assert problems(found) == [
@@ -106,10 +108,10 @@ def test_an_absolute_path_may_be_a_file_and_no_folder(tmp_path: Path) -> None:
         ("/", "/lab", True),
     ],
 )
-def test_what_is_in_a_folder(folder: str, path: str, inside: bool) -> None:
+def test_contains_is_true_only_for_paths_in_or_below_the_folder(folder: str, path: str, inside: bool) -> None:
     assert contains(folder, path) is inside
 
 
-def test_an_empty_file_gives_a_generator_nothing(tmp_path: Path) -> None:
+def test_empty_generator_file_is_read_as_empty_text(tmp_path: Path) -> None:
     (tmp_path / "a.env").touch()
     assert Reader(Sources(Worktree()), restricted=True).text(str(tmp_path), "a.env") == ""

@@ -1,4 +1,7 @@
-"""What a kustomization makes of its parts, and in which order. Each row is what kustomize makes."""
+"""The objects that a kustomization builds, and the order of its transformations.
+
+Each case matches kustomize's output.
+"""
 
 import json
 from pathlib import Path
@@ -101,15 +104,15 @@ CASES: dict[str, tuple[str, list[dict[str, Any]]]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_what_a_kustomization_makes(case: str, tmp_path: Path) -> None:
+def test_kustomization_builds_the_same_objects_as_kustomize(case: str, tmp_path: Path) -> None:
     text, objects = CASES[case]
     build = built(tmp_path, FILES | {"kustomization.yaml": text})
     assert build.problems == []
     assert [item.plain for item in build.objects] == objects
 
 
-def test_what_an_applier_writes_into_a_kustomization(tmp_path: Path) -> None:
-    """Lists go behind those that are there, mappings over them, everything else instead of it."""
+def test_application_overrides_are_merged_into_the_kustomization(tmp_path: Path) -> None:
+    """Lists are appended, mappings are merged, and all other values are replaced."""
     own = f"patches: [{LABEL.format('x')}]\ncommonAnnotations: {{a: own, b: own}}\nnamespace: own\n"
     (more,) = documents(
         "patches: [{target: {kind: Pool}, patch: '- {op: add, path: /metadata/labels/b, value: more}'}]\n"
@@ -127,7 +130,7 @@ def test_what_an_applier_writes_into_a_kustomization(tmp_path: Path) -> None:
     assert [item.plain for item in builder.build(str(tmp_path)).objects] == [alone]
 
 
-def test_objects_of_a_chart_are_changed_and_kept_as_they_were(tmp_path: Path) -> None:
+def test_transforming_a_build_leaves_the_original_objects_unchanged(tmp_path: Path) -> None:
     build = built(tmp_path, {"kustomization.yaml": "resources: [x.yaml]", "x.yaml": POOL})
     (content,) = documents("namePrefix: a-\nreplicas: [{name: x}]", "app.yaml")
     made = Builder(Sources(Worktree())).transformed(build, content)
@@ -139,7 +142,7 @@ KSOPS = "apiVersion: viaduct.ai/v1\nkind: ksops\nmetadata: {name: s}\nfiles: [se
 
 
 @pytest.mark.parametrize("inline", [True, False])
-def test_generators_of_secrets_are_known_and_others_are_not_followed(inline: bool, tmp_path: Path) -> None:
+def test_ksops_generator_is_recognized_and_unknown_generator_gives_a_warning(inline: bool, tmp_path: Path) -> None:
     other = KSOPS.replace("viaduct.ai", "example.org")
     block = "".join(f"- |\n  {text.strip().replace(chr(10), chr(10) + '  ')}\n" for text in (KSOPS, other))
     entries = block if inline else "- ksops.yaml\n- other.yaml\n"
@@ -152,7 +155,7 @@ def test_generators_of_secrets_are_known_and_others_are_not_followed(inline: boo
     assert build.files == {f"{tmp_path}/{name}" for name in read}
 
 
-def test_a_config_map_holds_what_its_files_say_and_a_secret_does_not(tmp_path: Path) -> None:
+def test_generated_config_map_holds_file_contents_but_generated_secret_does_not(tmp_path: Path) -> None:
     entry = "[{name: x, files: [values.yaml], envs: [a.env]}]"
     files = {"values.yaml": "a: 1\n", "a.env": "# C=3\n A=1\r\nB=x=y"}
     made = built(tmp_path, files | {"kustomization.yaml": f"configMapGenerator: {entry}\nsecretGenerator: {entry}\n"})

@@ -1,4 +1,4 @@
-"""What we take a kustomization to be is what kustomize makes of it (where kubectl is on PATH), and what it stops at."""
+"""The built-in kustomize implementation gives the same output as `kubectl kustomize`, if kubectl is on PATH."""
 
 import shutil
 import subprocess
@@ -37,7 +37,7 @@ def built(folder: Path) -> tuple[list[Object], list[Finding]]:
 @pytest.mark.thorough
 @pytest.mark.skipif(shutil.which("kubectl") is None, reason="no kubectl on PATH")
 @pytest.mark.parametrize(("name", "folder"), KUSTOMIZED)
-def test_a_build_is_the_one_of_kustomize(name: str, folder: str, tmp_path: Path) -> None:
+def test_build_equals_kubectl_kustomize_output(name: str, folder: str, tmp_path: Path) -> None:
     root = LAYOUTS[name].written(tmp_path) / folder
     command = ("kubectl", "kustomize", str(root))
     real = subprocess.run(command, capture_output=True, text=True, check=True).stdout
@@ -53,7 +53,7 @@ def key_of(plain: dict[str, object]) -> tuple[str, ...]:
 
 
 MEANT = "kind: X, metadata: {name: any}"
-"""A merge patch has both, also where a target says whom it means."""
+"""The kind and name that a merge patch needs even if it has a target."""
 BASE = {
     "c.yaml": "nameReference: []\nreplicas: []\ncommonLabels: []\n",
     "base.yaml": "apiVersion: cluster.x-k8s.io/v1beta2\nkind: MachineDeployment\nmetadata: {name: w}\nspec: {a: [1]}\n",

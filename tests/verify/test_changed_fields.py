@@ -26,7 +26,7 @@ POOLS = ("workers", "storage")
         ("  template: {metadata: {a: b}}\n  x: 1\n", "  template: {metadata: {a: c}}\n  x: 2\n", "spec.x", 6),
     ],
 )
-def test_the_first_field_that_must_not_change_is_named(
+def test_first_changed_immutable_field_is_reported_with_its_line(
     old: str, new: str, field: str, line: int, tmp_path: Path
 ) -> None:
     found = compared(tmp_path, {"x.yaml": HEAD + old}, {"x.yaml": HEAD + new})
@@ -36,8 +36,8 @@ def test_the_first_field_that_must_not_change_is_named(
 @pytest.mark.parametrize(
     ("since", "command"), [("HEAD", "git diff HEAD -- "), ("origin/main", "git diff --merge-base origin/main -- ")]
 )
-def test_the_change_is_shown_as_it_was_judged(since: str, command: str, tmp_path: Path) -> None:
-    """What others have done to that branch in the meantime is no change of this one."""
+def test_suggested_git_diff_matches_the_comparison_base(since: str, command: str, tmp_path: Path) -> None:
+    """Later commits on the base branch are not changes of this branch, so the diff uses the merge base."""
     (found,) = compared(tmp_path, {"x.yaml": f"{HEAD}  a: 1\n"}, {"x.yaml": f"{HEAD}  a: 2\n"}, since)
     assert found.next == f"{command}{tmp_path}/x.yaml"
     assert f"differs from {since}," in found.text
@@ -60,7 +60,9 @@ def test_the_change_is_shown_as_it_was_judged(since: str, command: str, tmp_path
     ],
     ids=["version", "size", "date-and-machine", "one", "configuration"],
 )
-def test_two_pools_must_not_roll_at_once(changes: list[tuple[str, str]], lines: list[str], tmp_path: Path) -> None:
+def test_commit_that_rolls_out_two_pools_at_once_is_reported(
+    changes: list[tuple[str, str]], lines: list[str], tmp_path: Path
+) -> None:
     text = CLUSTER
     for old, new in changes:
         assert old in text
@@ -77,8 +79,8 @@ def test_pools_that_roll_at_once_are_named_with_the_command_that_shows_the_chang
     assert {each.next for each in found} == {f"git diff HEAD -- {tmp_path}/x.yaml"}
 
 
-def test_a_date_that_comes_with_another_version_of_the_api_is_the_same_date(tmp_path: Path) -> None:
-    """Its field has moved, and no pool rolls; but where the date is new, it is told at the field of today."""
+def test_rollout_after_date_moved_by_api_version_change_is_no_change(tmp_path: Path) -> None:
+    """Moving the field starts no rollout. A new date is reported at the field's new location."""
     storage, workers = (part(name) for name in ("storage", "workers"))
     old = storage.replace("  strategy:", "  rolloutAfter: '2026-01-01T00:00:00Z'\n  strategy:")
     new = workers.replace("homelab-workers", "homelab-storage").replace(
@@ -90,8 +92,8 @@ def test_a_date_that_comes_with_another_version_of_the_api_is_the_same_date(tmp_
     assert [line_of(each).strip() for each in found] == ["after: '2027-01-01T00:00:00Z'", "version: v1.36.2"]
 
 
-def test_a_file_is_compared_with_itself_when_somebody_else_applies_it(tmp_path: Path) -> None:
-    """Two sites have objects of one name and other disks; then their Applications get other names."""
+def test_file_is_compared_with_its_own_history_after_application_is_renamed(tmp_path: Path) -> None:
+    """Two sites have objects with the same name and different disks. Then their Applications are renamed."""
     site = f"{HEAD}  disk: /dev/sd"
     files = {"a/x.yaml": f"{site}a\n", "b/x.yaml": f"{site}b\n"}
 
@@ -116,7 +118,7 @@ def test_pools_of_two_clusters_may_roll_at_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("by", ["", application("x", "path: .", destination="namespace: default")])
-def test_a_namespace_that_is_written_out_makes_no_other_object(by: str, tmp_path: Path) -> None:
+def test_object_keeps_its_identity_when_default_namespace_is_made_explicit(by: str, tmp_path: Path) -> None:
     before = {"x.yaml": f"{HEAD}  a: 1\n", "by.yaml": by}
     named = HEAD.replace("{name: x}", "{name: x, namespace: default}")
     assert compared(tmp_path, before, {"x.yaml": f"{named}  a: 1\n"}) == []
@@ -124,14 +126,14 @@ def test_a_namespace_that_is_written_out_makes_no_other_object(by: str, tmp_path
     assert found.rule == "immutable"
 
 
-def test_pools_of_one_namespace_roll_at_once_however_it_is_said(tmp_path: Path) -> None:
+def test_parallel_rollout_is_detected_across_explicit_and_implicit_namespace(tmp_path: Path) -> None:
     pools = "---\n".join(part(pool) for pool in POOLS).replace("  namespace: default\n", "", 1)
     before = {"x.yaml": pools, "by.yaml": application("x", "path: .", destination="namespace: default")}
     found = compared(tmp_path, before, {"x.yaml": pools.replace("v1.36.1", "v1.36.2")})
     assert [each.rule for each in found] == ["parallel-deployments"] * 2
 
 
-def test_what_metal3_gives_a_machine_is_immutable_too(tmp_path: Path) -> None:
+def test_metal3_data_template_is_immutable_except_for_cluster_name(tmp_path: Path) -> None:
     data = HEAD.replace("MetalMachineTemplate", "Metal3DataTemplate") + "  clusterName: a\n  metaData: {b: c}\n"
     assert compared(tmp_path, {"x.yaml": data}, {"x.yaml": data.replace("clusterName: a", "clusterName: b")}) == []
     (found,) = compared(tmp_path, {"x.yaml": data}, {"x.yaml": data.replace("b: c", "b: d")})

@@ -1,4 +1,7 @@
-"""Charts of a tree: what helm is given, and what becomes of its answer. A program that says what it is told to stands for it."""
+"""Rendering a tree's charts: the arguments passed to helm and the handling of its output.
+
+A shell script stands in for helm.
+"""
 
 import os
 from pathlib import Path
@@ -19,7 +22,7 @@ RELEASE = Release("lab", "", (), AT)
 
 
 def build(folder: Path, does: str, release: Release | None = RELEASE) -> Build:
-    """Of a chart beside a program that does this."""
+    """Build a chart with a fake helm that runs the shell commands in `does`."""
     helm = written(folder, {"helm": f"#!/bin/sh\n{does}\n", "chart/Chart.yaml": "name: x\n"}) / "helm"
     helm.chmod(0o755)
     return Charts(["chart/Chart.yaml"], str(helm), str(folder)).build(f"{folder}/chart", release)
@@ -36,14 +39,14 @@ for each; do case "$each" in "$HOME"/*) cat "$each";; esac; done > "$0.values"
 
 
 def given(folder: Path, release: Release | None) -> tuple[list[str], str]:
-    """(what the program was given, its folder written ~; the values in it)."""
+    """Return helm's arguments, with its temporary home written as ~, and the contents of its values files."""
     build(folder, SHOW, release)
     path, home, plugins, *arguments = (folder / "helm.given").read_text().splitlines()
     assert (path, plugins, Path(home).exists()) == (os.environ["PATH"], "", False)
     return [each.replace(home, "~") for each in arguments], (folder / "helm.values").read_text()
 
 
-def test_helm_is_given_what_the_applier_gives_it_and_nothing_of_a_person(
+def test_helm_gets_release_values_and_not_the_users_home_or_plugins(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HELM_PLUGINS", "/home/somebody")
@@ -81,8 +84,11 @@ a: 2
 END"""
 
 
-def test_what_a_chart_makes_stands_at_the_beginning_of_its_template(tmp_path: Path) -> None:
-    """Lines of the output are none of a file. What has no source stands where the chart is applied."""
+def test_rendered_objects_are_located_at_line_1_of_their_template(tmp_path: Path) -> None:
+    """Output lines do not correspond to file lines.
+
+    An object without a source comment is located in the file that applies the chart.
+    """
     found = build(tmp_path, MANIFESTS)
     chart = f"{tmp_path}/chart"
     a, b = (Place(f"{chart}/{path}", 1) for path in ("templates/a.yaml", "charts/y/templates/b.yaml"))
@@ -115,10 +121,10 @@ OTHERS = "Error: found in Chart.yaml, but missing in charts/ directory: other"
     ],
     ids=["dependencies", "alone", "applied", "among-others", "no-error-line", "silent"],
 )
-def test_a_chart_that_cannot_be_rendered_is_as_grave_as_what_is_missing(
+def test_render_failure_is_an_error_only_for_applied_chart_with_all_dependencies(
     does: str, release: Release | None, rule: str, command: str, said: str, tmp_path: Path
 ) -> None:
-    """What others bring is not a fault of the tree; a chart that somebody applies as it is must build."""
+    """Missing dependencies or values are no fault of the tree, but a chart that is applied as it is must render."""
     found = build(tmp_path, does, release)
     place = AT.place if release else Place(f"{tmp_path}/chart/Chart.yaml", 1)
     (problem,) = found.problems
@@ -128,7 +134,7 @@ def test_a_chart_that_cannot_be_rendered_is_as_grave_as_what_is_missing(
 
 
 @pytest.mark.thorough
-def test_no_chart_keeps_verify_busy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_helm_output_size_and_run_time_are_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(charts, "MOST", 100)
     assert build(tmp_path, "printf %0100d").problems == []
     found = build(tmp_path, "printf %0101d").problems
@@ -140,7 +146,7 @@ def test_no_chart_keeps_verify_busy(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     ]
 
 
-def test_bytes_that_are_no_text_are_no_crash(tmp_path: Path) -> None:
+def test_invalid_utf8_in_helm_output_does_not_crash(tmp_path: Path) -> None:
     """helm prints the name of a template as it is."""
     found = build(tmp_path, r"printf '# Source: x/templates/\377.yaml\napiVersion: v1\nkind: Secret\n'")
     assert [each.kind for each in found.objects] == ["Secret"]
@@ -150,7 +156,7 @@ def test_bytes_that_are_no_text_are_no_crash(tmp_path: Path) -> None:
     ("release", "rendered", "place"),
     [(RELEASE, "helm template lab chart", AT.place), (None, "helm template chart", Place("chart/Chart.yaml", 1))],
 )
-def test_without_helm_a_chart_is_said_with_the_command_that_verifies_it(
+def test_without_helm_chart_is_reported_with_command_to_verify_it(
     release: Release | None, rendered: str, place: Place
 ) -> None:
     found = Charts(["chart/Chart.yaml"], None, ".").build("chart", release)
@@ -160,7 +166,7 @@ def test_without_helm_a_chart_is_said_with_the_command_that_verifies_it(
     assert found.files == {"chart/Chart.yaml"}
 
 
-def test_many_charts_that_nobody_applies_are_said_once(tmp_path: Path) -> None:
+def test_several_unapplied_charts_are_reported_in_one_finding(tmp_path: Path) -> None:
     known = Charts([], None, ".")
     (alone,) = known.alone(["a"])
     assert (alone.folder, alone.problems[0].place.path) == ("a", "a/Chart.yaml")
@@ -173,7 +179,7 @@ def test_many_charts_that_nobody_applies_are_said_once(tmp_path: Path) -> None:
     assert with_a_program([]) == []
 
 
-def test_a_chart_within_a_chart_is_a_part_of_it() -> None:
+def test_subchart_belongs_to_its_parent_chart() -> None:
     known = Charts(["a/Chart.yaml", "a/charts/b/Chart.yaml", "ab/Chart.yaml", "c/values.yaml"], None, ".")
     assert known.folders == {"a", "ab"}
     assert [known.of(path) for path in ("a", "a/x.yaml", "ab/x.yaml", "abc/x.yaml", "c/values.yaml")] == [
@@ -185,7 +191,7 @@ def test_a_chart_within_a_chart_is_a_part_of_it() -> None:
     assert Charts(["Chart.yaml"], None, ".").of("crds/y.yaml") == "."
 
 
-def test_helm_is_looked_for_only_where_charts_are_to_be_rendered(
+def test_helm_is_required_on_path_only_if_rendering_is_requested(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))

@@ -16,7 +16,7 @@ from workflows.verify.findings import RULES
 ROOT = Path(__file__).resolve().parents[2]
 GOLDEN = Path(__file__).parent / "golden"
 SEVERAL = ("waves.same", "max-surge.absent", "secret-build.options", "plaintext-secret")
-"""Twins of the layout `single` that make up the golden outputs."""
+"""The broken variants of the layout `single` that are combined for the golden outputs."""
 
 
 def run(*arguments: str) -> Result:
@@ -40,7 +40,7 @@ def broken(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.mark.parametrize("form", ["table", "github"])
-def test_golden(form: str, broken: Path) -> None:
+def test_table_and_github_output_match_golden_files(form: str, broken: Path) -> None:
     result = run("tree", "-o", form)
     assert result.exit_code == 3
     assert result.stdout == (GOLDEN / f"{form}.txt").read_text()
@@ -52,7 +52,7 @@ SARIF = json.loads((Path(__file__).parent / "schemas/sarif-2.1.0-rtm.5.json").re
 
 
 @pytest.mark.thorough
-def test_sarif_fits_the_official_schema(broken: Path) -> None:
+def test_sarif_output_is_valid_against_the_official_schema(broken: Path) -> None:
     document = json.loads(run("tree", "-o", "sarif").stdout)
     jsonschema.validate(document, SARIF)
     rules = document["runs"][0]["tool"]["driver"]["rules"]
@@ -64,7 +64,7 @@ def test_sarif_fits_the_official_schema(broken: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_sarif_says_what_was_not_compared(broken: Path) -> None:
+def test_sarif_reports_unsuccessful_execution_for_unknown_since_commit(broken: Path) -> None:
     document = json.loads(run("tree", "-o", "sarif", "--since", "gone").stdout)
     jsonschema.validate(document, SARIF)
     (invocation,) = document["runs"][0]["invocations"]
@@ -81,7 +81,7 @@ def test_sarif_says_what_was_not_compared(broken: Path) -> None:
         ("tree/a.yaml", "# nothing\n", "no relevant objects"),
     ],
 )
-def test_what_holds_nothing_to_verify_is_bad_usage(
+def test_path_with_nothing_to_verify_exits_2(
     path: str, text: str, said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -94,7 +94,7 @@ def test_what_holds_nothing_to_verify_is_bad_usage(
     assert "Next: " in result.stderr
 
 
-def test_warnings_alone_end_with_0(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_warnings_without_errors_exit_0(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(LAYOUTS["single"].written(tmp_path, "unlisted"))
     result = run(".")
     assert (result.exit_code, result.stdout[:1]) == (0, "⚠")
@@ -114,8 +114,10 @@ def test_our_own_overlay_and_a_whole_export_have_no_errors(tmp_path: Path, monke
     assert (result.exit_code, json.loads(result.stdout)["errors"]) == (0, 0)
 
 
-def test_changes_since_another_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """In a folder inside the repository, with a base outside of that folder."""
+def test_since_option_verifies_changes_against_the_given_commit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The command runs in a subfolder of the repository, with a base outside that folder."""
     layout = LAYOUTS["kustomize"]
     for twin in ("", "parallel-deployments"):
         committed(layout.written(tmp_path, twin))
@@ -127,7 +129,9 @@ def test_changes_since_another_commit(tmp_path: Path, monkeypatch: pytest.Monkey
 
 
 @pytest.mark.thorough
-def test_what_was_compared_is_said_and_what_brings_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unchanged_or_unknown_since_commit_is_reported_with_a_hint(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(committed(written(tmp_path, KUSTOMIZED)))
     same = "nothing differs from HEAD: there was no change to verify"
     assert run(".").stderr.splitlines()[0] == f"{same}; --since names another commit"

@@ -71,7 +71,7 @@ def test_fields_of_another_api_version_are_malformed(tmp_path: Path) -> None:
     assert "malformed" in rules(tmp_path, OLD_KUBEADM.replace(f"{GROUP}/v1beta1", f"{GROUP}/v1beta2"))
 
 
-def test_an_unsupported_kind_is_named(tmp_path: Path) -> None:
+def test_unsupported_control_plane_kind_is_reported_as_unread(tmp_path: Path) -> None:
     text = KUBEADM.replace("KubeadmControlPlane", "RKE2ControlPlane").replace("maxSurge: 0", "maxSurge: 1")
     (found,) = judge(str(written(tmp_path, {"all.yaml": text}))).findings
     assert (found.rule, found.object) == ("unread", "RKE2ControlPlane cp")
@@ -114,7 +114,9 @@ def test_kubeadm_updates_coredns_without_replacing_machines(tmp_path: Path) -> N
     ],
     ids=["first machine", "certificates", "another schema"],
 )
-def test_what_depends_on_the_live_machines_is_never_called_harmless(before: str, after: str, tmp_path: Path) -> None:
+def test_change_whose_effect_depends_on_live_machines_is_reported_as_unread(
+    before: str, after: str, tmp_path: Path
+) -> None:
     found = of_files(compare(tmp_path, {"all.yaml": before}, {"all.yaml": after}))
     assert found.unread == ("KubeadmControlPlane cp",)
     assert [text for text in outputs(found) if NONE in text] == []

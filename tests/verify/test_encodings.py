@@ -22,7 +22,7 @@ TREE = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("mark", "newline"), [("", "\r\n"), ("\ufeff", "\n"), ("\ufeff", "\r\n")])
-def test_a_tree_saved_on_windows(mark: str, newline: str, tmp_path: Path) -> None:
+def test_crlf_and_byte_order_mark_do_not_change_findings(mark: str, newline: str, tmp_path: Path) -> None:
     expected = report(committed(written(tmp_path, TREE))).findings
     written(tmp_path, {path: mark + text.replace("\n", newline) for path, text in TREE.items()})
     assert ([each.rule for each in expected], report(tmp_path).findings) == (["max-surge"], expected)
@@ -45,6 +45,6 @@ def test_the_size_limit_holds_for_commits_too(tmp_path: Path, monkeypatch: pytes
 
 
 @pytest.mark.parametrize(("text", "cause"), [("a:\n\tb: 1\n", "a tab"), ("a:\xa01\nb: 2\n", "U+00A0")])
-def test_an_invisible_character_is_named(text: str, cause: str, tmp_path: Path) -> None:
+def test_yaml_error_names_the_tab_or_non_breaking_space(text: str, cause: str, tmp_path: Path) -> None:
     (found,) = report(written(tmp_path, {"a.yaml": text})).findings
     assert (found.rule, cause in found.text) == ("not-yaml", True)

@@ -27,12 +27,12 @@ def test_a_file_given_by_url_is_not_read(content: str, tmp_path: Path) -> None:
     assert said(written(tmp_path, MACHINES | APP | {HERE: content})) == UNREAD
 
 
-def test_a_remote_patch_may_change_machines(tmp_path: Path) -> None:
+def test_remote_patch_on_machines_is_an_unread_error(tmp_path: Path) -> None:
     files = {"lab/kustomization.yaml": f"resources: [all.yaml]\npatches: [{{path: '{URL}'}}]"}
     assert said(written(tmp_path, MACHINES | files)) == {("unread", "error")}
 
 
-def test_a_folder_of_generators(tmp_path: Path) -> None:
+def test_folder_listed_under_generators_gives_only_an_unread_warning(tmp_path: Path) -> None:
     files = {
         HERE: "generators: [made]",
         "apps/app/made/kustomization.yaml": "resources: [map.yaml]",
@@ -42,7 +42,7 @@ def test_a_folder_of_generators(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("content", ["resources: [s.yaml]", "secretGenerator: [{name: a, envs: [s.env]}]"])
-def test_a_folder_that_only_lists_what_flux_decrypts(content: str, tmp_path: Path) -> None:
+def test_parent_kustomization_of_flux_decrypted_secrets_has_no_findings(content: str, tmp_path: Path) -> None:
     secret = {"apps/app/s.yaml": SECRET} if "s.yaml" in content else {"apps/app/s.env": "a=ENC[a]\n"}
     files = {HERE: content, "apps/kustomization.yaml": "resources: [app]"} | secret
     assert said(written(tmp_path, MACHINES | APP | files)) == set()
@@ -57,7 +57,7 @@ def test_references_that_kustomize_renames_are_not_dangling(tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize(("there", "rules"), [(False, ["build"]), (True, ["plaintext-secret"])])
-def test_files_beside_a_kustomization_at_the_root(
+def test_generator_files_of_root_kustomization_are_resolved_relative_to_it(
     there: bool, rules: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     files = {"kustomization.yaml": "secretGenerator: [{name: a, envs: [a.env]}]"}

@@ -1,4 +1,4 @@
-"""What is wrong with one document of a strategic patch, by itself: where, what was seen, what is expected."""
+"""Validation of a single Talos config patch document: each fault has a line, the value found and the value expected."""
 
 import pytest
 
@@ -29,7 +29,7 @@ def said(text: str, talos: str = "v1.13") -> list[tuple[int, str]]:
         "- {op: remove, path: /cluster/a}",
     ],
 )
-def test_what_talos_takes_has_no_fault(text: str) -> None:
+def test_valid_talos_patch_has_no_faults(text: str) -> None:
     assert said(text) == []
 
 
@@ -65,18 +65,18 @@ def test_what_talos_takes_has_no_fault(text: str) -> None:
         ("- {op: remove, path: ''}", [(1, f"remove of everything {EMPTIED}")]),
     ],
 )  # fmt: skip
-def test_a_fault_says_what_is_expected(text: str, expected: list[tuple[int, str]]) -> None:
+def test_invalid_patch_is_reported_with_line_and_expected_value(text: str, expected: list[tuple[int, str]]) -> None:
     assert said(text) == expected
 
 
 @pytest.mark.parametrize(("talos", "known"), [("v1.12", True), ("v1.13.9", True), ("", True), ("v1.14", False)])
-def test_the_fields_of_a_later_talos_are_not_known(talos: str, known: bool) -> None:
-    """Its sections are: a patch of something else is no patch there either."""
+def test_unknown_fields_are_not_reported_for_a_newer_talos_version(talos: str, known: bool) -> None:
+    """Unknown top-level sections are still reported for a newer Talos version."""
     assert [line for line, _ in said("machine:\n  fresh: {}\nspec: {}", talos)] == ([2, 3] if known else [3])
 
 
 @pytest.mark.parametrize(
     ("version", "parts"), [("v1.13", (1, 13)), ("1.13.9", (1, 13)), ("v10.2-rc.1", (10, 2)), ("latest", None), ("", None)]
 )  # fmt: skip
-def test_the_minor_version(version: str, parts: tuple[int, int] | None) -> None:
+def test_major_and_minor_are_parsed_from_talos_version(version: str, parts: tuple[int, int] | None) -> None:
     assert minor(version) == parts

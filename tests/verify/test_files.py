@@ -1,4 +1,4 @@
-"""Which files of a tree are read, and what is said of one that is not."""
+"""Which files of a tree are read, and the errors for unreadable ones."""
 
 import os
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ def names(found: Iterator[str], folder: Path) -> list[str]:
     return [path.removeprefix(f"{folder}/") for path in found]
 
 
-def test_manifests_come_in_order_and_nothing_hidden_or_behind_a_linked_folder(tmp_path: Path) -> None:
+def test_manifests_are_listed_in_order_skipping_hidden_and_symlinked_folders(tmp_path: Path) -> None:
     """A folder's own files come before those of the folders in it."""
     listed = ["a.yaml", "Kustomization", "b/c.yml", "b/d/e.json", "b/d/f/g.yaml", "d.yaml/h.yaml", "i/j.yaml"]
     written(tmp_path, dict.fromkeys([*listed, "x.txt", "kustomization", ".git/x.yaml", "b/.x/x.yaml"], ""))
@@ -25,10 +25,8 @@ def test_manifests_come_in_order_and_nothing_hidden_or_behind_a_linked_folder(tm
     assert names(Worktree().under(f"{tmp_path}/b/.."), tmp_path) == expected
 
 
-def test_a_folder_that_cannot_be_looked_into_keeps_nothing_else_from_being_read(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """It stands for one of another user: for root there is none."""
+def test_unreadable_folder_does_not_prevent_reading_the_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The permission error is simulated, because root can read every folder."""
     written(tmp_path, {"closed/x.yaml": "", "open/x.yaml": ""})
     real = os.scandir
 
@@ -45,7 +43,7 @@ def test_a_folder_that_cannot_be_looked_into_keeps_nothing_else_from_being_read(
     assert tree.text(f"{tmp_path}/open") is None
 
 
-def test_a_file_is_text_up_to_a_size(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_file_is_read_as_text_up_to_the_size_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(files, "LARGEST", 9)
     monkeypatch.chdir(written(tmp_path, {"a.yaml": "\ufeffa: ä\n", "b/c.yaml": "b: 12345\n"}))
     tree = Worktree()
@@ -73,8 +71,10 @@ def test_a_file_is_text_up_to_a_size(tmp_path: Path, monkeypatch: pytest.MonkeyP
     ],
 )
 @pytest.mark.parametrize("repository", [True, False])
-def test_a_link_is_followed_within_the_tree(target: str, why: str, repository: bool, tmp_path: Path) -> None:
-    """Where there is no repository, the tree is what was asked for."""
+def test_symlink_is_followed_only_to_a_readable_target_within_the_tree(
+    target: str, why: str, repository: bool, tmp_path: Path
+) -> None:
+    """Without a repository, the boundary is the folder being verified."""
     tree = written(tmp_path / "tree", {"a.yaml": "a: 1\n", "../outside.yaml": "", "../treehouse/x.yaml": ""})
     os.mkfifo(tree / "pipe")
     (tree / "latin").write_bytes(b"\xe4")
@@ -88,7 +88,7 @@ def test_a_link_is_followed_within_the_tree(target: str, why: str, repository: b
         assert known.text(f"{tree}/x.yaml") == (None if target == ".." else "a: 1\n")
 
 
-def test_a_base_beside_the_folder_is_read_as_far_as_the_repository_goes(tmp_path: Path) -> None:
+def test_files_outside_the_folder_are_read_only_within_the_repository(tmp_path: Path) -> None:
     written(tmp_path, {"repo/lab/x.yaml": "", "repo/base.yaml": "a: 1\n", "outside.yaml": "b: 1\n"})
     within, alone = Worktree(f"{tmp_path}/repo"), Worktree()
     for tree in (within, alone):
@@ -101,7 +101,7 @@ def test_a_base_beside_the_folder_is_read_as_far_as_the_repository_goes(tmp_path
 
 
 class Listed:
-    """Files that are only names."""
+    """A fake file tree that has only paths."""
 
     def __init__(self, *paths: str) -> None:
         self._paths = paths
@@ -127,7 +127,7 @@ TREE = Listed("lab/a.yaml", "lab/samples/b/c.yaml", "lab/Xen/d.yaml", "lab/e.yam
         (("*.yaml",), [0, 1, 2, 3]),
     ],
 )
-def test_a_pattern_is_one_of_a_path_from_the_folder_that_is_verified(patterns: tuple[str, ...], out: list[int]) -> None:
+def test_exclude_patterns_are_relative_to_the_verified_folder(patterns: tuple[str, ...], out: list[int]) -> None:
     tree = Without(TREE, "lab", patterns)
     paths = list(TREE.under("lab"))
     assert list(tree.under("lab")) == [path for number, path in enumerate(paths) if number not in out]
@@ -135,7 +135,7 @@ def test_a_pattern_is_one_of_a_path_from_the_folder_that_is_verified(patterns: t
     assert tree.text("lab/samples/b/c.yaml") == "text of lab/samples/b/c.yaml"
 
 
-def test_what_git_ignores_is_left_out_unless_it_is_the_folder_itself() -> None:
+def test_git_ignored_files_are_skipped_unless_verified_folder_is_itself_ignored() -> None:
     ignored = {"lab/a.yaml", "lab/e.yaml", "built"}
     for folder, count in (("lab", 2), ("built", 4)):
         tree = Without(TREE, folder, (), lambda path: path not in ignored)
@@ -146,7 +146,7 @@ def test_what_git_ignores_is_left_out_unless_it_is_the_folder_itself() -> None:
     ("limit", "enough", "said"),
     [("MOST", 4, "3 YAML and JSON files"), ("DEEPEST", 3, "2 nested folders")],
 )
-def test_a_tree_may_have_as_much_as_the_limit(
+def test_file_count_and_depth_are_allowed_up_to_their_limits(
     limit: str, enough: int, said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(files, limit, enough)
@@ -159,20 +159,20 @@ def test_a_tree_may_have_as_much_as_the_limit(
 @pytest.mark.parametrize(
     ("path", "hidden"), [(".x.yaml", False), ("a/b/x.yaml", False), (".a/x.yaml", True), ("a/.b/c/x.yaml", True)]
 )
-def test_a_file_is_hidden_by_the_folders_it_is_in(path: str, hidden: bool) -> None:
+def test_file_is_hidden_only_if_a_parent_folder_starts_with_a_dot(path: str, hidden: bool) -> None:
     assert is_hidden(path) is hidden
 
 
-def test_a_trail_leads_through_the_folders_to_the_path() -> None:
+def test_trail_lists_every_prefix_of_a_path() -> None:
     assert trail_of("a/b/c") == ["a", "a/b", "a/b/c"]
 
 
-def test_a_folder_is_left_out_as_a_shell_completes_it(tmp_path: Path) -> None:
+def test_exclude_pattern_may_have_leading_dot_slash_and_trailing_slash(tmp_path: Path) -> None:
     folder = str(written(tmp_path, {"samples/a.yaml": "", "b.yaml": ""}))
     assert list(Without(Worktree(), folder, ("./samples/",)).under(folder)) == [f"{folder}/b.yaml"]
 
 
-def test_no_linked_folder_leads_out_of_a_tree_without_git(tmp_path: Path) -> None:
+def test_symlinked_folder_cannot_escape_a_tree_without_git(tmp_path: Path) -> None:
     written(tmp_path, {"tree/a.yaml": "", "outside/b.yaml": ""})
     (tmp_path / "tree/link").symlink_to("../outside")
     worktree = Worktree()
@@ -180,5 +180,5 @@ def test_no_linked_folder_leads_out_of_a_tree_without_git(tmp_path: Path) -> Non
     assert worktree.text(f"{tmp_path}/tree/link/b.yaml") is None
 
 
-def test_what_is_below_a_folder() -> None:
+def test_below_returns_only_paths_inside_the_folder() -> None:
     assert [below(folder, ["a/x", "ab/x"]) for folder in (".", "a")] == [["a/x", "ab/x"], ["a/x"]]

@@ -1,4 +1,4 @@
-"""Fields that nobody can change while their object exists."""
+"""Fields that are immutable once their object exists."""
 
 from pathlib import Path
 
@@ -27,7 +27,7 @@ CHECK = (
 
 
 def told(folder: Path, before: str, after: str) -> list[tuple[str, str]]:
-    """(text, line) of what must not have changed."""
+    """Return the text and source line of each `immutable` finding for this change."""
     found = [each for each in compared(folder, {"x.yaml": before}, {"x.yaml": after}) if each.rule == "immutable"]
     assert {(str(each.level), each.next) for each in found} <= {("error", f"git diff HEAD -- {folder}/x.yaml")}
     return [(each.text, line_of(each).strip()) for each in found]
@@ -47,7 +47,9 @@ def told(folder: Path, before: str, after: str) -> list[tuple[str, str]]:
         (TALOS.replace("TalosControlPlane", "KubeadmControlPlane"), "kind: MetalM", "kind: DevM", ""),
     ],
 )
-def test_a_field_that_keeps_its_value(text: str, old: str, new: str, field: str, tmp_path: Path) -> None:
+def test_change_to_immutable_field_is_reported_at_its_line(
+    text: str, old: str, new: str, field: str, tmp_path: Path
+) -> None:
     assert old in text
     expected = [(f"{field} differs from HEAD, {REFUSED}", new.strip())] if field else []
     found = told(tmp_path, text, text.replace(old, new))
@@ -55,7 +57,7 @@ def test_a_field_that_keeps_its_value(text: str, old: str, new: str, field: str,
 
 
 @pytest.mark.parametrize("field", ["controlPlaneRef", "infrastructureRef"])
-def test_a_cluster_may_refer_to_something_else_but_not_to_nothing(field: str, tmp_path: Path) -> None:
+def test_cluster_reference_may_be_changed_but_not_removed(field: str, tmp_path: Path) -> None:
     head = "apiVersion: cluster.x-k8s.io/v1beta2\nkind: Cluster\nmetadata: {name: x}\nspec:\n  paused: false\n"
     one, two = (f"{head}  {field}: {{kind: A, name: {name}}}\n" for name in ("one", "two"))
     assert told(tmp_path, one, two) == []
@@ -65,7 +67,7 @@ def test_a_cluster_may_refer_to_something_else_but_not_to_nothing(field: str, tm
     ]
 
 
-def test_a_cluster_has_a_topology_from_the_first_day_or_never(tmp_path: Path) -> None:
+def test_topology_cannot_be_added_to_or_removed_from_existing_cluster(tmp_path: Path) -> None:
     without = f"{CLASSY.partition('  topology')[0]}  paused: false\n"
     gone = "spec.topology has been removed since HEAD, must stay: the API server refuses that"
     assert told(tmp_path, CLASSY, without) == [(gone, "spec:")]
@@ -79,8 +81,8 @@ def test_a_cluster_has_a_topology_from_the_first_day_or_never(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("text", [CLASS, OLD_CLASS], ids=["v1beta2", "v1beta1"])
-def test_a_class_keeps_the_kinds_of_its_templates(text: str, tmp_path: Path) -> None:
-    """A pool may be bootstrapped otherwise."""
+def test_cluster_class_cannot_change_the_kinds_of_its_templates(text: str, tmp_path: Path) -> None:
+    """The kind of a pool's bootstrap template may change."""
     assert told(tmp_path, text, text.replace("TalosConfigTemplate", "OtherConfigTemplate")) == []
     assert told(tmp_path, text, text.replace("name: machines", "name: others")) == []
     other = text.replace("kind: MetalMachineTemplate", "kind: DevMachineTemplate")
@@ -111,10 +113,10 @@ LABELS = "  template:\n    metadata: {{labels: {{{0}}}}}\n"
         ("", "pool: a", "", False),
     ],
 )
-def test_a_selector_must_fit_the_machines_that_are_there(
+def test_changed_selector_must_match_the_existing_machines(
     had: str, old: str, new: str, lost: bool, tmp_path: Path
 ) -> None:
-    """Nobody refuses it, and Cluster API would make as many machines again."""
+    """The API server accepts such a change, and Cluster API would then create a second set of machines."""
 
     def pool(labels: str, selector: str) -> str:
         text = part("workers")

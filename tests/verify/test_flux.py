@@ -1,4 +1,4 @@
-"""What a Kustomization of Flux applies, and where: from which source, which files, and what it makes of them."""
+"""What a Flux Kustomization applies: its source, its files, its transformations and its target cluster."""
 
 from pathlib import Path
 
@@ -31,7 +31,9 @@ def source(name: str, kind: str = "GitRepository") -> str:
     ],
 )
 @pytest.mark.parametrize("path", ["./lab", "gone"])
-def test_where_it_applies_them(path: str, more: str, namespace: str, realm: str, tmp_path: Path) -> None:
+def test_target_namespace_and_kubeconfig_determine_the_destination(
+    path: str, more: str, namespace: str, realm: str, tmp_path: Path
+) -> None:
     (found,) = made(loaded(tmp_path, LAB | {"by.yaml": flux("x", path, more)}))
     assert (found.label, found.namespace, found.realm.strip()) == ("Kustomization x", namespace, realm)
     assert (str(found.by), found.engine) == ("Kustomization flux-system/x", "Flux")
@@ -74,8 +76,8 @@ OURS: dict[str, tuple[str, str, bool]] = {
 
 
 @pytest.mark.parametrize("case", OURS)
-def test_a_source_is_this_repository(case: str, tmp_path: Path) -> None:
-    """Where git does not know its address."""
+def test_source_is_matched_to_this_repository_by_name_path_or_url(case: str, tmp_path: Path) -> None:
+    """In these cases git has no remote URL to compare with."""
     by, more, ours = OURS[case]
     tree = loaded(tmp_path, LAB | {"by/x.yaml": by, "by/more.yaml": more})
     found = next(each for each in made(tree) if each.label == "Kustomization x")
@@ -92,7 +94,7 @@ def test_a_source_is_this_repository(case: str, tmp_path: Path) -> None:
         ("y", OTHER, False),
     ],
 )
-def test_its_address_decides_where_git_knows_its_own(name: str, url: str, ours: bool, tmp_path: Path) -> None:
+def test_source_url_decides_ownership_when_git_has_a_remote(name: str, url: str, ours: bool, tmp_path: Path) -> None:
     by = flux("x", "./lab", source=source(name)) + repository(name, url) + repository("same", REPOSITORY)
     (found,) = made(loaded(tmp_path, LAB | {"by.yaml": by}, [REPOSITORY]))
     assert bool(found.builds) is ours
@@ -117,7 +119,7 @@ ELSEWHERE: dict[str, tuple[str, list[str], list[str]]] = {
 
 
 @pytest.mark.parametrize("case", ELSEWHERE)
-def test_what_is_not_in_the_tree_is_wrong_or_looked_for_elsewhere(case: str, tmp_path: Path) -> None:
+def test_missing_path_is_an_error_on_own_branch_and_otherwise_noted_as_external(case: str, tmp_path: Path) -> None:
     by, problems, elsewhere = ELSEWHERE[case]
     tree = loaded(tmp_path, LAB | {"by.yaml": by}, [REPOSITORY])
     assert shown(made(tree)[0].problems, tmp_path) == problems
@@ -126,9 +128,7 @@ def test_what_is_not_in_the_tree_is_wrong_or_looked_for_elsewhere(case: str, tmp
 
 
 @pytest.mark.parametrize("at", ["lab/", ""])
-def test_a_folder_without_a_kustomization_has_one_made_of_its_files_and_of_the_folders_that_have_one(
-    at: str, tmp_path: Path
-) -> None:
+def test_generated_kustomization_includes_yaml_files_and_kustomized_subfolders(at: str, tmp_path: Path) -> None:
     names = (
         "a.yaml",
         ".sops.yaml",
@@ -165,7 +165,9 @@ WRITTEN: dict[str, tuple[str, str]] = {
 
 @pytest.mark.parametrize("kustomized", [True, False])
 @pytest.mark.parametrize("case", WRITTEN)
-def test_what_it_writes_into_a_kustomization(case: str, kustomized: bool, tmp_path: Path) -> None:
+def test_flux_names_patches_components_and_metadata_are_applied_to_the_build(
+    case: str, kustomized: bool, tmp_path: Path
+) -> None:
     more, expected = WRITTEN[case]
     files = {"lab/a.yaml": POOL, "part/kustomization.yaml": "kind: Component\nnameSuffix: '-1'\n"}
     files |= {"lab/kustomization.yaml": "resources: [a.yaml]\n"} if kustomized else {}
@@ -177,8 +179,8 @@ def test_what_it_writes_into_a_kustomization(case: str, kustomized: bool, tmp_pa
     assert (" ".join(shown_), found.problems) == (expected, [])
 
 
-def test_a_kustomization_is_shown_by_flux(tmp_path: Path) -> None:
-    """Of its parts, and not by kustomize: that one knows nothing of what Flux writes."""
+def test_unread_finding_suggests_flux_build_command(tmp_path: Path) -> None:
+    """`kustomize build` would omit the changes that Flux adds to the kustomization."""
     files = {"lab/kustomization.yaml": "resources: [a.yaml]\nvars: [{name: x}]\n", "lab/a.yaml": POOL}
     (found,) = made(loaded(tmp_path, files | {"by.yaml": flux("x", "./lab", ", namePrefix: a-")}))
     assert [f"flux build kustomization x --path {tmp_path}/lab >" in each.next for each in found.problems] == [True]
@@ -199,7 +201,7 @@ spec:
 """
 
 
-def test_what_is_wrong_with_it_is_told_at_its_line(tmp_path: Path) -> None:
+def test_build_and_substitution_problems_are_reported_at_their_lines(tmp_path: Path) -> None:
     text = POOL + "spec: {a: '${A:=1}', b: '${B:=2}', c: '${C.D}'}\n"
     (found,) = made(loaded(tmp_path, {"lab/a.yaml": text, "lab/values.yaml": "a: 1\n", "by.yaml": LINES}))
     assert found.objects[0].plain["spec"] == {"a": 1, "b": 3, "c": "${C.D}"}
@@ -216,7 +218,7 @@ def test_what_is_wrong_with_it_is_told_at_its_line(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("more", "line"), [("", "sourceRef:"), (repository("flux-system", REPOSITORY), "path: ./gone")]
 )
-def test_what_is_missing_is_told_at_its_line(more: str, line: str, tmp_path: Path) -> None:
+def test_missing_source_or_path_is_reported_at_its_line(more: str, line: str, tmp_path: Path) -> None:
     tree = loaded(tmp_path, {"by.yaml": unfolded(flux("x", "./gone") + more)}, [REPOSITORY])
     places = [each.place for each in made(tree)[0].problems] + [each.at.place for each in tree.elsewhere]
     assert list(map(line_at, places)) == [line]

@@ -1,4 +1,4 @@
-"""The form of a kustomization.yaml: what kustomize does not take, and the line to mend. Each row is what kustomize says."""
+"""The schema of a kustomization.yaml: invalid fields and the line to fix. Each case matches kustomize's behaviour."""
 
 import pytest
 
@@ -28,11 +28,11 @@ def problems(text: str) -> list[tuple[int, str]]:
         "Resources: [a]\nIMAGES: [{NewTag: x}]\nvars: [{any: thing}]",
     ],
 )
-def test_what_kustomize_takes(text: str) -> None:
+def test_kustomization_that_kustomize_accepts_has_no_problems(text: str) -> None:
     assert problems(text) == []
 
 
-def test_keys_are_known_in_any_capitals() -> None:
+def test_kustomization_keys_are_case_insensitive() -> None:
     (content,) = documents("NAMEPREFIX: a\nResources: [{X: 1}]\nMine: 1", "kustomization.yaml")
     assert kustomization_form.normal(content).plain() == {"namePrefix": "a", "resources": [{"X": 1}], "Mine": 1}
 
@@ -66,5 +66,5 @@ def test_keys_are_known_in_any_capitals() -> None:
         (f"resources: [a]\nnamespace: {LONG}", 2, f"namespace is {LONG[:60]}, expected text"),
     ],
 )  # fmt: skip
-def test_what_kustomize_does_not_take_is_said_at_its_line(text: str, line: int, said: str) -> None:
+def test_invalid_kustomization_field_is_reported_at_its_line(text: str, line: int, said: str) -> None:
     assert problems(text) == [(line, said)]

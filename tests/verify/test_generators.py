@@ -1,4 +1,6 @@
-"""What the generators of an ApplicationSet give, as those of Argo CD 3.5 do: read from names that show the values."""
+"""The parameters that ApplicationSet generators produce, as in Argo CD 3.5, observed through templated Application
+names.
+"""
 
 from collections.abc import Iterable
 from pathlib import Path
@@ -41,7 +43,7 @@ def made(tree: Tree) -> list[Applier]:
 
 
 def named(folder: Path, generator: str, name: str) -> list[str]:
-    """A name that shows the values."""
+    """Return the names of the Applications that the generator produces from the template `name`."""
     template = f"{{metadata: {{name: '{name}'}}, spec: {{source: {{repoURL: '{REPOSITORY}', path: argocd}}}}}}"
     return [each.label.removeprefix("Application ") for each in made(tree_of(folder, generator, template))]
 
@@ -120,7 +122,7 @@ VALUES: dict[str, tuple[str, str, list[str]]] = {
 
 
 @pytest.mark.parametrize("case", VALUES)
-def test_the_values_of_a_generator(case: str, tmp_path: Path) -> None:
+def test_each_generator_yields_the_expected_template_parameters(case: str, tmp_path: Path) -> None:
     generator, name, expected = VALUES[case]
     assert sorted(named(tmp_path, f"{{{generator}}}", name)) == sorted(expected)
 
@@ -137,13 +139,13 @@ def test_the_values_of_a_generator(case: str, tmp_path: Path) -> None:
         ("matchLabels: {live: 'false'}, matchExpressions: [{key: live, operator: Exists}]", ["b"]),
     ],
 )
-def test_a_selector_takes_values_for_labels(selector: str, expected: list[str], tmp_path: Path) -> None:
+def test_generator_selector_matches_parameters_as_labels(selector: str, expected: list[str], tmp_path: Path) -> None:
     elements = "[{n: a, live: true, at: {rack: 1}}, {n: b, live: false}, {n: c}]"
     assert named(tmp_path, f"{{list: {{elements: {elements}}}, selector: {{{selector}}}}}", "{{.n}}") == expected
     assert named(tmp_path, f"{{clusters: {{}}, selector: {{{selector}}}}}", "x") == ["x"], "nothing is known of these"
 
 
-def test_a_set_has_an_end() -> None:
+def test_applicationset_is_limited_to_5000_applications() -> None:
     bounded(range(5_000))
     with pytest.raises(TooMany, match="5,000 Applications"):
         bounded(range(5_001))
@@ -153,7 +155,9 @@ def test_a_set_has_an_end() -> None:
     ("url", "expected"),
     [(REPOSITORY, ["sites/a"]), ("https://example.org/other", ["{{path}}"]), ("{{x}}", ["sites/a"])],
 )
-def test_folders_of_another_repository_are_not_known(url: str, expected: list[str], tmp_path: Path) -> None:
+def test_git_generator_for_another_repository_leaves_parameters_unresolved(
+    url: str, expected: list[str], tmp_path: Path
+) -> None:
     generator = f"{{git: {{repoURL: '{url}', directories: [{{path: sites/a}}]}}}}"
     template = f"{{metadata: {{name: '{{{{path}}}}'}}, spec: {{source: {{repoURL: '{REPOSITORY}', path: argocd}}}}}}"
     tree = tree_of(tmp_path, generator, template, remotes=[REPOSITORY])

@@ -1,4 +1,6 @@
-"""Repositories as people and CIs have them: branches that part, links, submodules, hooks, clones of a part only."""
+"""`verify` in realistic git repositories: diverged branches, symlinks, submodules, hooks, and shallow or partial
+clones.
+"""
 
 import os
 import subprocess
@@ -16,7 +18,7 @@ OTHER_DISK = CLUSTER.replace("/dev/sda", "/dev/sdb")
 
 
 def newer(pool: str, text: str = CLUSTER) -> str:
-    """With another version of Kubernetes in one MachineDeployment."""
+    """Return the manifests with a newer Kubernetes version in one MachineDeployment."""
     before, name, after = text.partition(f"name: homelab-{pool}\n")
     return before + name + after.replace("v1.36.1", "v1.36.2", 1)
 
@@ -34,14 +36,14 @@ def parted(tmp_path: Path) -> Path:
 
 
 @pytest.mark.thorough
-def test_what_others_have_changed_meanwhile_is_no_change_of_a_branch(parted: Path) -> None:
+def test_later_commits_on_the_base_branch_do_not_count_as_changes(parted: Path) -> None:
     assert said(parted, since="main") == set()
     written(parted, {"lab/all.yaml": newer("storage", newer("workers"))})
     assert said(parted, since="main") == {("parallel-deployments", "error")}
 
 
 @pytest.mark.thorough
-def test_a_shallow_clone_that_does_not_know_where_a_branch_began_says_so(
+def test_shallow_clone_without_merge_base_exits_2_and_suggests_unshallow(
     parted: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     git(tmp_path, "clone", "-q", "--depth", "1", "--no-single-branch", f"file://{parted}", "shallow")
@@ -50,7 +52,7 @@ def test_a_shallow_clone_that_does_not_know_where_a_branch_began_says_so(
 
 
 @pytest.mark.thorough
-def test_the_merge_that_a_ci_checks_out_is_compared_with_nothing_before_it(parted: Path, tmp_path: Path) -> None:
+def test_shallow_merge_commit_is_compared_with_its_parent_on_the_base_branch(parted: Path, tmp_path: Path) -> None:
     git(parted, "checkout", "-qb", "merged", "main")
     git(parted, "merge", "-q", "-X", "theirs", "-m", "merge", "feature")
     git(tmp_path, "clone", "-q", "--depth", "1", "--branch", "merged", f"file://{parted}", "ci")
@@ -89,8 +91,10 @@ def test_a_submodule_is_compared_with_the_commit_it_was_at(tmp_path: Path) -> No
 
 
 @pytest.mark.thorough
-def test_a_hook_of_git_is_told_of_its_own_repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """git tells its hooks where they are by the environment, from the folder in which it starts them."""
+def test_git_dir_variables_set_for_hooks_do_not_redirect_verify(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """git passes the repository to its hooks in environment variables, relative to the folder where it starts them."""
     tree = committed(written(tmp_path / "tree", KUSTOMIZED))
     other = committed(written(tmp_path / "other", {"x": ""}))
     written(tree, {"lab/all.yaml": OTHER_DISK})
@@ -106,8 +110,8 @@ PWNED = "#!/bin/sh\ntouch {0}/pwned\ncat\n"
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("setting", ["filter.x.clean", "filter.x=y.clean", "filter.x.process", "core.fsmonitor"])
-def test_no_program_of_a_configuration_is_run(setting: str, tmp_path: Path) -> None:
-    """Attributes come with a pull request, and a configuration with a checkout that somebody else has made."""
+def test_filter_and_fsmonitor_programs_from_git_config_are_not_run(setting: str, tmp_path: Path) -> None:
+    """Attributes can come from a pull request, and the config from a checkout made by someone else."""
     tree = committed(written(tmp_path / "tree", KUSTOMIZED))
     driver = setting.split(".")[1]
     (tree / "evil.sh").write_text(PWNED.format(tree))
@@ -122,8 +126,8 @@ def test_no_program_of_a_configuration_is_run(setting: str, tmp_path: Path) -> N
     assert (tree / "pwned").exists(), "git itself does run it"
 
 
-def test_a_worktree_that_is_set_elsewhere_is_no_repository(tmp_path: Path) -> None:
-    """Else everything on the machine were within this tree."""
+def test_repository_with_core_worktree_set_elsewhere_is_not_used(tmp_path: Path) -> None:
+    """Otherwise every file on the machine would count as inside the tree."""
     tree = committed(written(tmp_path / "tree", KUSTOMIZED))
     git(tree, "config", "core.worktree", "/")
     (tree / "x.yaml").symlink_to("/etc/passwd")
@@ -133,7 +137,7 @@ def test_a_worktree_that_is_set_elsewhere_is_no_repository(tmp_path: Path) -> No
 
 
 @pytest.mark.thorough
-def test_what_git_ignores_is_nobodys_to_apply_unless_it_is_asked_for(tmp_path: Path) -> None:
+def test_git_ignored_files_are_skipped_unless_their_folder_is_given(tmp_path: Path) -> None:
     secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: hunter2}\n"
     ignored = {"s.dec.yaml": secret, "built/all.yaml": secret + "---\n" + CLUSTER.replace("maxSurge: 0", "maxSurge: 1")}
     tree = committed(written(tmp_path, KUSTOMIZED | {".gitignore": "built/\n*.dec.yaml\n"}))
@@ -143,8 +147,8 @@ def test_what_git_ignores_is_nobodys_to_apply_unless_it_is_asked_for(tmp_path: P
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("stored", [b"\0GITCRYPT\0\x12\x34", b"U2FsdGVkX18fooBarBaz"])
-def test_a_secret_that_git_has_encrypted_is_not_in_the_open(stored: bytes, tmp_path: Path) -> None:
-    """git-crypt and transcrypt show it in the working tree, where somebody has the key."""
+def test_secret_stored_encrypted_in_git_is_not_reported_as_plaintext(stored: bytes, tmp_path: Path) -> None:
+    """git-crypt and transcrypt decrypt the file in the working tree of anyone who has the key."""
     secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: hunter2}\n"
     tree = committed(written(tmp_path, KUSTOMIZED | {"s.yaml": secret}))
     assert said(tree) == {("plaintext-secret", "error")}
@@ -156,17 +160,17 @@ def test_a_secret_that_git_has_encrypted_is_not_in_the_open(stored: bytes, tmp_p
 
 
 @pytest.mark.thorough
-def test_what_is_no_commit_is_bad_usage(parted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_since_value_that_is_not_a_commit_exits_2(parted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("main..feature", "^main", "HEAD:lab", "--all", "@{u}"):
         result = run(parted, monkeypatch, f"--since={name}")
         assert (result.exit_code, "Next: git " in result.stderr) == (2, True), name
 
 
 @pytest.mark.thorough
-def test_the_command_for_a_repository_of_somebody_else_is_that_of_git(
+def test_repository_of_another_user_suggests_working_safe_directory_command(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """In the containers of a CI the checkout is another user's."""
+    """In CI containers the checkout often belongs to another user."""
     tree = committed(written(tmp_path, KUSTOMIZED))
     monkeypatch.setenv("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1")
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
@@ -180,8 +184,8 @@ def test_the_command_for_a_repository_of_somebody_else_is_that_of_git(
 
 
 @pytest.mark.thorough
-def test_the_next_command_shows_the_change(parted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """And not what is on the other branch."""
+def test_suggested_diff_command_shows_the_offending_change(parted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The diff must not include changes made on the base branch."""
     written(parted, {"lab/all.yaml": OTHER_DISK})
     monkeypatch.chdir(parted)
     (found,) = report(Path("."), since="main").findings
@@ -193,7 +197,7 @@ def test_the_next_command_shows_the_change(parted: Path, monkeypatch: pytest.Mon
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("since", ["origin/main", "origin/main~0"])
-def test_the_command_brings_the_commit_into_a_clone_of_one_branch(since: str, tmp_path: Path) -> None:
+def test_suggested_fetch_brings_base_commit_into_single_branch_clone(since: str, tmp_path: Path) -> None:
     origin = committed(written(tmp_path / "origin", KUSTOMIZED))
     git(origin, "switch", "-qc", "change")
     committed(written(origin, {"more.yaml": "a: 1\n"}))
@@ -202,6 +206,6 @@ def test_the_command_brings_the_commit_into_a_clone_of_one_branch(since: str, tm
     assert report(tmp_path / "clone", since=since).unseen == ""
 
 
-def test_a_variable_that_is_not_set_names_no_commit(tmp_path: Path) -> None:
+def test_empty_since_value_exits_2(tmp_path: Path) -> None:
     tree = committed(written(tmp_path, KUSTOMIZED))
     assert CliRunner().invoke(app, ["verify", str(tree), "--since", ""]).exit_code == 2

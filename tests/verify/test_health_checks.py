@@ -1,4 +1,4 @@
-"""MachineHealthChecks: a machine gets the time that it needs to boot."""
+"""MachineHealthChecks must give a machine enough time to boot."""
 
 from pathlib import Path
 
@@ -28,7 +28,7 @@ spec:
         ("v1beta2", "checks: {}", "  checks: {}", 10),
     ],
 )
-def test_a_check_that_gives_up_on_a_machine_that_still_boots(
+def test_node_startup_timeout_under_20_minutes_gives_a_warning(
     version: str, spec: str, line: str, minutes: float, tmp_path: Path
 ) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format(version, spec)}, health_checks)
@@ -46,7 +46,9 @@ def test_a_check_that_gives_up_on_a_machine_that_still_boots(
         ("v1", "checks: {nodeStartupTimeoutSeconds: 600}"),
     ],
 )
-def test_a_check_that_waits_or_whose_fields_are_not_known(version: str, spec: str, tmp_path: Path) -> None:
+def test_long_or_disabled_timeout_or_unknown_api_version_gives_no_finding(
+    version: str, spec: str, tmp_path: Path
+) -> None:
     assert ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format(version, spec)}, health_checks) == []
 
 
@@ -57,7 +59,7 @@ def test_a_check_that_waits_or_whose_fields_are_not_known(version: str, spec: st
         ("selector: {matchLabels: [a]}", "spec.selector.matchLabels is \"['a']\", expected an object"),
     ],
 )
-def test_what_cannot_be_read_is_told_where_it_stands(spec: str, text: str, tmp_path: Path) -> None:
+def test_malformed_health_check_field_is_reported_at_its_line(spec: str, text: str, tmp_path: Path) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format("v1beta1", spec)}, health_checks)
     assert (found.rule, str(found.level), found.object) == ("malformed", "error", "MachineHealthCheck default/more")
     assert (line_of(found), found.text) == (f"  {spec}", text)

@@ -1,4 +1,4 @@
-"""Nobody waits for the health of MachineDeployments before the control plane is applied: neither Flux nor Argo CD."""
+"""Neither Flux nor Argo CD may wait for MachineDeployment health before applying the control plane."""
 
 from pathlib import Path
 
@@ -32,14 +32,17 @@ def test_flux_must_not_wait_for_machine_deployments(workers: str, line: str, tmp
 
 
 @pytest.mark.parametrize("field", ["wait: true", "healthChecks: [{kind: MachineDeployment}]"])
-def test_what_makes_flux_wait_is_told_where_it_stands(field: str, tmp_path: Path) -> None:
+def test_flux_wait_or_health_checks_field_is_reported_at_its_line(field: str, tmp_path: Path) -> None:
     steps = STEP.format("a", field) + STEP.format("b", "dependsOn: [{name: a}]")
     found = ruled(tmp_path, {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": steps}, health)
     assert {(each.object, line_of(each)) for each in found} == {("Kustomization a", f"  {field}")}
 
 
-def test_argo_cd_waits_only_for_what_is_in_an_earlier_wave(tmp_path: Path) -> None:
-    """In one wave nothing waits; without its settings in the tree that is a warning, with the command to look."""
+def test_health_override_is_needed_only_if_workers_are_in_an_earlier_wave(tmp_path: Path) -> None:
+    """Objects in the same wave do not wait.
+
+    Without argocd-cm in the tree, the finding is a warning with a command to inspect it.
+    """
     for workers, control_plane, count in (('"1"', '"1"', 0), ('"0"', '"0"', 0), ('"0"', '"1"', 2)):
         assert len(ruled(tmp_path, {"x.yaml": waves('"-1"', workers, control_plane)}, health)) == count
     written(tmp_path, {"x.yaml": CLUSTER})
@@ -52,7 +55,7 @@ def test_argo_cd_waits_only_for_what_is_in_an_earlier_wave(tmp_path: Path) -> No
 
 ARGO_CD = part("argocd-cm")
 OLD = "data:\n  resource.customizations: |\n    {0}:\n      health.lua: return {1}\n"
-"""As Argo CD before 2.0 has it."""
+"""A health override in the format of Argo CD before 2.0."""
 OPERATOR = """\
 kind: ArgoCD
 apiVersion: argoproj.io/v1beta1
@@ -84,7 +87,9 @@ PATCH = "kubectl -n argocd patch configmap argocd-cm --patch-file overlay/manage
     ],
     ids=["healthy", "waits", "missing", "another-one", "no-config-map"],
 )
-def test_argo_cd_must_take_machine_deployments_for_healthy(settings: str, of: str, line: str, tmp_path: Path) -> None:
+def test_argocd_cm_must_report_machine_deployments_as_healthy(
+    settings: str, of: str, line: str, tmp_path: Path
+) -> None:
     found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": settings}, health)
     assert {each.object for each in found if "storage" not in each.object} == {of} - {""}
     assert all(line_of(each).startswith(line) for each in found)
@@ -98,7 +103,9 @@ def test_argo_cd_must_take_machine_deployments_for_healthy(settings: str, of: st
         (OPERATOR, "MachineDeployment", "    check: return Progressing"),
     ],
 )
-def test_other_ways_to_tell_argo_cd_what_is_healthy(settings: str, kind: str, line: str, tmp_path: Path) -> None:
+def test_legacy_and_operator_health_overrides_are_recognized(
+    settings: str, kind: str, line: str, tmp_path: Path
+) -> None:
     def told(kind: str, health_: str) -> set[str]:
         found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": settings.format(kind, health_)}, health)
         return {line_of(each) for each in found}
@@ -109,7 +116,7 @@ def test_other_ways_to_tell_argo_cd_what_is_healthy(settings: str, kind: str, li
 
 
 @pytest.mark.parametrize(("written_", "patched"), [("Progressing", "Healthy"), ("Healthy", "Progressing")])
-def test_the_settings_of_argo_cd_count_as_they_are_applied(written_: str, patched: str, tmp_path: Path) -> None:
+def test_argocd_cm_is_validated_after_its_patches_are_applied(written_: str, patched: str, tmp_path: Path) -> None:
     patch = ARGO_CD.replace("Healthy", patched).removeprefix("---\n")
     files = {"x.yaml": CLUSTER, "argo/cm.yaml": ARGO_CD.replace("Healthy", written_), "argo/patch.txt": patch}
     files["argo/kustomization.yaml"] = "resources: [cm.yaml]\npatches: [{path: patch.txt}]\n"
@@ -129,7 +136,7 @@ ITS_OWN = "cluster.x-k8s.io/MachineDeployment: {health.lua: return Healthy}"
         (f"cluster.x-k8s.io/*: {{health.lua: return Progressing}}\n    {ITS_OWN}", "Progressing", 0),
     ],
 )
-def test_of_all_overrides_in_one_text_that_of_machine_deployments_counts(
+def test_most_specific_machine_deployment_entry_in_legacy_customizations_is_used(
     entry: str, other: str, expected: int, tmp_path: Path
 ) -> None:
     settings = OLD.format("argoproj.io/Application", other) + f"    {entry}\n"

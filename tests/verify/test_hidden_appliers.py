@@ -1,4 +1,4 @@
-"""Where appliers may be in what verify does not read, nothing is taken for a sample that nobody applies."""
+"""If unread files may contain Applications or Kustomizations, no manifest is treated as an unapplied sample."""
 
 from pathlib import Path
 
@@ -32,20 +32,22 @@ def charted(kind: str) -> dict[str, str]:
     ],
     ids=["chart", "chart of other things", "ResourceSet", "ResourceSet of other things"],
 )
-def test_what_one_of_them_may_apply_is_judged_in_full(files: dict[str, str], level: str, tmp_path: Path) -> None:
+def test_errors_are_not_downgraded_if_unread_chart_or_resource_set_may_apply_the_file(
+    files: dict[str, str], level: str, tmp_path: Path
+) -> None:
     found = told(written(tmp_path, files | {"lab/all.yaml": CLUSTER, "prod/all.yaml": ON_DELETE}), "strategy")
     assert {each for each, _ in found} == {level}
 
 
-def test_a_chart_that_is_rendered_hides_nothing(tmp_path: Path) -> None:
+def test_unapplied_file_gives_only_a_warning_once_the_chart_is_rendered(tmp_path: Path) -> None:
     (helm := tmp_path / "helm").write_text("#!/bin/sh\n")
     helm.chmod(0o755)
     files = charted("Application") | {"lab/all.yaml": CLUSTER, "prod/all.yaml": ON_DELETE}
     assert ("strategy", "warning") in said(written(tmp_path / "tree", files), helm=str(helm))
 
 
-def test_two_sets_choose_their_clusters_each_by_itself(tmp_path: Path) -> None:
-    """With one template for both, as for staging and production."""
+def test_two_applicationsets_with_different_cluster_selectors_are_no_duplicates(tmp_path: Path) -> None:
+    """Both sets use the same template, as for staging and production."""
     files = {f"{env}.yaml": SET.replace("ENV", env) for env in ("staging", "prod")}
     assert ("twice", "error") not in said(written(tmp_path, files | {"machines/all.yaml": CLUSTER}))
 

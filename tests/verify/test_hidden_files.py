@@ -1,4 +1,4 @@
-"""What an applier meets, and a glance at the folder does not: behind a dot, a slip, a chart, or `.gitignore`."""
+"""Files that are easy to overlook: in hidden folders, with a misspelt apiVersion, beside a chart, or ignored by git."""
 
 from pathlib import Path
 
@@ -53,19 +53,21 @@ def test_a_change_in_a_hidden_folder_is_compared_with_git(tmp_path: Path) -> Non
         ("Cluster", "postgresql.cnpg.io/v1", False),
     ],
 )
-def test_a_slip_is_told_from_another_project(kind: str, version: str, slip: bool, tmp_path: Path) -> None:
+def test_misspelt_api_version_is_distinguished_from_another_projects_group(
+    kind: str, version: str, slip: bool, tmp_path: Path
+) -> None:
     written(tmp_path, {"a.yaml": MAP.replace("v1", version).replace("ConfigMap", kind)})
     assert (("malformed", "error") in said(tmp_path)) is slip
 
 
-def test_a_slip_is_told_at_its_line(tmp_path: Path) -> None:
+def test_misspelt_api_version_is_reported_at_its_line(tmp_path: Path) -> None:
     written(tmp_path, {"a.yaml": "kind: Sensor\nmetadata: {name: a}\napiVersion: argoporj.io/v1alpha1\n"})
     assert [each.place.line for each in report(tmp_path).findings if each.rule == "malformed"] == [3]
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("by", ["", application(), flux("lab", "lab")])
-def test_a_resource_that_git_ignores_builds_nowhere_else(by: str, tmp_path: Path) -> None:
+def test_git_ignored_kustomization_resource_is_a_build_error(by: str, tmp_path: Path) -> None:
     committed(written(tmp_path, KUSTOMIZED | {"by.yaml": by, ".gitignore": "all.yaml\n"}))
     (found,) = (each for each in report(tmp_path).findings if each.rule == "build")
     assert (found.level, found.place.path) == ("error", f"{tmp_path}/lab/kustomization.yaml")
@@ -74,14 +76,16 @@ def test_a_resource_that_git_ignores_builds_nowhere_else(by: str, tmp_path: Path
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("by", "wrong"), [("", False), (application(), True)])
-def test_only_who_applies_by_hand_may_keep_an_input_out_of_git(by: str, wrong: bool, tmp_path: Path) -> None:
+def test_git_ignored_generator_input_is_an_error_only_if_an_application_builds_it(
+    by: str, wrong: bool, tmp_path: Path
+) -> None:
     generating = "resources: [all.yaml]\nconfigMapGenerator: [{name: a, envs: [a.env]}]\n"
     files = {"lab/kustomization.yaml": generating, "lab/a.env": "a=b\n", "by.yaml": by, ".gitignore": "a.env\n"}
     assert (("build", "error") in said(committed(written(tmp_path, KUSTOMIZED | files)))) is wrong
 
 
 @pytest.mark.thorough
-def test_where_no_kustomization_is_written_the_ignored_file_is_the_place(tmp_path: Path) -> None:
+def test_error_is_located_at_ignored_file_if_flux_generates_the_kustomization(tmp_path: Path) -> None:
     files = {f"top/{path}": text for path, text in KUSTOMIZED.items()}
     files |= {"by.yaml": flux("top", "top"), ".gitignore": "all.yaml\n"}
     found = report(committed(written(tmp_path, files))).findings
@@ -89,12 +93,12 @@ def test_where_no_kustomization_is_written_the_ignored_file_is_the_place(tmp_pat
 
 
 @pytest.mark.thorough
-def test_an_ignored_folder_that_is_asked_for_builds(tmp_path: Path) -> None:
+def test_git_ignored_folder_builds_when_given_explicitly(tmp_path: Path) -> None:
     committed(written(tmp_path, KUSTOMIZED | {".gitignore": "lab/\n"}))
     assert ("build", "error") not in said(tmp_path / "lab")
 
 
 @pytest.mark.parametrize("path", ["lab/all.yaml", "lab/templates/all.yaml", "all.yaml"])
-def test_a_chart_at_the_root_hides_nothing_beside_it(path: str, tmp_path: Path) -> None:
+def test_manifests_beside_a_root_level_chart_are_still_validated(path: str, tmp_path: Path) -> None:
     files = {"Chart.yaml": "name: x\n", "templates/deep/a.yaml": "a: [", path: SURGING}
     assert said(written(tmp_path, files | SETTINGS)) == {SURGE, ("unread", "warning")}

@@ -1,4 +1,4 @@
-"""What Flux leaves out of a source is in no kustomization that it generates."""
+"""Files that Flux ignores in a source are left out of the kustomizations that it generates."""
 
 import subprocess
 from pathlib import Path
@@ -30,7 +30,7 @@ FILES = {"k/lab/a.yaml": "a", "k/lab/old/b.yaml": "b", "k/lab/.sops.yaml": "s"}
         ("", "", "!.sops.yaml", "sab"),
     ],
 )
-def test_the_last_line_that_fits_decides(
+def test_last_matching_sourceignore_pattern_decides(
     at_the_root: str, in_the_folder: str, of_the_source: str, applied: str, tmp_path: Path
 ) -> None:
     source = repository("flux-system", REPOSITORY, f"{{}}, ignore: '{of_the_source}'")
@@ -40,7 +40,7 @@ def test_the_last_line_that_fits_decides(
     assert "".join(each.name for each in found.objects) == applied
 
 
-def test_a_source_counts_as_it_is_patched_and_not_for_another_cluster(tmp_path: Path) -> None:
+def test_patched_ignore_field_applies_only_if_no_other_cluster_defines_the_source(tmp_path: Path) -> None:
     source = repository("flux-system", REPOSITORY)
     patch = "{target: {kind: GitRepository}, patch: '- {op: add, path: /spec/ignore, value: a.yaml}'}"
     files = {"north/by.yaml": source + flux("x", "./lab"), "lab/a.yaml": THING}

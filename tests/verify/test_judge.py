@@ -1,4 +1,4 @@
-"""What is made of the findings of all rules: who is told what, how gravely, and once."""
+"""How the findings of all rules are combined: their severity, deduplication and the report's counts."""
 
 from pathlib import Path
 
@@ -20,28 +20,28 @@ SAMPLE = {"samples/all.yaml": CLUSTER.replace("homelab", "sample")}
     ],
     ids=["any-may-be-applied", "unlisted", "of-a-sample", "applied"],
 )
-def test_a_file_that_cannot_be_read_is_as_grave_as_what_is_in_it(
+def test_unreadable_file_is_an_error_only_if_it_may_be_applied(
     more: dict[str, str], level: str, tmp_path: Path
 ) -> None:
-    """One that nobody uses is an error, unless the tree has things that nobody applies."""
+    """An unreadable file that nothing references is an error, unless the tree is known to have unapplied files."""
     assert ("not-yaml", level) in said(written(tmp_path, KUSTOMIZED | more))
     assert len([each for each in report(tmp_path).findings if each.rule == "not-yaml"]) == 1
 
 
-def test_what_a_sample_shares_with_the_cluster_is_told_once_as_the_error_it_is(tmp_path: Path) -> None:
+def test_fault_in_base_shared_with_a_sample_is_reported_once_as_error(tmp_path: Path) -> None:
     files = {"base/all.yaml": CLUSTER.replace('"0%"', "1"), "base/kustomization.yaml": "resources: [all.yaml]\n"}
     files |= {f"{each}/kustomization.yaml": "resources: [../base]\n" for each in ("lab", "sample")}
     (found,) = report(written(tmp_path, files | SETTINGS | {"by.yaml": application()})).findings
     assert (found.rule, str(found.level), "nothing in this tree applies" in found.text) == ("max-surge", "error", False)
 
 
-def test_what_was_looked_at_is_counted(tmp_path: Path) -> None:
+def test_report_counts_files_objects_and_unapplied_objects(tmp_path: Path) -> None:
     found = report(written(tmp_path, KUSTOMIZED | SAMPLE | {"by.yaml": application()}))
     assert (found.files, found.objects, found.unreached, found.left_out) == (5, 7, 7, 0)
 
 
 @pytest.mark.thorough
-def test_a_report_says_whether_a_change_was_looked_at(tmp_path: Path) -> None:
+def test_report_states_whether_changes_were_compared_with_git(tmp_path: Path) -> None:
     def compared(since: str = "HEAD") -> tuple[str, str, bool]:
         found = report(tmp_path, since=since)
         return found.unseen, found.fetch, found.same
@@ -65,11 +65,11 @@ metadata: {name: lab}
 spec: {template: {spec: {given: "$*"}}}
 END
 """
-"""Stands for the program: what it makes are the values it is given."""
+"""A fake helm that renders its arguments into an object."""
 
 
 @pytest.mark.thorough
-def test_a_chart_is_compared_as_its_values_were_and_only_after_a_change(tmp_path: Path) -> None:
+def test_chart_is_rendered_with_previous_values_only_if_something_changed(tmp_path: Path) -> None:
     helm = written(tmp_path, {"helm": HELM}) / "helm"
     helm.chmod(0o755)
     old = application(source="path: chart", more="    helm: {parameters: [{name: disk, value: sda}]}\n")

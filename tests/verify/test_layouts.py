@@ -1,4 +1,6 @@
-"""Trees as people have them: clean ones give nothing new, and each broken twin is found where it is broken."""
+"""Realistic GitOps layouts: clean ones give only their known findings, and each broken variant is reported at the
+broken line.
+"""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,7 +15,10 @@ from workflows.verify.judge import NOBODY, judge
 
 
 def twins() -> Iterator[ParameterSet]:
-    """Each one in one layout that has it, quickly, and they take turns; with --deep in all of them."""
+    """Yield each broken variant with every layout that has it.
+
+    One layout, in rotation, runs by default; the rest need --deep.
+    """
     for number, twin in enumerate(sorted({twin for layout in LAYOUTS.values() for twin in layout.twins})):
         names = [layout.name for layout in LAYOUTS.values() if twin in layout.twins]
         for name in names:
@@ -27,7 +32,7 @@ def found(folder: Path, monkeypatch: pytest.MonkeyPatch, where: str = ".") -> tu
 
 
 @pytest.mark.parametrize("name", LAYOUTS)
-def test_a_clean_tree_gives_nothing_new(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clean_layout_gives_only_its_known_findings(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     findings = found(LAYOUTS[name].written(tmp_path), monkeypatch)
     assert {(each.rule, each.place.path, each.place.line) for each in findings} == LAYOUTS[name].known
 
@@ -36,8 +41,10 @@ def test_a_clean_tree_gives_nothing_new(name: str, tmp_path: Path, monkeypatch: 
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=() if i % 3 == 0 else pytest.mark.deep) for i, name in enumerate(LAYOUTS)]
 )
-def test_what_has_not_changed_is_no_change(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Something else has, so that everything is compared."""
+def test_unchanged_manifests_give_no_change_findings(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """An unrelated file is added, so that everything is compared."""
     committed(LAYOUTS[name].written(tmp_path))
     (tmp_path / "notes.yaml").write_text("a: 1\n")
     rules = {each.rule for each in found(tmp_path, monkeypatch)}
@@ -45,7 +52,7 @@ def test_what_has_not_changed_is_no_change(name: str, tmp_path: Path, monkeypatc
 
 
 @pytest.mark.parametrize("name", LAYOUTS)
-def test_it_has_a_broken_twin_for_every_rule(name: str) -> None:
+def test_each_layout_has_a_broken_variant_for_every_rule(name: str) -> None:
     assert {twin.partition(".")[0] for twin in LAYOUTS[name].twins} == RULES.keys()
 
 
@@ -64,7 +71,7 @@ NEXT = {
     "unread": VERIFY,
     "unread.class": "capi-rollout plan --cluster ",
 }
-"""Rule, or twin -> how the command begins that is given with it; where there is none, the file is opened."""
+"""The prefix of the suggested command, by rule or broken variant. The default command opens the file in an editor."""
 WARNINGS = {
     "health-check",
     "secret-build.unseen",
@@ -78,7 +85,9 @@ WARNINGS = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("name", "twin"), list(twins()))
-def test_the_broken_line_is_found(name: str, twin: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_broken_variant_is_reported_at_the_broken_line(
+    name: str, twin: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     rule = twin.partition(".")[0]
     layout = LAYOUTS[name]
     if rule in ("immutable", "parallel-deployments"):

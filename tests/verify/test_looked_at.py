@@ -1,4 +1,6 @@
-"""Habits of real repositories, each beside a cluster that is right: green has looked at them, and red is wrong."""
+"""Patterns from real repositories, each added to a valid cluster: a pass means that they were checked, and an error is
+real.
+"""
 
 from pathlib import Path
 
@@ -88,7 +90,7 @@ HABITS: dict[str, tuple[dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("habit", HABITS)
-def test_what_is_said_of_it(habit: str, tmp_path: Path) -> None:
+def test_each_repository_pattern_gives_the_expected_findings(habit: str, tmp_path: Path) -> None:
     files, expected = HABITS[habit]
     git(written(tmp_path, RIGHT | files), "init", "-q")
     git(tmp_path, "remote", "add", "origin", REPOSITORY)
@@ -97,7 +99,7 @@ def test_what_is_said_of_it(habit: str, tmp_path: Path) -> None:
     assert not [each for each in found if each.rule == "unread" and "EDITOR" in each.next], "a command shows it"
 
 
-def test_one_repository_is_written_in_several_ways(tmp_path: Path) -> None:
+def test_ssh_and_https_urls_identify_the_same_repository(tmp_path: Path) -> None:
     own = {"by/own.yaml": repository("flux-system", "ssh://git@git.example.org/lab"), "two/a.yaml": WORKFLOW}
     assert report(written(tmp_path, RIGHT | own | from_flux("other", "{}"))).findings == ()
 
@@ -115,14 +117,16 @@ CHARTED = application(source="path: chart", more="    helm: {valueFiles: [FILE],
     ("file", "may_lack", "told"),
     [("/chart/empty.yaml", False, 0), ("gone.yaml", False, 1), ("gone.yaml", True, 0), ("$other/a.yaml", True, 1)],
 )
-def test_values_that_are_not_here_are_said(by: str, file: str, may_lack: bool, told: int, tmp_path: Path) -> None:
-    """Without them the chart is rendered to something that nobody applies."""
+def test_missing_or_external_helm_values_file_is_reported(
+    by: str, file: str, may_lack: bool, told: int, tmp_path: Path
+) -> None:
+    """Without those values, the rendered chart differs from what is applied."""
     by = by.replace("FILE", file).replace("MAY", str(may_lack))
     found = report(written(tmp_path, {"chart/Chart.yaml": "name: x\n", "chart/empty.yaml": "", "by.yaml": by})).findings
     assert sum(f"values of {file}" in each.text and "manifest" in each.next for each in found) == told
 
 
-def test_a_comma_in_a_parameter_is_a_part_of_its_value(tmp_path: Path) -> None:
+def test_comma_in_helm_parameter_value_is_escaped(tmp_path: Path) -> None:
     more = "    helm: {parameters: [{name: a, value: '1,2\\,3'}, {name: b, value: '{1,2}'}]}\n"
     files = {"chart/Chart.yaml": "name: x\n", "by.yaml": application(source="path: chart", more=more)}
     helm = written(tmp_path, files | {"helm": '#!/bin/sh\nprintf "%s " "$@" > "$0.given"\n'}) / "helm"
@@ -132,7 +136,7 @@ def test_a_comma_in_a_parameter_is_a_part_of_its_value(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_a_chart_is_compared_with_what_it_was(tmp_path: Path) -> None:
+def test_changed_chart_template_is_compared_with_its_committed_version(tmp_path: Path) -> None:
     files = {"chart/Chart.yaml": "name: x\n", "chart/templates/all.yaml": CLUSTER}
     helm = written(tmp_path, files | {"helm": '#!/bin/sh\ncat "$5/templates/all.yaml"\n'}) / "helm"
     helm.chmod(0o755)

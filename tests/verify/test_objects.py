@@ -1,4 +1,4 @@
-"""An object of the tree: what it is called, what kind it is, and where its fields stand."""
+"""A manifest object in the tree: its name, its kind and the locations of its fields."""
 
 from typing import Any
 
@@ -29,25 +29,25 @@ def an_object(text: str = TEXT) -> Object:
     ("metadata", "name"),
     [("name: w", "Pool w"), ("name: w, namespace: lab", "Pool lab/w"), ("generateName: w-", "Pool w-")],
 )
-def test_its_name_for_people(metadata: str, name: str) -> None:
+def test_object_is_displayed_as_kind_namespace_and_name(metadata: str, name: str) -> None:
     assert str(an_object(f"kind: Pool\nmetadata: {{{metadata}}}")) == name
 
 
-def test_its_kind_is_that_of_one_group() -> None:
+def test_kind_matches_only_within_its_api_group() -> None:
     ours, other = an_object(), an_object(TEXT.replace("cluster.x-k8s.io", "example.org"))
     assert [item.is_a(MACHINE_DEPLOYMENT) for item in (ours, other)] == [True, False]
     assert [item.is_a(CLUSTER) for item in (ours, other)] == [False, False]
     assert [item.judged for item in (ours, other)] == [True, False]
 
 
-def test_its_labels_and_annotations_and_where_they_stand() -> None:
+def test_labels_and_annotations_are_read_with_their_lines() -> None:
     item = an_object()
     assert [item.label(key) for key in ("a", "b")] == ["1", ""]
     assert [node and (node.value, node.place.line) for node in map(item.annotation, "ab")] == [None, ("2", 7)]
     assert item.place("metadata", "annotations", "c") == Place("w.yaml", 6)
 
 
-def test_a_changed_object_knows_the_names_it_had() -> None:
+def test_renamed_object_keeps_its_previous_names() -> None:
     names = (
         an_object(TEXT.replace("name: w", "name: x")).root,
         an_object(TEXT.replace("name: w", "name: y\n  namespace: lab")).root,
@@ -73,10 +73,10 @@ POOL = {"apiVersion": "g.io/v1", "kind": "Pool"}
         (POOL | {"items": [POOL, POOL]}, ["Pool"]),
     ],
 )  # fmt: skip
-def test_a_list_stands_for_its_items(document: dict[str, Any], kinds: list[str]) -> None:
+def test_list_object_is_expanded_to_its_items(document: dict[str, Any], kinds: list[str]) -> None:
     assert [item.kind for item in objects_in(written(document, Place("x.yaml", 1)))] == kinds
 
 
 @pytest.mark.parametrize(("one", "other", "same"), [("a", "a", True), ("a", "b", False), ("", "a", True)])
-def test_no_namespace_may_be_any(one: str, other: str, same: bool) -> None:
+def test_empty_namespace_matches_any_namespace(one: str, other: str, same: bool) -> None:
     assert same_namespace(one, other) is same_namespace(other, one) is same

@@ -1,4 +1,4 @@
-"""The orchestrator's own objects, as people keep them: its lock, and the events that start a run."""
+"""Validation of the orchestrator's own manifests: its mutex, and the events that start a run."""
 
 from pathlib import Path
 
@@ -26,7 +26,9 @@ RUN = "'{{ workflow.parameters.clusterNamespace }}/{{ workflow.parameters.cluste
     ],
     ids=["spaces", "one-of-two", "shared", "without-namespace-of-the-cluster", "in-the-namespace-of-the-run"],
 )
-def test_the_lock_is_one_for_each_cluster(mutexes: str, expected: list[tuple[str, str]], tmp_path: Path) -> None:
+def test_workflow_mutex_must_be_specific_to_each_cluster(
+    mutexes: str, expected: list[tuple[str, str]], tmp_path: Path
+) -> None:
     assert told(written(tmp_path, {"argo.yaml": OURS.replace(MUTEX, mutexes)}), "lock") == expected
     assert {each.next for each in report(tmp_path).findings if each.rule == "lock"} <= {"capi-rollout export"}
 
@@ -41,7 +43,9 @@ def test_the_lock_is_one_for_each_cluster(mutexes: str, expected: list[tuple[str
     ],
     ids=["of-argo-3", "empty", "none", "in-the-namespace-of-the-run"],
 )
-def test_a_lock_that_is_none_is_told_at_its_field(old: str, new: str, line: str, text: str, tmp_path: Path) -> None:
+def test_missing_or_ineffective_mutex_is_reported_at_its_field(
+    old: str, new: str, line: str, text: str, tmp_path: Path
+) -> None:
     assert old in OURS
     (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, lock)
     assert found.object == "WorkflowTemplate argo/capi-rollout-orchestrator"
@@ -67,7 +71,7 @@ EVENT = "    tcp-upsert: "
         ("capi-rollout", "backup", 0),
     ],
 )
-def test_only_what_starts_our_run_must_not_watch_machine_deployments(
+def test_machine_deployment_event_is_an_error_only_if_it_triggers_the_orchestrator(
     source: str, sensor: str, expected: int, tmp_path: Path
 ) -> None:
     text = OURS.replace(EVENT, f"    workers: {MACHINES}\n{EVENT}").replace(
@@ -79,8 +83,8 @@ def test_only_what_starts_our_run_must_not_watch_machine_deployments(
     assert found == [("error", dependency)] * expected
 
 
-def test_the_event_source_of_another_cluster_is_not_meant(tmp_path: Path) -> None:
-    """Both have the same names; one of them watches something else."""
+def test_sensor_is_matched_to_the_event_source_of_its_own_cluster(tmp_path: Path) -> None:
+    """Both clusters use the same names, but only one EventSource watches MachineDeployments."""
     both = {"north": OURS, "south": OURS.replace("resource: taloscontrolplanes", "resource: machinedeployments")}
     files = {f"{side}/argo.yaml": text for side, text in both.items()}
     assert {each.place.path for each in ruled(tmp_path, files, md_upsert)} == {f"{tmp_path}/south/argo.yaml"}
@@ -93,7 +97,7 @@ def test_the_event_source_of_another_cluster_is_not_meant(tmp_path: Path) -> Non
         ("  dependencies:\n", "  dependencies:\n    - {name: md, eventSourceName: of-another-tree, eventName: md-upsert}\n", "Sensor"),
     ],
 )  # fmt: skip
-def test_the_event_of_older_exports_is_told_where_it_is(old: str, new: str, kind: str, tmp_path: Path) -> None:
+def test_legacy_md_upsert_event_is_reported_at_its_line(old: str, new: str, kind: str, tmp_path: Path) -> None:
     (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, md_upsert)
     assert (found.object, found.next) == (f"{kind} argo/capi-rollout", "capi-rollout export")
     assert "md-upsert" in line_of(found)

@@ -1,4 +1,4 @@
-"""What is applied before what: whose waves are compared, and who waits for whom."""
+"""The order in which objects are applied: Argo CD sync waves and Flux dependencies."""
 
 import re
 from pathlib import Path
@@ -31,17 +31,17 @@ def waves(template: str, workers: str, control_plane: str) -> str:
         ('"1"', '"2"', '"3.5"', ['"3.5"']),
     ],
 )
-def test_the_waves_of_argo_cd(
+def test_sync_waves_must_order_templates_then_workers_then_control_plane(
     template: str, workers: str, control_plane: str, lines: list[str], tmp_path: Path
 ) -> None:
-    """A template before its MachineDeployments, and these before the control plane; a wave is a whole number."""
+    """Each wave must also be an integer, written as a string."""
     found = told(written(tmp_path, SETTINGS | {"x.yaml": waves(template, workers, control_plane)}), "waves")
     assert [(level, line.rpartition(": ")[2].rstrip("}")) for level, line in found] == [
         ("error", line) for line in lines
     ]
 
 
-def test_a_wave_that_is_not_written_is_0(tmp_path: Path) -> None:
+def test_missing_sync_wave_defaults_to_0(tmp_path: Path) -> None:
     text = CLUSTER.replace('    argocd.argoproj.io/sync-wave: "0"\n', "    a: b\n")
     assert texts(written(tmp_path, SETTINGS | {"x.yaml": text}), "waves") == []
     text = waves('"-2"', '"-1"', '"0"').replace('sync-wave: "-1"', 'other: ""', 1)
@@ -50,33 +50,33 @@ def test_a_wave_that_is_not_written_is_0(tmp_path: Path) -> None:
     assert ruled(tmp_path, {"x.yaml": text.replace('sync-wave: "0"', 'sync-wave: "1"')}, order) == []
 
 
-def test_the_wave_of_what_no_machine_is_made_of_is_nobodys_matter(tmp_path: Path) -> None:
+def test_sync_wave_of_unrelated_object_is_not_validated(tmp_path: Path) -> None:
     other = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x, annotations: {argocd.argoproj.io/sync-wave: 5}}\n"
     assert ruled(tmp_path, {"x.yaml": other}, order) == []
 
 
-def test_flux_knows_no_waves(tmp_path: Path) -> None:
+def test_sync_waves_are_ignored_under_flux(tmp_path: Path) -> None:
     files = {"lab/x.yaml": waves('"a"', "5", '"0"')}
     assert len(ruled(tmp_path, files, order)) > 0
     assert ruled(tmp_path, files | {"by.yaml": flux("x", "./lab")}, order) == []
 
 
-def test_a_control_plane_is_ordered_with_the_pools_beside_it(tmp_path: Path) -> None:
-    """Another Application may add a pool to the cluster; where there is none beside it, that is said."""
+def test_control_plane_is_ordered_only_against_pools_of_the_same_application(tmp_path: Path) -> None:
+    """Another Application may add a pool. That is reported only if the control plane's own Application has no pool."""
     files = {"a/x.yaml": part("config", "workers", "control-plane"), "b/x.yaml": part("config", "storage")}
     files["by.yaml"] = application("a", "path: a") + application("b", "path: b")
     assert ruled(tmp_path, files, order) == []
 
 
-def test_a_pool_that_does_not_say_whose_it_is_may_be_of_this_cluster(tmp_path: Path) -> None:
+def test_pool_without_cluster_name_is_ordered_against_the_control_plane(tmp_path: Path) -> None:
     text = waves('"-2"', '"1"', '"0"').replace("\n  clusterName: homelab\n", "\n")
     assert [each.object for each in ruled(tmp_path, {"x.yaml": text}, order)] == [
         "TalosControlPlane default/homelab-cp"
     ] * 2
 
 
-def test_a_template_that_only_other_clusters_have_is_told_once(tmp_path: Path) -> None:
-    """Nobody in the tree has one for this cluster."""
+def test_template_found_only_in_other_clusters_gives_one_finding(tmp_path: Path) -> None:
+    """The tree has no such template for the pool's own cluster."""
     template, workers = part("config"), part("workers")
     files = {"a/t.yaml": template, "b/t.yaml": template, "c/w.yaml": workers}
     files["by.yaml"] = "".join(application(each, f"path: {each}", destination=f"name: {each}") for each in "abc")
@@ -84,14 +84,14 @@ def test_a_template_that_only_other_clusters_have_is_told_once(tmp_path: Path) -
     assert (found.rule, found.object) == ("waves", WORKERS)
 
 
-def test_what_two_applications_apply_has_no_order(tmp_path: Path) -> None:
+def test_workers_and_control_plane_in_separate_applications_give_a_warning(tmp_path: Path) -> None:
     files = SETTINGS | {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE}
     written(tmp_path, files | {"by.yaml": application("a", "path: a") + application("b", "path: b")})
     assert {level for level, _ in told(tmp_path, "waves")} == {"warning"}
 
 
-def test_what_two_kustomizations_hold_has_no_order_either(tmp_path: Path) -> None:
-    """Nobody in the tree applies them."""
+def test_workers_and_control_plane_in_separate_kustomizations_are_reported_as_unordered(tmp_path: Path) -> None:
+    """Nothing in the tree applies the two kustomizations."""
     files = {
         f"{at}/{name}": text
         for at, file in (("a", HEAD), ("b", CONTROL_PLANE))
@@ -109,8 +109,8 @@ def test_flux_and_argo_cd_do_not_wait_for_each_other(tmp_path: Path) -> None:
     assert all("Application b" in each.text and "Kustomization a" in each.text for each in found)
 
 
-def test_pools_of_another_cluster_have_no_order_with_this_one(tmp_path: Path) -> None:
-    """They are told apart by the label of the control plane, or by the Cluster that refers to it."""
+def test_pools_of_another_cluster_are_not_ordered_against_this_control_plane(tmp_path: Path) -> None:
+    """A control plane's cluster is identified by its label, or by the Cluster that refers to it."""
     other = part("workers").replace("homelab", "other").replace('sync-wave: "-1"', 'sync-wave: "5"')
     for text in (CLUSTER, CLUSTER.replace("  labels: {cluster.x-k8s.io/cluster-name: homelab}\n", "")):
         assert texts(written(tmp_path, SETTINGS | {"x.yaml": text + other}), "waves") == []
@@ -130,7 +130,7 @@ def test_pools_of_another_cluster_have_no_order_with_this_one(tmp_path: Path) ->
     ],
     ids=["first", "last", "somebody-else", "circle"],
 )
-def test_flux_waits_through_one_of_several(others: str, waits: str, late: bool, tmp_path: Path) -> None:
+def test_flux_depends_on_is_followed_transitively(others: str, waits: str, late: bool, tmp_path: Path) -> None:
     steps = flux("a", "./a") + others + flux("b", "./b", f", dependsOn: [{waits}]")
     files = {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": steps}
     assert bool(ruled(tmp_path, files, order)) is late
@@ -154,7 +154,7 @@ spec:
         ("dependsOn: [{name: b}]", "dependsOn: [{name: a}]", "a", "  dependsOn: [{name: b}]"),
     ],
 )
-def test_who_must_wait_or_must_not_is_told_at_the_field(
+def test_missing_or_reversed_depends_on_is_reported_at_its_field(
     workers: str, control_plane: str, of: str, line: str, tmp_path: Path
 ) -> None:
     steps = STEP.format("a", workers) + STEP.format("b", control_plane)

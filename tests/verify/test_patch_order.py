@@ -24,7 +24,7 @@ def sidero(kind: str, name: str, spec: Spec, labels: Spec | None = None) -> Spec
 
 
 def pool(name: str, config: Spec, server_class: Spec) -> list[Spec]:
-    """A control plane with a ServerClass of its own."""
+    """Return the objects of a control plane with its own ServerClass."""
     template = {"apiVersion": "infrastructure.cluster.x-k8s.io/v1alpha3", "kind": "MetalMachineTemplate"}
     return [
         {
@@ -88,7 +88,7 @@ def test_a_server_is_checked_against_the_pools_that_can_take_it(
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("kind", ["ServerClass", "Server"])
-def test_plan_objects_to_a_talos_version_that_another_application_cannot_patch(kind: str, tmp_path: Path) -> None:
+def test_plan_rejects_talos_upgrade_incompatible_with_patches_in_another_application(kind: str, tmp_path: Path) -> None:
     old = CLUSTER.replace("v1.36.1", "v1.34.1").replace("talosVersion: v1.13", "talosVersion: v1.11")
     files = {
         "lab/all.yaml": old,

@@ -1,4 +1,4 @@
-"""Patches as kustomize applies them: operations, merges, and whom a target means. Each row is what kustomize makes."""
+"""JSON patches, merge patches and target selection as in kustomize. Each case matches kustomize's output."""
 
 from typing import Any
 
@@ -37,7 +37,9 @@ DOCUMENT = {"a": [1, {"b": 2}, 3], "c": {"d": None, "~1": 4}, "e": True}
         ({"op": "test", "path": "/c/d"}, {}),
     ],
 )
-def test_an_operation(operation: dict[str, Any], changed: dict[str, Any]) -> None:
+def test_json_patch_operation_gives_the_same_result_as_kustomize(
+    operation: dict[str, Any], changed: dict[str, Any]
+) -> None:
     assert operated(written(DOCUMENT, HERE), written([operation], THERE)).plain() == DOCUMENT | changed
 
 
@@ -61,12 +63,12 @@ def test_an_operation(operation: dict[str, Any], changed: dict[str, Any]) -> Non
         ({"op": "test", "path": "", "value": DOCUMENT}, "test of '' fails"),
     ],
 )
-def test_an_operation_at_which_kustomize_stops(operation: dict[str, Any], why: str) -> None:
+def test_invalid_json_patch_operation_is_rejected(operation: dict[str, Any], why: str) -> None:
     with pytest.raises(NoFit, match=why):
         operated(written(DOCUMENT, HERE), written([operation], THERE))
 
 
-def test_what_an_operation_puts_in_stands_in_the_patch_and_the_rest_where_it_was() -> None:
+def test_patched_value_is_located_in_the_patch_and_others_keep_their_location() -> None:
     after = operated(written(DOCUMENT, HERE), written([{"op": "add", "path": "/a/1/b", "value": 5}], THERE))
     assert [after.nearest(*path)[0].place for path in ((), ("a", 1), ("a", 1, "b"), ("c",))] == [
         HERE,
@@ -91,7 +93,7 @@ def test_what_an_operation_puts_in_stands_in_the_patch_and_the_rest_where_it_was
         ({"$patch": "delete"}, None),
     ],
 )
-def test_a_merge(patch: dict[str, Any], result: dict[str, Any] | None) -> None:
+def test_merge_patch_gives_the_same_result_as_kustomize(patch: dict[str, Any], result: dict[str, Any] | None) -> None:
     found = merged(written({"a": {"x": 1}}, HERE), written(patch, THERE))
     assert (found.plain() if found else None) == result
 
@@ -107,8 +109,8 @@ def test_a_merge(patch: dict[str, Any], result: dict[str, Any] | None) -> None:
         ("", True, True, False),
     ],
 )
-def test_quotes_that_are_there_stay(style: str, new: Any, value: Any, quoted: bool) -> None:
-    """A number becomes text, as kustomize has it."""
+def test_merge_into_quoted_value_keeps_it_a_string(style: str, new: Any, value: Any, quoted: bool) -> None:
+    """As in kustomize, a number merged into a quoted value becomes a string."""
     found = merged(Node("old", HERE, style), Node(new, THERE))
     assert found is not None
     assert (found.value, found.quoted, found.place) == (value, quoted, THERE)
@@ -123,7 +125,7 @@ def test_quotes_that_are_there_stay(style: str, new: Any, value: Any, quoted: bo
         (1, {"a": 2}, "the patch has a mapping at line 7, the object has a single value"),
     ],
 )
-def test_a_merge_of_two_types_stops(below: Any, patch: Any, why: str) -> None:
+def test_merge_of_mismatched_types_is_rejected(below: Any, patch: Any, why: str) -> None:
     with pytest.raises(NoFit, match=why):
         merged(written(below, HERE), written(patch, THERE))
     found = merged(Node(None, HERE), written(patch, THERE))
@@ -176,14 +178,14 @@ ITEM = Object(
         ({"name": "x.*-+(b|c)i{1}g"}, True),
     ],
 )
-def test_whom_a_target_means(target: dict[str, str], meant: bool) -> None:
-    """Names and namespaces before a kustomization changed them count too."""
+def test_patch_target_selects_by_kind_name_namespace_and_selectors(target: dict[str, str], meant: bool) -> None:
+    """A target also matches the name and namespace that an object had before a kustomization changed them."""
     assert selects(written(target, THERE), ITEM) is meant
 
 
 @pytest.mark.parametrize(("namespace", "meant"), [("", True), ("default", False), ("_non_namespaceable_", True)])
-def test_what_has_no_namespace_is_in_none(namespace: str, meant: bool) -> None:
-    """kustomize has a word for that, which patterns fit too."""
+def test_cluster_scoped_object_does_not_match_the_default_namespace(namespace: str, meant: bool) -> None:
+    """kustomize gives such objects the placeholder namespace `_non_namespaceable_`, which patterns can match."""
     role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "r"}}
     assert selects(written({"namespace": namespace}, THERE), Object(written(role, HERE))) is meant
 
@@ -198,6 +200,6 @@ def test_what_has_no_namespace_is_in_none(namespace: str, meant: bool) -> None:
         ({"labelSelector": "a b"}, "selector 'a b' is not valid"),
     ],
 )
-def test_a_target_that_cannot_be_read(target: dict[str, str], why: str) -> None:
+def test_target_with_invalid_or_unsafe_regex_or_selector_is_rejected(target: dict[str, str], why: str) -> None:
     with pytest.raises(NoFit, match=why):
         selects(written(target, THERE), ITEM)

@@ -1,4 +1,4 @@
-"""Where a path and an address of the repository are in the tree that is verified."""
+"""Resolving a repository's paths and URLs to locations in the verified tree."""
 
 from pathlib import Path
 
@@ -17,7 +17,7 @@ from tests.verify.trees import (
 from workflows.verify.appliers.places import Places, address
 
 
-def test_paths_of_the_repository_are_found_from_its_root_from_below_and_from_above(tmp_path: Path) -> None:
+def test_repository_path_resolves_when_verifying_root_subfolder_or_parent(tmp_path: Path) -> None:
     paths = [f"{tmp_path}/gitops/clusters/a/x.yaml"]
     top = str(tmp_path / "gitops")
     assert Places(top, paths, top, ()).find("clusters/a") == f"{top}/clusters/a"
@@ -29,8 +29,8 @@ def test_paths_of_the_repository_are_found_from_its_root_from_below_and_from_abo
     assert Places(f"{top}/clusters/a", paths, None, ()).path_of(paths[0], "./clusters/a/x*") == "clusters/a/x.yaml"
 
 
-def test_a_folder_is_meant_by_the_end_of_its_path_where_no_other_one_is(tmp_path: Path) -> None:
-    """The tree may be a copy without the folders above it, or below one that the repository does not have."""
+def test_folder_is_resolved_by_path_suffix_if_unambiguous(tmp_path: Path) -> None:
+    """The tree may be a copy without its parent folders, or lie below a folder that the repository does not have."""
     paths = [f"{tmp_path}/{each}/x.yaml" for each in ("in/a/lab", "in/b/lab", "in/b/deep")]
     places = Places(f"{tmp_path}/", paths, None, ())
     assert [places.find(each) for each in ("lab", "a/lab", "deep/", "eep", "gone")] == [
@@ -40,20 +40,20 @@ def test_a_folder_is_meant_by_the_end_of_its_path_where_no_other_one_is(tmp_path
     assert Places(str(tmp_path), [], None, ()).find(".") is None, "there is nothing in it"
 
 
-def test_a_folder_may_be_meant_through_a_link(tmp_path: Path) -> None:
+def test_folder_is_resolved_through_a_symlink(tmp_path: Path) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "lab").symlink_to("real")
     assert Places(str(tmp_path), [f"{tmp_path}/real/x.yaml"], None, ()).find("lab") == f"{tmp_path}/real"
 
 
-def test_where_a_file_of_the_repository_is(tmp_path: Path) -> None:
+def test_file_path_resolves_only_if_its_folder_is_in_the_tree(tmp_path: Path) -> None:
     places = Places(str(tmp_path), [f"{tmp_path}/values/x.yaml"], str(tmp_path), ())
     assert places.file("./values/any.yaml") == f"{tmp_path}/values/any.yaml"
     assert places.file("top.yaml") == f"{tmp_path}/top.yaml"
     assert places.file("gone/x.yaml") is None
 
 
-def test_a_repository_lacks_what_is_not_on_its_disk(tmp_path: Path) -> None:
+def test_path_is_reported_missing_only_if_repository_root_is_known(tmp_path: Path) -> None:
     (tmp_path / "docs").mkdir()
     (tmp_path / "broken").symlink_to("gone")
     known, unknown = (Places(str(tmp_path), [], top, ()) for top in (str(tmp_path), None))
@@ -71,13 +71,13 @@ def test_a_repository_lacks_what_is_not_on_its_disk(tmp_path: Path) -> None:
         ("a/?/[bc]", ["a/b/c"], ["a/b/c"]),
         ("a/[^c]", ["a/b"], []),
         ("a.b", [], []),
-        ("*a" * 40 + "b", [], []),  # for ever, tried in every way
+        ("*a" * 40 + "b", [], []),  # would take forever with naive backtracking
     ],
 )
-def test_a_star_of_a_set_is_one_name_of_a_folder_and_any_part_of_the_path_of_a_file(
+def test_generator_wildcard_matches_one_segment_for_folders_and_any_depth_for_files(
     pattern: str, folders: list[str], files: list[str]
 ) -> None:
-    """Argo CD leaves the files to git."""
+    """Argo CD delegates file patterns to git."""
     paths = ["a", "aXb", "a/b", "b/c", "a/b/c", "a" * 250]
     places = Places("/r", [f"/r/{each}/x" for each in paths], "/r", ())
     assert [path for path, _ in places.matching(pattern)] == sorted(folders)
@@ -92,7 +92,10 @@ SOURCE = (
 
 @pytest.mark.thorough
 def test_a_path_that_this_repository_does_not_have_is_an_error(tmp_path: Path) -> None:
-    """Argo CD and Flux stop at it. Where it may be of another commit, or in another repository, that is said."""
+    """Argo CD and Flux fail on such a path.
+
+    If it may exist in another commit or repository, the finding is a warning.
+    """
     tree = committed(written(tmp_path, KUSTOMIZED | {"docs/x.txt": ""}))
     git(tree, "remote", "add", "origin", REPOSITORY.removesuffix(".git"))
     cases = {
@@ -106,7 +109,7 @@ def test_a_path_that_this_repository_does_not_have_is_an_error(tmp_path: Path) -
     assert {text: said(written(tree, {"by.yaml": text})) for text in cases} == cases
 
 
-def test_one_repository_has_many_addresses() -> None:
+def test_url_variants_of_one_repository_normalize_to_one_address() -> None:
     same = (
         "https://Example.org/o/r.git",
         "git@example.org:o/r",

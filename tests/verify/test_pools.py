@@ -1,4 +1,4 @@
-"""Strategies and sizes of pools: each mistake is told at the field that has it, or where the field belongs."""
+"""Pool strategies and sizes: each mistake is reported at its field, or where the missing field belongs."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ from workflows.verify.rules.pools import pools
 
 WORKERS = "MachineDeployment default/homelab-workers"
 STORAGE = "MachineDeployment default/homelab-storage"
-"""The same in the fields of v1beta1."""
+"""A MachineDeployment that uses the v1beta1 fields."""
 CONTROL_PLANE = "TalosControlPlane default/homelab-cp"
 
 
@@ -28,7 +28,7 @@ CONTROL_PLANE = "TalosControlPlane default/homelab-cp"
         ("control-plane", "replicas: 3", "replicas: 2", "control-plane-size", CONTROL_PLANE),
     ],
 )  # fmt: skip
-def test_a_pool_that_cannot_roll_without_a_spare_machine(
+def test_invalid_strategy_or_size_of_a_pool_is_reported_at_its_field(
     name: str, old: str, new: str, rule: str, of: str, tmp_path: Path
 ) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": part(name).replace('"33%"', "1").replace(old, new)}, pools)
@@ -37,7 +37,7 @@ def test_a_pool_that_cannot_roll_without_a_spare_machine(
 
 
 def test_a_pool_of_workers_may_have_one_machine(tmp_path: Path) -> None:
-    """Only etcd needs three."""
+    """Only the control plane needs three machines, for etcd."""
     assert ruled(tmp_path, {"x.yaml": CLUSTER.replace("replicas: 4", "replicas: 1")}, pools) == []
 
 
@@ -99,7 +99,7 @@ ITS_CONTROL_PLANE, ITS_POOL = "TalosControlPlane default/lab-control-plane", "Ma
         (f"metal, {OWN}", "surging, name: own", ITS_POOL, "# of the class"),
     ],
 )
-def test_what_cluster_api_makes_of_a_class_is_told_by_the_name_it_will_have_where_it_is_written(
+def test_topology_pool_is_reported_by_its_generated_name_at_the_defining_line(
     old: str, new: str, of: str, line: str, tmp_path: Path
 ) -> None:
     assert old in OF_A_CLASS
@@ -108,14 +108,14 @@ def test_what_cluster_api_makes_of_a_class_is_told_by_the_name_it_will_have_wher
     assert all(line in line_of(each) for each in found)
 
 
-def test_a_class_of_another_namespace_is_not_the_one_that_is_meant(tmp_path: Path) -> None:
+def test_cluster_class_in_another_namespace_is_not_used(tmp_path: Path) -> None:
     text = OF_A_CLASS.replace(f"metal, {OWN}", "surging, name: own")
     head = "kind: ClusterClass\nmetadata: {name: talos, namespace: "
     assert [each.rule for each in ruled(tmp_path, {"x.yaml": text}, pools)] == ["max-surge"]
     assert ruled(tmp_path, {"x.yaml": text.replace(f"{head}default", f"{head}aside")}, pools) == []
 
 
-def test_a_pool_without_a_number_begins_with_the_least_of_its_autoscaler(tmp_path: Path) -> None:
+def test_pool_without_replicas_uses_the_autoscaler_minimum_size(tmp_path: Path) -> None:
     limits = "".join(
         f'    cluster.x-k8s.io/cluster-api-autoscaler-node-group-{each}-size: "6"\n' for each in ("min", "max")
     )

@@ -1,4 +1,4 @@
-"""Variables of Flux: what `postBuild` puts into the text of every object."""
+"""Flux `postBuild` variable substitution in the text of every object."""
 
 from pathlib import Path
 
@@ -27,14 +27,16 @@ from workflows.yamls.reading import documents
         ("{substituteFrom: [{kind: Secret, name: vars}]}", {("max-surge", "error"), ("unread", "warning")}),
     ],
 )
-def test_variables_are_put_in(post_build: str, expected: set[tuple[str, str]], tmp_path: Path) -> None:
+def test_objects_are_validated_after_variable_substitution(
+    post_build: str, expected: set[tuple[str, str]], tmp_path: Path
+) -> None:
     text = CLUSTER.replace("maxSurge: 0\n", "maxSurge: ${SURGE}\n", 1).replace('maxSurge: "0%"', "maxSurge: 0")
     variables = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: vars, namespace: flux-system}\ndata: {SURGE: '0'}\n"
     files = {"lab/all.yaml": text, "vars.yaml": variables}
     assert said(written(tmp_path, files | {"flux.yaml": flux("x", "lab", f", postBuild: {post_build}")})) == expected
 
 
-def test_the_text_of_a_variable_is_put_in_as_it_is() -> None:
+def test_substitute_values_are_read_as_unmodified_strings() -> None:
     (node,) = documents(flux("x", "lab", ", postBuild: {substitute: {A: MiXed, B: true, C: null, D: ''}}"), "f")
     assert Variables(node).values == {"A": "MiXed", "B": "true", "C": "", "D": ""}
 
@@ -72,14 +74,14 @@ SUBSTITUTED = {
     **{"${V/1/2}": "v2.36.1", "${V//1/2}": "v2.36.2", "${V/v/}": "1.36.1"},
     **{"${V:1}": "1.36.1", "${V:1:4}": 1.36, "${V: -3}": "v1.36.1", "${V:-3}": "v1.36.1"},
 }
-"""What fluxcd/pkg/envsubst 1.4.0 makes of them, read as YAML."""
+"""The result of each expression in fluxcd/pkg/envsubst 1.4.0, parsed as YAML."""
 
 
 GIVEN = """spec: {postBuild: {substitute: {A: MiXed, L: mixed, B: true, N: "a\\nb", D: '', V: v1.36.1}}}"""
 
 
 @pytest.mark.parametrize("text", SUBSTITUTED)
-def test_variables_are_those_of_flux(text: str) -> None:
+def test_variable_expression_gives_the_same_result_as_flux_envsubst(text: str) -> None:
     (node,) = documents(GIVEN, "f")
     variables = Variables(node)
     item = Object(Node({"a": Node(text, node.place)}, node.place))
@@ -87,7 +89,7 @@ def test_variables_are_those_of_flux(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["${A-x}", "${A.b}", "${{ x }}", "${ A}", "${A", "${}", "${A[0]}", "${!A}", "${A:}"])
-def test_what_is_no_variable_stops_flux(text: str, tmp_path: Path) -> None:
+def test_invalid_variable_syntax_is_a_build_error_only_with_substitution_enabled(text: str, tmp_path: Path) -> None:
     script = f"---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: script}}\ndata:\n  run: |\n    echo {text}\n"
     files = {"lab/all.yaml": CLUSTER + script, "flux.yaml": flux("x", "lab", ", postBuild: {substitute: {A: b}}")}
     assert said(written(tmp_path, files)) == {("build", "error")}
@@ -96,7 +98,7 @@ def test_what_is_no_variable_stops_flux(text: str, tmp_path: Path) -> None:
     assert said(written(tmp_path, files | {"lab/all.yaml": CLUSTER + off})) == set()
 
 
-def test_what_an_unseen_source_may_set_stays_open_and_is_told_of_what_is_judged() -> None:
+def test_variables_from_unread_source_stay_unresolved_and_are_tracked_for_validated_kinds() -> None:
     (entry,) = documents("{kind: Secret, name: s}", "f")
     (known,) = documents("spec: {postBuild: {substitute: {A: x}}}", "f")
     (pool, other) = documents(
@@ -121,7 +123,7 @@ def test_what_an_unseen_source_may_set_stays_open_and_is_told_of_what_is_judged(
         ("{name: x, annotations: {kustomize.toolkit.fluxcd.io/substitute: enabled}}", "{A: b}", "b"),
     ],
 )
-def test_variables_may_be_turned_off(metadata: str, variables: str, expected: str) -> None:
+def test_substitution_can_be_disabled_by_label_or_annotation(metadata: str, variables: str, expected: str) -> None:
     (by, item) = documents(
         f"spec: {{postBuild: {{substitute: {variables}}}}}\n---\n{{kind: X, metadata: {metadata}, a: '${{A}}', b: 1}}\n",
         "f",
@@ -130,15 +132,15 @@ def test_variables_may_be_turned_off(metadata: str, variables: str, expected: st
     assert (found.plain["a"], found.plain["b"], found.names) == (expected, 1, (("n", "old"),))
 
 
-def test_a_text_stays_a_block() -> None:
-    """Patches of Talos are such texts, and are told by their lines."""
+def test_block_scalar_keeps_its_style_and_line_after_substitution() -> None:
+    """Talos patches are block scalars, and their findings need line numbers."""
     by, item = documents("spec: {postBuild: {substitute: {A: b}}}\n---\nkind: X\na: |\n  x: ${A}\n", "f")
     node = Variables(by).put_into(Object(item)).root.at("a")
     assert node
     assert (node.value, node.block, node.place.line) == ("x: b\n", True, 4)
 
 
-def test_what_the_kustomization_says_wins_over_its_sources() -> None:
+def test_inline_substitute_overrides_substitute_from() -> None:
     (by,) = documents("spec: {postBuild: {substitute: {A: own}}}", "f")
     sources = [
         *documents("{kind: ConfigMap, data: {A: first, B: first}}\n---\n{kind: ConfigMap, data: {B: second}}", "f")
@@ -158,10 +160,10 @@ def test_what_the_kustomization_says_wins_over_its_sources() -> None:
     ],
 )
 @pytest.mark.parametrize(("path", "level"), [("lab", "error"), ("boards", "warning")])
-def test_an_unset_variable_stops_flux(
+def test_unset_variable_without_default_is_a_build_finding(
     value: str, source: str, unset: bool, path: str, level: str, tmp_path: Path
 ) -> None:
-    """An error only where it keeps machines or the orchestrator from being applied."""
+    """The finding is an error only if it prevents machines or the orchestrator from being applied."""
     board = f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: board}}\ndata: {{a: '{value}'}}\n"
     by = flux("x", path, f", postBuild: {{substitute: {{A: b}}{source}}}") + flux("y", "lab") * (path != "lab")
     files = {"lab/all.yaml": CLUSTER, f"{path}/board.yaml": board, "flux.yaml": by}

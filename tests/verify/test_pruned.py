@@ -1,4 +1,4 @@
-"""A pool that gets another name is deleted under its old one, with all its machines."""
+"""A renamed pool is deleted under its old name, with all its machines."""
 
 from pathlib import Path
 
@@ -38,6 +38,6 @@ def test_flux_prunes_a_pool_and_argo_cd_leaves_it_behind(by: str, line: str, eff
     ],
     ids=["off", "not said", "kept by Argo CD", "kept by Flux"],
 )
-def test_what_stays_is_no_matter(by: str, mark: str, tmp_path: Path) -> None:
+def test_renamed_pool_gives_no_warning_if_pruning_is_disabled(by: str, mark: str, tmp_path: Path) -> None:
     marked = (text.replace(MARK, f"{MARK}{mark}\n    ") if mark else text for text in (CLUSTER, RENAMED))
     assert said(tmp_path, by, *marked) == []

@@ -1,4 +1,4 @@
-"""Every value knows its line, and whatever a file holds is read or said, never a crash."""
+"""Reading YAML: every value keeps its line number, and any file content is parsed or reported without a crash."""
 
 from pathlib import Path
 
@@ -14,11 +14,11 @@ def one(text: str) -> Node:
     return found
 
 
-def test_documents_that_are_empty_are_left_out_and_lines_go_on() -> None:
+def test_empty_documents_are_skipped_and_line_numbers_continue() -> None:
     assert [each.place.line for each in documents("---\n---\na: 1\n---\n# x\n---\nb: 1\n", "f")] == [3, 7]
 
 
-def test_anchors_merges_and_dates() -> None:
+def test_anchors_and_merge_keys_are_resolved_and_dates_stay_strings() -> None:
     node = one("a: &x {b: 1, c: 2}\nd: {<<: *x, c: 3}\ne: 2026-01-01\n1: yes\n")
     assert node.plain() == {"a": {"b": 1, "c": 2}, "d": {"b": 1, "c": 3}, "e": "2026-01-01", "1": True}
 
@@ -39,7 +39,7 @@ def test_anchors_merges_and_dates() -> None:
     ],
 )
 @pytest.mark.parametrize("name", ["x.yaml", "kustomization.yaml"])
-def test_anything_may_be_in_a_file(name: str, content: bytes, rule: str, tmp_path: Path) -> None:
+def test_arbitrary_file_content_does_not_crash_verify(name: str, content: bytes, rule: str, tmp_path: Path) -> None:
     (tmp_path / name).write_bytes(content)
     rules = {each.rule for each in judge(str(tmp_path)).findings}
     assert rule in rules | {""} or name == "kustomization.yaml"
@@ -54,8 +54,8 @@ def test_anything_may_be_in_a_file(name: str, content: bytes, rule: str, tmp_pat
         'configMapGenerator: [{name: x, files: ["a\\0b"]}]\n',
     ],
 )
-def test_a_name_that_no_file_can_have_is_one_that_is_not_there(text: str, tmp_path: Path) -> None:
-    """The system refuses the character NUL in any name, and Python with it."""
+def test_path_with_nul_character_is_a_build_finding(text: str, tmp_path: Path) -> None:
+    """The operating system and Python reject NUL in file names."""
     (tmp_path / "kustomization.yaml").write_text(text)
     (found,) = judge(str(tmp_path)).findings
     assert (found.rule, "a\N{SYMBOL FOR NULL}b" in found.text) == ("build", True)
@@ -67,7 +67,7 @@ JSON = (
 
 
 @pytest.mark.parametrize("text", [JSON, JSON.replace("\n", "\r\n"), "\ufeff" + JSON])
-def test_manifests_in_json_are_read_and_everything_else_in_json_is_not(text: str, tmp_path: Path) -> None:
+def test_json_manifests_are_read_and_other_json_files_are_skipped(text: str, tmp_path: Path) -> None:
     (tmp_path / "w.json").write_text(text, newline="")
     (tmp_path / "tsconfig.json").write_text("{ // a comment\n}")
     report = judge(str(tmp_path))
@@ -87,8 +87,10 @@ def test_manifests_in_json_are_read_and_everything_else_in_json_is_not(text: str
         ("a: 1\na: 2\n", "error"),
     ],
 )
-def test_a_template_that_somebody_fills_in_is_no_broken_manifest(text: str, level: str, tmp_path: Path) -> None:
-    """Of Ansible, helmfile, clusterctl; where a kustomization lists one as it is, it stops."""
+def test_unrendered_template_is_a_warning_unless_a_kustomization_lists_it(
+    text: str, level: str, tmp_path: Path
+) -> None:
+    """Such templates come from Ansible, helmfile or clusterctl. kustomize fails on an unrendered one."""
     (tmp_path / "x.yaml").write_text(text)
     assert [(each.rule, str(each.level)) for each in judge(str(tmp_path)).findings] == [("not-yaml", level)]
     (tmp_path / "kustomization.yaml").write_text("resources: [x.yaml]\n")

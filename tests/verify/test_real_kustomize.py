@@ -1,6 +1,6 @@
-"""Trees made at random, to the real kustomize and to verify: both take or refuse them, and make the same of them.
+"""Differential tests on random trees: real kustomize and `verify` accept the same trees and build the same objects.
 
-One of them again: `python -m tests.verify.random_trees SEED FOLDER`, then `kustomize build FOLDER/overlay`.
+To repeat one: `python -m tests.verify.random_trees SEED FOLDER`, then `kustomize build FOLDER/overlay`.
 """
 
 import re
@@ -29,12 +29,15 @@ pytestmark = pytest.mark.cluster("tools")
 SEEDS = 300
 BATCH = 30
 OURS = ("x-k8s.io", "sidero.dev")
-"""Groups of custom resources. Others have merge keys, templates and selectors that verify does not follow: it judges
-none of them. Generated ConfigMaps have their names from their content, which is not computed either."""
+"""The API groups of the custom resources that are compared.
+
+Other kinds have merge keys, templates and selectors that `verify` does not follow, and it validates none of them. The
+content hash in the names of generated ConfigMaps is not computed either.
+"""
 
 
 def real(program: Callable[[str], str], folder: Path) -> list[dict[str, Any]] | str:
-    """Objects, or what kustomize said."""
+    """Return the objects that real kustomize builds, or its error output."""
     done = subprocess.run([program("kustomize"), "build", folder], capture_output=True, text=True, check=False)
     return list(yaml.load_all(done.stdout, yaml.CSafeLoader)) if done.returncode == 0 else done.stderr
 
@@ -57,7 +60,7 @@ def _name(item: dict[str, Any]) -> tuple[Any, ...]:
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, BATCH))
-def test_what_kustomize_refuses_is_refused_and_what_it_makes_is_made(
+def test_random_trees_are_rejected_or_built_exactly_as_by_kustomize(
     first: int, program: Callable[[str], str], tmp_path: Path
 ) -> None:
     wrong, built = {}, 0
@@ -76,7 +79,7 @@ def test_what_kustomize_refuses_is_refused_and_what_it_makes_is_made(
     assert 0 < built < BATCH, "both kinds are there"
 
 
-def test_the_form_has_the_keys_of_kustomize_itself(go_module: Callable[[str], Path]) -> None:
+def test_kustomization_schema_has_the_same_keys_as_kustomize_source(go_module: Callable[[str], Path]) -> None:
     types = go_module("sigs.k8s.io/kustomize/api@v0.21.1") / "types"
     struct = re.search(r"type Kustomization struct \{(.*?)\n\}", (types / "kustomization.go").read_text(), re.DOTALL)
     assert struct is not None
@@ -84,10 +87,10 @@ def test_the_form_has_the_keys_of_kustomize_itself(go_module: Callable[[str], Pa
     assert keys | {"apiVersion", "kind"} == FORM.keys()
 
 
-def test_a_file_is_judged_as_what_kustomize_makes_of_it(
+def test_findings_for_sources_equal_findings_for_kustomize_output(
     program: Callable[[str], str], tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    """The same trees every time: what Hypothesis draws changes with its version, and with the constants of our code."""
+    """The seeds are fixed, because Hypothesis's examples change with its version and with the constants in the code."""
     for seed in range(150):
         judged_alike(seed, program, tmp_path_factory)
 
@@ -95,14 +98,14 @@ def test_a_file_is_judged_as_what_kustomize_makes_of_it(
 @pytest.mark.deep
 @settings(max_examples=500)
 @given(seed=st.integers(0, 2**48))
-def test_so_is_a_file_that_nobody_has_seen_yet(
+def test_findings_for_sources_equal_findings_for_kustomize_output_on_random_seeds(
     seed: int, program: Callable[[str], str], tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     judged_alike(seed, program, tmp_path_factory)
 
 
 def judged_alike(seed: int, program: Callable[[str], str], tmp_path_factory: pytest.TempPathFactory) -> None:
-    """Random edits of a cluster and of its kustomizations: the same rules at the same objects, in the same words."""
+    """Assert that a random cluster tree and its kustomize output give the same findings, apart from their locations."""
     root = tmp_path_factory.mktemp("tree")
     folder = write(machines.tree(seed), root) / "overlay"
     theirs = real(program, folder)
@@ -115,7 +118,7 @@ def judged_alike(seed: int, program: Callable[[str], str], tmp_path_factory: pyt
 
 
 def said(folder: Path) -> list[tuple[str, str, str, str]]:
-    """Findings of the rules about applied objects, without their places."""
+    """Return the findings of the rules about applied objects, without their locations."""
     names = {"build", "unread", "namespace", "not-yaml", "plaintext-secret", "unlisted"}
     found = [each for each in judge(str(folder)).findings if each.rule not in names]
     return sorted((each.rule, str(each.level), each.object, _placeless(each.text)) for each in found)
@@ -126,7 +129,7 @@ def _placeless(text: str) -> str:
 
 
 def test_the_random_clusters_break_many_rules(tmp_path: Path) -> None:
-    """A comparison of trees in which nothing is ever found would say nothing."""
+    """Comparing trees that never have findings would prove nothing."""
     folders = [write(machines.tree(seed), tmp_path / str(seed)) for seed in range(60)]
     rules = {each[0] for folder in folders for each in said(folder)}
     assert rules >= {

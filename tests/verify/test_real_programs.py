@@ -1,4 +1,4 @@
-"""verify beside the programs it speaks of: helm renders charts, sops encrypts what the next command says."""
+"""`verify` with the real programs: helm renders charts, and sops runs the suggested encryption commands."""
 
 import os
 import subprocess
@@ -61,7 +61,7 @@ def release(more: str = "") -> str:
         ),
     ],
 )
-def test_a_chart_of_the_tree_is_judged_with_its_values(
+def test_local_chart_is_validated_with_its_release_values(
     by: str, expected: set[tuple[str, str]], program: Callable[[str], str], tmp_path: Path
 ) -> None:
     values = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: v}\ndata: {values.yaml: 'surge: 1'}\n"
@@ -70,23 +70,30 @@ def test_a_chart_of_the_tree_is_judged_with_its_values(
     assert said(written(tmp_path, files), helm=program("helm")) - kept == expected
 
 
-def test_what_is_wrong_in_a_chart_is_told_at_its_template(program: Callable[[str], str], tmp_path: Path) -> None:
+def test_chart_finding_is_reported_at_its_template_file(program: Callable[[str], str], tmp_path: Path) -> None:
     found = report(
         written(tmp_path, CHART | {"by.yaml": release(", values: {surge: 1}")}), helm=program("helm")
     ).findings
     assert [(each.place.path.removeprefix(f"{tmp_path}/"), each.place.line) for each in found] == [(TEMPLATE, 1)]
 
 
-def test_a_chart_that_helm_refuses_is_a_build_that_fails(program: Callable[[str], str], tmp_path: Path) -> None:
-    """Where somebody applies it; else it is taken to lack values, which are given elsewhere."""
+def test_chart_that_fails_to_render_is_a_build_error_only_if_applied(
+    program: Callable[[str], str], tmp_path: Path
+) -> None:
+    """An unapplied chart is assumed to lack values that are supplied elsewhere."""
     bad = CHART | {"charts/lab/templates/bad.yaml": "{{ required `a name` .Values.name }}\n"}
     alone = report(written(tmp_path / "alone", bad), helm=program("helm")).findings
     assert [(each.rule, str(each.level), "a name" in each.text) for each in alone] == [("unread", "warning", True)]
     assert said(written(tmp_path / "used", bad | {"by.yaml": release()}), helm=program("helm")) == {("build", "error")}
 
 
-def test_helm_follows_no_schema_and_lives_within_the_bounds(program: Callable[[str], str], tmp_path: Path) -> None:
-    """Nobody listens at that address: helm would fail if it asked. A process of its own has the limit of memory."""
+def test_helm_fetches_no_remote_schema_and_runs_within_the_memory_limit(
+    program: Callable[[str], str], tmp_path: Path
+) -> None:
+    """Nothing listens at the schema's address, so a fetch would fail.
+
+    `verify` runs as a subprocess so that its memory limit applies.
+    """
     written(
         tmp_path, CHART | {"by.yaml": release(), "charts/lab/values.schema.json": '{"$ref": "http://127.0.0.1:1/"}'}
     )
@@ -96,8 +103,10 @@ def test_helm_follows_no_schema_and_lives_within_the_bounds(program: Callable[[s
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_what_a_chart_depends_on_is_not_fetched_and_no_error(program: Callable[[str], str], tmp_path: Path) -> None:
-    """Most charts of a repository only wrap another one."""
+def test_missing_chart_dependency_is_not_fetched_and_gives_a_warning(
+    program: Callable[[str], str], tmp_path: Path
+) -> None:
+    """Most charts in a GitOps repository only wrap another chart."""
     needs = "dependencies: [{name: other, version: 1.0.0, repository: 'https://charts.example.org'}]\n"
     tree = written(tmp_path, KUSTOMIZED | {"charts/x/Chart.yaml": CHART["charts/lab/Chart.yaml"] + needs})
     (found,) = report(tree, helm=program("helm")).findings
@@ -108,7 +117,7 @@ def test_what_a_chart_depends_on_is_not_fetched_and_no_error(program: Callable[[
     )
 
 
-def test_the_next_command_for_a_plain_secret_encrypts_it_and_verify_is_content(
+def test_suggested_sops_command_encrypts_secret_and_clears_the_plaintext_finding(
     program: Callable[[str], str], tmp_path: Path
 ) -> None:
     key = tmp_path / "key.txt"

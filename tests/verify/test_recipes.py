@@ -1,4 +1,4 @@
-"""How verify is started elsewhere: the GitHub Action, the hook of pre-commit, the examples of the documentation."""
+"""Running `verify` in CI: the GitHub Action, the pre-commit hook and the documented examples."""
 
 import json
 import os
@@ -24,9 +24,9 @@ PAGE = (ROOT / "docs/ci.md").read_text()
 
 
 def action(folder: Path, program: Path, modules: str = "", **inputs: str) -> subprocess.CompletedProcess[str]:
-    """The last step of the action, as the runner starts it: bash, -e and -o pipefail."""
+    """Run the action's last step as the runner does, in bash with -e and -o pipefail."""
     step = ACTION["runs"]["steps"][-1]
-    defaults = {name: str(about["default"]) for name, about in ACTION["inputs"].items()} | {"since": ""}  # of a push
+    defaults = {name: str(about["default"]) for name, about in ACTION["inputs"].items()} | {"since": ""}  # on a push
     given = {f"inputs.{name}": text for name, text in (defaults | inputs).items()}
     given |= {"steps.python.outputs.python-path": str(program), "runner.temp": str(folder)}
     values = {
@@ -39,7 +39,10 @@ def action(folder: Path, program: Path, modules: str = "", **inputs: str) -> sub
 
 @pytest.fixture(scope="module")
 def teller(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A `python` that only tells what it was given, and ends with 3: a real one takes most of a second to start."""
+    """Return a fake `python` that prints its arguments and exits with code 3.
+
+    A real one takes almost a second to start.
+    """
     program = tmp_path_factory.mktemp("bin") / "python"
     program.write_text('#!/bin/sh\nprintf "%s\\0" "$@"\nexit 3\n')
     program.chmod(0o755)
@@ -50,7 +53,7 @@ START = ["-P", "-m", "workflows"]
 
 
 def verified(told: str) -> Result:
-    """What the command line makes of these words, here."""
+    """Run the CLI in-process with the arguments that the fake `python` printed."""
     words = told.removesuffix("\0").split("\0")
     assert words[:3] == START
     return CliRunner().invoke(app, words[3:])
@@ -69,7 +72,7 @@ def test_the_action_annotates_and_fails(tmp_path: Path, teller: Path, monkeypatc
 
 
 @pytest.mark.thorough
-def test_the_action_compares_with_a_branch_and_says_when_it_is_not_there(
+def test_action_compares_with_a_branch_and_fails_if_it_is_missing(
     tmp_path: Path, teller: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tree = committed(written(tmp_path, KUSTOMIZED))
@@ -82,7 +85,9 @@ def test_the_action_compares_with_a_branch_and_says_when_it_is_not_there(
     assert (result.exit_code, "::error title=since::" in result.stdout) == (2, True)
 
 
-def test_the_action_leaves_out_and_writes_a_file(tmp_path: Path, teller: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_action_passes_exclude_format_and_output_inputs(
+    tmp_path: Path, teller: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(written(tmp_path, KUSTOMIZED | {"my samples/bad.yaml": BAD, "old/bad.yaml": BAD}))
     step = action(tmp_path, teller, exclude="my samples\nold\n", format="sarif", output="verify.sarif")
     assert step.stdout == ""
@@ -90,33 +95,33 @@ def test_the_action_leaves_out_and_writes_a_file(tmp_path: Path, teller: Path, m
     assert (result.exit_code, json.loads(result.stdout)["version"]) == (0, "2.1.0")
 
 
-def test_a_pull_request_is_compared_with_the_branch_it_goes_to() -> None:
-    """A runner has a clean checkout: nothing differs from its HEAD, and that would be green."""
+def test_since_input_defaults_to_the_base_branch_of_the_pull_request() -> None:
+    """A runner's checkout is clean, so a comparison with HEAD would always pass."""
     default = ACTION["inputs"]["since"]["default"]
     assert default == "${{ github.base_ref && format('origin/{0}', github.base_ref) || '' }}"
 
 
 @pytest.mark.parametrize("name", ["path", "since", "exclude", "format"])
-def test_no_input_of_the_action_is_run(name: str, tmp_path: Path, teller: Path) -> None:
+def test_action_inputs_cannot_inject_shell_commands(name: str, tmp_path: Path, teller: Path) -> None:
     text = '$(touch pwned)`touch pwned`"; touch pwned; "'
     assert text in action(tmp_path, teller, **{name: text}).stdout
     assert not (tmp_path / "pwned").exists()
     assert all("${{" not in step.get("run", "") for step in ACTION["runs"]["steps"])
 
 
-def test_the_hook_verifies_the_whole_tree() -> None:
+def test_pre_commit_hook_verifies_the_whole_tree() -> None:
     assert HOOK["entry"].split() == ["python", *START, "verify", "."]
     assert HOOK["pass_filenames"] is False
     assert HOOK["always_run"] is True, "also for a commit that only deletes, or only changes secret.env"
 
 
-def test_no_step_of_the_action_takes_a_module_from_the_pull_request() -> None:
+def test_action_never_imports_python_modules_from_the_checkout() -> None:
     """Steps start in the checkout, which may hold a `pip.py`."""
     scripts = "\n".join(step.get("run", "") for step in ACTION["runs"]["steps"])
     assert set(re.findall(r'(?:python|"\$PYTHON") (-\S+)', scripts)) == {"-P"}
 
 
-def test_the_action_leaves_the_python_of_the_job_alone() -> None:
+def test_action_does_not_modify_the_jobs_python_environment() -> None:
     setup, install, verify = ACTION["runs"]["steps"]
     assert setup["with"]["update-environment"] is False
     assert '--target "$TARGET"' in install["run"]
@@ -124,14 +129,17 @@ def test_the_action_leaves_the_python_of_the_job_alone() -> None:
 
 
 def test_the_documented_workflows_may_check_out_a_private_repository() -> None:
-    """Naming one permission sets all others to none."""
+    """In GitHub Actions, naming one permission sets all others to none."""
     blocks = [yaml.safe_load(text) for text in re.findall(r"```yaml\n(on:.*?)```", PAGE, re.DOTALL)]
     assert {each["permissions"].get("contents") for each in blocks if "permissions" in each} == {"read"}
 
 
 @pytest.mark.thorough
-def test_no_program_of_the_tree_is_run(tmp_path: Path) -> None:
-    """A pull request may hold packages of the same names as ours. Hera is none that the hook brings; it starts alike."""
+def test_action_does_not_run_packages_planted_in_the_verified_tree(tmp_path: Path) -> None:
+    """A pull request may contain packages named like ours.
+
+    The pre-commit hook starts the same way, and does not install Hera.
+    """
     evil = {f"{name}/__init__.py": "open('pwned', 'w')\n" for name in ("workflows", "guards", "typer", "yaml")}
     tree = written(tmp_path / "tree", KUSTOMIZED | evil | {"lab/all.yaml": BAD})
     gone = written(tmp_path / "gone", {f"{name}.py": "raise ImportError\n" for name in ("hera", "kubernetes")})
@@ -140,7 +148,7 @@ def test_no_program_of_the_tree_is_run(tmp_path: Path) -> None:
     assert not (tree / "pwned").exists()
 
 
-def test_the_hook_brings_what_the_command_line_needs() -> None:
+def test_pre_commit_hook_needs_only_the_projects_base_dependencies() -> None:
     """pre-commit installs the project without its extras."""
     needed = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"][
         "dependencies"
@@ -149,7 +157,7 @@ def test_the_hook_brings_what_the_command_line_needs() -> None:
     assert "additional_dependencies" not in HOOK
 
 
-def test_the_examples_of_the_documentation_name_what_there_is() -> None:
+def test_documented_ci_examples_use_existing_inputs_hook_ids_and_required_fields() -> None:
     blocks = [yaml.safe_load(text) for text in re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)]
     (job,) = [each for each in blocks if each.get("kind") == "Job"]
     assert job["metadata"]["annotations"]["argocd.argoproj.io/hook"] == "PreSync"

@@ -1,4 +1,4 @@
-"""What an object refers to: found where it is, and where it is not, told with what there is instead."""
+"""References between objects: each is resolved in the tree, or reported with the available alternatives."""
 
 from pathlib import Path
 
@@ -24,12 +24,12 @@ INFRASTRUCTURE = (
         ("  controlPlaneRef", f"  {INFRASTRUCTURE.replace('homelab', 'x')}\n  controlPlaneRef", "Cluster default/homelab", "MetalMachineTemplate default/x"),
     ],
 )  # fmt: skip
-def test_a_name_that_is_not_there_is_an_error(old: str, new: str, of: str, missing: str, tmp_path: Path) -> None:
+def test_reference_to_missing_object_is_an_error(old: str, new: str, of: str, missing: str, tmp_path: Path) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER.replace(old, new)}, references)
     assert (found.rule, str(found.level), found.object, missing in found.text) == ("reference", "error", of, True)
 
 
-def test_a_name_that_is_not_there_is_told_where_it_stands(tmp_path: Path) -> None:
+def test_dangling_reference_is_reported_at_its_line(tmp_path: Path) -> None:
     text = CLUSTER.replace("    name: homelab\n  controlPlaneConfig", "    name: gone\n  controlPlaneConfig")
     assert told(written(tmp_path, {"x.yaml": text}), "reference") == [("error", "    name: gone")]
 
@@ -49,14 +49,16 @@ def test_a_name_that_is_not_there_is_told_where_it_stands(tmp_path: Path) -> Non
         ("infrastructureRef: {kind: 'a b', namespace: '-x', name: '-y'}", "kubectl -n NAMESPACE get KIND NAME"),
     ],
 )
-def test_a_kind_that_the_tree_does_not_have_is_looked_up_in_the_cluster(new: str, command: str, tmp_path: Path) -> None:
+def test_reference_to_kind_absent_from_tree_is_a_warning_with_kubectl_command(
+    new: str, command: str, tmp_path: Path
+) -> None:
     assert INFRASTRUCTURE in CLUSTER
     findings = report(written(tmp_path, {"x.yaml": CLUSTER.replace(INFRASTRUCTURE, new)})).findings
     found = [each for each in findings if each.rule == "reference"]
     assert [(each.next, str(each.level)) for each in found] == [(command, "warning")]
 
 
-def test_what_is_there_and_applied_by_nobody_is_told_with_its_place(tmp_path: Path) -> None:
+def test_reference_to_unapplied_object_is_a_warning_that_names_its_file(tmp_path: Path) -> None:
     head, _, template = CLUSTER.partition("---\napiVersion: infrastructure")
     template, _, rest = template.partition("---\n")
     files = {"lab/all.yaml": f"{head}---\n{rest}", "x/t.yaml": f"# aside\napiVersion: infrastructure{template}"}
@@ -66,7 +68,7 @@ def test_what_is_there_and_applied_by_nobody_is_told_with_its_place(tmp_path: Pa
     assert all(f"which is in {tmp_path}/x/t.yaml:2, but nothing" in each.text for each in found)
 
 
-def test_a_name_is_told_where_it_stands_and_once_for_each_place(tmp_path: Path) -> None:
+def test_unknown_cluster_name_is_reported_once_at_its_first_occurrence(tmp_path: Path) -> None:
     text = CLUSTER.replace("\n  clusterName: homelab\n  replicas: 4", "\n  clusterName: x\n  replicas: 4")
     assert told(written(tmp_path, {"x.yaml": text}), "reference") == [("error", "  clusterName: x")]
     both = text.replace(
@@ -77,7 +79,7 @@ def test_a_name_is_told_where_it_stands_and_once_for_each_place(tmp_path: Path) 
     assert told(written(tmp_path, {"x.yaml": only}), "reference") == [("error", "      clusterName: x")]
 
 
-def test_of_many_that_there_are_four_are_named(tmp_path: Path) -> None:
+def test_dangling_reference_lists_at_most_four_alternatives(tmp_path: Path) -> None:
     template = (
         "apiVersion: infrastructure.cluster.x-k8s.io/v1alpha3\nkind: MetalMachineTemplate\nmetadata: {{name: {0}}}\n"
     )

@@ -1,4 +1,7 @@
-"""Builds that kustomize refuses, each as one edit of a tree that it takes. What it takes and makes: test_real_kustomize."""
+"""Builds that kustomize rejects, each made by one edit to a valid tree.
+
+Valid builds are compared with real kustomize elsewhere.
+"""
 
 import re
 from pathlib import Path
@@ -28,7 +31,7 @@ CASES: dict[str, tuple[str, dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_what_kustomize_refuses_is_an_error(case: str, tmp_path: Path) -> None:
+def test_build_that_kustomize_rejects_is_an_error(case: str, tmp_path: Path) -> None:
     text, more, said = CASES[case]
     files = KUSTOMIZED | {"lab/kustomization.yaml": text} | {f"lab/{path}": content for path, content in more.items()}
     found = [each for each in report(written(tmp_path, files)).findings if each.rule == "build"]
@@ -36,7 +39,7 @@ def test_what_kustomize_refuses_is_an_error(case: str, tmp_path: Path) -> None:
     assert {str(each.level) for each in found} == {"error"}
 
 
-def test_no_namespace_is_none_to_move_to(tmp_path: Path) -> None:
+def test_empty_kustomization_namespace_changes_nothing(tmp_path: Path) -> None:
     files = KUSTOMIZED | {"lab/kustomization.yaml": "resources: [all.yaml]\nnamespace: ''\n"}
     assert report(written(tmp_path, files)).findings == ()
 
@@ -49,7 +52,7 @@ def test_no_namespace_is_none_to_move_to(tmp_path: Path) -> None:
     ],
 )
 @pytest.mark.parametrize("file", [True, False])
-def test_replacements_matter_where_they_write_into_a_machine(
+def test_replacements_that_target_no_machine_object_give_no_finding(
     targets: str, level: str, file: bool, tmp_path: Path
 ) -> None:
     entry = f"source: {{kind: Cluster, fieldPath: metadata.name}}\ntargets: [{targets}]\n"
@@ -67,10 +70,10 @@ def test_replacements_matter_where_they_write_into_a_machine(
         ("by.yaml", "${{EDITOR:-vi}} +10 '{0}/by.yaml'"),
     ],
 )
-def test_the_next_command_builds_the_kustomization_or_opens_what_is_not_of_it(
+def test_suggested_command_is_kustomize_build_or_editor_for_application_overrides(
     place: str, command: str, tmp_path: Path
 ) -> None:
-    """A folder of patches is no kustomization, and what an Application adds is in no build of the folder."""
+    """A folder of patches cannot be built, and an Application's overrides are not part of the folder's own build."""
     text = "resources: [all.yaml{0}]\npatches: [{{path: patches/p.yaml}}]\n"
     patch = MACHINES if place != "lab/patches/p.yaml" else MACHINES.replace("workers", "nobody")
     files = KUSTOMIZED | {"lab/patches/p.yaml": patch}
@@ -91,8 +94,8 @@ def test_the_next_command_builds_the_kustomization_or_opens_what_is_not_of_it(
         "configMapGenerator: [{name: argocd-cm, behavior: merge, literals: [a=b]}]",
     ],
 )
-def test_a_patch_may_be_for_what_comes_from_elsewhere(patch: str, tmp_path: Path) -> None:
-    """As people install Argo CD: its manifests from a release, and their own settings over them."""
+def test_patch_for_missing_object_is_allowed_if_kustomization_has_remote_resources(patch: str, tmp_path: Path) -> None:
+    """Argo CD is commonly installed this way: remote release manifests, patched with local settings."""
     remote = "resources: [all.yaml, 'https://example.org/install.yaml']\n"
     files = {"lab/p.yaml": SETTINGS["argocd/cm.yaml"].replace(", namespace: argocd", "")}
     files["lab/kustomization.yaml"] = f"{remote}{patch}\n"

@@ -1,4 +1,4 @@
-"""What helm is told of a chart of the tree: by an Application of Argo CD, and by a HelmRelease of Flux."""
+"""The arguments and values that helm gets for a local chart, from an Argo CD Application or a Flux HelmRelease."""
 
 from pathlib import Path
 
@@ -25,7 +25,7 @@ CHART = {
 
 @pytest.fixture
 def helm(tmp_path: Path) -> Path:
-    """Tells what it was told, and what is in the files it was given."""
+    """Return a fake helm that records its arguments and the contents of the files passed to it."""
     program = tmp_path / "helm"
     program.write_text(HELM)
     program.chmod(0o755)
@@ -33,7 +33,7 @@ def helm(tmp_path: Path) -> Path:
 
 
 def told(helm: Path) -> list[str]:
-    """Without what is always the same."""
+    """Return the fake helm's recorded arguments, without those that never vary."""
     words = Path(f"{helm}.told").read_text().splitlines()
     assert (*words[:2], words[-1]) == ("template", "--skip-schema-validation", f"{helm.parent}/tree/charts/lab")
     return [each for each in words[2:-1] if each not in ("--", "--namespace", "--values", "--set")]
@@ -52,7 +52,9 @@ def told(helm: Path) -> list[str]:
         ("parameters: [{name: a, value: '1'}, {name: b, value: c}]", ["there", "a=1", "b=c", "lab"]),
     ],
 )
-def test_by_an_application(options: str, expected: list[str], helm: Path, tmp_path: Path) -> None:
+def test_application_passes_name_namespace_values_and_parameters_to_helm(
+    options: str, expected: list[str], helm: Path, tmp_path: Path
+) -> None:
     url = f"repoURL: '{REPOSITORY}'"
     refs = f"{{{url}, ref: v}}, {{repoURL: 'https://example.org/x', ref: w}}"
     spec = f"destination: {{namespace: there}}, sources: [{{{url}, path: charts/lab, helm: {{{options}}}}}, {refs}]"
@@ -85,7 +87,7 @@ def released(folder: Path, spec: str, helm: Path, more: str = "", namespace: str
         ("}}, valuesFrom: [{kind: Secret, name: v}]", ["flux-system", "lab"], ["values of Secret v"]),
     ],
 )  # fmt: skip
-def test_by_a_release_of_flux(
+def test_helm_release_passes_name_namespace_and_values_to_helm(
     options: str, expected: list[str], elsewhere: list[str], helm: Path, tmp_path: Path
 ) -> None:
     more = VALUES.format("ConfigMap") + "---\n" + VALUES.format("Secret")
@@ -95,7 +97,7 @@ def test_by_a_release_of_flux(
     assert all("helm -n flux-system get manifest lab >" in each.next for each in tree.elsewhere)
 
 
-def test_what_a_release_changes_of_its_chart(helm: Path, tmp_path: Path) -> None:
+def test_helm_release_post_renderers_and_destination_are_applied(helm: Path, tmp_path: Path) -> None:
     renderers = "postRenderers: [{kustomize: {namePrefix: a-}}, {}, {kustomize: {nameSuffix: -b}}]"
     more = f"}}}}, {renderers}, targetNamespace: n, kubeConfig: {{secretRef: {{name: north}}}}"
     (found,) = made(released(tmp_path, OWN + more, helm))
@@ -118,7 +120,7 @@ def test_what_a_release_changes_of_its_chart(helm: Path, tmp_path: Path) -> None
         ("chartRef: {kind: OCIRepository, name: podinfo}", "chart podinfo"),
     ],
 )
-def test_a_chart_from_elsewhere_is_noted(spec: str, what: str, helm: Path, tmp_path: Path) -> None:
+def test_external_chart_is_noted_and_not_rendered(spec: str, what: str, helm: Path, tmp_path: Path) -> None:
     sources = repository("other", "https://example.org/x") + repository("flux-system", REPOSITORY)
     tree = released(tmp_path, spec, helm, sources, "''")
     assert [(each.builds, str(each.by)) for each in made(tree)] == [([], "HelmRelease lab")]
@@ -135,7 +137,7 @@ def test_a_chart_from_elsewhere_is_noted(spec: str, what: str, helm: Path, tmp_p
         (f"{OWN}}}}}, valuesFrom: [{{kind: Secret, name: v}}]", "- kind: Secret"),
     ],
 )
-def test_each_is_told_at_its_line(spec: str, line: str, helm: Path, tmp_path: Path) -> None:
+def test_external_chart_or_values_are_reported_at_their_line(spec: str, line: str, helm: Path, tmp_path: Path) -> None:
     head = "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: --x}\n"
     (found,) = loaded(
         tmp_path / "tree", CHART | {"by.yaml": unfolded(f"{head}spec: {{{spec}}}\n")}, helm=helm

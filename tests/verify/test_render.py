@@ -1,4 +1,4 @@
-"""Every form of a report, whole: programs read three of them."""
+"""The exact output of every report format. Three of the formats are read by programs."""
 
 import json
 from dataclasses import replace
@@ -23,7 +23,7 @@ def test_a_warning_differs_from_an_error_in_its_level_alone(command: dict[str, s
     assert warning(*about, **command) == replace(finding(*about, **command), level=Level.WARNING)
 
 
-def test_a_finding_opens_the_file_at_the_line_unless_it_knows_better() -> None:
+def test_suggested_command_defaults_to_opening_the_file_at_the_line() -> None:
     found = finding("lock", "Sensor s", Place("-x.yaml", 3), "takes no lock")
     assert found == Finding("lock", Level.ERROR, found.place, "Sensor s", found.text, "${EDITOR:-vi} +3 ./-x.yaml")
     assert finding("lock", "Sensor s", found.place, "", next="kubectl get sensor").next == "kubectl get sensor"
@@ -47,14 +47,14 @@ COMMANDS = [
 ]
 
 
-def test_a_ci_shows_each_finding_at_its_line_and_what_was_not_compared() -> None:
+def test_github_format_annotates_each_finding_and_unverified_changes() -> None:
     assert rendered(REPORT, Form.GITHUB).split("\n") == COMMANDS
     missing = "::error title=since::changes were not verified: 100%25 gone"
     assert rendered(REPORT, Form.GITHUB, "100% gone").split("\n") == [*COMMANDS, f"{missing}. Next: git fetch"]
     assert rendered(Report((), 0, 0), Form.GITHUB, "100% gone") == missing
 
 
-def test_json_has_every_fact_of_a_report() -> None:
+def test_json_format_has_every_field_of_the_report() -> None:
     keys = ("rule", "level", "file", "line", "object", "text", "next")
     expected = {
         "findings": [
@@ -93,7 +93,7 @@ def test_sarif_has_every_rule_and_every_finding(missing: str) -> None:
     assert rendered(REPORT, Form.SARIF, missing) == json.dumps(expected, indent=2)
 
 
-def test_the_last_line_counts_what_was_found_and_what_was_not_looked_at() -> None:
+def test_summary_line_counts_findings_unapplied_objects_and_excluded_files() -> None:
     more = "1 object not applied, 3 files excluded"
     assert summary(REPORT) == f"1 error, 1 warning in 2 objects of 1 file, {more}"
     assert (

@@ -1,4 +1,4 @@
-"""What git is asked, and how its answers are taken. What verify makes of them is in test_git."""
+"""The git commands that `verify` runs, and the parsing of their output. The resulting findings are tested elsewhere."""
 
 import os
 from collections.abc import Callable, Iterator
@@ -25,7 +25,7 @@ def opened() -> Iterator[Opened]:
 
 @pytest.fixture(scope="module")
 def tree(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A submodule, a link, and names and bytes of all kinds, of which some have changed since the commit."""
+    """Return a repository with a submodule, a symlink, unusual names and bytes, and some uncommitted changes."""
     top = tmp_path_factory.mktemp("repository").resolve()
     files = {"a\tb\n.yaml": "a: 1\n", ODD: "", "lab/all.yaml": "a: 1\n", "lab/x/y.yml": "\ufeffb: ü\n", "notes.txt": ""}
     hidden = {".config/x.yaml": "", "lab/.x/y.yaml": "", ".gitignore": "built/\n*.log.yaml\n"}
@@ -42,8 +42,10 @@ def tree(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.thorough
-def test_a_commit_is_read_as_the_folder_was(opened: Opened, tree: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """With its submodules, and without what is hidden, unless that is the very folder."""
+def test_commit_is_listed_and_read_like_its_working_tree(
+    opened: Opened, tree: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Submodules are included. Hidden folders are skipped unless they are requested directly."""
     monkeypatch.chdir(tree.parent)
     commit = Commit(opened("tree"), "HEAD")
     lab = ["lab/all.yaml", "lab/link.yaml", "lab/x/y.yml"]
@@ -59,7 +61,7 @@ def test_a_commit_is_read_as_the_folder_was(opened: Opened, tree: Path, monkeypa
     assert same == [name for name in top if name not in ("lab/all.yaml", "vendor/v/w.yaml")]
 
 
-def test_a_link_differs_when_what_it_leads_to_does(opened: Opened, tree: Path) -> None:
+def test_symlink_counts_as_changed_when_its_target_changed(opened: Opened, tree: Path) -> None:
     commit = Commit(opened(tree), "HEAD")
     assert commit.is_same(f"{tree}/lab/link.yaml")
     commit.changed.add("notes.txt")
@@ -67,9 +69,7 @@ def test_a_link_differs_when_what_it_leads_to_does(opened: Opened, tree: Path) -
 
 
 @pytest.mark.thorough
-def test_a_submodule_whose_commit_is_not_there_is_said_with_the_command_that_brings_it(
-    opened: Opened, tmp_path: Path
-) -> None:
+def test_missing_submodule_commit_is_reported_with_fetch_command(opened: Opened, tmp_path: Path) -> None:
     inner = committed(written(tmp_path / "tree/it's", {"x.yaml": ""}))
     commit = committed(tmp_path / "tree") and git(inner, "rev-parse", "HEAD").strip()
     (inner / ".git").rename(tmp_path / "old")
@@ -79,7 +79,9 @@ def test_a_submodule_whose_commit_is_not_there_is_said_with_the_command_that_bri
     assert caught.value.fetch == "git -C 'it'\"'\"'s' fetch --all"
 
 
-def test_git_holds_what_it_is_not_told_to_ignore(opened: Opened, tree: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_repository_holds_every_file_that_git_does_not_ignore(
+    opened: Opened, tree: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tree / "lab")
     known = opened(".")
     paths = ("all.yaml", "../new.yaml", "..", "../built", "../built/x/y.yaml", "z.log.yaml")
@@ -90,7 +92,7 @@ def test_git_holds_what_it_is_not_told_to_ignore(opened: Opened, tree: Path, mon
     assert not opened(tree.parent / "vendored").has_new()
 
 
-def test_remotes_are_known_by_their_addresses(opened: Opened, tmp_path: Path) -> None:
+def test_remotes_are_returned_as_urls(opened: Opened, tmp_path: Path) -> None:
     committed(written(tmp_path, {"x": ""}))
     git(tmp_path, "remote", "add", "lab", "https://git.example.org/lab.git")
     git(tmp_path, "config", "remote.none.fetch", "+refs/*:refs/*")  # it has no address
@@ -107,7 +109,7 @@ def test_remotes_are_known_by_their_addresses(opened: Opened, tmp_path: Path) ->
         ("origin/main", [], "git fetch origin main:refs/remotes/origin/main"),
     ],
 )
-def test_a_commit_that_is_not_there_comes_with_the_command_that_brings_it(
+def test_missing_commit_is_reported_with_fetch_command(
     opened: Opened, name: str, remotes: list[str], fetch: str, tmp_path: Path
 ) -> None:
     committed(written(tmp_path, {"x": ""}))
@@ -119,8 +121,8 @@ def test_a_commit_that_is_not_there_comes_with_the_command_that_brings_it(
 
 
 @pytest.mark.thorough
-def test_a_branch_is_compared_with_where_it_began(opened: Opened, tmp_path: Path) -> None:
-    """Or with a parent of HEAD, whatever else is to be found; a message may quote one."""
+def test_branch_is_compared_with_its_merge_base(opened: Opened, tmp_path: Path) -> None:
+    """A parent of HEAD is used directly, but a "parent" line quoted in the commit message must not count as one."""
     committed(written(tmp_path, {"x": ""}))
     began = git(tmp_path, "rev-parse", "HEAD").strip()
     other = git(tmp_path, "commit-tree", "-p", began, "-m", "other", "HEAD^{tree}").strip()
@@ -131,10 +133,13 @@ def test_a_branch_is_compared_with_where_it_began(opened: Opened, tmp_path: Path
     assert known.common(alone) == alone
 
 
-def test_settings_that_a_ci_gives_are_kept_beside_ours(
+def test_git_config_from_environment_is_kept_when_filters_are_disabled(
     opened: Opened, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As the one that lets it read a checkout of another user. Ours turn off the programs of a filter."""
+    """CI may set safe.directory this way to read another user's checkout.
+
+    `verify` adds settings that disable filter programs.
+    """
     tree = committed(written(tmp_path, {"x.yaml": "a: 1\n", "y.yaml": ""}))
     git(tree, "config", "filter.x.clean", "false")
     monkeypatch.setenv("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1")
@@ -144,7 +149,7 @@ def test_settings_that_a_ci_gives_are_kept_beside_ours(
     assert opened(tree).changed("HEAD") == {"x.yaml"}
 
 
-def test_what_git_says_is_told_in_a_line(tree: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_git_failure_is_reported_as_a_one_line_error(tree: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(NoCommit, match=r"^git branch: fatal: .*gone"):
         asked.git(str(tree), "branch", "-m", "gone", "new")
     with pytest.raises(NoCommit, match=r"^git config: no\.such$"):
@@ -154,10 +159,10 @@ def test_what_git_says_is_told_in_a_line(tree: Path, monkeypatch: pytest.MonkeyP
         asked.git(str(tree), "status")
 
 
-def test_a_damaged_file_of_a_commit_is_told_in_our_words_alone(
+def test_corrupt_git_object_raises_without_leaking_gits_stderr(
     opened: Opened, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """git speaks of it on the terminal, too."""
+    """git would otherwise print its own error to the terminal."""
     committed(written(tmp_path, {"x": "a"}))
     known = opened(tmp_path)
     id = known.tree("HEAD")["x"].id
@@ -171,7 +176,7 @@ def test_a_damaged_file_of_a_commit_is_told_in_our_words_alone(
 
 
 @pytest.mark.thorough
-def test_which_files_two_commits_have_in_common(tmp_path: Path) -> None:
+def test_only_unchanged_files_are_the_same_in_two_commits(tmp_path: Path) -> None:
     committed(written(tmp_path, {"same": "1", "changed": "1"}))
     committed(written(tmp_path, {"changed": "2", "new": "1"}))
     with closing(Repository(str(tmp_path))) as repository:
@@ -179,7 +184,7 @@ def test_which_files_two_commits_have_in_common(tmp_path: Path) -> None:
         assert [name for name in ("same", "changed", "new") if now.is_same_in(before, f"{tmp_path}/{name}")] == ["same"]
 
 
-def test_a_folder_of_a_commit_is_written_out_where_it_has_changed(tmp_path: Path) -> None:
+def test_committed_folder_is_extracted_to_disk_only_if_it_has_changed(tmp_path: Path) -> None:
     tree = written(tmp_path / "tree", {"chart/templates/a.tpl": "old", "same/a": "linked"})
     (tree / "chart/link").symlink_to("../same/a")
     (tree / "chart/out").symlink_to("/etc/hostname")
@@ -192,7 +197,9 @@ def test_a_folder_of_a_commit_is_written_out_where_it_has_changed(tmp_path: Path
     assert found == {"templates/a.tpl": "old", "link": "linked", "charts/b.tgz": "fetched"}
 
 
-def test_no_name_in_a_forged_commit_is_written_outside(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_paths_in_a_forged_commit_cannot_escape_the_extraction_folder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     tree = written(committed(written(tmp_path / "tree", {"a": "old"})), {"a": "new"})
     with closing(Repository(str(tree))) as repository:
         forged = dict.fromkeys(("a", "../up", f"{tmp_path}/absolute"), repository.tree("HEAD")["a"])

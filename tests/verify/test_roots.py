@@ -1,4 +1,4 @@
-"""Who applies whom: from those that nobody of the tree applies downwards, each into the cluster it is brought to."""
+"""Following nested Applications and Kustomizations from their roots down to the cluster that each one targets."""
 
 from pathlib import Path
 
@@ -29,12 +29,12 @@ from workflows.yamls.reading import TooMany
         ("helm.fluxcd.io/v1", "HelmRelease", False),
     ],
 )
-def test_what_applies_others(version: str, kind: str, expected: bool) -> None:
+def test_only_argo_cd_and_flux_deployment_kinds_count_as_appliers(version: str, kind: str, expected: bool) -> None:
     assert arrivals.is_applier(Object(node({"apiVersion": version, "kind": kind}, Place("f", 1)))) is expected
 
 
 def found(tree: Tree, folder: Path) -> list[str]:
-    """Name, cluster, and the folder where it all begins."""
+    """Return each applier's name, target cluster and root folder."""
     return sorted(
         " ".join([each.by.name, *each.realm.split(), "<", each.home])
         .replace(f"{folder}/", "")
@@ -97,12 +97,12 @@ TREES: dict[str, tuple[dict[str, str], list[str]]] = {
 
 
 @pytest.mark.parametrize("case", TREES)
-def test_each_arrives_once_for_each_way_into_a_cluster(case: str, tmp_path: Path) -> None:
+def test_each_applier_is_found_once_per_path_into_a_cluster(case: str, tmp_path: Path) -> None:
     files, expected = TREES[case]
     assert found(loaded(tmp_path, files | {"lab/a.yaml": THING}), tmp_path) == expected
 
 
-def test_what_is_elsewhere_is_noted_once(tmp_path: Path) -> None:
+def test_external_chart_shared_by_two_clusters_is_noted_once(tmp_path: Path) -> None:
     files = {"base/x.yaml": application("x", "chart: c") + application("y", "chart: c")}
     files["base/kustomization.yaml"] = "resources: [x.yaml]\n"
     files |= {f"clusters/{each}/kustomization.yaml": "resources: [../../base]\n" for each in "ab"}
@@ -111,8 +111,8 @@ def test_what_is_elsewhere_is_noted_once(tmp_path: Path) -> None:
     assert len(made(tree)) == 4
 
 
-def test_a_tree_may_be_read_from_within(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """All paths are as they are written from here."""
+def test_tree_can_be_loaded_from_the_current_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """All paths are relative to the current directory."""
     files = {"a.yaml": THING, "lab/b.yaml": THING.replace("x}", "b}")}
     by = application("x", "path: .", "    directory: {recurse: true}\n") + application("y") + flux("z", "./")
     loaded(tmp_path, files | {"by/x.yaml": by})
@@ -142,8 +142,10 @@ NAMING = {
 
 
 @pytest.mark.parametrize("case", NAMING)
-def test_another_address_is_another_repository_once_somebody_names_this_one(case: str, tmp_path: Path) -> None:
-    """Else the tree may know it by an address that git does not: a mirror, or a proxy."""
+def test_unknown_url_is_another_repository_only_if_a_manifest_uses_the_git_remote(case: str, tmp_path: Path) -> None:
+    """Otherwise the manifests may refer to this repository by a URL that git does not have, such as a mirror or a
+    proxy.
+    """
     version, kind, spec, ours = NAMING[case]
     more = f"---\napiVersion: {version}\nkind: {kind}\nmetadata: {{name: other}}\nspec: {{{spec}}}\n"
     by = application("x").replace(REPOSITORY, "https://mirror.example.org/lab") + more
@@ -166,14 +168,16 @@ FROM = ", postBuild: {substituteFrom: [{kind: ConfigMap, name: v}]}"
         ({"c/n": ", namespace: other"}, None),
     ],
 )
-def test_a_name_means_what_is_written_nearest(places: dict[str, str], expected: str | None, tmp_path: Path) -> None:
+def test_substitute_from_resolves_to_the_nearest_config_map(
+    places: dict[str, str], expected: str | None, tmp_path: Path
+) -> None:
     files = {f"{at}/v.yaml": CONFIG.format(more, at) for at, more in places.items()}
     files |= {"c/n/by/x.yaml": flux("x", "./lab", FROM), "lab/a.yaml": f"{THING}data: {{a: '${{A}}'}}\n"}
     (applier,) = made(loaded(tmp_path, files))
     assert applier.objects[0].root.text("data", "a") == (expected or "${A}")
 
 
-def test_what_comes_into_a_cluster_with_it_is_meant_before_what_is_written_anywhere(tmp_path: Path) -> None:
+def test_config_map_applied_with_the_kustomization_takes_precedence(tmp_path: Path) -> None:
     """Each cluster patches the variables of one base."""
     files = {"base/v.yaml": CONFIG.format("", 0), "base/x.yaml": flux("x", "./lab", FROM)}
     files |= {
@@ -187,7 +191,7 @@ def test_what_comes_into_a_cluster_with_it_is_meant_before_what_is_written_anywh
     assert values == {"a": "a", "b": "b"}
 
 
-def test_a_tree_has_so_many_appliers_and_no_more(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_of_applications_and_kustomizations_is_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(arrivals, "MOST", 2)
     assert len(made(loaded(tmp_path, {"a.yaml": flux("a", "./lab") + flux("b", "./lab"), "lab/a.yaml": THING}))) == 2
     with pytest.raises(TooMany, match=r"^2 Applications, Kustomizations and HelmReleases$"):

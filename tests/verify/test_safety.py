@@ -1,4 +1,6 @@
-"""Anybody's tree: nothing outside of it is read, nothing keeps verify busy, nothing in it speaks for verify."""
+"""Untrusted trees: `verify` reads nothing outside the tree, bounds its work, and cannot be made to
+print forged output.
+"""
 
 import os
 import subprocess
@@ -18,14 +20,14 @@ PRIVATE = "apiVersion: v1\nkind: Secret\nmetadata: {name: private}\nstringData: 
 
 
 def bomb(levels: int = 9) -> str:
-    """Each line nine times the one before: 9**9 values in nine lines."""
+    """Return a YAML alias bomb in which each line has nine times as many values as the previous one."""
     lines = ["a0: &a0 [x, x, x, x, x, x, x, x, x]"]
     lines += [f"a{i}: &a{i} [{', '.join([f'*a{i - 1}'] * 9)}]" for i in range(1, levels)]
     return "\n".join(lines) + "\n"
 
 
-def test_aliases_of_aliases_are_counted() -> None:
-    """Small enough to be read whole where nothing counts."""
+def test_yaml_alias_bomb_is_rejected() -> None:
+    """The bomb is small enough to be parsed fully if the limit were missing."""
     with pytest.raises(NotYaml):
         list(documents(bomb(6), "f"))
     assert len(list(documents(bomb(4), "f"))) == 1
@@ -34,7 +36,7 @@ def test_aliases_of_aliases_are_counted() -> None:
 @pytest.mark.parametrize(
     "text", ["[" * 200_000, "{a: " * 200_000, "- " * 200_000, "\n".join(" " * i + "a:" for i in range(990))]
 )
-def test_depth_is_an_error_and_no_crash(text: str, tmp_path: Path) -> None:
+def test_extreme_nesting_is_an_error_and_no_crash(text: str, tmp_path: Path) -> None:
     assert said(written(tmp_path, {"x.yaml": text})) == {("not-yaml", "error")}
 
 
@@ -42,7 +44,7 @@ def test_depth_is_an_error_and_no_crash(text: str, tmp_path: Path) -> None:
     "entry", ["resources: [../../outside/private.yaml]", "patches: [{path: ../../outside/private.yaml}]"]
 )
 def test_no_kustomization_reads_outside_of_the_repository(entry: str, tmp_path: Path) -> None:
-    """Also where Argo CD lets kustomize: `--load-restrictor LoadRestrictionsNone`."""
+    """The restriction holds even if Argo CD sets `--load-restrictor LoadRestrictionsNone`."""
     written(tmp_path, {"outside/private.yaml": PRIVATE})
     options = {
         "argocd/cm.yaml": SETTINGS["argocd/cm.yaml"]
@@ -68,7 +70,7 @@ NAMES = [
 
 @pytest.fixture
 def hostile(tmp_path: Path) -> Path:
-    """Names that would run something when pasted, or speak for verify in a log."""
+    """Return a tree with names that would run commands when pasted, or forge lines in a log."""
     written(tmp_path, KUSTOMIZED | dict.fromkeys(NAMES, SECRET))
     (tmp_path / os.fsdecode(b"\xff.yaml")).write_text(SECRET)
     name = CLUSTER.replace("kind: MetalMachineTemplate\nmetadata", "kind: Other\nmetadata").replace(
@@ -79,7 +81,7 @@ def hostile(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("form", ["table", "github", "json", "sarif"])
-def test_nothing_of_a_tree_begins_a_line_or_reaches_the_terminal(
+def test_hostile_names_cannot_forge_output_lines_or_emit_control_characters(
     form: str, hostile: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(hostile)
@@ -97,8 +99,10 @@ def test_nothing_of_a_tree_begins_a_line_or_reaches_the_terminal(
     assert [line for line in done.stdout.splitlines() if not line.startswith(known[form])] == []
 
 
-def test_the_next_command_of_every_finding_can_be_pasted(hostile: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each one is run by bash, with programs that only tell what they were given."""
+def test_suggested_commands_are_safe_to_paste_despite_hostile_names(
+    hostile: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """bash runs each command, with fake programs that only record their arguments."""
     bin_ = hostile / ".bin"
     bin_.mkdir()
     for name in ("sops", "vi", "kubectl", "git", "kustomize", "python"):
@@ -120,7 +124,7 @@ def test_the_next_command_of_every_finding_can_be_pasted(hostile: Path, monkeypa
 
 
 def _is_given(each: Finding, given: bytes, folder: Path) -> None:
-    """A file of a command is the finding's own."""
+    """Assert that the command for a plaintext Secret received the finding's file as a safe argument."""
     if each.rule == "plaintext-secret":
         path = given.removesuffix(b"\n\0").partition(b"--in-place\n")[2]
         assert not path.startswith((b"-", b"+")), "a path must be no option, and no command of an editor"
@@ -128,19 +132,19 @@ def _is_given(each: Finding, given: bytes, folder: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["x", "x y", "it's", "$(x)", "a\nb", "a\\b\tc", "\x1b[31m", "ü", os.fsdecode(b"\xff")])
-def test_a_word_is_one_word_for_bash(name: str) -> None:
+def test_quoted_word_round_trips_through_bash(name: str) -> None:
     done = subprocess.run(["bash", "-c", f"printf %s {shell.word(name)}"], capture_output=True, check=True)
     assert os.fsdecode(done.stdout) == name
     assert "\n" not in shell.word(name)
 
 
 @pytest.mark.parametrize("text", ["--all", "x;y", "a b", "", "-", "x" * 300])
-def test_no_name_is_an_option_or_more_than_a_name(text: str) -> None:
+def test_unsafe_name_is_replaced_by_a_placeholder(text: str) -> None:
     assert shell.name(text, "NAME") == "NAME"
 
 
 @pytest.mark.parametrize("pattern", ["(a+)+b", "(a|aa)*b", "a*a*a*a*a*b", r"(a)\1"])
-def test_an_expression_that_could_run_for_ever_is_refused(pattern: str, tmp_path: Path) -> None:
+def test_target_regex_with_catastrophic_backtracking_is_rejected(pattern: str, tmp_path: Path) -> None:
     name = "a" * 60
     item = f"apiVersion: cluster.x-k8s.io/v1beta2\nkind: Cluster\nmetadata: {{name: {name}}}\n"
     patch = f"patches: [{{target: {{name: {pattern!r}}}, patch: '[]'}}]\n"

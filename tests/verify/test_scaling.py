@@ -1,4 +1,7 @@
-"""The work of `verify` grows linearly with the tree. Work is counted in executed lines, which no load changes."""
+"""The work of `verify` grows linearly with the tree.
+
+Work is counted in executed lines, which do not depend on system load.
+"""
 
 import sys
 from collections.abc import Callable
@@ -32,7 +35,7 @@ def lines_executed(folder: Path) -> int:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("layout", LAYOUTS)
-def test_each_further_file_costs_the_same(layout: Callable[[int], Files], tmp_path: Path) -> None:
+def test_executed_lines_grow_linearly_with_tree_size(layout: Callable[[int], Files], tmp_path: Path) -> None:
     folders = [written(tmp_path / str(steps), layout(steps * STEP)) for steps in (1, 2, 3)]
     report(folders[-1])  # fills the caches
     small, medium, large = map(lines_executed, folders)

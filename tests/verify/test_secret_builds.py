@@ -1,4 +1,7 @@
-"""Encrypted Secrets: each one is decrypted by whoever applies it, or it is told who does not, where, and what to do."""
+"""Encrypted Secrets must be decrypted by the tool that applies them.
+
+Otherwise a finding gives the location and the fix.
+"""
 
 from pathlib import Path
 
@@ -84,7 +87,9 @@ Told = tuple[str, str, str, str]
         (READ | {"lab/file": "A=\n"}, []),
     ],
 )  # fmt: skip
-def test_who_does_not_decrypt_a_secret(files: dict[str, str], expected: list[Told], tmp_path: Path) -> None:
+def test_secret_that_would_not_be_decrypted_is_reported(
+    files: dict[str, str], expected: list[Told], tmp_path: Path
+) -> None:
     found = ruled(tmp_path, files, build)
     assert {each.rule for each in found} <= {"secret-build"}
     for each, (of, level, line, text) in zip(found, expected, strict=True):
@@ -101,16 +106,16 @@ def test_who_does_not_decrypt_a_secret(files: dict[str, str], expected: list[Tol
         (f"{OPTIONS} --enable-exec", None),
     ],
 )
-def test_argo_cd_must_be_told_to_run_ksops(
+def test_ksops_requires_plugin_and_exec_flags_in_argo_cd_build_options(
     options: str, expected: tuple[str, Level, str] | None, tmp_path: Path
 ) -> None:
-    """Without the flags the Secrets are left out, and nothing fails: the command shows whether they are made."""
+    """Without the flags the Secrets are silently omitted. The suggested command shows whether they are generated."""
     found = ruled(tmp_path, LISTED | {"cm.yaml": f"{options}\n"}, build)
     assert [(each.object, each.level, line_of(each)) for each in found] == ([expected] if expected else [])
     command = f"kustomize build --enable-alpha-plugins --enable-exec {tmp_path}/lab | grep -A3 'kind: Secret'"
     assert {each.next for each in found} <= {command}
 
 
-def test_a_generator_that_is_no_program_needs_no_flags(tmp_path: Path) -> None:
+def test_generator_without_function_annotation_needs_no_build_flags(tmp_path: Path) -> None:
     plain = LISTED["lab/g.yaml"].replace("config.kubernetes.io/function", "note")
     assert ruled(tmp_path, LISTED | {"lab/g.yaml": plain}, build) == []

@@ -1,4 +1,4 @@
-"""Ways by which a Secret comes into git unencrypted: each is found, and told with the command that encrypts it."""
+"""Each way of committing a plaintext Secret is detected and reported with the command that encrypts it."""
 
 from pathlib import Path
 
@@ -24,11 +24,11 @@ WAYS: dict[str, tuple[str, dict[str, str]]] = {
     "ksops-files": ("generators: [g.yaml]", {"g.yaml": KSOPS + "files: [s.yaml]\n", "s.yaml": PLAIN}),
     "ksops-from": ("generators: [g.yaml]", {"g.yaml": KSOPS + "secretFrom: [{metadata: {name: s}, files: [config]}]\n", "config": "hunter2"}),
 }  # fmt: skip
-"""Ways by which a Secret comes out of a kustomization."""
+"""The ways in which a kustomization can produce a Secret."""
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_a_secret_is_found_whatever_way_it_comes(way: str, tmp_path: Path) -> None:
+def test_plaintext_secret_is_found_in_every_form_without_printing_its_value(way: str, tmp_path: Path) -> None:
     text, more = WAYS[way]
     files = {f"s/{path}": content for path, content in more.items()} | {"s/kustomization.yaml": f"{text}\n"}
     found = [each for each in report(written(tmp_path, KUSTOMIZED | files)).findings if each.rule == "plaintext-secret"]
@@ -36,8 +36,11 @@ def test_a_secret_is_found_whatever_way_it_comes(way: str, tmp_path: Path) -> No
     assert not any("hunter2" in str(each) for each in found)
 
 
-def test_what_is_encrypted_stays_an_object(tmp_path: Path) -> None:
-    """Its kind and name are not encrypted; what is open in an encrypted file goes out, and in again by sops."""
+def test_suggested_sops_command_encrypts_only_data_or_edits_an_encrypted_file(tmp_path: Path) -> None:
+    """Kind and name stay readable.
+
+    A plaintext value in an encrypted file must be removed and added again through sops.
+    """
     tree = written(
         tmp_path, KUSTOMIZED | {"s.yaml": PLAIN, "t.yaml": PLAIN.replace("name: s", "name: t") + "sops: {}\n"}
     )
@@ -62,10 +65,10 @@ SOPS, EDIT = "sops --encrypt --in-place {0}/file", "${{EDITOR:-vi}} +4 {0}/kusto
     ],
     ids=["environment", "file", "literal", "object", "patch", "ksops"],
 )  # fmt: skip
-def test_a_secret_is_told_where_it_stands_with_the_command_that_encrypts_it(
+def test_plaintext_secret_is_reported_at_its_line_with_command_to_fix_it(
     files: dict[str, str], of: str, line: int, next: str, tmp_path: Path
 ) -> None:
-    """What a patch puts in cannot be encrypted there: its line is opened."""
+    """A value added by a patch cannot be encrypted in place, so the command opens its line in an editor."""
     (found,) = ruled(tmp_path, files, plaintext)
     assert (found.rule, str(found.level), found.object, found.place.line) == ("plaintext-secret", "error", of, line)
     assert (found.next, "hunter" in found.text) == (next.format(tmp_path), False)
@@ -93,12 +96,14 @@ OF_ARGO_CD = "options: {labels: {argocd.argoproj.io/secret-type: cluster}}"
         ("""literals: ['config={"tlsClientConfig": {"keyData": "x"}}'], """ + OF_ARGO_CD, "", True),
     ],
 )
-def test_a_value_is_judged_as_the_generator_reads_it(entry: str, text: str, secret: bool, tmp_path: Path) -> None:
-    """A key in base64 ends with `=`, and is not a variable without a value."""
+def test_secret_generator_values_are_parsed_as_kustomize_reads_them(
+    entry: str, text: str, secret: bool, tmp_path: Path
+) -> None:
+    """A base64 key ends with `=`, and must not be mistaken for a variable without a value."""
     files = {"kustomization.yaml": f"secretGenerator: [{{name: s, {entry}}}]\n", "file": text}
     assert len(ruled(tmp_path, files, plaintext)) == secret
 
 
-def test_a_base_outside_of_the_folder_is_looked_at_too(tmp_path: Path) -> None:
+def test_plaintext_secret_in_base_outside_the_folder_is_found(tmp_path: Path) -> None:
     written(tmp_path / "base", {"kustomization.yaml": "secretGenerator: [{name: s, files: [key]}]\n", "key": "hunter2"})
     assert len(ruled(tmp_path / "lab", {"kustomization.yaml": "resources: [../base]\n"}, plaintext)) == 1

@@ -1,4 +1,4 @@
-"""Secrets: what is one, what is none, and how it is encrypted."""
+"""Which values count as plaintext secrets, and which are public, placeholders or encrypted."""
 
 import base64
 from pathlib import Path
@@ -10,7 +10,7 @@ from workflows.verify.rules.plaintext import OPEN_TO_ARGO_CD
 
 FOUND = {("plaintext-secret", "error")}
 STILL = {("secret-build", "warning")}
-"""Not in the open, and not decrypted by kustomize either; it may be Flux that applies it."""
+"""The finding for an encrypted file that kustomize does not decrypt. It is a warning because Flux may apply it."""
 CERTIFICATE = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"
 
 
@@ -34,7 +34,7 @@ def encoded(text: str) -> str:
         (secret("a", "ENC[AES256_GCM,data:x]"), set()),
         (secret("a", "${TOKEN}"), set()),
         (secret("a", "${TOKEN:=x}"), set()),
-        (secret("a", "${USER}", data="data"), set()),  # what is lenient takes USER for base64
+        (secret("a", "${USER}", data="data"), set()),  # a lenient decoder would take USER for base64
         (secret("a", "x${TOKEN}"), FOUND),
         (secret("a", "<path:kv/data/x#y>"), set()),
         (secret("ca.crt", CERTIFICATE), set()),
@@ -64,12 +64,14 @@ def encoded(text: str) -> str:
         (secret("a", "geheimnüs", data="data"), FOUND),
     ],
 )
-def test_what_is_secret(text: str, expected: set[tuple[str, str]], tmp_path: Path) -> None:
+def test_only_real_secret_values_are_reported_as_plaintext(
+    text: str, expected: set[tuple[str, str]], tmp_path: Path
+) -> None:
     assert said(written(tmp_path, KUSTOMIZED | {"s.yaml": text})) == expected
 
 
 @pytest.mark.parametrize("key", sorted(OPEN_TO_ARGO_CD))
-def test_what_argo_cd_keeps_in_a_secret_without_being_one(key: str, tmp_path: Path) -> None:
+def test_non_sensitive_keys_of_argo_cd_secrets_are_not_reported(key: str, tmp_path: Path) -> None:
     assert key in KEYS
     assert said(written(tmp_path, KUSTOMIZED | {"s.yaml": secret(key, "x", "repository")})) == set()
 
@@ -79,7 +81,7 @@ KEYS = (
     *("enableLfs", "enableOCI", "proxy", "noProxy", "insecureOCIForceHttp", "forceHttpBasicAuth", "githubAppID"),
     *("githubAppInstallationID", "githubAppEnterpriseBaseUrl", "useAzureWorkloadIdentity"),
 )
-"""Written down once more: a key that is no longer spelled as Argo CD spells it would be a false alarm for somebody."""
+"""An independent copy of Argo CD's non-sensitive keys, because a misspelt key would cause false findings."""
 GENERATOR = "resources: [all.yaml]\nsecretGenerator:\n- name: s\n  {0}\n"
 
 
@@ -104,7 +106,7 @@ GENERATOR = "resources: [all.yaml]\nsecretGenerator:\n- name: s\n  {0}\n"
         ("literals: ['a=${A}']", "", set()),
     ],
 )
-def test_what_a_generator_reads_is_secret_too(
+def test_plaintext_in_secret_generator_files_and_literals_is_reported(
     entry: str, content: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     files = KUSTOMIZED | {"lab/kustomization.yaml": GENERATOR.format(entry), "lab/file": content}
@@ -114,12 +116,12 @@ def test_what_a_generator_reads_is_secret_too(
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("ignored", "expected"), [("", FOUND), ("file", set())])
-def test_a_file_that_git_ignores_is_not_in_git(ignored: str, expected: set[tuple[str, str]], tmp_path: Path) -> None:
+def test_git_ignored_secret_file_is_not_reported(ignored: str, expected: set[tuple[str, str]], tmp_path: Path) -> None:
     files = {"lab/kustomization.yaml": GENERATOR.format("files: [file]"), "lab/file": "key: x\n", ".gitignore": ignored}
     assert said(committed(written(tmp_path, KUSTOMIZED | files))) == expected
 
 
-def test_what_is_no_text_is_not_encrypted_either(tmp_path: Path) -> None:
+def test_binary_secret_file_counts_as_plaintext(tmp_path: Path) -> None:
     files = KUSTOMIZED | {"lab/kustomization.yaml": GENERATOR.format("files: [key.p12]")}
     (written(tmp_path, files) / "lab/key.p12").write_bytes(b"\x30\x82\xff\x00")
     assert said(tmp_path) == FOUND

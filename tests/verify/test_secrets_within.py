@@ -36,14 +36,16 @@ stringData:
         ("Opaque", MAP, 1),
     ],
 )
-def test_a_resource_set_is_as_secret_as_what_it_holds(type_: str, held: str, count: int, tmp_path: Path) -> None:
+def test_resource_set_secret_is_reported_unless_it_holds_only_harmless_manifests(
+    type_: str, held: str, count: int, tmp_path: Path
+) -> None:
     written = {"s.yaml": f"{SECRET}type: {type_}\nstringData: {{a: {json.dumps(held)}}}\n"}
     generated = {"kustomization.yaml": f"secretGenerator: [{{name: s, type: {type_}, files: [a]}}]\n", "a": held}
     assert len(ruled(tmp_path / "written", written, plaintext)) == count
     assert len(ruled(tmp_path / "generated", generated, plaintext)) == count
 
 
-def test_a_harmless_file_of_a_resource_set_excuses_no_other(tmp_path: Path) -> None:
+def test_each_file_of_a_resource_set_secret_is_checked_separately(tmp_path: Path) -> None:
     generator = f"secretGenerator: [{{name: s, type: {RESOURCE_SET}, files: [a, b]}}]\n"
     (found,) = ruled(tmp_path, {"kustomization.yaml": generator, "a": MAP, "b": "hunter2"}, plaintext)
     assert found.text.startswith("b ")
@@ -62,7 +64,7 @@ def test_a_harmless_file_of_a_resource_set_excuses_no_other(tmp_path: Path) -> N
         ("  {{- range $k, $v := .a }}\n  {{ $k }}: {{ $v }}\n  {{- end }}", False),
     ],
 )
-def test_what_a_template_writes_out_is_in_git(entries: str, is_open: bool, tmp_path: Path) -> None:
+def test_literal_secret_in_a_chart_template_is_reported(entries: str, is_open: bool, tmp_path: Path) -> None:
     files = {"c/Chart.yaml": "name: c\n", "c/templates/s.yaml": MAP + TEMPLATE + entries + "\n{{- end }}"}
     found = ruled(tmp_path, files, plaintext)
     assert ["hunter2" in line_of(each) for each in found] == [True] * is_open
@@ -92,7 +94,7 @@ data:
 
 
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
-def test_what_is_written_out_keeps_its_value_and_its_line(line_end: str) -> None:
+def test_literals_in_a_chart_template_keep_their_values_and_lines(line_end: str) -> None:
     (secret,) = secrets_in(THIRD.replace("\n", line_end), "a.yaml")
     assert secret.root.plain()["metadata"]["labels"] == {"tier": None, "team": "ops"}
     assert secret.root.plain()["data"] == {"password": "hunter2"}

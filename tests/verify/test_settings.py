@@ -1,4 +1,4 @@
-"""What is left out, and what is asked for: `--exclude`, `.capi-rollout-verify.yaml`, and files as arguments."""
+"""Selecting the files to verify: `--exclude`, `.capi-rollout-verify.yaml`, and files as arguments."""
 
 from pathlib import Path
 
@@ -21,15 +21,13 @@ def run(folder: Path, monkeypatch: pytest.MonkeyPatch, *arguments: str) -> Resul
 
 
 @pytest.mark.parametrize("pattern", ["samples", "samples/", "sam*", "*/cluster.yaml", "samples/*"])
-def test_what_is_excluded_is_not_read_and_that_is_said(
-    pattern: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_excluded_files_are_skipped_and_counted(pattern: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN})
     result = run(tmp_path, monkeypatch, ".", "--exclude", pattern)
     assert (result.exit_code, "1 file excluded" in result.stderr) == (0, True)
 
 
-def test_a_repository_says_for_everybody_what_is_left_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_settings_file_excludes_files_without_a_flag(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN})
     assert run(tmp_path, monkeypatch, ".").exit_code == 3
     written(tmp_path, {FILE: "exclude: [samples]\n"})
@@ -40,12 +38,12 @@ def test_a_repository_says_for_everybody_what_is_left_out(tmp_path: Path, monkey
 @pytest.mark.parametrize(
     ("text", "patterns"), [("", ()), ("# nothing\n", ()), ("{}\n", ()), ("exclude: [a, b/c]\n", ("a", "b/c"))]
 )
-def test_settings_may_be_empty(text: str, patterns: tuple[str, ...], tmp_path: Path) -> None:
+def test_empty_or_missing_settings_file_excludes_nothing(text: str, patterns: tuple[str, ...], tmp_path: Path) -> None:
     assert excluded(Worktree(), str(written(tmp_path, {FILE: text}))) == patterns
     assert excluded(Worktree(), f"{tmp_path}/gone") == ()
 
 
-def test_what_a_kustomization_uses_is_read_all_the_same(tmp_path: Path) -> None:
+def test_excluded_file_is_still_read_if_a_kustomization_uses_it(tmp_path: Path) -> None:
     files = KUSTOMIZED | {"lab/all.yaml": BROKEN}
     assert said(written(tmp_path, files), exclude=("lab/all.yaml",)) == {("control-plane-size", "error")}
 
@@ -62,7 +60,7 @@ def test_what_a_kustomization_uses_is_read_all_the_same(tmp_path: Path) -> None:
         ("a: 1\na: 2\n", 2, "given twice"),
     ],
 )
-def test_wrong_settings_are_bad_usage(
+def test_invalid_settings_file_exits_2(
     text: str, line: int | None, wrong: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     written(tmp_path, KUSTOMIZED | {FILE: text})
@@ -71,14 +69,14 @@ def test_wrong_settings_are_bad_usage(
     assert line is None or f"{FILE}:{line}:" in result.stderr
 
 
-def test_settings_that_cannot_be_read_are_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreadable_settings_file_exits_2(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, KUSTOMIZED)
     (tmp_path / FILE).symlink_to("gone")
     result = run(tmp_path, monkeypatch, ".")
     assert (result.exit_code, f"{FILE}: a broken symlink. Next: " in result.stderr) == (2, True)
 
 
-def test_files_are_judged_in_their_tree_and_only_theirs_is_told(
+def test_file_arguments_are_validated_in_context_and_only_their_findings_are_shown(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN, "other/x.yaml": "a: 1\na: 2\n"})
@@ -88,7 +86,7 @@ def test_files_are_judged_in_their_tree_and_only_theirs_is_told(
 
 
 @pytest.mark.parametrize("name", ["README.md", ".github/x.yaml", "chart/templates/x.yaml", "package.json"])
-def test_a_file_that_nothing_reads_is_not_green(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_non_manifest_file_arguments_exit_2(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, KUSTOMIZED | {name: "{}\n", "chart/Chart.yaml": "name: x\n"})
     result = run(tmp_path, monkeypatch, name)
     assert (result.exit_code, f"{name}: not a YAML file" in result.stderr) == (2, True)
@@ -96,14 +94,14 @@ def test_a_file_that_nothing_reads_is_not_green(name: str, tmp_path: Path, monke
     assert (result.exit_code, f"{name}: not a YAML file" in result.stderr) == (0, True)
 
 
-def test_a_file_that_is_left_out_is_no_mistake(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As pre-commit may ask for it."""
+def test_excluded_file_as_argument_exits_0(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """pre-commit may pass such a file."""
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN, FILE: "exclude: [samples]\n"})
     assert run(tmp_path, monkeypatch, "samples/cluster.yaml").exit_code == 0
 
 
-def test_everything_left_out_is_nothing_verified(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The next command shows what leaves it out."""
+def test_excluding_every_file_exits_2(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The suggested command points to the cause of the exclusion."""
     written(tmp_path, KUSTOMIZED)
     asked = run(tmp_path, monkeypatch, ".", "--exclude", "*")
     assert (asked.exit_code, "all 3 YAML files are excluded" in asked.stderr) == (2, True)
@@ -120,7 +118,7 @@ def test_everything_left_out_is_nothing_verified(tmp_path: Path, monkeypatch: py
         (["gone.yaml"], "gone.yaml: no such file or folder"),
     ],
 )
-def test_what_cannot_be_verified_together_is_bad_usage(
+def test_several_folders_or_outside_or_missing_file_arguments_exit_2(
     arguments: list[str], said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     written(tmp_path, {"x.yaml": "a: 1\n"})
@@ -128,7 +126,7 @@ def test_what_cannot_be_verified_together_is_bad_usage(
     assert (result.exit_code, said in result.stderr, "Next: " in result.stderr) == (2, True, True), result.stderr
 
 
-def test_only_hidden_folders_hold_nothing_to_verify_and_the_command_does_not_find_them(
+def test_tree_with_only_hidden_folders_exits_2_and_suggested_find_skips_them(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     written(tmp_path, {".archive/x.yaml": CLUSTER})
@@ -136,13 +134,13 @@ def test_only_hidden_folders_hold_nothing_to_verify_and_the_command_does_not_fin
     assert (result.exit_code, "-not -path '*/.*'" in result.stderr) == (2, True)
 
 
-def test_a_remote_base_alone_is_nothing_that_was_verified(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tree_with_only_a_remote_base_exits_2(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, {"x/kustomization.yaml": "resources: [https://example.org/x.yaml]\n"})
     result = run(tmp_path, monkeypatch, ".")
     assert (result.exit_code, result.stdout.count("⚠"), "nothing was verified" in result.stderr) == (2, 1, True)
 
 
-def test_charts_are_rendered_only_with_helm_on_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_helm_option_exits_2_if_helm_is_not_on_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, KUSTOMIZED)
     monkeypatch.setenv("PATH", str(tmp_path))
     result = run(tmp_path, monkeypatch, ".", "--helm")

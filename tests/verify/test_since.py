@@ -1,4 +1,4 @@
-"""What changed since a commit: what was asked for is compared, or verify is not green."""
+"""Comparing with a commit: `verify` fails if it cannot make the comparison that `--since` requests."""
 
 from pathlib import Path
 from typing import Any
@@ -19,9 +19,7 @@ def run(folder: Path, monkeypatch: pytest.MonkeyPatch, *arguments: str) -> Resul
 
 
 @pytest.mark.thorough
-def test_a_commit_that_is_not_there_is_bad_usage_with_the_command_that_brings_it(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_missing_commit_exits_2_and_suggests_git_fetch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     committed(written(tmp_path, KUSTOMIZED))
     result = run(tmp_path, monkeypatch, "--since", "origin/main", "-o", "github")
     assert result.exit_code == 2
@@ -31,7 +29,7 @@ def test_a_commit_that_is_not_there_is_bad_usage_with_the_command_that_brings_it
 
 
 @pytest.mark.thorough
-def test_a_shallow_clone_is_said_with_its_own_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commit_missing_from_shallow_clone_suggests_unshallow(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     origin = committed(written(tmp_path / "origin", KUSTOMIZED))
     first = git(origin, "rev-parse", "HEAD").strip()
     committed(written(origin, {"x.yaml": "a: 1\n"}))
@@ -43,15 +41,13 @@ def test_a_shallow_clone_is_said_with_its_own_command(tmp_path: Path, monkeypatc
     assert run(tmp_path / "clone", monkeypatch, "--since", first).exit_code == 0
 
 
-def test_without_git_it_is_said_and_only_bad_when_it_was_asked_for(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_tree_without_git_exits_2_only_if_since_is_given(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, KUSTOMIZED)
     assert run(tmp_path, monkeypatch).exit_code == 0
     assert run(tmp_path, monkeypatch, "--since", "HEAD").exit_code == 2
 
 
-def test_an_error_is_graver_than_a_commit_that_is_not_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_error_finding_takes_precedence_over_missing_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, KUSTOMIZED | {"lab/more.yaml": "a: 1\na: 2\n"})
     assert run(tmp_path, monkeypatch, "--since", "gone").exit_code == 3
 
@@ -60,7 +56,7 @@ SITES = {f"{site}/cluster.yaml": CLUSTER for site in ("site-a", "site-b")} | SET
 
 
 @pytest.mark.thorough
-def test_two_sites_of_one_name_are_not_compared_with_each_other(tmp_path: Path) -> None:
+def test_same_named_clusters_in_two_folders_are_not_compared_with_each_other(tmp_path: Path) -> None:
     other = CLUSTER.replace("talosVersion: v1.13", "talosVersion: v1.12").replace("v1.36.1", "v1.35.1")
     committed(written(tmp_path, SITES | {"site-b/cluster.yaml": other}))
     assert said(tmp_path) == set()
@@ -104,7 +100,7 @@ spec: {nodeReuse: false, template: {spec: {automatedCleaningMode: metadata, imag
         ),
     ],
 )
-def test_what_the_provider_lets_a_person_change_may_change(
+def test_mutable_fields_of_metal3_machine_template_may_change(
     old: str, new: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     before = KUSTOMIZED | {"lab/all.yaml": CLUSTER + METAL3}
@@ -122,7 +118,7 @@ def test_what_the_provider_lets_a_person_change_may_change(
         ("url: a}, more: x", "url: a}", {("immutable", "error")}),
     ],
 )
-def test_null_is_absent_and_everything_else_differs(
+def test_null_equals_absent_and_any_other_difference_is_a_change(
     old: str, new: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     before, after = ({"m.yaml": METAL3.replace("url: a}", each)} for each in (old, new))
@@ -150,7 +146,7 @@ def test_a_file_that_did_not_change_is_parsed_once(tmp_path: Path, monkeypatch: 
 
 
 @pytest.mark.thorough
-def test_git_is_asked_for_what_has_changed_alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_changed_files_are_read_from_git(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     committed(written(tmp_path, KUSTOMIZED | {"apps/1.yaml": "a: 1\n", "apps/2.yaml": "a: 2\n"}))
     written(tmp_path, {"apps/1.yaml": "a: new\n"})
     asked: list[str] = []
@@ -165,7 +161,7 @@ def test_git_is_asked_for_what_has_changed_alone(tmp_path: Path, monkeypatch: py
     assert len(asked) == 1
 
 
-def test_a_commit_is_no_option_of_git(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_since_value_cannot_inject_a_git_option(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     committed(written(tmp_path, KUSTOMIZED))
     result = run(tmp_path, monkeypatch, "--since=--output=pwned")
     assert result.exit_code == 2

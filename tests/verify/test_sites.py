@@ -1,4 +1,6 @@
-"""Two management clusters in one tree: what goes to the one is not a matter of the other, wherever their roots lie."""
+"""Two management clusters in one tree: objects applied to one are no duplicates of the other's, wherever their roots
+are.
+"""
 
 from pathlib import Path
 
@@ -27,7 +29,7 @@ def twice(folder: Path) -> bool:
 
 
 def roots(kind: str, path: str = "clusters/{0}", name: str = "{0}") -> dict[str, str]:
-    """One file for each cluster, side by side."""
+    """Return one root Application or Kustomization file per cluster, all in one folder."""
     make = {"argo": lambda name, path: application(name, f"path: {path}"), "flux": lambda name, path: flux(name, path)}
     return {f"roots/{each}.yaml": make[kind](name.format(each), path.format(each)) for each in SIDES}
 
@@ -46,7 +48,7 @@ def roots(kind: str, path: str = "clusters/{0}", name: str = "{0}") -> dict[str,
     ],
     ids=["cluster", "a-pool-that-kept-its-name", "argo-cd", "other-settings", "orchestrator", "application", "flux"],
 )
-def test_roots_that_lie_side_by_side_go_to_two_clusters_where_both_define_what_there_is_once(
+def test_sibling_roots_target_two_clusters_if_both_define_a_per_cluster_singleton(
     kind: str, each: str, more: dict[str, str], expected: bool, tmp_path: Path
 ) -> None:
     files = {f"clusters/{side}/all.yaml": each for side in SIDES}
@@ -54,13 +56,13 @@ def test_roots_that_lie_side_by_side_go_to_two_clusters_where_both_define_what_t
 
 
 @pytest.mark.parametrize("kind", ["argo", "flux"])
-def test_roots_of_one_name_in_one_folder_are_those_of_two_clusters(kind: str, tmp_path: Path) -> None:
+def test_same_named_roots_in_one_folder_target_two_clusters(kind: str, tmp_path: Path) -> None:
     files = {f"clusters/{side}/all.yaml": POOL for side in SIDES}
     assert not twice(written(tmp_path, roots(kind, name="root") | files))
 
 
-def test_one_folder_that_two_roots_apply_is_one_root_too_many(tmp_path: Path) -> None:
-    """Also where one of them takes but a part of it, and where one is in another folder."""
+def test_folder_applied_by_two_roots_is_a_duplicate(tmp_path: Path) -> None:
+    """The finding also applies if one root takes only part of the folder, or the roots are in different folders."""
     assert twice(written(tmp_path, KUSTOMIZED | roots("argo", "lab")))
     files = {"clusters/north/all.yaml": CLUSTER} | roots("argo", "clusters/north")
     assert twice(written(tmp_path / "part", files))
@@ -68,14 +70,14 @@ def test_one_folder_that_two_roots_apply_is_one_root_too_many(tmp_path: Path) ->
     assert twice(written(tmp_path / "aside", KUSTOMIZED | aside))
 
 
-def test_what_two_overlays_make_of_one_base_goes_to_two_clusters(tmp_path: Path) -> None:
+def test_two_overlays_of_one_base_target_two_clusters(tmp_path: Path) -> None:
     base = {"base/all.yaml": CLUSTER, "base/kustomization.yaml": "resources: [all.yaml]\n"}
     overlays = {f"clusters/{side}/kustomization.yaml": "resources: [../../base]\n" for side in SIDES}
     assert not twice(written(tmp_path, base | overlays | roots("argo")))
 
 
-def test_roots_in_one_file_go_to_one_cluster(tmp_path: Path) -> None:
-    """So do those of one kustomization: nobody applies a part of it."""
+def test_roots_in_one_file_target_one_cluster(tmp_path: Path) -> None:
+    """The same holds for the roots in one kustomization, which is applied as a whole."""
     both = "".join(roots("argo").values())
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES}
     assert twice(written(tmp_path, files | {"roots.yaml": both}))
@@ -83,12 +85,12 @@ def test_roots_in_one_file_go_to_one_cluster(tmp_path: Path) -> None:
     assert twice(written(tmp_path / "listed", files | roots("argo") | listed))
 
 
-def test_what_one_root_brings_goes_to_one_cluster(tmp_path: Path) -> None:
+def test_applications_under_one_root_target_one_cluster(tmp_path: Path) -> None:
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES} | {"root.yaml": application("root", "path: roots")}
     assert twice(written(tmp_path, files | roots("argo")))
 
 
-def test_roots_in_two_folders_are_told_apart_by_what_they_define_too(tmp_path: Path) -> None:
+def test_roots_in_two_folders_that_define_the_same_cluster_are_no_duplicates(tmp_path: Path) -> None:
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES}
     files |= {f"{side}/root.yaml": application(side, f"path: clusters/{side}") for side in SIDES}
     assert not twice(written(tmp_path, files))
@@ -98,8 +100,8 @@ SHARED = {"shared/all.yaml": TEMPLATE}
 
 
 @pytest.mark.thorough
-def test_what_two_clusters_share_is_applied_once_to_each(tmp_path: Path) -> None:
-    """Each file of roots goes to the first cluster that has nothing of what it brings."""
+def test_folder_shared_by_two_clusters_is_applied_once_to_each(tmp_path: Path) -> None:
+    """Each root file is assigned to the first cluster that has none of its objects yet."""
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES} | SHARED | roots("argo")
     files |= {f"roots/{side}-more.yaml": application(f"{side}-more", "path: shared") for side in SIDES}
     assert not twice(written(tmp_path, files))
@@ -110,8 +112,8 @@ def test_what_two_clusters_share_is_applied_once_to_each(tmp_path: Path) -> None
     assert not twice(tmp_path), "it may be a third cluster"
 
 
-def test_one_that_is_turned_off_is_no_sign_of_another_cluster(tmp_path: Path) -> None:
-    """It makes room for the one beside it."""
+def test_suspended_kustomization_does_not_imply_a_second_cluster(tmp_path: Path) -> None:
+    """The suspended Kustomization is being replaced by its sibling."""
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES}
     by = {
         "roots/a.yaml": flux("a", "./clusters/north", ", suspend: true"),
@@ -121,8 +123,8 @@ def test_one_that_is_turned_off_is_no_sign_of_another_cluster(tmp_path: Path) ->
     assert {each.realm for each in tree.appliers if each.by} == {" "}
 
 
-def test_a_second_cluster_beside_it_changes_nothing_for_the_first(tmp_path: Path) -> None:
-    """What is compared with git stays what it was, each with its own."""
+def test_adding_a_second_cluster_gives_no_change_findings_for_the_first(tmp_path: Path) -> None:
+    """Each cluster's objects are compared with their own previous versions."""
     machines = "apiVersion: infrastructure.cluster.x-k8s.io/v1alpha3\nkind: MetalMachineTemplate\nmetadata: {{name: x}}\nspec: {{a: {0}}}\n"
     base = {"base/x.yaml": machines.format(1) + f"---\n{SETTINGS}", "base/kustomization.yaml": "resources: [x.yaml]\n"}
 
@@ -139,14 +141,14 @@ def test_a_second_cluster_beside_it_changes_nothing_for_the_first(tmp_path: Path
     assert (found.rule, found.place.path) == ("immutable", f"{tmp_path}/clusters/south/kustomization.yaml")
 
 
-def test_files_of_one_folder_are_told_apart(tmp_path: Path) -> None:
+def test_roots_that_include_different_files_of_one_folder_target_two_clusters(tmp_path: Path) -> None:
     files = {f"clusters/{side}.yaml": CLUSTER for side in SIDES}
     only = "    directory: {{include: {0}.yaml}}\n"
     files |= {f"roots/{side}.yaml": application(side, "path: clusters", only.format(side)) for side in SIDES}
     assert not twice(written(tmp_path, files))
 
 
-def test_a_root_that_another_one_brings_too_is_one_application_or_in_two_clusters(tmp_path: Path) -> None:
+def test_root_also_applied_by_another_root_is_a_duplicate_only_under_another_name(tmp_path: Path) -> None:
     files = {"roots/a.yaml": application("lab"), "roots/b.yaml": application("b", "path: apps")}
     assert not twice(written(tmp_path, KUSTOMIZED | files | {"apps/x.yaml": application("lab")}))
     assert twice(written(tmp_path, {"apps/x.yaml": application("other")}))

@@ -1,4 +1,4 @@
-"""The files of a tree: each is read once, and what cannot be read is said once, at its line."""
+"""The files of a tree: each is read once, and each unreadable one is reported once, at its line."""
 
 from pathlib import Path
 
@@ -13,7 +13,7 @@ MANIFEST = "apiVersion: g.io/v1\nkind: Pool\nmetadata: {name: x}\n"
 
 
 def problems(sources: Sources) -> list[tuple[int, str, str]]:
-    """(line, level, text) of all that could not be read."""
+    """Return the line, level and text of every `not-yaml` finding."""
     found = [each for several in sources.problems.values() for each in several]
     assert {each.rule for each in found} <= {"not-yaml"}
     return [
@@ -29,8 +29,10 @@ def problems(sources: Sources) -> list[tuple[int, str, str]]:
         ("a: 1\na: 2\n", 2, "error"),
     ],
 )
-def test_a_template_is_known_by_the_line_that_cannot_be_read(text: str, line: int, level: str, tmp_path: Path) -> None:
-    """Somebody fills it in before it is applied; what is wrong elsewhere stays wrong."""
+def test_yaml_error_is_a_warning_only_on_a_line_with_template_syntax(
+    text: str, line: int, level: str, tmp_path: Path
+) -> None:
+    """A template is rendered before it is applied, but an error on another line remains an error."""
     sources = Sources(Worktree())
     path = f"{written(tmp_path, {'x.yaml': text})}/x.yaml"
     assert sources.documents(path) == sources.documents(path) == []
@@ -45,13 +47,15 @@ def test_a_template_is_known_by_the_line_that_cannot_be_read(text: str, line: in
         ("'", "a: {{ x }}", 7, "warning"),
     ],
 )
-def test_a_patch_within_a_file_has_the_lines_of_the_file(style: str, text: str, line: int, level: str) -> None:
+def test_inline_patch_error_has_the_line_number_of_the_enclosing_file(
+    style: str, text: str, line: int, level: str
+) -> None:
     sources = Sources(Worktree())
     assert sources.inline(Node(text, Place("kustomization.yaml", 7), style)) == []
     assert [each[:2] for each in problems(sources)] == [(line, level)]
 
 
-def test_what_is_read_stands_at_its_line(tmp_path: Path) -> None:
+def test_objects_and_inline_documents_keep_their_line_numbers(tmp_path: Path) -> None:
     sources = Sources(Worktree())
     path = f"{written(tmp_path, {'x.yaml': f'---{chr(10)}{MANIFEST}'})}/x.yaml"
     assert [(item.name, item.place("metadata")) for item in sources.objects(path)] == [("x", Place(path, 4))]
@@ -59,7 +63,7 @@ def test_what_is_read_stands_at_its_line(tmp_path: Path) -> None:
     assert found.nearest("a", "b")[0].place == Place("kustomization.yaml", 9)
 
 
-def test_a_file_that_cannot_be_read_may_be_a_manifest(tmp_path: Path) -> None:
+def test_unreadable_json_file_is_treated_as_a_manifest_and_reported(tmp_path: Path) -> None:
     (tmp_path / "x.json").write_bytes(b"\xff")
     written(tmp_path, {"manifest.json": MANIFEST, "other.json": "{}"})
     sources = Sources(Worktree())
@@ -70,14 +74,14 @@ def test_a_file_that_cannot_be_read_may_be_a_manifest(tmp_path: Path) -> None:
     assert problems(sources) == [(1, "error", "cannot be read (not UTF-8 text)")]
 
 
-def test_json_may_be_indented_with_tabs_as_a_whole(tmp_path: Path) -> None:
-    """YAML has no tabs there, and Argo CD reads such a file."""
+def test_json_file_indented_with_tabs_is_parsed(tmp_path: Path) -> None:
+    """YAML forbids tabs as indentation, but Argo CD reads such a file."""
     written(tmp_path, {"x.json": '\t{\n\t\t"a": 1\n\t}\n'})
     (found,) = Sources(Worktree()).documents(f"{tmp_path}/x.json") or []
     assert found.plain() == {"a": 1}
 
 
-def test_what_is_nested_too_deeply_is_said_at_the_line_where_it_begins() -> None:
+def test_excessive_nesting_is_reported_at_the_line_where_it_begins() -> None:
     sources = Sources(Worktree())
     sources.inline(Node("[" * 900 + "]" * 900, Place("x.yaml", 7), "|"))
     assert problems(sources) == [(8, "error", "is nested too deeply, at most 200 levels are read")]
@@ -94,8 +98,10 @@ def test_what_is_nested_too_deeply_is_said_at_the_line_where_it_begins() -> None
         ({"kustomization.yaml": "a: 1\n---\nb: 1\n", "Kustomization": "{}"}, {"kustomization.yaml": {"a": 1}, "Kustomization": {}}),
     ],
 )  # fmt: skip
-def test_the_kustomizations_of_a_folder(files: dict[str, str], found: dict[str, object], tmp_path: Path) -> None:
-    """Flux has a Kustomization of its own, which is a resource."""
+def test_kustomization_files_of_a_folder_are_found_under_every_valid_name(
+    files: dict[str, str], found: dict[str, object], tmp_path: Path
+) -> None:
+    """A Flux Kustomization in a file of such a name is a resource, and does not count."""
     sources = Sources(Worktree())
     seen = sources.kustomizations(str(written(tmp_path, files)))
     assert {Path(path).name: content.plain() for path, content in seen.items()} == found
@@ -104,7 +110,7 @@ def test_the_kustomizations_of_a_folder(files: dict[str, str], found: dict[str, 
     assert (first and first.plain()) == next(iter(found.values()), None)
 
 
-def test_yaml_may_hold_objects_json_when_it_looks_so_and_jsonnet_never(tmp_path: Path) -> None:
+def test_manifests_include_yaml_and_manifest_like_json_but_never_jsonnet(tmp_path: Path) -> None:
     files = {"a.yaml": "a: 1", "b.json": MANIFEST, "package.json": "{}", "c.jsonnet": MANIFEST}
     paths = [str(written(tmp_path, files) / name) for name in files]
     assert Sources(Worktree()).manifests(paths) == paths[:2]

@@ -1,4 +1,4 @@
-"""Patches of a Talos configuration, and versions that fit each other."""
+"""Validation of Talos config patches, and of Talos and Kubernetes version compatibility."""
 
 import re
 from collections.abc import Callable
@@ -22,7 +22,7 @@ def tree(tmp_path: Path, text: str) -> Path:
 
 
 def patched(entries: str) -> str:
-    """The cluster, with these strategic patches of the workers."""
+    """Return the cluster's manifests with these strategic patches for the workers."""
     old = re.search(r"      strategicPatches:\n.*\n.*\n", CLUSTER)
     assert old is not None
     return CLUSTER.replace(old[0], f"      strategicPatches:\n{entries}")
@@ -39,7 +39,7 @@ def patched(entries: str) -> str:
         "machine: {network: {$patch: delete}}",
     ],
 )
-def test_what_is_a_patch_is_fine(entry: str, tmp_path: Path) -> None:
+def test_valid_strategic_patch_gives_no_findings(entry: str, tmp_path: Path) -> None:
     assert said(tree(tmp_path, patched(_block(entry)))) == set()
 
 
@@ -62,7 +62,7 @@ def _block(entry: str) -> str:
         ("- {op: test}", 0, "with a path"),
     ],
 )
-def test_what_is_no_patch_is_found_on_its_line(entry: str, line: int, text: str, tmp_path: Path) -> None:
+def test_invalid_strategic_patch_is_reported_at_its_line(entry: str, line: int, text: str, tmp_path: Path) -> None:
     before_several_documents = patched(_block(entry)).replace("talosVersion: v1.13", "talosVersion: v1.11")
     found = report(tree(tmp_path, before_several_documents.replace("v1.36.1", "v1.34.1"))).findings
     assert [each.rule for each in found] == ["talos-patch"], found
@@ -72,7 +72,7 @@ def test_what_is_no_patch_is_found_on_its_line(entry: str, line: int, text: str,
 
 
 @pytest.mark.parametrize(("entries", "text"), [("        - machine: {}\n", "string"), ("        - ''\n", "is empty")])
-def test_an_entry_is_text(entries: str, text: str, tmp_path: Path) -> None:
+def test_strategic_patch_entry_must_be_a_non_empty_string(entries: str, text: str, tmp_path: Path) -> None:
     (found,) = report(tree(tmp_path, patched(entries))).findings
     assert (found.rule, text in found.text) == ("talos-patch", True)
 
@@ -106,7 +106,7 @@ def test_patches_of_the_control_plane_are_read_too(which: str, tmp_path: Path) -
     ],
 )
 @pytest.mark.parametrize("pool", ["workers", "control-plane"])
-def test_the_versions_of_a_pool_fit(
+def test_kubernetes_version_of_a_pool_must_be_supported_by_its_talos_version(
     pool: str, talos: str, kubernetes: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     workers, mark, control_plane = CLUSTER.partition("---\napiVersion: controlplane")
@@ -116,14 +116,14 @@ def test_the_versions_of_a_pool_fit(
     assert said(tree(tmp_path, text)) == expected
 
 
-def test_a_later_talos_may_have_more_fields(tmp_path: Path) -> None:
+def test_unknown_config_field_is_allowed_for_a_newer_talos_version(tmp_path: Path) -> None:
     text = patched(_block("machine: {fresh: {}}"))
     assert said(tree(tmp_path, text)) == {("talos-patch", "error")}
     assert said(tree(tmp_path, text.replace("talosVersion: v1.13", "talosVersion: v1.14"))) == set()
 
 
 @pytest.mark.cluster("tools")
-def test_the_fields_are_those_of_talos(go_module: Callable[[str], Path]) -> None:
+def test_known_config_fields_match_the_talos_source(go_module: Callable[[str], Path]) -> None:
     types = go_module("github.com/siderolabs/talos/pkg/machinery@v1.13.9") / "config/types/v1alpha1/v1alpha1_types.go"
     for name, fields in FIELDS.items():
         struct = re.search(
@@ -134,7 +134,7 @@ def test_the_fields_are_those_of_talos(go_module: Callable[[str], Path]) -> None
 
 
 @pytest.mark.cluster("tools")
-def test_the_table_is_that_of_talos(go_module: Callable[[str], Path]) -> None:
+def test_version_compatibility_table_matches_the_talos_source(go_module: Callable[[str], Path]) -> None:
     folder = go_module("github.com/siderolabs/talos/pkg/machinery@v1.13.9") / "compatibility"
     found = {}
     for file in folder.glob("talos1*/talos1*.go"):
@@ -157,10 +157,12 @@ def test_the_table_is_that_of_talos(go_module: Callable[[str], Path]) -> None:
         ("name: homelab}}}", "name: gone}}}", {("reference", "error")}),
     ],
 )
-def test_the_community_providers_are_judged_alike(
+def test_community_talos_providers_are_validated_by_the_same_rules(
     old: str, new: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
-    """TalosControlPlane and TalosConfigTemplate at v1beta1: other paths for the machines, no version in references."""
+    """At v1beta1, TalosControlPlane and TalosConfigTemplate use other paths for the machines, and references have no
+    version.
+    """
     text = CLUSTER.replace("cluster.x-k8s.io/v1alpha3\nkind: Talos", "cluster.x-k8s.io/v1beta1\nkind: Talos").replace(
         V1BETA1,
         "\n  machineTemplate: {spec: {infrastructureRef: {apiGroup: infrastructure.cluster.x-k8s.io, "
@@ -173,15 +175,15 @@ def test_the_community_providers_are_judged_alike(
 
 
 @pytest.mark.parametrize("version", ["v1alpha2", "v1", "v2"])
-def test_a_version_that_is_not_known_is_said(version: str, tmp_path: Path) -> None:
+def test_unknown_talos_control_plane_api_version_is_malformed(version: str, tmp_path: Path) -> None:
     text = CLUSTER.replace(
         "cluster.x-k8s.io/v1alpha3\nkind: TalosControlPlane", f"cluster.x-k8s.io/{version}\nkind: TalosControlPlane"
     )
     assert said(tree(tmp_path, text)) == {("malformed", "error")}
 
 
-def test_a_pool_is_held_against_the_configuration_of_its_own_cluster(tmp_path: Path) -> None:
-    """In a fleet they all have the same names."""
+def test_pool_version_is_checked_against_the_talos_config_of_its_own_cluster(tmp_path: Path) -> None:
+    """In a fleet, all clusters use the same object names."""
     older = CLUSTER.replace("talosVersion: v1.13", "talosVersion: v1.12")
     names = ("south", "north")
     apps = "".join(application(name, f"path: {name}", destination=f"name: {name}") for name in names)

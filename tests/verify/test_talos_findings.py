@@ -1,4 +1,4 @@
-"""What is wrong with a configuration of Talos is told where it stands, whole, and once."""
+"""Each fault in a Talos configuration is reported once, in full, at its line."""
 
 import re
 from pathlib import Path
@@ -16,7 +16,7 @@ KINDS = ("kind: TalosConfigTemplate\nmetadata", "kind: MachineDeployment\nmetada
 @pytest.mark.parametrize(
     ("version", "text"), [("v1.30.1", "must be v1.31 or newer for"), ("v1.37.1", "at most v1.36 is supported by")]
 )
-def test_a_version_that_does_not_fit_is_told_with_the_line_of_the_other_one(
+def test_incompatible_kubernetes_version_finding_cites_the_talos_version_line(
     version: str, text: str, tmp_path: Path
 ) -> None:
     file = CLUSTER.replace("version: v1.36.1", f"version: {version}")
@@ -29,22 +29,24 @@ def test_a_version_that_does_not_fit_is_told_with_the_line_of_the_other_one(
     assert {line_of(each).strip() for each in found} == {f"version: {version}"}
 
 
-def test_a_talos_version_that_is_none_is_told_where_it_stands(tmp_path: Path) -> None:
+def test_invalid_talos_version_is_reported_at_its_line(tmp_path: Path) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER.replace("talosVersion: v1.13\n", "talosVersion: latest\n")}, versions)
     assert (found.object, line_of(found)) == ("TalosConfigTemplate default/homelab-v1", "      talosVersion: latest")
     assert found.text == "talosVersion is 'latest', expected one like v1.13"
 
 
-def test_a_template_that_only_other_clusters_have_is_compared_once(tmp_path: Path) -> None:
-    """Nobody in the tree has one for this cluster: what two others have would say the same twice."""
+def test_template_found_only_in_other_clusters_gives_one_version_finding(tmp_path: Path) -> None:
+    """The tree has no template for the pool's own cluster, and the two in other clusters would give the same finding
+    twice.
+    """
     template, workers = (next(each for each in CLUSTER.split("---\n") if kind in each) for kind in KINDS)
     files = {"a/t.yaml": template, "b/t.yaml": template, "c/w.yaml": workers.replace("v1.36.1", "v1.30.1")}
     files["by.yaml"] = "".join(application(each, f"path: {each}", destination=f"name: {each}") for each in "abc")
     assert [each.object for each in ruled(tmp_path, files, versions)] == ["MachineDeployment default/homelab-workers"]
 
 
-def test_a_patch_that_is_no_yaml_is_told_whole_and_hides_nothing_else(tmp_path: Path) -> None:
-    """Neither the patch after it, which is fine, nor a document of the file that cannot be read."""
+def test_patch_with_invalid_yaml_is_reported_in_full_and_hides_no_other_finding(tmp_path: Path) -> None:
+    """The valid patch after it gives no finding, and an unreadable document in the same file is still reported."""
     entries = "        - |\n          machine: {'a;b': 1, 'a;b': 2}\n        - |\n          machine: {}\n"
     found = report(tree(tmp_path, f"{patched(entries)}---\na: 1\na: 2\n")).findings
     assert [(each.rule, each.text.partition(": ")[2]) for each in found] == [
@@ -54,7 +56,7 @@ def test_a_patch_that_is_no_yaml_is_told_whole_and_hides_nothing_else(tmp_path: 
 
 
 @pytest.mark.parametrize("key", ["strategicPatches", "configPatches"])
-def test_patches_that_are_no_list_are_told_with_how_they_begin(key: str, tmp_path: Path) -> None:
+def test_patches_field_that_is_not_a_list_is_reported_with_truncated_value(key: str, tmp_path: Path) -> None:
     old = re.search(r"      strategicPatches:\n.*\n.*\n", CLUSTER)
     assert old is not None
     text = CLUSTER.replace(old[0], f"      {key}: 'machine: {{install: {{disk: /dev/disk/by-id/nvme-1}}}}'\n")

@@ -1,4 +1,4 @@
-"""Clusters that are made from a ClusterClass: what it refers to, what it says of health, and what stays out of sight."""
+"""Clusters built from a ClusterClass: template references, health checks, and the parts that cannot be verified."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -47,7 +47,7 @@ spec:
         templateRef: {{apiVersion: {METAL}, kind: MetalMachineTemplate, name: machines}}
       rollout: {{strategy: {{rollingUpdate: {{maxSurge: 0, maxUnavailable: 1}}}}}}
 """
-"""Each line that a test changes is in it once."""
+"""A v1beta2 ClusterClass in which each line that a test changes occurs once."""
 OLD_CLASS = f"""\
 ---
 apiVersion: cluster.x-k8s.io/v1beta1
@@ -105,23 +105,23 @@ def changed(file: str, old: str, new: str) -> dict[str, str]:
     return {file: TREE[file].replace(old, new)}
 
 
-def test_a_class_that_is_all_there_leaves_nothing_to_say(tmp_path: Path) -> None:
+def test_complete_cluster_class_gives_no_findings(tmp_path: Path) -> None:
     assert said(written(tmp_path, TREE)) == set()
     assert said(written(tmp_path, {"class.yaml": OLD_CLASS})) == set()
 
 
 @pytest.mark.parametrize("name", TEMPLATES)
-def test_a_template_that_the_class_refers_to_must_be_there(name: str, tmp_path: Path) -> None:
+def test_missing_template_of_a_cluster_class_is_reported(name: str, tmp_path: Path) -> None:
     tree = {path: text for path, text in TREE.items() if path != f"{name}.yaml"}
     found = ruled(tmp_path, tree, references)
-    level = "error" if name in ("cp", "config") else "warning"  # of a provider that may be kept elsewhere
+    level = "error" if name in ("cp", "config") else "warning"  # infrastructure templates may be kept elsewhere
     assert {(str(each.level), each.object) for each in found} == {(level, "ClusterClass default/metal")}
     assert all(f"name: {name}" in line_of(each) for each in found)
     assert len(found) == (2 if name == "machines" else 1)
 
 
 @pytest.mark.parametrize("name", ["cp", "config", "machines"])
-def test_so_it_is_in_the_fields_of_v1beta1(name: str, tmp_path: Path) -> None:
+def test_missing_template_of_a_v1beta1_cluster_class_is_reported(name: str, tmp_path: Path) -> None:
     tree = {path: text for path, text in TREE.items() if path != f"{name}.yaml"} | {"class.yaml": OLD_CLASS}
     (found,) = ruled(tmp_path, tree, references)
     assert f"name: {name}" in line_of(found)
@@ -143,7 +143,9 @@ MATCHES = "definitions: [{{selector: {{matchResources: {{{0}}}}}}}]"
         ({"class.yaml": CLASS + PATCH.format(MATCHES.format("infrastructureCluster: true, controlPlane: true"))}, "may change templates"),
     ],
 )  # fmt: skip
-def test_what_stays_out_of_sight_is_said_with_its_reason(change: dict[str, str], why: str, tmp_path: Path) -> None:
+def test_missing_class_or_class_patches_give_unread_warning_with_reason(
+    change: dict[str, str], why: str, tmp_path: Path
+) -> None:
     found = ruled(tmp_path, TREE | change, unread)
     assert [(str(each.level), each.object, each.next) for each in found] == [
         ("warning", "Cluster default/lab", "capi-rollout plan --cluster lab")
@@ -163,8 +165,8 @@ def test_a_class_may_be_in_another_namespace_with_its_templates(tmp_path: Path) 
         written(tmp_path, away)
 
 
-def test_what_the_cluster_says_of_a_rollout_replaces_all_that_the_class_says(tmp_path: Path) -> None:
-    """Also the strategy, where the Cluster says a date and nothing else: then it surges."""
+def test_rollout_field_of_cluster_replaces_the_whole_rollout_field_of_class(tmp_path: Path) -> None:
+    """If the Cluster sets only `rollout.after`, the class's strategy is dropped too, and the pool surges."""
     dated = changed("lab.yaml", "class: small\n      - name: two", "class: small\n        rollout: {after: '2026-01-01T00:00:00Z'}\n      - name: two")  # fmt: skip
     found = ruled(tmp_path, TREE | dated, pools)
     assert {each.rule for each in found} == {"max-surge", "max-unavailable"}
@@ -196,7 +198,7 @@ OF_POOL = "      - name: one\n"
         ("healthCheck: {remediation: {}}", "", ["lab-one", "lab-two"]),
     ],
 )
-def test_the_health_checks_of_a_class_wait_for_machines_to_boot(
+def test_short_node_startup_timeout_in_class_or_topology_gives_a_warning(
     of_class: str, of_pool: str, expected: list[str], tmp_path: Path
 ) -> None:
     files = changed("class.yaml", OF_CLASS, f"{OF_CLASS}      {of_class}\n" if of_class else OF_CLASS)
@@ -207,7 +209,7 @@ def test_the_health_checks_of_a_class_wait_for_machines_to_boot(
     assert all("healthCheck:" in line_of(each) for each in found)
 
 
-def test_health_checks_of_v1beta1_have_fields_of_their_own(tmp_path: Path) -> None:
+def test_v1beta1_machine_health_check_fields_are_validated(tmp_path: Path) -> None:
     check = "      machineHealthCheck: {nodeStartupTimeout: 10m}\n"
     files = {"class.yaml": OLD_CLASS.replace(OF_CLASS, OF_CLASS + check)}
     assert len(ruled(tmp_path, TREE | files, health_checks)) == 2
@@ -216,7 +218,7 @@ def test_health_checks_of_v1beta1_have_fields_of_their_own(tmp_path: Path) -> No
     assert len(ruled(tmp_path, {"lab.yaml": off}, health_checks)) == 1
 
 
-def test_the_health_check_of_a_control_plane_is_made_where_the_class_knows_its_machines(tmp_path: Path) -> None:
+def test_control_plane_health_check_is_validated_only_if_class_has_machine_infrastructure(tmp_path: Path) -> None:
     check = f"  controlPlane:\n    healthCheck: {{{SHORT}}}\n"
     files = changed("class.yaml", "  controlPlane:\n", check)
     (found,) = ruled(tmp_path, TREE | files, health_checks)
@@ -228,7 +230,7 @@ def test_the_health_check_of_a_control_plane_is_made_where_the_class_knows_its_m
     assert ruled(tmp_path, {"class.yaml": alone}, health_checks) == []
 
 
-def test_the_talos_version_of_a_template_must_fit_the_version_of_the_cluster(tmp_path: Path) -> None:
+def test_template_talos_version_must_support_the_clusters_kubernetes_version(tmp_path: Path) -> None:
     older = changed("lab.yaml", "version: v1.36.1", "version: v1.28.0")
     found = ruled(tmp_path, TREE | older, versions)
     assert [each.object for each in found] == ["Cluster default/lab"] * 2
@@ -275,7 +277,7 @@ KUBEADM = {
     ],
     ids=["new-name", "same-content", "content-not-here", "nothing", "refused", "in-place", "version", "versions-at-once", "domain-of-class", "domain", "date", "one-pool", "new-pool"],
 )  # fmt: skip
-def test_a_class_that_rolls_several_pools_at_once(
+def test_class_or_topology_change_that_rolls_out_several_pools_at_once_is_reported(
     before: dict[str, str], after: dict[str, str], line: str, tmp_path: Path
 ) -> None:
     found = list(rolled(tmp_path, before, after))
@@ -283,14 +285,14 @@ def test_a_class_that_rolls_several_pools_at_once(
         {f"MachineDeployment default/lab-{name}" for name in ("one", "two")} if line else set()
     )
     assert all(line in line_of(each) for each in found)
-    one_place = len({each.place for each in found}) == 1  # then nobody can change one pool alone
+    one_place = len({each.place for each in found}) == 1  # then no pool can be changed alone
     advice = "; to do so, give each pool a class of its own in the ClusterClass first"
     assert {each.text.endswith(advice) for each in found} <= {one_place}
 
 
 @pytest.mark.thorough
-def test_a_date_or_a_version_that_rolls_nothing_at_once(tmp_path: Path) -> None:
-    """A date that was there already, and one version after the other."""
+def test_unchanged_rollout_date_or_sequential_upgrade_is_no_parallel_rollout(tmp_path: Path) -> None:
+    """An existing `rollout.after` starts no rollout, and an upgrade concurrency of 1 upgrades one pool at a time."""
     dated = changed(
         "lab.yaml", "        class: small\n", "        class: small\n        rollout:\n          after: x\n"
     )
@@ -301,8 +303,8 @@ def test_a_date_or_a_version_that_rolls_nothing_at_once(tmp_path: Path) -> None:
     assert list(rolled(tmp_path, one, {"lab.yaml": one["lab.yaml"].replace("v1.36.1", "v1.36.2")})) == []
 
 
-def test_what_may_be_changed_in_place_rolls_the_pools_of_a_class_all_the_same(tmp_path: Path) -> None:
-    """Metal3 lets a person change nodeReuse; Cluster API makes new copies of the template then."""
+def test_change_to_mutable_template_field_still_rolls_out_all_pools_of_a_class(tmp_path: Path) -> None:
+    """Metal3 allows nodeReuse to change, and Cluster API then creates new copies of the template."""
     metal3 = {path: text.replace("MetalMachineTemplate", "Metal3MachineTemplate") for path, text in TREE.items()}
     metal3["machines.yaml"] = metal3["machines.yaml"].replace("spec: {template", "spec: {nodeReuse: false, template")
     after = {"machines.yaml": metal3["machines.yaml"].replace("false", "true")}

@@ -1,4 +1,4 @@
-"""What a kustomization makes and does to objects, function by function: generated ones, names, namespaces, labels."""
+"""Unit tests for kustomize's generators and transformers: generated objects, names, namespaces and labels."""
 
 from typing import Any
 
@@ -36,13 +36,15 @@ def entry(content: Any) -> Node:
         ({"name": "x", "literals": ["a=b"], "files": ["c"]}, None, {"name": "x-<hash>"}, {"a": "b", "c": ""}),
     ],
 )
-def test_a_generated_object(given: Any, options: Any, metadata: dict[str, str], data: dict[str, str]) -> None:
+def test_generated_config_map_has_the_expected_name_and_data(
+    given: Any, options: Any, metadata: dict[str, str], data: dict[str, str]
+) -> None:
     made = generators.generated("ConfigMap", entry(given), None if options is None else entry(options))
     assert made.plain == {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
     assert made.names == ((given.get("namespace", ""), "x"),)
 
 
-def test_a_generated_object_stands_where_its_entry_does() -> None:
+def test_generated_object_is_located_at_its_generator_entry() -> None:
     made = generators.generated("ConfigMap", entry({"name": "x", "literals": ["a=b"]}), None)
     assert [made.place(*path) for path in ((), ("data",), ("data", "a"), ("metadata", "name"))] == [THERE] * 4
 
@@ -56,14 +58,16 @@ def test_a_generated_object_stands_where_its_entry_does() -> None:
         ("replace", ["x"], {"b": "2"}),
     ],
 )
-def test_a_generated_object_is_taken_in(behavior: str, there: list[str], data: dict[str, str]) -> None:
+def test_generator_behavior_creates_merges_or_replaces_an_object(
+    behavior: str, there: list[str], data: dict[str, str]
+) -> None:
     items = [item("ConfigMap", "other", data={"c": "3"}), *(item("ConfigMap", name, data={"a": "1"}) for name in there)]
     made = generators.generated("ConfigMap", entry({"name": "x", "behavior": behavior, "literals": ["b=2"]}), None)
     found = generators.taken_in(items, made, behavior)
     assert [each.plain["data"] for each in found] == [{"c": "3"}, data]
 
 
-def test_a_generated_object_that_does_not_fit_what_is_there() -> None:
+def test_generator_rejects_duplicate_object_missing_merge_target_and_duplicate_key() -> None:
     made = generators.generated("ConfigMap", entry({"name": "x"}), None)
     with pytest.raises(NoFit, match="ConfigMap x exists already"):
         generators.taken_in([item("ConfigMap")], made, "")
@@ -73,7 +77,7 @@ def test_a_generated_object_that_does_not_fit_what_is_there() -> None:
         generators.generated("ConfigMap", entry({"name": "x", "literals": ["a=1"], "files": ["dir/a"]}), None)
 
 
-def test_the_files_of_a_generator() -> None:
+def test_input_files_of_generators_and_ksops_are_listed() -> None:
     given = entry({"files": ["dir/a", "k=dir/b"], "envs": ["e"], "env": "old"})
     found = [(key, file) for _, key, file in generators.sources(given)]
     assert found == [("a", "dir/a"), ("k", "dir/b"), ("", "e"), ("", "old")]
@@ -81,7 +85,7 @@ def test_the_files_of_a_generator() -> None:
     assert [file for _, file in generators.encrypted_files(ksops)] == ["lab/a.yaml", "b", "lab/c", "lab/d"]
 
 
-def test_what_is_there_already_is_kept_once_and_told_with_its_place() -> None:
+def test_duplicate_object_is_kept_once_and_reported_with_first_location() -> None:
     first, again, other = item("A"), item("A", metadata={"namespace": "default"}), item("A", version="v2")
     there = {transforms.identity(first): first}
     twice = generators.appended(there, [again, other])
@@ -101,7 +105,9 @@ def test_what_is_there_already_is_kept_once_and_told_with_its_place() -> None:
         (item("ClusterRole", version="rbac.authorization.k8s.io/v1"), {"name": "x"}, False),
     ],
 )
-def test_a_namespace_for_all(thing: Object, after: dict[str, str], told: bool) -> None:
+def test_namespace_transformer_sets_namespace_and_records_overridden_ones(
+    thing: Object, after: dict[str, str], told: bool
+) -> None:
     (found,), moves = transforms.moved([thing], Node("lab", THERE))
     assert found.plain["metadata"] == after
     assert [move.item for move in moves] == [thing] * told
@@ -110,13 +116,13 @@ def test_a_namespace_for_all(thing: Object, after: dict[str, str], told: bool) -
 @pytest.mark.parametrize(
     ("kind", "name"), [("Pool", "a-x-b"), *((kind, "x") for kind in sorted(transforms.NOT_RENAMED))]
 )
-def test_a_prefix_and_a_suffix(kind: str, name: str) -> None:
+def test_name_prefix_and_suffix_apply_except_to_exempt_kinds(kind: str, name: str) -> None:
     found = transforms.renamed(item(kind), "a-", "-b")
     assert found.name == name
     assert ("", "x") in {*found.names, (found.namespace, found.name)}
 
 
-def test_replicas_are_for_what_kustomize_can_scale() -> None:
+def test_replicas_transformer_applies_only_to_scalable_kinds() -> None:
     items = [item("Deployment", spec={"a": 1, "replicas": 1}), item("Deployment", "y"), item("Pool")]
     found = transforms.scaled(items, entry({"name": "x", "count": 3}))
     assert [each.plain.get("spec") for each in found] == [{"a": 1, "replicas": 3}, None, None]
@@ -127,7 +133,7 @@ def test_replicas_are_for_what_kustomize_can_scale() -> None:
     assert (again.name, again.names) == ("a-x", (("", "x"),)), "it is known by both names"
 
 
-def test_labels_are_put_over_those_that_are_there() -> None:
+def test_kustomization_labels_override_existing_labels() -> None:
     thing = item("Pool", metadata={"labels": {"a": "1", "b": "1"}})
     content = entry({"labels": [{"pairs": {"a": "2"}}, {"pairs": {"c": "3"}}], "commonLabels": {"c": "4"}})
     assert transforms.labelled(thing, content).plain["metadata"]["labels"] == {"a": "2", "b": "1", "c": "4"}
@@ -137,7 +143,7 @@ def test_labels_are_put_over_those_that_are_there() -> None:
     assert transforms.with_pairs(thing, "annotations", {}) is thing
 
 
-def test_annotations_become_text() -> None:
+def test_annotation_values_are_converted_to_strings() -> None:
     given = {"metadata": {"annotations": {"a": -1, "b": True, "c": None, "d": "x"}, "labels": {"e": 1}}}
     assert transforms.as_text(written(given, HERE), "annotations").plain() == {
         "metadata": {"annotations": {"a": "-1", "b": "true", "c": "null", "d": "x"}, "labels": {"e": 1}}
@@ -155,7 +161,7 @@ POOL = {"apiVersion": "g.io/v1", "kind": "Pool"}
         ({"allowKindChange": True}, {"name": "y"}, ("Other", {"name": "x"})),
     ],
 )
-def test_a_merge_patch_with_a_target_changes_no_identity_unless_it_may(
+def test_targeted_merge_patch_changes_name_or_kind_only_if_options_allow(
     options: Any, metadata: dict[str, Any], after: tuple[str, Any]
 ) -> None:
     patch = entry({"apiVersion": "v9", "kind": "Other", "metadata": metadata})
@@ -179,13 +185,13 @@ def test_a_merge_patch_with_a_target_changes_no_identity_unless_it_may(
         ("text", "neither an object nor a list"),
     ],
 )
-def test_a_patch_without_a_target_names_one_object(patch: Any, why: str) -> None:
+def test_patch_without_target_must_identify_an_existing_object(patch: Any, why: str) -> None:
     with pytest.raises(NoFit, match=why):
         transforms.patched([item("Pool", version="g.io/v1"), item("Third")], None, entry(patch))
 
 
-def test_operations_change_whom_the_target_means() -> None:
-    """Annotations are text afterwards, as after a merge."""
+def test_json_patch_changes_only_the_targeted_objects() -> None:
+    """Annotation values become strings, as after a merge patch."""
     things = [item("Pool"), item("Third")]
     patch = entry([{"op": "add", "path": "/metadata/annotations", "value": {"a": 5}}])
     found = transforms.patched(things, entry({"kind": "Pool"}), patch)
@@ -194,7 +200,7 @@ def test_operations_change_whom_the_target_means() -> None:
 
 
 @pytest.mark.parametrize(("target", "labels"), [(None, {"b": 5}), ({"kind": "Pool"}, {"b": "5"})])
-def test_annotations_are_text_after_a_merge_and_labels_where_there_is_a_target(target: Any, labels: Any) -> None:
+def test_merge_patch_makes_annotations_strings_and_labels_only_with_a_target(target: Any, labels: Any) -> None:
     patch = entry(
         {"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "x", "annotations": {"a": 5}, "labels": {"b": 5}}}
     )
@@ -202,8 +208,8 @@ def test_annotations_are_text_after_a_merge_and_labels_where_there_is_a_target(t
     assert found.plain["metadata"] == {"name": "x", "annotations": {"a": "5"}, "labels": labels}
 
 
-def test_a_patch_for_an_old_name_that_two_objects_had() -> None:
-    """Two folders give one base a prefix each."""
+def test_patch_for_a_previous_name_shared_by_two_objects_is_ambiguous() -> None:
+    """Two overlays each add a different prefix to one base."""
     things = [transforms.renamed(item("Pool"), prefix, "") for prefix in ("a-", "b-")]
     with pytest.raises(NoFit, match="2 objects are meant by Pool x"):
         transforms.patched(things, None, entry({"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "x"}}))
@@ -213,7 +219,7 @@ def test_a_patch_for_an_old_name_that_two_objects_had() -> None:
     assert [each.plain.get("a") for each in found] == [None, 1]
 
 
-def test_what_is_put_into_metadata_leaves_it_where_it_stands() -> None:
+def test_transformers_keep_the_locations_of_existing_metadata() -> None:
     (document,) = documents("kind: Pool\nmetadata:\n  name: x\n  labels: {a: b}\n", "x.yaml")
     found = transforms.with_pairs(transforms.renamed(Object(document), "a-", ""), "labels", entry({"c": "d"}).entries())
     paths = (("metadata",), ("metadata", "name"), ("metadata", "labels"), ("metadata", "labels", "c"))

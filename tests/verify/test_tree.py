@@ -1,4 +1,4 @@
-"""A tree: which of its files are applied together and by whom, and what their objects mean by a name."""
+"""Loading a tree: which files are applied together and by what, and how references by name are resolved."""
 
 from collections.abc import Callable
 from itertools import islice
@@ -43,7 +43,7 @@ FILES = {
 }
 LAB = {"lab/kustomization.yaml", "lab/w.yaml", "base/kustomization.yaml", "base/b.yaml"}
 Row = tuple[str, bool, list[str], set[str]]
-"""Label of an applier, whether somebody applies it, its objects and its files."""
+"""An applier's label, whether it is applied, its object names and its files."""
 
 
 @pytest.fixture
@@ -65,10 +65,10 @@ def unnamed(reached: bool) -> list[Row]:
     ]
 
 
-def test_without_anybody_who_applies_machines_each_folder_may_be_applied(
+def test_every_folder_counts_as_applied_if_no_application_applies_machines(
     loaded: Callable[[dict[str, str]], Tree],
 ) -> None:
-    """But for templates that are to be filled in, libraries of charts, and what others take in."""
+    """The exceptions are unrendered templates, library charts, and folders that others include."""
     tree = loaded(FILES)
     assert rows(tree) == [
         ("kustomization apps", True, [], {"apps/kustomization.yaml"}),
@@ -80,8 +80,10 @@ def test_without_anybody_who_applies_machines_each_folder_may_be_applied(
     assert [tree.governed(path) for path in ("lab/more/unlisted.yaml", "samples/s.yaml")] == [True, False]
 
 
-def test_where_somebody_applies_machines_nobody_applies_the_rest(loaded: Callable[[dict[str, str]], Tree]) -> None:
-    """What begins it all is applied by hand, once."""
+def test_unreferenced_folders_count_as_unapplied_once_an_application_applies_machines(
+    loaded: Callable[[dict[str, str]], Tree],
+) -> None:
+    """The root folder counts as applied, because it is bootstrapped manually."""
     begins = {"apps/kustomization.yaml": "resources: [lab.yaml]\n", "apps/lab.yaml": application()}
     tree = loaded(FILES | begins)
     assert rows(tree) == [
@@ -99,7 +101,7 @@ def test_the_top_of_a_tree_may_be_a_kustomization(loaded: Callable[[dict[str, st
     assert tree.governed("x/unlisted.yaml")
 
 
-def test_kustomizations_that_use_each_other_are_told_once(loaded: Callable[[dict[str, str]], Tree]) -> None:
+def test_kustomization_cycle_is_reported_once(loaded: Callable[[dict[str, str]], Tree]) -> None:
     uses = {"a": "b", "b": "c", "c": "a", "d": "c", "e": "e"}
     tree = loaded({f"{one}/kustomization.yaml": f"resources: [../{other}]\n" for one, other in uses.items()})
     assert [each.label for each in tree.appliers] == ["kustomization a", "kustomization d", "kustomization e"]
@@ -119,7 +121,7 @@ OPTIONS = "kind: ConfigMap\ndata: {kustomize.buildOptions: --load-restrictor Loa
         (flux("lab", "lab"), {}, []),
     ],
 )
-def test_files_of_other_folders_are_read_by_flux_and_by_argo_cd_when_it_is_told(
+def test_files_outside_kustomization_are_allowed_by_flux_or_with_load_restrictions_none(
     by: str, more: dict[str, str], problems: list[str], loaded: Callable[[dict[str, str]], Tree]
 ) -> None:
     shared = {"lab/kustomization.yaml": "resources: [../shared/w.yaml]\n", "shared/w.yaml": pool("w"), "by.yaml": by}
@@ -139,18 +141,18 @@ def test_files_of_other_folders_are_read_by_flux_and_by_argo_cd_when_it_is_told(
         ("base/c.yaml", "lab", ["base", "."]),
     ],
 )
-def test_the_folders_above_a_file(path: str, top: str, folders: list[str]) -> None:
+def test_folders_above_lists_parents_up_to_the_top_of_the_tree(path: str, top: str, folders: list[str]) -> None:
     assert list(islice(folders_above(path, top), 9)) == folders
 
 
-def test_a_setting_is_found_wherever_it_is_written() -> None:
+def test_setting_is_found_at_any_depth_in_any_document() -> None:
     text = "configs: {cm: {a: 1}}\n---\n- patch: [{a: 2}]\n- a: {a: 3}\n---\nb: a\n"
     found = [each.plain() for each in settings_of(list(documents(text, "values.yaml")), "a")]
     assert found == [1, 2, {"a": 3}, 3]
 
 
-def test_a_name_means_what_comes_along_else_what_others_apply() -> None:
-    """What nobody applies counts only for what nobody applies."""
+def test_reference_resolves_within_its_own_applier_before_others() -> None:
+    """An unapplied object can satisfy only the references of other unapplied objects."""
 
     def applier(name: str, *kinds: str, reached: bool = True) -> Applier:
         items = [Object(node({"kind": kind, "metadata": {"name": "x"}}, Place(name, 1))) for kind in kinds]
@@ -171,7 +173,7 @@ def test_a_name_means_what_comes_along_else_what_others_apply() -> None:
     assert tree.meant(one, "y", lambda _: True) == []
 
 
-def test_of_one_name_in_two_clusters_that_of_the_same_cluster_is_meant() -> None:
+def test_reference_prefers_the_object_in_the_same_cluster() -> None:
     item = Object(node({"kind": "A", "metadata": {"name": "x"}}, Place("f", 1)))
     north, south = (Applier(realm, Engine.UNKNOWN, [Build(realm, [item])], realm=realm) for realm in ("n", "s"))
     beside, third = (Applier(realm, Engine.UNKNOWN, [], realm=realm) for realm in ("s", "t"))

@@ -1,4 +1,4 @@
-"""Files that no object of the tree names: which of them may be applied together, by a person or by another repository."""
+"""Grouping files that no object in the tree references, and that may be applied manually or from another repository."""
 
 from pathlib import Path
 
@@ -33,7 +33,7 @@ TREES: dict[str, tuple[dict[str, str], dict[str, str]]] = {
 
 
 @pytest.mark.parametrize("case", TREES)
-def test_folders_with_the_same_machines_are_sites_of_their_own(case: str, tmp_path: Path) -> None:
+def test_folders_that_define_the_same_machines_are_treated_as_separate_groups(case: str, tmp_path: Path) -> None:
     files, expected = TREES[case]
     appliers = loaded(tmp_path, files).appliers
     found = {each.label.removeprefix("folder "): " ".join(sorted(each.files)) for each in appliers}
@@ -46,13 +46,13 @@ def test_folders_with_the_same_machines_are_sites_of_their_own(case: str, tmp_pa
 @pytest.mark.parametrize(
     ("mark", "there"), [("", 1), ("'true'", 0), ("true", 0), ("'false'", 1), ("'False'", 1), ("''", 0)]
 )
-def test_kustomize_keeps_local_configuration_to_itself(mark: str, there: int, tmp_path: Path) -> None:
+def test_objects_annotated_as_local_config_are_left_out(mark: str, there: int, tmp_path: Path) -> None:
     notes = f", annotations: {{config.kubernetes.io/local-config: {mark}}}" if mark else ""
     (applier,) = loaded(tmp_path, {"a.yaml": THING.replace("name: x", f"name: x{notes}")}).appliers
     assert len(applier.objects) == there
 
 
-def test_an_object_without_a_namespace_goes_where_its_applier_says() -> None:
+def test_object_without_namespace_gets_its_appliers_namespace() -> None:
     applier = Applier("x", Engine.ARGO_CD, [], namespace="there")
     head = {"apiVersion": "apps/v1", "kind": "X"}
     items = [

@@ -1,4 +1,4 @@
-"""What verify cannot follow is said where it could change a machine, and only there."""
+"""kustomize features that `verify` does not support are errors only where they could change a machine."""
 
 from pathlib import Path
 
@@ -44,7 +44,9 @@ ANY_FIELD = "may change any field of MachineDeployment w"
         ("openapi: {path: w.yaml}\npatchesStrategicMerge: [w.yaml]", 2, "with a schema of their own, patches may merge lists of MachineDeployment w"),
     ],
 )  # fmt: skip
-def test_what_may_change_a_machine_is_an_error(text: str, line: int, said: str, tmp_path: Path) -> None:
+def test_unsupported_feature_is_an_error_only_if_it_may_change_a_machine(
+    text: str, line: int, said: str, tmp_path: Path
+) -> None:
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources: [w.yaml]\n{text}"})
     found = [(each.rule, str(each.level), each.place.line, each.text) for each in build.problems]
     assert found == ([("unread", "error", line, said)] if said else [])
@@ -59,7 +61,7 @@ def test_an_overlay_inherits_the_configurations_of_its_base(tmp_path: Path) -> N
     assert [each.text for each in build.problems] == [f"with `configurations`, namePrefix {ANY_FIELD}"]
 
 
-def test_all_that_configurations_turn_elsewhere_is_told(tmp_path: Path) -> None:
+def test_every_transformer_affected_by_configurations_is_reported(tmp_path: Path) -> None:
     own = "configurations: [of-replicas.yaml, of-labels.yaml]\ncrds: [w.yaml]\n"
     turned = "replicas: [{name: w, count: 1}]\nnamePrefix: a-\nlabels: [{pairs: {a: b}}]\nnamespace: lab\n"
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources: [w.yaml]\n{own}{turned}"})
@@ -67,14 +69,14 @@ def test_all_that_configurations_turn_elsewhere_is_told(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("key", ["helmCharts", "helmChartInflationGenerator"])
-def test_what_a_chart_adds_is_a_warning(key: str, tmp_path: Path) -> None:
+def test_helm_charts_in_a_kustomization_give_a_warning(key: str, tmp_path: Path) -> None:
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources: [x.yaml]\n{key}:\n- name: x"})
     found = [(each.rule, str(each.level), each.place.line, each.text) for each in build.problems]
     assert found == [("unread", "warning", 2, f"{key}: what the charts hold is not verified")]
 
 
 @pytest.mark.parametrize("base", ["https://example.org/x.yaml", "example.org/lab?ref=v1", "git@example.org:lab.git"])
-def test_what_is_on_no_disk_is_a_warning(base: str, tmp_path: Path) -> None:
+def test_remote_resource_gives_a_warning_and_a_partial_build(base: str, tmp_path: Path) -> None:
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources:\n- x.yaml\n- {base}"})
     found = [(each.rule, str(each.level), each.place.line, each.text) for each in build.problems]
     assert found == [("unread", "warning", 3, f"{base} is not on this disk; its objects are not verified")]

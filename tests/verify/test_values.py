@@ -1,4 +1,4 @@
-"""What a scalar without quotes means, and how a value is found among others."""
+"""Parsing of unquoted YAML scalars, and lookup of values in a node tree."""
 
 import math
 from typing import Any
@@ -18,13 +18,13 @@ VALUES: dict[str, Any] = {
 
 
 @pytest.mark.parametrize("text", VALUES)
-def test_a_scalar_without_quotes(text: str) -> None:
-    """Dates and base 60 stay text, as they are for Kubernetes."""
+def test_unquoted_scalar_is_parsed_to_the_expected_type_and_value(text: str) -> None:
+    """Dates and base-60 numbers stay strings, as they do in Kubernetes."""
     found = plain_value(text)
     assert (found, type(found)) == (VALUES[text], type(VALUES[text]))
 
 
-def test_no_number_is_a_number() -> None:
+def test_dot_nan_is_parsed_as_float_nan() -> None:
     assert math.isnan(plain_value(".nan"))
 
 
@@ -32,7 +32,7 @@ HERE = Place("f", 7)
 NODE = written({"a": {"b": ["x", None, {"c": 1}]}, "empty": {}, "none": None}, HERE)
 
 
-def test_what_is_absent_or_of_another_type_is_empty() -> None:
+def test_lookup_of_absent_or_wrongly_typed_value_returns_empty() -> None:
     assert NODE.text("a", "b", 0) == "x"
     assert NODE.text("a", "b", 2, "c") == "1"
     assert [NODE.text(*path) for path in (("a",), ("a", "b"), ("none",), ("z",), ("a", "b", 1))] == [""] * 5
@@ -47,7 +47,7 @@ def test_what_is_absent_or_of_another_type_is_empty() -> None:
     ]
 
 
-def test_plain_data_is_written_at_one_place() -> None:
+def test_nodes_built_from_plain_data_share_one_location() -> None:
     node = written({"a": [1, {"b": "x"}], "c": None}, HERE)
     assert node.plain() == {"a": [1, {"b": "x"}], "c": None}
     inner = node.at("a", 1, "b")
@@ -55,13 +55,13 @@ def test_plain_data_is_written_at_one_place() -> None:
     assert {node.place, node.entries()["c"].place, inner.place} == {HERE}
 
 
-def test_where_an_absent_field_belongs() -> None:
+def test_nearest_returns_deepest_existing_node_and_remaining_path() -> None:
     found, rest = NODE.nearest("a", "b", 2, "d", "e")
     assert (found.plain(), rest) == ({"c": 1}, ("d", "e"))
     assert NODE.nearest("a", "b", 0)[1] == ()
 
 
-def test_a_change_of_every_scalar_leaves_alone_what_it_does_not_change() -> None:
+def test_mapping_over_scalars_reuses_unchanged_nodes() -> None:
     def louder(node: Node) -> Node:
         return Node("X", node.place) if node.value == "x" else node
 
@@ -74,7 +74,7 @@ def test_a_change_of_every_scalar_leaves_alone_what_it_does_not_change() -> None
     assert [new is old for new, old in zip(changed_list, old_list, strict=True)] == [False, True, True]
 
 
-def test_how_a_scalar_is_written() -> None:
+def test_scalar_records_whether_it_is_quoted_or_a_block() -> None:
     (node,) = documents("a: 'x'\nb: \"x\"\nc: x\nd: |\n  x\ne: >\n  x\n", "f")
     styles = [(each.quoted, each.block) for each in node.entries().values()]
     assert styles == [(True, False), (True, False), (False, False), (False, True), (False, True)]

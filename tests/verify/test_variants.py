@@ -1,4 +1,4 @@
-"""Smaller matters, each as one edit of a clean tree, and what is found then."""
+"""Miscellaneous cases, each a single edit to a clean tree, and their findings."""
 
 from pathlib import Path
 
@@ -39,7 +39,7 @@ GENERATED = (
         ),
     ],
 )
-def test_one_edit(
+def test_single_edit_to_a_clean_layout_gives_the_expected_findings(
     name: str,
     edits: dict[str, tuple[str, str]],
     expected: set[tuple[str, str]],
@@ -89,7 +89,7 @@ CLASS = {"v1beta1": "class: talos", "v1beta2": "classRef: {name: talos}"}
     ("own", "inherited", "wrong"),
     [("0", "1", False), ("1", "0", True), ("", "0", False), ("", "1", True), ("", "", True)],
 )
-def test_a_pool_of_a_cluster_class_rolls_as_the_cluster_says_or_its_class(
+def test_topology_pool_uses_strategy_of_cluster_or_else_of_its_class(
     version: str, of_class: str, own: str, inherited: str, wrong: bool, tmp_path: Path
 ) -> None:
     pool, above = own and SURGE[version].format(own), inherited and SURGE[of_class].format(inherited)
@@ -99,7 +99,7 @@ def test_a_pool_of_a_cluster_class_rolls_as_the_cluster_says_or_its_class(
     assert {(each.rule, str(each.level)) for each in found} == (surging if wrong else set())
     known = text.replace(
         "class: metal, name", "class: other, name"
-    )  # of a class that is not in the tree nothing is known
+    )  # nothing is known about a class that is not in the tree
     rules = {each.rule for each in judge(str(written(tmp_path, {"c.yaml": known}))).findings}
     assert rules == {"unread", *(["max-surge", "max-unavailable"] if own == "1" else [])}
 
@@ -136,7 +136,7 @@ TALOS = ("controlplane.cluster.x-k8s.io", "TalosControlPlaneTemplate")
         (1, "templateRef", (TALOS[0], "RKE2ControlPlaneTemplate"), "", {"unread"}),
     ],
 )
-def test_a_control_plane_of_a_cluster_class_has_the_size_of_the_cluster_and_the_strategy_of_its_template(
+def test_topology_control_plane_takes_size_from_cluster_and_strategy_from_template(
     replicas: object, reference: str, kind: tuple[str, str], strategy: str, expected: set[str], tmp_path: Path
 ) -> None:
     text = CLASSY_CONTROL_PLANE.format(replicas, reference, *kind, strategy)

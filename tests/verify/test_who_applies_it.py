@@ -1,4 +1,4 @@
-"""What the rules say about appliers: objects that are moved, listed by nobody, applied twice or from elsewhere."""
+"""Rules about how objects are applied: forced namespaces, and unlisted, duplicate or external objects."""
 
 from pathlib import Path
 
@@ -21,7 +21,7 @@ OTHER = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: {0}, namespace
     ],
     ids=["somebody's", "the-orchestrator's", "a-cluster", "there-already"],
 )
-def test_a_namespace_may_be_forced_on_what_is_no_matter_of_machines(
+def test_forced_namespace_is_an_error_only_for_cluster_and_orchestrator_objects(
     item: str, expected: list[tuple[str, str]], tmp_path: Path
 ) -> None:
     files = {"x/kustomization.yaml": "resources: [x.yaml]\nnamespace: b\n", "x/x.yaml": item}
@@ -41,7 +41,7 @@ def test_a_namespace_may_be_forced_on_what_is_no_matter_of_machines(
     ],
     ids=["somebody's", "a-cluster", "of-a-component"],
 )
-def test_a_machine_that_no_kustomization_lists(
+def test_unlisted_cluster_object_gives_a_warning_except_in_a_component(
     folder: str, item: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     files = KUSTOMIZED | {"part/kustomization.yaml": folder, "part/all.yaml": OTHER.format("y"), "part/z.yaml": item}
@@ -57,21 +57,21 @@ def test_a_machine_that_no_kustomization_lists(
         ({"by.yaml": flux("x", "./lab", source="kind: OCIRepository, name: x") + flux("y", "./gone")}, "flux "),
     ],
 )
-def test_what_is_not_in_the_tree_is_said_with_the_command_that_shows_it(
+def test_external_class_or_source_gives_warning_with_command_to_inspect_it(
     files: dict[str, str], command: str, tmp_path: Path
 ) -> None:
     (found,) = (each for each in report(written(tmp_path, KUSTOMIZED | files)).findings if each.rule == "unread")
     assert (found.level, command in found.next) == (Level.WARNING, True)
 
 
-def test_who_applies_something_twice_is_told_once_with_what_it_is(tmp_path: Path) -> None:
+def test_object_applied_by_two_applications_is_reported_once_naming_both(tmp_path: Path) -> None:
     files = {"lab/a.yaml": CLASSY, "by.yaml": application("first") + application("second")}
     (found,) = texts(written(tmp_path, files), "twice")
     assert "Application argocd/second: applies Cluster classy, which Application first applies too" in found
     assert told(tmp_path, "twice") == [("error", "apiVersion: argoproj.io/v1alpha1")]
 
 
-def test_an_object_that_is_in_two_files_is_told_at_the_second(tmp_path: Path) -> None:
+def test_object_defined_in_two_files_is_reported_at_the_second(tmp_path: Path) -> None:
     assert told(written(tmp_path, {"a.yaml": CLASSY, "b.yaml": f"# again\n{CLASSY}"}), "twice") == [
         ("error", CLASSY.splitlines()[0])
     ]
@@ -79,12 +79,12 @@ def test_an_object_that_is_in_two_files_is_told_at_the_second(tmp_path: Path) ->
     assert f"is also in {tmp_path}/a.yaml:1" in found
 
 
-def test_templates_that_are_filled_in_with_other_names_are_not_the_same_object(tmp_path: Path) -> None:
+def test_unrendered_templates_with_a_variable_name_are_no_duplicates(tmp_path: Path) -> None:
     template = CLASSY.replace("classy", "'${CLUSTER_NAME}'")
     assert told(written(tmp_path, {"a.yaml": template, "b.yaml": template}), "twice") == []
 
 
-def test_the_kustomization_that_should_list_it_is_the_nearest_one(tmp_path: Path) -> None:
+def test_unlisted_file_finding_names_the_nearest_kustomization(tmp_path: Path) -> None:
     files = KUSTOMIZED | {"lab/parts/deep/z.yaml": CLASSY, "lab/parts/kustomization.yaml": "resources: [y.yaml]\n"}
     (found,) = texts(written(tmp_path, files | {"lab/parts/y.yaml": OTHER.format("y")}), "unlisted")
     assert f"expected in `resources` of {tmp_path}/lab/parts:" in found

@@ -1,4 +1,4 @@
-"""YAML to the letter: what each form means, on which line it stands, how much there may be, and why it is refused."""
+"""YAML syntax in detail: the meaning and line of each form, size limits, and the reasons for rejection."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ def one(text: str, before: int = 0) -> Node:
 
 
 def refused(text: str, before: int = 0) -> tuple[int, str]:
-    """Line and reason."""
+    """Assert that the text is rejected, and return the line and the reason."""
     with pytest.raises(NotYaml) as caught:
         list(documents(text, "f", before))
     assert caught.value.place.path == "f"
@@ -40,7 +40,7 @@ def refused(text: str, before: int = 0) -> tuple[int, str]:
         ("!vault |\n  12", "12"),
     ],
 )
-def test_a_tag_says_more_than_the_form_and_an_unknown_one_nothing(text: str, value: Any) -> None:
+def test_standard_tag_sets_the_type_and_unknown_tag_gives_a_string(text: str, value: Any) -> None:
     found = one(f"a: {text}").plain()["a"]
     assert (found, type(found)) == (value, type(value))
 
@@ -48,7 +48,7 @@ def test_a_tag_says_more_than_the_form_and_an_unknown_one_nothing(text: str, val
 @pytest.mark.parametrize(
     ("text", "kind"), [("yes", "int"), ("1.5", "int"), ("yes", "float"), ("1", "bool"), ("''", "bool"), ("0", "null")]
 )
-def test_a_value_that_is_not_what_its_tag_says_is_refused(text: str, kind: str) -> None:
+def test_value_that_does_not_match_its_tag_is_rejected(text: str, kind: str) -> None:
     assert refused(f"a: 1\nb: !!{kind} {text}") == (2, f"{text.strip(chr(39))!r} is not a valid {kind}")
 
 
@@ -56,8 +56,8 @@ def test_only_the_beginning_of_a_wrong_value_is_quoted() -> None:
     assert refused(f"!!int {'x' * 50}") == (1, f"'{'x' * 40}' is not a valid int")
 
 
-def test_every_value_stands_where_its_key_does_or_its_item() -> None:
-    """Below the lines that a file has before this text, as a patch in a manifest."""
+def test_value_is_located_at_the_line_of_its_key_or_list_item() -> None:
+    """Line numbers are offset by the lines before the text, as for a patch embedded in a manifest."""
     node = one("a:\n  'x'\nb:\n- 1\n-\n  - 2\nc: &c\n  d: 1\ne:\n  *c\n", before=10)
     paths: list[tuple[str | int, ...]] = [("a",), ("b",), ("b", 0), ("b", 1), ("b", 1, 0), ("c", "d"), ("e",)]
     found = [node.nearest(*path)[0].place.line for path in paths]
@@ -65,7 +65,7 @@ def test_every_value_stands_where_its_key_does_or_its_item() -> None:
     assert node.place.line == 11
 
 
-def test_how_a_value_is_written_is_known_also_behind_an_alias() -> None:
+def test_scalar_style_is_kept_through_an_alias() -> None:
     node = one("a: &a 'x'\nb: *a\nc: x\nd: &d |\n  x\ne: *d\nf: &f x\ng: *f\n")
     assert {key: each.style for key, each in node.entries().items()} == {
         **{"a": "'", "b": "'", "c": "", "d": "|", "e": "|", "f": "", "g": ""}
@@ -83,7 +83,7 @@ def test_how_a_value_is_written_is_known_also_behind_an_alias() -> None:
         ("a: &a {k: 1}\nb: &b {k: 2, l: 2}\nc: {<<: *b, <<: *a, l: 3}", {"k": 2, "l": 3}),
     ],
 )
-def test_keys_may_be_aliases_and_take_in_mappings(text: str, value: Any) -> None:
+def test_alias_keys_and_merge_keys_are_resolved(text: str, value: Any) -> None:
     found = one(text).plain()
     assert found.get("c", found) == value
 
@@ -105,18 +105,18 @@ def test_keys_may_be_aliases_and_take_in_mappings(text: str, value: Any) -> None
         (f"# {'ä' * 9}\nb: \x07\n{'c:' * 9}\n\n\n", 2, "control characters are not allowed (character 7)"),
     ],
 )
-def test_what_is_refused_has_its_line_and_its_reason(text: str, line: int, reason: str) -> None:
-    """That of the opening quote or bracket: its end is missed far below."""
+def test_invalid_yaml_is_rejected_with_line_and_reason(text: str, line: int, reason: str) -> None:
+    """An unclosed quote or bracket is reported at its opening line, because the parser notices it much later."""
     assert refused(text) == (line, reason)
     assert refused(text, before=10) == (line + 10, reason)
 
 
 MANY = "a: &x [1, 2]\nb: *x\nc: *x\n"
-"""Ten values: the mapping, and three times a list with two."""
+"""A document with ten values: the mapping, and three lists of two items."""
 
 
 @pytest.mark.parametrize(("left", "read"), [(20, 2), (19, 1), (10, 1), (9, 0)])
-def test_aliases_count_as_what_they_stand_for_in_all_documents(left: int, read: int) -> None:
+def test_aliases_count_at_expanded_size_against_the_limit_shared_by_all_documents(left: int, read: int) -> None:
     budget = Budget()
     budget.left = left
     found = documents("---\n".join([MANY] * 3), "f", budget=budget)
@@ -128,13 +128,13 @@ def test_aliases_count_as_what_they_stand_for_in_all_documents(left: int, read: 
 
 
 @pytest.mark.parametrize(("text", "values"), [("a: 1", 2), ("&x a: 1\nb: *x", 3), ("a: &x [k]\nb: &y k\n*y : 1", 6)])
-def test_a_key_is_no_value_but_what_an_alias_stands_for_is(text: str, values: int) -> None:
+def test_value_limit_counts_alias_targets_but_not_plain_keys(text: str, values: int) -> None:
     budget = Budget()
     assert len(list(documents(text, "f", budget=budget))) == 1
     assert budget.left == reading.VALUES - values
 
 
-def test_the_values_behind_the_aliases_of_one_document_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_alias_expansion_is_limited_per_document(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reading, "ALIASED", 6)
     assert one(MANY).plain()["c"] == [1, 2]
     assert refused(f"{MANY}d: &y 1\ne: *y\n") == (5, "aliases that stand for more than 6 values")

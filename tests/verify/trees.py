@@ -1,4 +1,4 @@
-"""Small trees for tests: files by name, a cluster that is right, and what verify says of them."""
+"""Helpers for `verify` tests: small file trees, a valid cluster, and access to the findings."""
 
 import subprocess
 from collections.abc import Iterable
@@ -17,12 +17,12 @@ from workflows.verify.tree import Tree, load
 from workflows.yamls.located import Place
 
 Said = set[tuple[str, str]]
-"""(rule, level)."""
+"""A set of findings as (rule, level) pairs."""
 REPOSITORY = "https://git.example.org/lab.git"
 
 
 def part(*names: str) -> str:
-    """Parts of the layouts, without their marks."""
+    """Return the named layout parts as YAML, without their test marks."""
     lines = [line for name in names for line in ["---", *(FOLDER / f"{name}.part").read_text().splitlines()]]
     return "\n".join(line.split("  #~ ")[0].split("  #^ ")[0] for line in lines) + "\n"
 
@@ -55,7 +55,7 @@ def written(folder: Path, files: dict[str, str]) -> Path:
 
 
 def built(folder: Path, files: dict[str, str]) -> Build:
-    """What the kustomization of these files makes."""
+    """Write the files and build their kustomization."""
     return Builder(Sources(Worktree())).build(str(written(folder, files)))
 
 
@@ -75,20 +75,23 @@ def committed(folder: Path) -> Path:
 
 
 def loaded(folder: Path, files: dict[str, str], remotes: Iterable[str] = (), helm: Path | None = None) -> Tree:
-    """The tree of these files, with who applies them; with `remotes`, as a repository that is fetched from there."""
+    """Write the files and load them as a Tree with its appliers.
+
+    With `remotes`, treat it as a repository with those URLs.
+    """
     top = str(folder) if remotes else None
     return load(Sources(Worktree()), str(written(folder, files)), top, set(remotes), str(helm) if helm else None)
 
 
 def ruled(folder: Path, files: dict[str, str], rule: Rule) -> list[Finding]:
-    """What one rule says of these files, by names that the catalogue has."""
+    """Return one rule's findings for these files, asserting that their rule ids are in the catalogue."""
     found = list(rule(loaded(folder, files)))
     assert {each.rule for each in found} <= RULES.keys()
     return found
 
 
 def compared(folder: Path, before: dict[str, str], after: dict[str, str], since: str = "HEAD") -> list[Finding]:
-    """What is wrong with a change of these files; git has nothing to do with it."""
+    """Return the findings for a change from `before` to `after`, without using git."""
     was, now = (loaded(folder, files) for files in (before, before | after))
     return [each for rule in OF_A_CHANGE for each in rule(now, was, since)]
 
@@ -110,17 +113,17 @@ def texts(folder: Path, rule: str) -> list[str]:
 
 
 def told(folder: Path, rule: str) -> list[tuple[str, str]]:
-    """(level, the line it is told at) of a rule's findings."""
+    """Return the level and source line of each finding of a rule."""
     return [(str(each.level), line_of(each)) for each in report(folder).findings if each.rule == rule]
 
 
 def line_of(found: Finding) -> str:
-    """With its indentation."""
+    """Return the source line of a finding, with its indentation."""
     return Path(found.place.path).read_text().splitlines()[found.place.line - 1]
 
 
 def unfolded(text: str) -> str:
-    """YAML with a line for each key, so that places differ."""
+    """Return the YAML in block style, so that each key has its own line."""
     return yaml.safe_dump_all(yaml.safe_load_all(text), sort_keys=False)
 
 

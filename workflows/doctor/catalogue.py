@@ -34,14 +34,14 @@ from workflows.verify.appliers.argo_cds import SETTINGS
 class Check:
     name: str
     expected: str
-    """What must hold."""
+    """The requirement that the check verifies."""
     look: str
-    """A command that shows it."""
+    """A command with which the user can inspect this manually."""
     find: Callable[[Facts], Iterator[Row]]
 
 
 def _accounts(facts: Facts) -> Iterator[Row]:
-    """Each by itself: where rights may not be asked for, the accounts are there or not all the same."""
+    """Check each ServiceAccount separately, so that a missing one is reported even if permissions cannot be queried."""
     return (installed.account(facts, name) for name in accounts(facts.site))
 
 
@@ -202,7 +202,7 @@ CHECKS = (
 
 
 def examine(facts: Facts) -> Iterator[tuple[Check, Row]]:
-    """Every check has at least one row, whatever could be had."""
+    """Run every check and yield its rows. Each check yields at least one, even if its data could not be read."""
     for check in CHECKS:
         try:
             found = list(check.find(facts))

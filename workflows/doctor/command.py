@@ -18,7 +18,7 @@ examples:
 Exits with code 3 if a check fails (✖). A warning (⚠) is not a pass, but does not change the exit code. Stores nothing:
 the gate is probed with a dry run. Reads the Secrets of remediation, notifications and checks, to validate them."""
 WIDEST = 120
-"""Columns: longer lines are hard to read."""
+"""Maximum output width in columns. Longer lines are hard to read."""
 
 
 @reported

@@ -27,11 +27,11 @@ class Controller:
 
     @property
     def namespace(self) -> str:
-        """The only namespace that it watches; "" for all."""
+        """The only namespace that the controller watches. Empty if it watches all."""
         return managed_namespace(self.deployment) or str(self.setting("namespace") or "")
 
     def variable(self, name: str) -> str:
-        """Return one of its environment variables, or ""."""
+        """Return the value of one of the controller's environment variables, or "" if it is unset."""
         return _variable(self.deployment, container_of(self.deployment, IMAGE) or {}, name)
 
     def setting(self, name: str) -> object:
@@ -70,7 +70,10 @@ def config_map_of(deployment: Object) -> tuple[str, str]:
 
 
 def managed_namespace(deployment: Object) -> str:
-    """Return the namespace to which its flags restrict it, or "". Argo ignores --managed-namespace by itself."""
+    """Return the namespace to which the controller's flags restrict it, or "".
+
+    Argo ignores --managed-namespace without --namespaced.
+    """
     if option(deployment, "namespaced", switch=True).lower() not in ("1", "t", "true"):
         return ""
     return option(deployment, "managed-namespace") or _own_namespace(deployment)

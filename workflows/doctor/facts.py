@@ -1,4 +1,4 @@
-"""What the cluster answered. Whoever uses an answer that could not be had gets what went wrong: a KubeError."""
+"""The cluster data that `doctor` collects. Accessing data that could not be read raises the original KubeError."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -21,13 +21,16 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Facts:
-    """Every question was asked before: one that is missing here is a bug, and a KeyError."""
+    """The prefetched results of all of `doctor`'s queries.
+
+    Accessing one that was not made is a bug and raises KeyError.
+    """
 
     site: Site
     now: datetime
     context: str
     overruled: tuple[str, ...]
-    """Current contexts of further kubeconfig files."""
+    """Current contexts of later kubeconfig files, which the first file overrides."""
     served: Mapping[Kind, str | KubeError]
     """Kind -> the version at which it is read."""
     single: Mapping[tuple[Kind, str, str], Object | KubeError]
@@ -35,13 +38,13 @@ class Facts:
     many: Mapping[tuple[Kind, str], list[Object] | KubeError]
     """(kind, namespace) -> all objects there."""
     denied: Mapping[str, list[str] | KubeError]
-    """ServiceAccount -> what it may not do although it must."""
+    """ServiceAccount -> the required permissions that it lacks."""
     proofs: Mapping[tuple[str, str], Proof | KubeError]
     """(namespace, name) of an enforced Cluster -> the result of probing its gate."""
 
     @property
     def adapters(self) -> tuple[Adapter, ...]:
-        """Those of the configured providers."""
+        """The control-plane adapters of the configured providers."""
         return tuple(dict.fromkeys(filter(None, map(self.site.adapter_of, self.site.clusters))))
 
     health_checks: tuple[Tried, ...] = ()
@@ -58,7 +61,7 @@ class Facts:
         return _had(self.served[kind])
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object | None:
-        """None: there is no such object."""
+        """Return the object, or None if it does not exist."""
         found = self.single[kind, namespace, name]
         return None if isinstance(found, NotFound) else _had(found)
 
@@ -67,7 +70,7 @@ class Facts:
 
     @cached_property
     def config_maps(self) -> dict[str, Object]:
-        """Our ConfigMaps in the namespace of the runs, by name. They are asked for only if the site exports some."""
+        """The orchestrator's ConfigMaps in the runs' namespace, by name. Empty if the config file exports none."""
         found = _had(self.many.get((CONFIG_MAP, self.site.argo.namespace), []))
         return {text(each, "metadata", "name"): each for each in found}
 

@@ -1,4 +1,4 @@
-"""What `doctor` and `init` read beside the access table of the guards: as the person who types them, never in a pod."""
+"""Additional kinds that `doctor` and `init` read with the user's credentials. The workflow's pods never read them."""
 
 from guards.kube.access import ARGO, Kind
 from workflows.manifests.applied import CONFIG_MAP
@@ -17,7 +17,7 @@ POLICY = Kind("ValidatingAdmissionPolicy", _ADMISSION, "validatingadmissionpolic
 BINDING = Kind("ValidatingAdmissionPolicyBinding", _ADMISSION, "validatingadmissionpolicybindings", ("v1",))
 
 EVERYWHERE = ""
-"""Instead of a namespace: all of them, or for a kind that has none."""
+"""Namespace argument for all namespaces, or for a cluster-scoped kind."""
 
 __all__ = [
     "BINDING",

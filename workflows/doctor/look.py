@@ -1,4 +1,4 @@
-"""Ask the cluster everything that the checks go by. One question that fails leaves the others alone."""
+"""Collection of the cluster data that the `doctor` checks need. One failed query does not affect the others."""
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -59,7 +59,10 @@ T = TypeVar("T")
 
 
 def look(client: Client, site: Site) -> Facts:
-    """Raises what the first question raises that every API server answers: then no other one is worth asking."""
+    """Collect all facts from the cluster.
+
+    Raise KubeError if an initial discovery request, which any API server answers, fails.
+    """
     client.served_version(LEASE)
     clusters = {
         (CLUSTER, each.namespace, each.name): _answer(partial(client.get, CLUSTER, each.namespace, each.name))
@@ -117,7 +120,9 @@ def _served(site: Site) -> set[Kind]:
 
 
 def _control_planes(site: Site, found: Iterable[Object | KubeError]) -> set[tuple[Kind, str, str]]:
-    """Return the lists of the kinds that the Clusters refer to or are configured for, in every supported version."""
+    """Return the list queries for each Cluster's live and configured control-plane kinds, in every
+    supported version.
+    """
     lists = set()
     for cluster, live in zip(site.clusters, found, strict=True):
         adapters = [*filter(None, [site.adapter_of(cluster)])]
@@ -156,7 +161,7 @@ def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
 
 
 def _controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[tuple[Kind, str, str]]:
-    """The checks meet the same errors again and report them."""
+    """Yield the ConfigMap of each workflow controller. Errors are skipped here, because the checks report them."""
     for deployment in () if isinstance(deployments, KubeError) else deployments:
         with suppress(Malformed):
             if container_of(deployment, IMAGE):
@@ -164,9 +169,9 @@ def _controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[t
 
 
 def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
-    """Each with the labels that are meant."""
+    """Yield the kind, namespace and label selector of each list query."""
     yield DEPLOYMENT, EVERYWHERE, ""
-    yield CONFIG_MAP, EVERYWHERE, "app.kubernetes.io/part-of=argocd"  # without it Argo CD itself does not see them
+    yield CONFIG_MAP, EVERYWHERE, "app.kubernetes.io/part-of=argocd"  # Argo CD itself requires this label
     if site.max_concurrent_clusters or settings.are_separate(site):
         yield CONFIG_MAP, site.argo.namespace, "app.kubernetes.io/part-of=capi-rollout"
     yield POD, site.argo.namespace, ""
@@ -178,7 +183,10 @@ def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
 
 
 def trigger_parts(site: Site) -> list[tuple[Kind, str]]:
-    """The Sensors and EventSources of the site. The first of each is asked for even if none is exported."""
+    """Return the kind and name of each Sensor and EventSource.
+
+    The first of each is included even if none is exported.
+    """
     found = dict.fromkeys([(SENSOR.name, TRIGGER), *names(site), (EVENT_SOURCE.name, TRIGGER)])
     return [(SENSOR if kind == SENSOR.name else EVENT_SOURCE, name) for kind, name in found]
 
@@ -195,12 +203,12 @@ def references(site: Site) -> dict[tuple[Kind, str, str, str], str]:
 
 
 def accounts(site: Site) -> tuple[str, ...]:
-    """The ServiceAccounts of the site, all in the namespace of the runs."""
+    """Return the ServiceAccounts that the exported Roles are bound to, all in the runs' namespace."""
     return tuple(dict.fromkeys(account for _, _, _, holders in rbac.grants(site) for account in holders))
 
 
 def _denied(client: Client, site: Site, account: str) -> list[str]:
-    """Of all that the exported Roles grant it."""
+    """Return the exported permissions that the ServiceAccount lacks."""
     who = client.reviews_of(f"{site.argo.namespace}:{account}")
     return [
         missing

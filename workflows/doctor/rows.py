@@ -1,4 +1,4 @@
-"""A row of doctor's table: how it is, and what to type where it is not as it must be."""
+"""A row of `doctor`'s output: a check's result, and the command to run if it did not pass."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -8,7 +8,7 @@ class Mark(StrEnum):
     GOOD = "good"
     BAD = "bad"
     UNKNOWN = "unknown"
-    """Nobody could look, or there is nothing to be seen yet. Never taken for good."""
+    """The check could not be made, or there is nothing to check yet. It never counts as a pass."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,7 +16,7 @@ class Row:
     mark: Mark
     seen: str
     next: str = ""
-    """The command to type; "" = that of the check, which shows more."""
+    """The command to run next. If empty, the check's own inspection command is shown."""
 
 
 def good(seen: str) -> Row:

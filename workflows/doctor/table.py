@@ -1,4 +1,4 @@
-"""The rows as text: for a terminal of any width, for a pipe, as a document."""
+"""Rendering of `doctor`'s rows as text for a terminal or pipe, or as a JSON-ready document."""
 
 from collections.abc import Iterable, Iterator
 from textwrap import wrap
@@ -14,15 +14,15 @@ COLOURS = {Mark.GOOD: "green", Mark.BAD: "red", Mark.UNKNOWN: "yellow"}
 NAMES = max(len(check.name) for check in CHECKS)
 MARGIN = " " * (NAMES + 4)
 LONGEST = 500
-"""Characters of what was seen: much of it was written by others."""
+"""Maximum characters shown of a row's message, much of which is external text."""
 
 Findings = Iterable[tuple[Check, Row]]
 Line = tuple[str, str]
-"""Text, and its colour."""
+"""One output line and its colour."""
 
 
 def lines(findings: Findings, width: int) -> Iterator[Line]:
-    """A command is never wrapped: it is there to be copied."""
+    """Yield the table's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied."""
     before = ""
     for check, row in findings:
         name = "" if check.name == before else check.name

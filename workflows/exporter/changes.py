@@ -1,4 +1,6 @@
-"""One file that an export changes: as a unified diff that `git apply` and `patch -p1` take, and as a write."""
+"""A change that an export makes to one file, which can be written or shown as a diff for `git
+apply` and `patch -p1`.
+"""
 
 import difflib
 import io
@@ -16,7 +18,7 @@ def normalized(text: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """`old` is None where the file does not exist, `new` where it should not."""
+    """A change to one file. `old` is None if the file is created, and `new` is None if it is deleted."""
 
     path: PurePosixPath
     old: str | None
@@ -29,14 +31,14 @@ class Change:
         return "delete" if self.new is None else "update"
 
     def against(self, saved: str | None) -> "Change":
-        """Return this change of normalized text as a change of the saved file, whose line endings and mark stay."""
+        """Return this change relative to the file on disk, preserving its line endings and byte order mark."""
         if saved is None or self.new is None:
             return Change(self.path, saved, self.new)
         new = self.new.replace("\n", "\r\n") if saved.partition("\n")[0].endswith("\r") else self.new
         return Change(self.path, saved, BOM + new if saved.startswith(BOM) else new)
 
     def diff(self) -> str:
-        """From what is there to what is exported; a file that is created or deleted has /dev/null on the other side."""
+        """Return the change as a unified diff, with /dev/null as the other side of a created or deleted file."""
         before = "/dev/null" if self.old is None else f"a/{self.path}"
         after = "/dev/null" if self.new is None else f"b/{self.path}"
         return "".join(_ended(difflib.unified_diff(_lines(self.old), _lines(self.new), before, after)))
@@ -51,7 +53,7 @@ class Change:
 
 
 def _lines(text: str | None) -> list[str]:
-    r"""Ended by \n alone, as diff and patch count them: YAML text may hold other line separators."""
+    """Split text at line feeds only, as diff and patch do. YAML text may contain other line separators."""
     return io.StringIO(text or "").readlines()
 
 

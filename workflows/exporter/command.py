@@ -37,7 +37,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     The files of `python` hooks are imported, and so executed, also with --check and --diff.
     """
     loaded = load_site(site, for_export=True)
-    from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export  # Hera takes a second
+    from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export  # slow: loads Hera
     from workflows.site import SiteError
 
     try:

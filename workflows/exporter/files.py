@@ -1,7 +1,6 @@
-"""Write the exported files beside the user's, or compare them with those. What has not our header is never touched.
+"""Write the exported files, or compare them with those on disk. Files without the generated header are not overwritten.
 
-A kustomization of the user's is read, and what it lacks is said: the lines to add, and those that name a file which is
-not there.
+A user's kustomization is checked, and the entries to add and those that name missing files are reported.
 """
 
 import os
@@ -42,11 +41,11 @@ from workflows.site.model import as_site
 from workflows.yamls import plain as yamls
 
 Kustomizations = dict[PurePosixPath, tuple[PurePosixPath, Manifest]]
-"""Path where a kustomization of ours would be -> (path, content) of the user's own in that folder."""
+"""Default path of an exported kustomization -> (path, content) of the user's own kustomization in that folder."""
 
 
 class HandWritten(Exception):
-    """A file of the export exists and was written by hand. Nothing was written at all."""
+    """A file that the export would write already exists and was not generated. Nothing was written."""
 
     def __init__(self, path: PurePosixPath) -> None:
         super().__init__(
@@ -58,14 +57,14 @@ class HandWritten(Exception):
 
 
 class Unreadable(Exception):
-    """What is there cannot be read, so nobody knows what it is or lacks. Nothing was written at all."""
+    """An existing file cannot be read or parsed. Nothing was written."""
 
     def __init__(self, path: PurePath, reason: str) -> None:
         super().__init__(f"{path}: {reason}. Nothing was written. Fix it, then export again.")
 
 
 class Unwritable(Exception):
-    """A file cannot be written; those before it are."""
+    """A file cannot be written. The files before it were written."""
 
     def __init__(self, path: Path, reason: str | None) -> None:
         next_command = f"ls -ld {_there(path)}; then export again"
@@ -73,7 +72,7 @@ class Unwritable(Exception):
 
 
 class OtherImage(Exception):
-    """A kustomization of the user's runs another image than the site says. Nothing was written at all."""
+    """A user's kustomization pins a different image version than the config file. Nothing was written."""
 
     def __init__(self, path: PurePosixPath, seen: str, image: Image) -> None:
         super().__init__(
@@ -85,14 +84,14 @@ class OtherImage(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Todo:
-    """What the user has to edit in a kustomization of theirs: entries under the keys that kustomize knows."""
+    """The entries that the user must add to or remove from their own kustomization, by kustomize key."""
 
     path: PurePosixPath
     add: Manifest
     remove: Manifest
 
     def text(self) -> str:
-        """As one reads it: the file, and the lines as they stand in it."""
+        """Return the edits as a message with the file's path and the YAML lines."""
         parts = [f"{self.path} is yours and lacks:\n{yamls.dump(self.add)}"] if self.add else []
         if self.remove:
             parts.append(f"{self.path} is yours and names files that are not there:\n{yamls.dump(self.remove)}")
@@ -211,14 +210,14 @@ def _changes(root: Path, texts: dict[PurePosixPath, str]) -> list[Change]:
 
 
 def _left_over(site: Site, root: Path, texts: dict[PurePosixPath, str]) -> list[Change]:
-    """Files of ours that this site no longer has."""
+    """Return the deletions of generated files that the config file no longer produces."""
     there = (path for folder in folders(site) for path in _files(root, folder))
     ours = ((path, _read(root / path) or "") for path in there if path.suffix == ".yaml")
     return [Change(path, old, None) for path, old in ours if path not in texts and old.startswith(HEADER)]
 
 
 def _todos(site: Site, hand_written: Kustomizations, files: set[PurePosixPath]) -> Iterator[Todo]:
-    """`files`: what is there once the export is written."""
+    """Yield the edits that the user's kustomizations need. `files` are the paths that exist after the export."""
     wanted = kustomizations(site) if hand_written else {}
     by_folder = defaultdict(set)
     for each in files:
@@ -231,7 +230,10 @@ def _todos(site: Site, hand_written: Kustomizations, files: set[PurePosixPath]) 
 
 
 def _pins(site: Site, root: Path, hand_written: Kustomizations, write: bool) -> Iterator[Change]:
-    """The image in kustomizations of the user's, where it is another one than the site's."""
+    """Yield changes to the user's kustomizations that pin a different image version.
+
+    Raise OtherImage instead unless `write`.
+    """
     for path, content in hand_written.values():
         seen = [pinned for entry in kustomize.pins(content, site.image.name) if (pinned := kustomize.pinned(entry))]
         others = [each for each in seen if each != site.image.pin]
@@ -251,7 +253,10 @@ def _is_renamed(image: str, hand_written: Kustomizations) -> bool:
 
 
 def _hook_placeholders(site: Site, texts: dict[PurePosixPath, str], hand_written: Kustomizations) -> Iterator[str]:
-    """Read the exported text: building the template again would import the hook files again."""
+    """Yield a warning for each hook image that is a placeholder.
+
+    This reads the exported text, because rebuilding the template would import the hook files again.
+    """
     if not site.has_hooks:
         return
     exported = yaml.safe_load(texts[ROOT / "argo-workflows" / TEMPLATE_FILE])
@@ -278,7 +283,7 @@ def _notes(site: Site, hand_written: Kustomizations) -> Iterator[str]:
 
 
 def _abandoned(site: Site, root: Path) -> Iterator[str]:
-    """Folders with files of ours that belong to no cluster: its `overlay` got another name, or it left the site."""
+    """Yield a note for each folder of generated files whose cluster was removed or given another `overlay`."""
     for path in sorted({ROOT / folder.name for folder in (root / ROOT).glob("*/")} - set(folders(site))):
         ours = [each for each in _files(root, path) if (_read(root / each) or "").startswith(HEADER)]
         if ours:
@@ -291,7 +296,7 @@ def _abandoned(site: Site, root: Path) -> Iterator[str]:
 
 
 def _files(root: Path, folder: PurePosixPath) -> list[PurePosixPath]:
-    """Relative to the root."""
+    """Return the files in `folder`, sorted and relative to `root`."""
     there = (path for path in sorted((root / folder).glob("*")) if path.is_file())
     return [PurePosixPath(path.relative_to(root).as_posix()) for path in there]
 
@@ -316,5 +321,5 @@ def _read_saved(path: Path) -> str | None:
 
 
 def _there(path: Path) -> Path:
-    """The path, or the nearest folder above it that exists: what has to be looked at."""
+    """Return the path if it exists, else its nearest existing parent."""
     return next(each for each in (path, *path.parents) if os.path.exists(each))

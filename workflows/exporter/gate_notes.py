@@ -1,4 +1,4 @@
-"""What `export` prints about the gate: steps that plain kubectl does not take by itself, and likely typos."""
+"""The notes that `export` prints about the gate: manual steps needed with plain kubectl, and likely typos."""
 
 import re
 import shlex
@@ -41,7 +41,10 @@ def _bindings(prefix: str, text: str | None) -> set[str]:
 
 
 def _unknown_workers(site: Site) -> Iterator[str]:
-    """Not an error: the cluster may have MachineDeployments in files of the user's."""
+    """Yield a note for each `workerOrder` name that is not a listed worker pool.
+
+    It is no error, because the user's own files may define more MachineDeployments.
+    """
     for cluster in site.enforced:
         known = [pool.name for pool in cluster.workers]
         for name in cluster.worker_order:
@@ -52,7 +55,10 @@ def _unknown_workers(site: Site) -> Iterator[str]:
 
 
 def _misspelt_exemptions(site: Site) -> Iterator[str]:
-    """Not an error either: `workers-b` may be a pool in the user's own files, beside a listed `workers-a`."""
+    """Yield a note for each exempt name that resembles a listed worker pool.
+
+    It is no error, because the user's own files may define `workers-b` beside a listed `workers-a`.
+    """
     for cluster in site.clusters:
         known, exempt = [pool.name for pool in cluster.workers], cluster.exempt.machine_deployments
         for name in exempt:

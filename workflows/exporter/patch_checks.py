@@ -1,6 +1,6 @@
-"""What `export` requires of the Talos patches before it writes.
+"""The validation of Talos patches that `export` does before writing.
 
-These are not checks of `Site.load`: `status`, `brake` and the other commands must work whatever the patches are.
+It is not part of `Site.load`, because `status`, `brake` and the other commands must work even with invalid patches.
 """
 
 import json
@@ -18,16 +18,16 @@ from workflows.yamls.located import Place
 from workflows.yamls.reading import NotYaml
 
 MAX_POOL_BYTES = MIB
-"""A machine's configuration is stored in a Secret, which holds no more."""
+"""Size limit for a pool's patches: that of the Secret that stores a machine's configuration."""
 ANNOTATION_BYTES = 256 * 1024
-"""Client-side apply copies the object into an annotation."""
+"""Kubernetes' size limit for annotations, into which client-side apply copies the whole object."""
 
 ExportedPatches = Callable[[Cluster, Pool], Sequence[str] | None]
-"""The patches of a pool in the existing overlay; None if it is not there."""
+"""A function that returns a pool's patches from the existing overlay, or None if the pool is not there."""
 
 
 class BadPatches(SiteError):
-    """The patches would break a machine, or replace one unasked. Nothing was written."""
+    """The patches would break a machine, or cause an unintended replacement. Nothing was written."""
 
     def __init__(self, problems: Sequence[str]) -> None:
         first = f"Talos patches: {len(problems)} {'error' if len(problems) == 1 else 'errors'}. Nothing was written."
@@ -36,7 +36,7 @@ class BadPatches(SiteError):
 
 @dataclass(slots=True)
 class _Findings:
-    """Message -> the pools it applies to; pools share the patches of `defaults`."""
+    """Errors and warnings, each mapped to the pools it applies to, because pools share the patches of `defaults`."""
 
     errors: dict[str, list[str]] = field(default_factory=dict)
     warnings: dict[str, list[str]] = field(default_factory=dict)
@@ -119,7 +119,10 @@ def _check_spelling(patched: _Patched, found: _Findings) -> None:
 
 
 def _check_boms(patched: _Patched, exported: ExportedPatches, found: _Findings) -> None:
-    """Earlier releases exported a file's byte order mark as part of the patch."""
+    """Report patch files whose byte order mark is dropped.
+
+    Earlier releases exported it, so dropping it can replace machines.
+    """
     keep = f"add `{KEEP_BOM}: true` beside `file`"
     for source in (each for each in patched.sources if each.dropped_bom):
         before = exported(patched.cluster, patched.pool)

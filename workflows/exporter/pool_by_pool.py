@@ -1,4 +1,4 @@
-"""The export of one pool: what the exported files say of all others stays as it is."""
+"""Export of a single pool, which leaves the other pools in the exported files unchanged."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -9,17 +9,17 @@ from workflows.site import Site
 from workflows.yamls import plain as yamls
 
 CONTENT_HASH = re.compile(r"-[0-9a-f]{8}$")
-"""At the end of a TalosConfigTemplate's name."""
+"""The content hash at the end of a TalosConfigTemplate's name."""
 
 
 def pools(site: Site) -> list[str]:
-    """The names of those that are exported."""
+    """Return the names of the exported pools."""
     exported = [cluster for cluster in site.clusters if cluster.overlay and cluster.control_plane]
     return [pool.name for each in exported for pool in (each.control_plane, *each.workers) if pool]
 
 
 def of_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
-    """Of all changes those of this pool."""
+    """Yield the changes, narrowed to this pool's documents."""
     for change in changes:
         if change.path.name in CLUSTER_FILES and change.new is not None:
             wanted = _documents(change.new)
@@ -40,7 +40,7 @@ def patches_in(text: str, pool: str) -> list[str] | None:
 
 
 def _documents(text: str) -> dict[str, str]:
-    """Name of the pool -> its document, in the order of the file."""
+    """Split an exported file into its YAML documents by pool name, in file order."""
     found = re.split(r"^---\n", text.removeprefix(HEADER), flags=re.MULTILINE) if text != HEADER else []
     return {_pool(yamls.load(document)): document for document in found}
 

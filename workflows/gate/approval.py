@@ -1,4 +1,4 @@
-"""Approve the spec that a suspended run has shown, by resuming it as `argo resume` does."""
+"""Approval of the spec that a suspended run is waiting on, by resuming the run as `argo resume` does."""
 
 import base64
 import gzip

@@ -27,7 +27,7 @@ class Change:
 
     cluster: ManagementCluster
     poll: Callable[[], Situation]
-    """Lists everything afresh."""
+    """A function that relists all objects and returns the current state."""
     reason: str
 
     def open(
@@ -39,7 +39,7 @@ class Change:
             if opening.quorum_risk not in confirmed:
                 confirm(f"warning: etcd quorum is at risk: {opening.quorum_risk} [quorum]")
                 confirmed.add(opening.quorum_risk)
-                continue  # the answer may have taken minutes
+                continue  # poll again: the confirmation may have taken minutes
             if self._write(now, opened(gate_of(snapshot), opening.targets, self._author(now)), dry_run=dry_run):
                 break
         for warning in opening.warnings:
@@ -102,7 +102,10 @@ class Change:
 
 
 def _is_polling(now: Situation) -> bool:
-    """In doubt the run counts as dead: revoking is always safe, and a live run grants the permit again."""
+    """Return whether an active run has renewed the Lease recently.
+
+    If in doubt it counts as dead: revoking is always safe, and a live run grants the permit again.
+    """
     renewed = now.watcher.looked_at if now.live and now.watcher and now.watcher.is_run(now.live) else None
     return renewed is not None and now.look.snapshot.server_time - renewed < DURATION
 

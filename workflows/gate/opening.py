@@ -1,4 +1,7 @@
-"""Decide what `gate open` writes and what it risks. No reason for which a run withholds a permit stops it."""
+"""Decide which overrides `gate open` writes and what they risk.
+
+A reason to withhold a permit does not block an override.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -33,15 +36,18 @@ class Opening:
 
     pool: Pool
     targets: tuple[Permit, ...]
-    """Each becomes an override. A whole pool has no UID."""
+    """The objects to override. A target that is a whole pool has no UID."""
     effect: str
     warnings: tuple[str, ...]
     quorum_risk: str
-    """Why etcd may lose quorum, which needs confirmation; empty if nothing suggests it."""
+    """The reason why etcd may lose quorum, which the user must confirm. Empty if no risk is known."""
 
 
 def for_pool(look: Look, name: str) -> Opening:
-    """`name` is NAME or KIND/NAME. Raises Problem."""
+    """Return the override for the pool `name`, given as NAME or KIND/NAME.
+
+    Raises Problem if it is unknown, ambiguous or exempt.
+    """
     pools = {f"{pool.kind}/{pool.name}": pool for pool in look.snapshot.pools}
     found = [pool for key, pool in pools.items() if name.lower() in (pool.name, key.lower())]
     _refuse_if_exempt(look, found[0] if len(found) == 1 else None, name.lower().removeprefix("machinedeployment/"))
@@ -59,7 +65,7 @@ def for_pool(look: Look, name: str) -> Opening:
 
 
 def for_machine(look: Look, name: str) -> Opening:
-    """Raises Problem if the override would do nothing, or would remove another worker."""
+    """Return the overrides for one Machine. Raises Problem if they would do nothing, or would remove another worker."""
     machine, pool = _find(look, name)
     _refuse_if_exempt(look, pool, pool.name)
     pending = removals(look, pool)
@@ -75,7 +81,10 @@ def for_machine(look: Look, name: str) -> Opening:
 
 
 def _refuse_if_exempt(look: Look, pool: Pool | None, name: str) -> None:
-    """An exempt MachineDeployment is not in the snapshot."""
+    """Raise Problem if the pool is exempt.
+
+    An exempt MachineDeployment is not in the snapshot, so it is matched by name.
+    """
     if pool.exempt if pool else name in exempt_deployments(look.parameters):
         what, status = pool or f"MachineDeployment {name}", ours("status", look.snapshot)
         raise Problem(Exit.REFUSED, f"{what} is exempt from the gate and needs no override. Next: {status}")

@@ -15,7 +15,7 @@ HISTORY = 20
 
 @dataclass(frozen=True, slots=True)
 class Author:
-    """Who changes the gate, why and when."""
+    """The user, reason and time recorded with a change to the gate."""
 
     by: str
     reason: str

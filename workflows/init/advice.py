@@ -89,7 +89,7 @@ def strategy_edits(
     if not (rules := ", ".join(each.rule for each in strategy_of(seen))):
         return
     where, edit = "its manifest", _nested(path, {"type": "RollingUpdate", "rollingUpdate": rolling})
-    if mapping(cluster, "spec", "topology") and label(pool, TOPOLOGY_OWNED) is not None:  # it would undo a direct edit
+    if mapping(cluster, "spec", "topology") and label(pool, TOPOLOGY_OWNED) is not None:  # direct edits get reverted
         if adapter:
             template = f"{adapter.template} {annotation(pool, CLONED_FROM_NAME) or ''}".strip()
             where, edit = f"its ClusterClass refers to a copy of {template} that", _nested(("spec", "template"), edit)

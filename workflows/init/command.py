@@ -97,7 +97,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
 
 
 def _image(given: str | None) -> "Image":
-    """Without a terminal to ask on, the file gets a placeholder."""
+    """Parse the `--image` value, or prompt for it. Without a terminal, return a placeholder."""
     from workflows.site import Image
 
     if given is None and sys.stdin and sys.stdin.isatty():
@@ -138,7 +138,9 @@ def _given(cluster: str | None, namespace: str, machines: str, provider: str | N
 
 
 def _write(site: Path, text: str, then: Callable[[], None] | None = None) -> None:
-    """Keep the file only if it is valid and `then` succeeds, so that the same command can be repeated."""
+    """Create the config file, and remove it again if it is invalid or `then` fails, so that the command can be
+    repeated.
+    """
     try:
         with site.open("x", encoding="utf-8") as file:
             file.write(text)

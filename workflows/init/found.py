@@ -1,4 +1,4 @@
-"""Read what a config file needs from the management cluster."""
+"""Discovery of the management cluster's Clusters and Argo settings, for the initial config file."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -32,10 +32,10 @@ class Cluster:
     """Infrastructure machine kinds, the control plane's first. Empty for an unsupported Cluster."""
     enforce: bool = True
     notes: tuple[str, ...] = ()
-    """Why it is unsupported or cannot be gated, and what its manifests need."""
+    """Notes on why the Cluster is unsupported or cannot be gated, and on the edits that its manifests need."""
     provider: str = registry.DEFAULT
     service_account: str | None = None
-    """The provider's, if the gate needs it and it is not that of a default installation."""
+    """The provider's ServiceAccount, if the gate needs it and it differs from the default. Otherwise None."""
     talos: talosctl.Release = talosctl.TESTED
     """Its newest Talos version, if it uses Talos."""
 
@@ -45,12 +45,12 @@ class Cluster:
 
 @dataclass(frozen=True, slots=True)
 class Runs:
-    """Where runs execute, and what starts them."""
+    """The detected Argo settings: the runs' namespace, the instance ID and the EventBus."""
 
     namespace: str
     instance_id: str | None = None
     bus: str | None = "default"
-    """None: no EventBus is available."""
+    """The name of the EventBus, or None if there is none."""
     notes: tuple[str, ...] = ()
 
 
@@ -130,7 +130,10 @@ def runs(client: Client, controllers: list[Object], namespace: str | None) -> Ru
 
 
 def _workflow_controllers(client: Client, controllers: list[Object]) -> list[tuple[str, str, str]]:
-    """Return the managed namespace, instance ID and own namespace of each; nothing if one is unreadable."""
+    """Return each workflow controller's managed namespace, instance ID and own namespace.
+
+    Empty if any is unreadable.
+    """
     try:
         found = [
             Controller(each, _config_map(client, each)) for each in controllers if container_of(each, IMAGE) is not None

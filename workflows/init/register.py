@@ -12,7 +12,7 @@ from workflows.manifests.admission import crd, objects
 
 CRD = Kind("CustomResourceDefinition", "apiextensions.k8s.io", "customresourcedefinitions", ("v1",))
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
-"""Without it, `kubectl apply` warns about an object that it did not create."""
+"""The annotation without which `kubectl apply` warns about an object that it did not create."""
 POLLS, INTERVAL = 120, 0.5
 
 

@@ -52,7 +52,7 @@ HOSTS = "  hosts: true                # each freed host comes back; Sidero Metal
 def site(
     runs: Runs, clusters: Sequence[Cluster], image: Image, *, bundle: bool, sync_period: timedelta | None = None
 ) -> str:
-    """Return the file. Names are quoted, because YAML would read `no` or `2024` as another type."""
+    """Return the text of the config file. Names are quoted, because YAML would read `no` or `2024` as another type."""
     bare_metal = any((kind.group, f"{kind.name}Template") in READERS for each in clusters for kind in each.machines)
     return FILE.format(
         schema=SCHEMA_FILE,

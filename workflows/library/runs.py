@@ -33,7 +33,7 @@ _FLAGS = {
     r"pass -n$": "pass namespace",
     r" \(--[a-z-]+\):": ":",
 }
-"""Flags in messages that the CLI shares -> the names of the arguments."""
+"""Regex replacements that turn the CLI flags in shared error messages into Python argument names."""
 
 
 class RunError(Exception):
@@ -202,7 +202,10 @@ def target_of(
 def _connector(
     kubeconfig: str | os.PathLike[str] | None, context: str | None, service: "WorkflowsService | None"
 ) -> Callable[[], Backend]:
-    """Choose the server once, so that a later change of the environment or the kubeconfig cannot redirect `wait`."""
+    """Return a function that connects to the chosen server.
+
+    The choice is made once, so that a later change of the environment or kubeconfig cannot redirect `wait`.
+    """
     file = None if kubeconfig is None else os.fspath(kubeconfig)
     if server := argo_server(file, context, service):
         return lambda: server

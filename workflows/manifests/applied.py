@@ -14,7 +14,7 @@ SITE_VALUES = "siteValues"
 CONFIG_MAP = Kind("ConfigMap", "", "configmaps", ("v1",))
 
 ConfigMaps = Callable[[str], Object | None]
-"""Returns a ConfigMap of the template's namespace by its name; None if there is none."""
+"""A function that returns the named ConfigMap from the template's namespace, or None if it does not exist."""
 
 
 def applied_values(
@@ -33,7 +33,7 @@ def applied_values(
 
 
 def config_maps_in(cluster: ManagementCluster, namespace: str) -> ConfigMaps:
-    """Read them from the API server. Any error but NotFound is raised."""
+    """Return a function that reads the namespace's ConfigMaps from the API server. It raises any error but NotFound."""
 
     def get(name: str) -> Object | None:
         with suppress(NotFound):

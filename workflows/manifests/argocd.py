@@ -1,6 +1,6 @@
-"""What Argo CD must know about the cluster overlays: health checks in Lua, as a patch of argocd-cm; when to sync.
+"""Argo CD settings for the cluster overlays: Lua health checks as a patch of argocd-cm, and sync windows.
 
-Argo CD opens only Lua's base, table and a few functions of os for them: no string library.
+Argo CD gives health checks only Lua's base and table libraries and a few os functions, but no string library.
 """
 
 from collections.abc import Iterable, Mapping
@@ -20,9 +20,12 @@ if obj.spec.paused or (obj.metadata.annotations or {})["cluster.x-k8s.io/paused"
 end
 return {status = "Healthy", message = message}
 """
-"""Always Healthy: wave 0 must never wait for wave -1. Argo CD's own check makes it wait until the MachineDeployment is
-Running. On a Kubernetes minor update the workers' replacement waits for the control plane, which is in wave 0, and in a
-new cluster the first worker does: neither would ever move. Paused (Suspended) would hold wave 0 back as well."""
+"""Lua health check for MachineDeployments. It is always Healthy, so that sync wave 0 never waits for wave -1.
+
+Argo CD's built-in check waits until the MachineDeployment is Running. That deadlocks on a Kubernetes minor upgrade and
+in a new cluster, where the workers wait for the control plane in wave 0. Reporting a paused one as Suspended would
+block wave 0 too.
+"""
 
 TALOS_CONTROL_PLANE_HEALTH = """\
 local spec, status, annotations = obj.spec, obj.status or {}, obj.metadata.annotations or {}
@@ -54,7 +57,10 @@ if found["Ready"] == nil or status.version ~= spec.version then
 end
 return health("Healthy", "by the provider's own account; capi-rollout-orchestrator looks at the machines")
 """
-"""Argo CD has none for this kind. For display: it is in the last wave, which waits for nothing."""
+"""Lua health check for TalosControlPlanes, which Argo CD lacks.
+
+It is informational, because no later wave waits for it.
+"""
 
 CONTROL_PLANE_HEALTH = """\
 local status = obj.status or {}
@@ -86,13 +92,19 @@ for _, name in ipairs({"Available", "MachinesReady"}) do
 end
 return health("Healthy", "as reported by the provider; capi-rollout-orchestrator checks the machines")
 """
-"""For kinds with Cluster API's v1beta2 conditions. status.observedGeneration stays behind while the gate holds."""
+"""Lua health check for control planes with Cluster API's v1beta2 conditions.
+
+It ignores status.observedGeneration, which lags while the gate holds a rollout.
+"""
 
 CHECKS = {MACHINE_DEPLOYMENT: MACHINE_DEPLOYMENT_HEALTH, TALOS_CONTROL_PLANE: TALOS_CONTROL_PLANE_HEALTH}
 
 
 def health_patch(checks: Mapping[Kind, str] = CHECKS) -> Manifest:
-    """Without a namespace, so that it fits an argocd-cm that has none in its file (as in Argo CD's install.yaml)."""
+    """Return the argocd-cm patch with the health checks.
+
+    It has no namespace, so that it matches an argocd-cm without one, as in Argo CD's install.yaml.
+    """
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -106,7 +118,7 @@ def _key(kind: Kind) -> str:
 
 
 def sync_windows(windows: Iterable[str]) -> Manifest:
-    """Return a merge patch for an AppProject that holds only the clusters. It replaces the project's windows."""
+    """Return a merge patch that replaces an AppProject's sync windows. The project should contain only the clusters."""
     return {"spec": {"syncWindows": [_sync_window(parse_window(text)) for text in windows]}}
 
 

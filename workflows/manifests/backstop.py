@@ -1,8 +1,8 @@
-"""The backstop: a CronWorkflow that starts the runs whose event got lost. Off unless the site asks for it.
+"""The backstop: an optional CronWorkflow that starts the runs whose trigger event was lost.
 
-Argo Events forgets an event that it could not publish, and one that came while nobody listened. This looks every ten
-minutes at the control planes themselves, under an account of its own. The work is a WorkflowTemplate, so that it
-runs where Argo accepts references only (templateReferencing: Strict).
+Argo Events drops events that it could not publish or that arrived while nothing was listening. The backstop polls the
+control planes every ten minutes, under its own ServiceAccount. It calls a WorkflowTemplate, so that it also works with
+`templateReferencing: Strict`.
 """
 
 from collections.abc import Sequence
@@ -23,16 +23,21 @@ from workflows.manifests.steps import pod, script, summary
 from workflows.site import Site
 
 DAY = 24 * 60 * 60
-"""Seconds."""
+"""One day, in seconds."""
 
 VERB = "backstop"
 NAMESPACES_PER_STEP = 100
-"""Argo passes a step's inputs in one environment variable, and all steps must end within ten minutes."""
+"""Maximum namespaces per backstop step.
+
+Argo passes a step's inputs in one environment variable, and all steps must finish within ten minutes.
+"""
 
 
 @isolated
 def workflow_template(site: Site) -> Manifest:
-    """One step, `python -m guards backstop`; several at once for a site with many namespaces."""
+    """Return the backstop's WorkflowTemplate: one `python -m guards backstop` step, or parallel ones for many
+    namespaces.
+    """
     parts = batches(site.namespaces, NAMESPACES_PER_STEP)
     with WorkflowTemplate(
         name=BACKSTOP,
@@ -47,7 +52,7 @@ def workflow_template(site: Site) -> Manifest:
         active_deadline_seconds=10 * 60,
         **pod(site),
     ) as template:
-        scripts = [  # constructing one in this context adds it
+        scripts = [  # constructing a Script in this context adds it to the template
             script(site, VERB, _inputs(site, namespaces), name=name, outputs=[summary()])
             for name, namespaces in numbered(VERB, parts)
         ]
@@ -59,7 +64,10 @@ def workflow_template(site: Site) -> Manifest:
 
 
 def cron_workflow(site: Site) -> Manifest:
-    """Every ten minutes, one at a time. Of the good rounds one is kept, of the bad ones three."""
+    """Return the CronWorkflow that runs every ten minutes without overlap.
+
+    It keeps one successful and three failed runs.
+    """
     cron = CronWorkflow(
         name=BACKSTOP,
         namespace=site.argo.namespace,

@@ -1,4 +1,4 @@
-"""What the steps need for health checks: Secrets to mount, and Roles to read objects of the management cluster."""
+"""The Secrets and RBAC rules that the steps need to evaluate health checks."""
 
 from collections.abc import Iterator
 
@@ -18,7 +18,10 @@ def secrets(site: Site, *, of_checks: bool = True) -> list[str]:
 
 
 def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
-    """Return namespace -> rules: `get` on a named object, otherwise `list`. `allowEmpty` also reads the Namespace."""
+    """Return the health checks' RBAC rules by namespace: `get` for a named object, otherwise `list`.
+
+    `allowEmpty` also needs `get` on the Namespace.
+    """
     found: dict[str, dict[Rule, None]] = {}
     for namespace, check in _all(site):
         if isinstance(source := check.source, ObjectCheck) and not source.secret:

@@ -1,7 +1,7 @@
 """The overlay of one cluster: TalosConfigTemplates, MachineDeployments and the TalosControlPlane, in sync waves.
 
-In a commit that changes all of them, the workers' objects are applied before the TalosControlPlane's update starts the
-run. Strategies are the ones a cluster without a spare machine needs: old machine first, one at a time.
+If a commit changes all of them, the workers' objects are applied before the TalosControlPlane's update starts the run.
+The strategies suit a cluster without a spare machine: delete the old machine first, one at a time.
 """
 
 import hashlib
@@ -18,7 +18,11 @@ ARGOCD = "argocd.argoproj.io"
 
 
 def talos_config_template(cluster: Cluster, pool: Pool, adapter: Talos = TALOS) -> Manifest:
-    """Wave -2. Immutable, so its name carries a hash of its content; old ones stay while MachineSets refer to them."""
+    """Return a worker pool's TalosConfigTemplate, in sync wave -2.
+
+    It is immutable, so its name includes a content hash, and old ones are not pruned because MachineSets may refer to
+    them.
+    """
     return manifest(
         _api(adapter.bootstrap_template),
         TALOS_CONFIG_TEMPLATE.name,
@@ -33,7 +37,7 @@ def talos_config_template(cluster: Cluster, pool: Pool, adapter: Talos = TALOS) 
 
 
 def machine_deployment(cluster: Cluster, pool: Pool) -> Manifest:
-    """Wave -1."""
+    """Return a worker pool's MachineDeployment, in sync wave -1."""
     labels = {CLUSTER_LABEL: cluster.name, DEPLOYMENT_LABEL: pool.name}
     return manifest(
         _api(MACHINE_DEPLOYMENT),
@@ -68,7 +72,7 @@ def machine_deployment(cluster: Cluster, pool: Pool) -> Manifest:
 
 
 def talos_control_plane(cluster: Cluster, pool: ControlPlane, adapter: Talos = TALOS) -> Manifest:
-    """Wave 0: the last one, because its change starts the run."""
+    """Return the TalosControlPlane, in sync wave 0. It is applied last, because its change starts the run."""
     return manifest(
         _api(adapter.kind),
         adapter.kind.name,
@@ -114,6 +118,9 @@ def _config(generate_type: str, pool: Pool) -> Manifest:
 
 
 def _config_name(pool: Pool) -> str:
-    """The API version stays out of the hash: a new name would replace the machines when the provider changes."""
+    """Return the TalosConfigTemplate's name, with a content hash.
+
+    The API version is not hashed, so that switching providers does not replace the machines.
+    """
     content = json.dumps(_config("worker", pool), sort_keys=True).encode()
     return f"{pool.name}-{hashlib.sha256(content).hexdigest()[:8]}"

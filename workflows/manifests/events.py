@@ -1,7 +1,7 @@
-"""The objects of Argo Events that are exported, as small models: a key that is not listed here cannot be written.
+"""Minimal, strict models of the exported Argo Events objects. Keys that are not declared here are rejected.
 
-Hera's own models of them lose data: EventSource and Sensor come out without apiVersion and kind, and the Workflow
-inside a trigger becomes `{}`. Names and meanings: argo-events 1.9, whose schema a test holds every export against.
+Hera's own models lose data: EventSource and Sensor are serialized without apiVersion and kind, and the Workflow inside
+a trigger becomes `{}`. The fields follow argo-events 1.9, and a test validates every export against its schema.
 """
 
 from typing import Literal
@@ -16,7 +16,7 @@ class _Part(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True, alias_generator=to_camel, populate_by_name=True)
 
     def written(self) -> Manifest:
-        """As Kubernetes takes it, in the order of the fields; what was not given is left out."""
+        """Return the model as a manifest, in field order and without fields that are None."""
         return self.model_dump(by_alias=True, exclude_none=True)
 
 
@@ -25,7 +25,7 @@ class _Object(_Part):
 
 
 class Account(_Part):
-    """What we set of the pod that Argo Events makes."""
+    """The template of the pod that Argo Events creates. Only its ServiceAccount is set."""
 
     service_account_name: str
 
@@ -34,7 +34,10 @@ class Account(_Part):
 
 
 class ControlPlaneGeneration(_Part):
-    """One kind of object in one namespace. There is no `filter`: `afterStart` would drop the replay after a restart."""
+    """An EventSource watch on one kind in one namespace.
+
+    It has no `filter`, because `afterStart` would drop the replay after a restart.
+    """
 
     namespace: str
     group: str
@@ -48,7 +51,7 @@ class EventSourceSpec(_Part):
     replicas: Literal[1] = 1
     template: Account
     resource: dict[str, ControlPlaneGeneration]
-    """Event name -> what it tells of."""
+    """Event name -> the resource that it watches."""
 
 
 class EventSource(_Object):
@@ -62,7 +65,7 @@ class EventSource(_Object):
 
 class Filters(_Part):
     script: str
-    """Lua; the event passes when it returns true. An error in it counts as false."""
+    """A Lua filter that passes the event if it returns true. A script error counts as false."""
 
 
 class Dependency(_Part):
@@ -73,7 +76,7 @@ class Dependency(_Part):
 
 
 class Origin(_Part):
-    """Where a value comes from: a path in the event, or a Go template over it."""
+    """The source of a trigger parameter: a path in the event, or a Go template over the event."""
 
     dependency_name: str
     data_template: str | None = None
@@ -81,7 +84,9 @@ class Origin(_Part):
 
 
 class Fill(_Part):
-    """One value of the event, put into the created object at the path `dest` (list entries by their number)."""
+    """A trigger parameter: a value from the event, written to the path `dest` in the created object (list items by
+    index).
+    """
 
     src: Origin
     dest: str
@@ -110,10 +115,10 @@ class Retry(_Part):
 
 
 class Trigger(_Part):
-    """There is no `dlqTrigger`: it would fire for every duplicate."""
+    """A Sensor trigger. It has no `dlqTrigger`, which would fire for every duplicate event."""
 
     at_least_once: Literal[True] = True
-    """Without it Argo Events ignores the retry."""
+    """Always true, because Argo Events otherwise ignores the retry strategy."""
     retry_strategy: Retry
     template: TriggerTemplate
 

@@ -25,7 +25,7 @@ def inputs(*names: str) -> list[Parameter]:
 
 
 def given(*names: str) -> dict[str, str]:
-    """Return the arguments that pass these inputs on."""
+    """Return step arguments that forward the named input parameters."""
     return {name: f"{{{{inputs.parameters.{name}}}}}" for name in names}
 
 

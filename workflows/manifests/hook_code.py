@@ -25,7 +25,10 @@ _IMPORTING = RLock()
 
 
 class Loader:
-    """Builds the hooks of one site, and imports each file once. `image` is for hooks that name none."""
+    """A builder of `python` hook templates that imports each file only once.
+
+    `image` is the default for hooks that set none.
+    """
 
     def __init__(self, folder: Path, image: str) -> None:
         self._folder, self._image = folder, image
@@ -95,7 +98,9 @@ def _fresh_hera(image: str) -> Iterator[None]:
 
 @contextmanager
 def _as_a_script(module: ModuleType, folder: Path) -> Iterator[None]:
-    """Let the file import its siblings, and forget them afterwards: another folder may use the same names."""
+    """Let the hook file import sibling modules, and unload them afterwards, because another folder may use the same
+    names.
+    """
     path, loaded, no_bytecode = list(sys.path), set(sys.modules), sys.dont_write_bytecode
     sys.path.insert(0, str(folder))
     sys.modules[module.__name__], sys.dont_write_bytecode = module, True
@@ -120,7 +125,10 @@ def _unwrapped(found: Any) -> Any:
 
 
 def _has_default_image(script: Script) -> bool:
-    """Hera has already filled in its default, so look at whether the decorator names the image."""
+    """Return whether the script uses Hera's default image.
+
+    Hera has already filled it in, so the decorator's source is checked too.
+    """
     assert callable(script.source)
     decorator = inspect.getsource(script.source).partition(f"def {script.source.__name__}")[0]
     return script.image in (global_config.image, type(global_config)().image) and "image=" not in decorator

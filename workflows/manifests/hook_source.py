@@ -18,10 +18,10 @@ from guards.hooks import VALUES
 from workflows.yamls.hints import did_you_mean
 
 VARIABLE = "ROLLOUT_VALUES"
-"""Base64 of a JSON object with all VALUES."""
+"""The environment variable that holds all hook VALUES as base64-encoded JSON."""
 
 _HEAD = "from __future__ import annotations\n\n\n"
-"""Annotations are never evaluated, so the program needs none of their imports."""
+"""The program's header. It disables the evaluation of annotations, so their imports are not needed."""
 _RUN = """
 
 def _run_hook(hook):
@@ -39,13 +39,18 @@ _run_hook({name})
 """
 _REDIRECT = "    os.dup2(2, 1)  # only the return value is the result; other output goes to the log\n"
 _REWRITTEN = re.compile(r"\{\{|\$\$")
-"""Argo reads `{{` as a tag. It passes the source in an environment variable, where Kubernetes reduces `$$` to `$`."""
+"""Sequences that would be altered in a script's source.
+
+Argo reads `{{` as a tag, and passes the source in an environment variable, where Kubernetes reduces `$$` to `$`.
+"""
 _TYPO = 0.86
-"""Similarity from which a name counts as a misspelt value: `prepard` does, `rook_namespace` and `mode` do not."""
+"""Similarity above which a parameter counts as a misspelt value name: `prepard` does, `rook_namespace` and `mode` do
+not.
+"""
 
 
 class Unusable(Exception):
-    """A hook cannot become a template."""
+    """A hook cannot be converted to an Argo template."""
 
     def __init__(self, cause: str, advice: str) -> None:
         super().__init__(f"{cause}. Nothing was written. Next: {advice}")
@@ -97,7 +102,7 @@ def accepts(function: Callable[..., Any], name: str) -> bool:
 
 
 def parameters_of(function: Callable[..., Any]) -> dict[str, bool]:
-    """Return name -> is required, without `**values`."""
+    """Return whether each of the function's parameters is required, by name, excluding `**kwargs`."""
     parameters = inspect.signature(function).parameters.values()
     return {each.name: each.default is each.empty for each in parameters if each.kind is not each.VAR_KEYWORD}
 
@@ -173,7 +178,9 @@ def _returns_a_value(node: ast.AST) -> bool:
 
 
 def _escaped(source: str) -> str:
-    """Respell each pair of _REWRITTEN in the first way that leaves the syntax tree unchanged."""
+    """Rewrite each `{{` and `$$` in the source, using the first alternative spelling that leaves the syntax tree
+    unchanged.
+    """
     tree = ast.dump(ast.parse(source))
     while found := _REWRITTEN.search(source):
         candidates = (source[: found.start()] + each + source[found.end() :] for each in _spellings(found[0][0]))

@@ -19,7 +19,7 @@ ENCODED = "rollout-values"
 """The input that carries all values of one hook as base64, which neither Argo nor Kubernetes rewrites."""
 
 _CALLS = f"fromJSON(fromBase64(inputs.parameters.{CALL} == '' ? 'e30=' : inputs.parameters.{CALL}))"
-"""`e30=` is base64 of an empty JSON object."""
+"""Argo expression that decodes the hook call input. If it is empty, `e30=` is used: base64 of an empty JSON object."""
 _POD_KINDS = ("script", "container", "containerSet", "resource", "data")
 _ONLY_IN = {
     "successor": Phase.AFTER_MACHINE,
@@ -27,11 +27,11 @@ _ONLY_IN = {
     "prepared": Phase.AFTER_MACHINE,
     "outcome": Phase.AFTER_ROLLOUT,
 }
-"""Values that are empty in every other phase."""
+"""Hook value -> the only phase in which it is set. It is empty in all others."""
 
 
 def templates(site: Site) -> list[Manifest]:
-    """Return the templates to append after `pinned`. Imports the hook files unless the site forbids it.
+    """Return the hook templates, to append after `pinned`. Imports the hook files unless the Site disables imports.
 
     Raises:
         SiteError: A hook cannot be imported or used.
@@ -46,7 +46,10 @@ def templates(site: Site) -> list[Manifest]:
 
 
 def workflow_fields(site: Site) -> Manifest:
-    """Return the fields to merge into the spec last. A referenced template inherits both."""
+    """Return the ServiceAccount and default deadline for hooks, to merge into the spec last.
+
+    A `templateRef` hook inherits both.
+    """
     hooks = [hook for phase in Phase for hook in site.hooks_in(phase)]
     limits = [hook.seconds for hook in hooks if hook.template_ref]
     defaults = {"templateDefaults": {"activeDeadlineSeconds": max(limits)}} if limits else {}
@@ -54,7 +57,7 @@ def workflow_fields(site: Site) -> Manifest:
 
 
 def without_code(site: Site, template: Manifest) -> Manifest:
-    """Return a WorkflowTemplate without the parts that only an import of the hook files can tell."""
+    """Return the WorkflowTemplate without the parts that can be built only by importing the hook files."""
     names = {_name(phase, hook) for phase in Phase for hook in site.hooks_in(phase) if hook.python is not None}
 
     def reduced(each: Manifest) -> Manifest:
@@ -88,7 +91,10 @@ def _phase(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
 
 
 def _step(hook: Hook, template: Manifest) -> Manifest:
-    """Each argument also resolves for a hook that is not in the call: Argo substitutes it before `when`."""
+    """Return the step that calls a hook.
+
+    Its arguments must resolve even if the hook is skipped, because Argo substitutes them before `when`.
+    """
     own = f"{_CALLS}['{hook.name}']"
     known = {name: f"{{{{={own}?.{name} ?? ''}}}}" for name in VALUES}
     known |= {ENCODED: f"{{{{=toBase64(toJson({own}))}}}}"} | hook.with_
@@ -102,7 +108,10 @@ def _step(hook: Hook, template: Manifest) -> Manifest:
 
 
 def _result(name: str, step: str) -> Manifest:
-    """Argo captures stdout only if it finds `steps['STEP'].outputs.result` spelled like this. Errors give `default`."""
+    """Return an output parameter with a step's result, or "" on error.
+
+    Argo captures stdout only if it finds `steps['STEP'].outputs.result` spelled exactly so.
+    """
     outputs = f"steps['{step}'].outputs"
     expression = f"{outputs}?.parameters?.result ?? {outputs}.result ?? ''"
     return {"name": name, "valueFrom": {"expression": expression, "default": ""}}
@@ -127,7 +136,10 @@ def _template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Ma
 
 
 def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection[str]) -> None:
-    """A hook that lacks a value would fail only once its machine is gone."""
+    """Raise Unusable if the hook requires a value that it will not receive.
+
+    Otherwise it would fail only after its machine is gone.
+    """
     for name in required:
         if _ONLY_IN.get(name, phase) is not phase:
             waive = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
@@ -145,7 +157,7 @@ def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection
 
 
 def _reference(phase: Phase, hook: Hook) -> Manifest:
-    """A step cannot have a retry strategy, so a Steps template wraps it."""
+    """Return a Steps template that wraps a `templateRef` hook, because a step cannot have its own retry strategy."""
     assert hook.template_ref
     names = list(dict.fromkeys((*hook.inputs, *hook.with_)))
     step = {"name": REFERENCED, "templateRef": hook.template_ref.model_dump(by_alias=True, exclude_defaults=True)}
@@ -170,7 +182,7 @@ def _container(hook: Hook) -> Manifest:
 
 
 def _python(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
-    """Return the template, and its parameters that have no default."""
+    """Return a `python` hook's template and the names of its required parameters."""
     template, function = loader.load(hook)
     _require_pod(template)
     _require_account(hook, template)
@@ -215,7 +227,10 @@ def images_in(template: Manifest) -> Iterator[str]:
 
 
 def _require_account(hook: Hook, template: Manifest) -> None:
-    """RBAC and `doctor` know only the account in the config file, so the template must agree with it."""
+    """Raise Unusable if the template names a ServiceAccount other than the hook's.
+
+    RBAC and `doctor` use only the one in the config file.
+    """
     for account in accounts_in(template):
         if account in RESERVED_ACCOUNTS:
             advice = "create a ServiceAccount for the hook, and set it as the hook's serviceAccountName"

@@ -6,7 +6,7 @@ from workflows.manifests.metadata import Manifest
 
 
 def in_reading_order(template: Manifest) -> Manifest:
-    """Names first, what a run may be told next, the long list of templates last."""
+    """Return the template with its keys in reading order: names, entrypoint and arguments first, templates last."""
     spec = names_first(template["spec"])
     ordered = {key: spec.pop(key) for key in ("entrypoint", "arguments") if key in spec}
     templates = spec.pop("templates")

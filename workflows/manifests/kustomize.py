@@ -1,4 +1,7 @@
-"""The kustomizations, and what somebody's own one lacks. None sets `namespace:`, which would move Roles elsewhere."""
+"""Generation of kustomizations, and comparison with the user's own.
+
+None sets `namespace:`, which would move the Roles.
+"""
 
 import re
 from collections.abc import Collection
@@ -13,14 +16,14 @@ CONFIGURATION = "capi-rollout-kustomizeconfig.yaml"
 SECRET_GENERATOR = "capi-rollout-secret-generator.yaml"  # noqa: S105 - a file name
 
 FILE_NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
-"""What kustomize looks for in a folder; it refuses two of them."""
+"""The kustomization file names that kustomize accepts. It rejects a folder that has more than one."""
 
 _PIN = re.compile(r"""(newTag|digest): *("[^"]*"|'[^']*'|[^\s#,}]+)""")
 
 TRANSFORMERS: Manifest = {
     "images": [{"group": "argoproj.io", "kind": "WorkflowTemplate", "path": "spec/templates[]/script/image"}]
 }
-"""Without it kustomize's `images:` does not know where a WorkflowTemplate holds one."""
+"""Kustomize configuration that lets `images:` find the image fields in a WorkflowTemplate."""
 
 
 def transformers(site: Site) -> Manifest:
@@ -39,23 +42,32 @@ def kustomization(*resources: str, **more: object) -> Manifest:
 
 
 def bundle(*folders: str) -> Manifest:
-    """Keep the order of the files: kustomize's default would put a binding before its RolloutPermit."""
+    """Return a kustomization of these folders that keeps file order.
+
+    The default order would put a binding before its RolloutPermit.
+    """
     return kustomization(*folders, sortOptions={"order": "fifo"})
 
 
 def component(patch: str) -> Manifest:
-    """A patch that another kustomization takes in as `components: [this folder]`; it fails when nothing matches."""
+    """Return a kustomize Component that applies this patch, for use under `components:`.
+
+    It fails if nothing matches.
+    """
     return {"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": [{"path": patch}]}
 
 
 def template_kustomization(site: Site, *resources: str) -> Manifest:
-    """Of the overlay with the WorkflowTemplate: pins the image, decrypts the site's secrets if it has any."""
+    """Return the WorkflowTemplate's kustomization, which pins the image and decrypts any configured secrets."""
     generators = {"generators": [SECRET_GENERATOR]} if site.secrets else {}
     return kustomization(*resources, **generators, configurations=[CONFIGURATION], images=[pin(site.image)])
 
 
 def secret_generator(site: Site) -> Manifest:
-    """For ksops, as an exec function: kustomize needs --enable-alpha-plugins --enable-exec."""
+    """Return the ksops generator for the secrets.
+
+    As an exec function, it needs `--enable-alpha-plugins --enable-exec`.
+    """
     return {
         "apiVersion": "viaduct.ai/v1",
         "kind": "ksops",
@@ -68,17 +80,20 @@ def secret_generator(site: Site) -> Manifest:
 
 
 def pin(image: Image) -> Manifest:
-    """Tag and digest in one field: Renovate's kustomize manager skips an entry that has both `newTag` and `digest`."""
+    """Return the `images:` entry, with tag and digest both in `newTag`.
+
+    Renovate's kustomize manager skips an entry that has both `newTag` and `digest`.
+    """
     return {"name": image.name, "newTag": image.pin}
 
 
 def pinned(entry: Manifest) -> str:
-    """The version that an entry of `images:` pins, as a site writes it; "" where it pins none."""
+    """Return the version that an `images:` entry pins, as TAG, DIGEST or TAG@DIGEST. Empty if it pins none."""
     return "@".join(str(entry[key]) for key in ("newTag", "digest") if key in entry)
 
 
 def with_pin(text: str, image: Image) -> str:
-    """A kustomization that pins this image; everything else in it stays as somebody wrote it, comments too."""
+    """Return the kustomization's text with this image pinned. Everything else, including comments, is preserved."""
     lines = text.splitlines(keepends=True)
     for entry in next(documents(text, "")).items("images"):
         pins = [entry.at(key) for key in ("newTag", "digest")] if entry.text("name") == image.name else []
@@ -89,13 +104,13 @@ def with_pin(text: str, image: Image) -> str:
 
 
 def lacking(wanted: Manifest, found: Manifest) -> Manifest:
-    """The entries of `wanted` that `found` does not have: under the same keys, in the same form. {} when complete."""
+    """Return the list entries of `wanted` that `found` lacks, under their keys. Empty if nothing is missing."""
     there = _lists(found)
     return _without_empty({key: _lacking(entries, there.get(key, [])) for key, entries in _lists(wanted).items()})
 
 
 def dangling(found: Manifest, there: Collection[str]) -> Manifest:
-    """The entries of `found` that name a file which is not among those `there`: kustomize would fail on them."""
+    """Return the entries of `found` that name a YAML file missing from `there`, on which kustomize would fail."""
 
     def absent(entry: Any) -> bool:
         name = _same(entry) if isinstance(entry, str) else None
@@ -123,7 +138,9 @@ def _lacking(wanted: list[Any], found: list[Any]) -> list[Any]:
 
 
 def _same(entry: Any) -> Any:
-    """What an entry is known by: a file by its name, an image by its name whatever its tag, a patch by its file."""
+    """Return the identity of a kustomization entry: its file name, its image name without the tag,
+    or its patch's path.
+    """
     if isinstance(entry, dict):
         entry = entry.get("name") or entry.get("path")
     return entry.removeprefix("./") if isinstance(entry, str) else None

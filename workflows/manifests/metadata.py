@@ -1,4 +1,4 @@
-"""Words that several exported files share: names of accounts, labels, metadata."""
+"""Names, labels and metadata helpers that the exported manifests share."""
 
 from typing import Any
 
@@ -6,9 +6,9 @@ Manifest = dict[str, Any]
 """One Kubernetes object, or a part of one, as it is written to YAML."""
 
 RUNNER = "capi-rollout-runner"
-"""ServiceAccount of every step that only looks."""
+"""ServiceAccount of the steps that do not remediate."""
 REMEDIATOR = "capi-rollout-remediator"
-"""ServiceAccount of the acting steps, only where the site enables remediation."""
+"""ServiceAccount of the steps that may remediate. It is exported only if remediation is enabled."""
 SENSOR = "capi-rollout-sensor"
 EVENT_SOURCE = "capi-rollout-event-source"
 BACKSTOP = "capi-rollout-backstop"

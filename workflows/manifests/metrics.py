@@ -1,12 +1,12 @@
-"""What Argo's controller counts of the runs: Prometheus metrics of the template `report`, which ends each of them once.
+"""Prometheus metrics that Argo's controller emits from the `report` template, which runs once at the end of each run.
 
-Argo writes `argo_workflows_` before each name. A metric of a step that is started again would count it again.
+Argo prefixes each name with `argo_workflows_`. A metric on a retried step would be counted more than once.
 """
 
 from hera.workflows.metrics import Counter, Gauge, Label
 
 FIGURES = ("replaced", "down", "acts")
-"""Outputs of the report (guards.core.ledger)."""
+"""The `report` step's outputs that feed the metrics (guards.core.ledger)."""
 
 PREFIX = "capi_rollout"
 RUNS, MACHINES, SECONDS, ACTS = (f"{PREFIX}_{what}_total" for what in ("runs", "machines", "seconds", "acts"))
@@ -16,7 +16,10 @@ _CLUSTER = [
     Label(key="cluster", value="{{workflow.parameters.clusterName}}"),
     Label(key="cluster_namespace", value="{{workflow.parameters.clusterNamespace}}"),
 ]
-"""Not `namespace`: Prometheus gives that to the controller's own."""
+"""Labels that identify the cluster.
+
+`namespace` is avoided, because Prometheus uses it for the controller's namespace.
+"""
 
 
 def _figure(name: str) -> str:

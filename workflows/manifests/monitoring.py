@@ -1,7 +1,7 @@
-"""Alerts for the Prometheus Operator, and a dashboard for Grafana's sidecar. Off unless the site asks for them.
+"""Optional alerts for the Prometheus Operator, and a dashboard for Grafana's sidecar.
 
-They go by what Argo's controller counts (metrics.py), and by kube-state-metrics: what it knows of Leases by
-itself, and of Machines by a configuration that Cluster API brings along. Held rollouts show in API server metrics.
+They use the metrics of Argo's controller and of kube-state-metrics, which covers Leases by default and Machines through
+Cluster API's configuration for it. Held rollouts are detected from API server metrics.
 """
 
 import json
@@ -20,14 +20,14 @@ NAME = "capi-rollout"
 OBJECT = f"{NAME}-monitoring"
 ARGO = "argo_workflows_"
 ON_THE_WAY = 'capi_machine_status_phase{phase=~"Pending|Provisioning|Provisioned|Deleting"} == 1'
-"""Machines that come or go."""
+"""PromQL for the Machines that are being provisioned or deleted."""
 RENEWED = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'
-"""Seconds since a run has looked: it renews the Lease of its Cluster every 15 s."""
+"""PromQL for the seconds since a run last renewed its Cluster's Lease, which it does every 15 s."""
 FAILED = f'{ARGO}{RUNS}{{exit_code!="0"}}'
 REJECTIONS = "apiserver_validating_admission_policy_check_total"
-"""Counts, by binding, the writes that a policy has rejected. Probes of the gate are among them."""
+"""The metric that counts the writes a policy has rejected, by binding. It includes the gate's probes."""
 FORBIDDEN = 'apiserver_request_total{group="cluster.x-k8s.io",resource=~"machines|machinesets",code="403"}'
-"""Counts rejected removals without the probes, but for all clusters together."""
+"""PromQL selector for rejected removals. It excludes the probes, but cannot distinguish clusters."""
 
 
 def build(site: Site) -> Iterator[Manifest]:
@@ -81,7 +81,10 @@ def _alerts() -> Iterator[Manifest]:
 
 
 def _failed_within_the_hour() -> str:
-    """A counter first appears at 1, which is no increase. One that only returns after a scrape gap is not new."""
+    """Return PromQL for runs that failed in the last hour.
+
+    A new counter first appears at 1, which `increase` misses, while one that returns after a scrape gap is not new.
+    """
     recent, earlier = f"last_over_time({FAILED}[1h])", f"last_over_time({FAILED}[7d] offset 1h)"
     reset = f"(last_over_time({FAILED}[7d]) unless {FAILED}) and on (job, instance) up == 1"
     return "\nor\n".join(
@@ -106,7 +109,11 @@ def _needs_attention() -> Manifest:
 
 
 def _held(site: Site, cluster: Cluster) -> Manifest:
-    """A held controller retries at least every 17 minutes. `for` exceeds the window, so one rejection never fires."""
+    """Return the alert for a rollout that is held with no active run.
+
+    A held controller retries at least every 17 minutes, and `for` exceeds the query window, so a single rejection never
+    fires it.
+    """
     namespace, name = cluster.namespace, cluster.name
     rejected = f'{REJECTIONS}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'
     renewed = f'kube_lease_renew_time{{namespace="{namespace}",lease="{lease_name(name)}"}}'
@@ -123,14 +130,17 @@ def _held(site: Site, cluster: Cluster) -> Manifest:
 
 
 def _unless_queued(site: Site) -> str:
-    """A queued run renews no Lease. While every slot has a run that polls, no other cluster could roll out."""
+    """Return a PromQL clause that suppresses the held alert while the fleet's semaphore is full.
+
+    A queued run renews no Lease, so it would look inactive.
+    """
     limit = site.max_concurrent_clusters
     polling = f"abs({RENEWED}) < 300" + (f" unless on (namespace, lease) ({_waiting(site)})" if site.suspends else "")
     return f"\nunless on () count(count by (namespace, lease) ({polling})) >= {limit}" if limit else ""
 
 
 def _waiting(site: Site) -> str:
-    """Select the Leases whose holder has a `wait` pod, which renews the Lease without a slot.
+    """Return PromQL for the Leases whose holder has a `wait` pod, which renews the Lease without holding the semaphore.
 
     The holder is NAMESPACE/WORKFLOW/UID, and Argo names a pod WORKFLOW-TEMPLATE-HASH.
     """
@@ -166,7 +176,7 @@ PANELS = (
     ("Most machines down at once", f"{ARGO}{DOWN}", "{{cluster}}", ""),
     ("Reboots and deletes", f"{ARGO}{ACTS}", "{{cluster}}", ""),
 )
-"""Title, expression, legend, unit ("" = a number)."""
+"""The dashboard's panels as (title, expression, legend, unit). An empty unit means a plain number."""
 
 
 def _dashboard() -> Manifest:
@@ -182,7 +192,7 @@ def _dashboard() -> Manifest:
 
 
 def _panel(number: int, title: str, expression: str, legend: str, unit: str) -> Manifest:
-    """Two in a row."""
+    """Return a Grafana time series panel, positioned by `number` in a two-column grid."""
     source = {"type": "prometheus", "uid": "$source"}  # without braces, which Flux would substitute
     return {
         "id": number + 1,

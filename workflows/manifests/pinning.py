@@ -11,7 +11,10 @@ from guards.naming import MARK
 from workflows.manifests.metadata import Manifest
 
 UNLIMITED = timedelta(days=365)
-"""Argo has no value for "no limit". This is the longest `argo.deadline`, so the Workflow's deadline comes first."""
+"""A stand-in for "no limit", which Argo lacks.
+
+It equals the longest `argo.deadline`, so the Workflow's deadline comes first.
+"""
 
 NO_POD = {"matchLabels": {f"{MARK}pod-gc": "true"}}
 """A selector that matches none of our pods. `podGC.strategy` has no value for "never"."""

@@ -1,4 +1,4 @@
-"""The permissions that the probes of `preconditions` need."""
+"""The RBAC permissions that the precondition probes need."""
 
 from collections.abc import Iterator
 
@@ -31,7 +31,10 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
 
 
 def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
-    """Every probe starts from a pool's templates. With another control plane, the workers may still use kubeadm."""
+    """Yield rules to list a cluster's bootstrap and infrastructure templates, which every probe reads.
+
+    With an unsupported control plane, the workers may still use kubeadm.
+    """
     adapter = site.adapter_of(cluster)
     yield Rule(BOOTSTRAP, (adapter.bootstrap_template.plural if adapter else "kubeadmconfigtemplates",), _LIST)
     for each in cluster.infrastructure:

@@ -34,10 +34,13 @@ from workflows.site import Site
 from workflows.site.hooks import HOOK_ACCOUNT
 
 RUN_ROLE = "capi-rollout-run"
-"""What every step needs beside its own Workflow, in the run namespace."""
+"""The Role with the permissions that every step needs in the runs' namespace."""
 
 CLUSTERS_PER_ROLE = 500
-"""A Role names the Lease of each cluster once, and its RolloutPermit twice."""
+"""Maximum clusters per Role, which bounds its size.
+
+A Role names each cluster's Lease once and its RolloutPermit twice.
+"""
 
 _API = "rbac.authorization.k8s.io"
 
@@ -63,7 +66,7 @@ Grant = tuple[str, str, tuple[Rule, ...], tuple[str, ...]]
 
 
 def grants(site: Site) -> Iterator[Grant]:
-    """Every Role of the site, and who gets it."""
+    """Yield every exported Role with the ServiceAccounts bound to it."""
     steps = (RUNNER, REMEDIATOR) if site.remediation.enabled else (RUNNER,)
     yield RUN_ROLE, site.argo.namespace, RUN_RULES, steps
     if site.has_hooks:

@@ -14,7 +14,10 @@ _BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
 _LAST = f"workflow.outputs?.parameters?.{ROUND} ?? ''"
 _PREFIX = "inputs.parameters.id + ' '"
 _LENGTH = pasted(f"({_LAST}) startsWith {_PREFIX} ? sprig.trimPrefix({_PREFIX}, {_LAST}) : '1'")
-"""Argo expands a sequence anew at each reconciliation. Each round that finds a machine lengthens it by one."""
+"""Argo expression for the length of the sequence of rounds.
+
+Argo re-evaluates it at each reconciliation, and each round that finds a machine adds one.
+"""
 
 
 def rounds(site: Site) -> Steps:
@@ -61,7 +64,7 @@ def _machine(site: Site, found: list[str]) -> Steps:
         Step(name=str(which), template=pod, arguments=arguments, when=None if which is Stage.REPLACE else planned)
 
     def hooks(phase: Phase, after: Stage) -> None:
-        """The pod before the hooks passes their call on."""
+        """Add the step that runs a phase's hooks, with the input that the preceding pod has output."""
         call = output_of(after, phase.template)
         if phase in _BEFORE:
             call = f"steps['{after}']?.status == 'Succeeded' ? ({call}) : inputs.parameters['{phase.template}']"

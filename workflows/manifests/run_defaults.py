@@ -1,4 +1,6 @@
-"""What a parameter of a run is where nobody has said it: the cluster's of the site file, the site's, or the usual."""
+"""Default run parameters, resolved from the cluster's config entry, then the global config, then
+the built-in default.
+"""
 
 from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, Knob
 from workflows.manifests.settings_text import as_yaml
@@ -6,18 +8,24 @@ from workflows.site import Notification, Site
 
 
 def default_of(site: Site, knob: Knob) -> str | None:
-    """For every cluster that has no value of its own; None = the run has to say it."""
+    """Return the parameter's default for clusters without their own value, or None if each run must supply it."""
     value = DEFAULT_REMEDIATIONS if knob.name == "maxRemediations" and site.remediation.enabled else knob.default
     return site.parameters.get(knob.name, value)
 
 
 def differs(site: Site, knob: Knob) -> bool:
-    """Whether some cluster has a value of its own: it is empty in the WorkflowTemplate then, and steps fill it in."""
+    """Return whether any cluster overrides this parameter.
+
+    If so, it is empty in the WorkflowTemplate and the steps fill it in.
+    """
     return any(knob.name in site.asked_parameters(cluster) for cluster in site.clusters)
 
 
 def site_values(site: Site) -> str:
-    """What the steps fill in where a run was given nothing, whoever has started it; "" = clusters do not differ."""
+    """Return the `siteValues` YAML from which the steps fill in a run's unset parameters.
+
+    Empty if there are no such values.
+    """
     known = values_by_cluster(site)
     same_soak = {f"{each.namespace}/{each.name}" for each in site.clusters if site.soak and not each.soak}
     return as_yaml(known, same_soak) if any(known.values()) else ""

@@ -14,7 +14,10 @@ from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timel
 from workflows.site import Site
 
 AGAIN, DECISION = "again", "decision"
-"""An input: whether the scope continues after a wait. An output: `roll`, unless the run has no more to do."""
+"""Names of an input and an output.
+
+AGAIN is true when the scope continues after a wait; DECISION is `roll` unless the run has nothing more to do.
+"""
 
 
 @dataclass(frozen=True)
@@ -36,7 +39,7 @@ def scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
     with Steps(name=name, inputs=inputs(ENFORCED, AGAIN), outputs=outputs(decision=last)) as roll:
         with roll.parallel():
             Step(name=first, template=work, arguments=given(ENFORCED, AGAIN), when=_in_mode(site, "!="))
-            if site.max_concurrent_clusters:  # a run in watch mode holds nothing, so it must not queue
+            if site.max_concurrent_clusters:  # watch mode cannot hold a rollout, so it must not queue
                 Step(name="watch", template=supervisor, when=_in_mode(site, "=="))
         if shared.waiting:
             asked = {each: pasted(output_of(first, each)) for each in suspension.OUTPUTS}
@@ -68,7 +71,10 @@ def _decision_of(*steps: str) -> str:
 
 
 def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
-    """All that needs a slot. Argo releases the slot when this template ends, however it ends."""
+    """Return the template that runs the scope's step beside its rounds, holding the fleet's semaphore if there is one.
+
+    Argo releases the semaphore however the template ends.
+    """
     queues = bool(site.max_concurrent_clusters)
     checks_again = queues or shared.waiting is not None  # the cluster may have changed in the meantime
     decision = _decision_of(*(["preflight"] if checks_again else []))
@@ -102,9 +108,10 @@ def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
 
 
 def waiting(site: Site) -> Steps:
-    """Return the template of a wait: a pod that keeps watching, beside the node that a person resumes to approve.
+    """Return the template of a wait: a pod that keeps monitoring, beside the Suspend node that a person resumes to
+    approve.
 
-    No pod may write the Workflow. The pod ends an approval that is no longer needed by a global output.
+    No pod may write the Workflow, so the pod uses a global output to end an approval that is no longer needed.
     """
     released = output(RELEASED, "")
     released.global_name = RELEASED

@@ -1,6 +1,6 @@
-"""The ConfigMaps that the Argo controller reads: the semaphore, and the run parameters of a large site's clusters.
+"""The ConfigMaps that Argo's controller reads: the semaphore, and per-cluster run parameters for large fleets.
 
-A small site has the parameters in the WorkflowTemplate, from where Argo copies them into every Workflow and pod.
+A small fleet keeps the parameters in the WorkflowTemplate, from which Argo copies them into every Workflow and pod.
 """
 
 import json
@@ -14,19 +14,19 @@ from workflows.manifests.sizes import KIB, size
 from workflows.site import Site
 
 INLINE = 16 * KIB
-"""The longest `siteValues` that the WorkflowTemplate holds itself."""
+"""Maximum size of a `siteValues` text that is inlined in the WorkflowTemplate, in bytes."""
 MOUNTED_SECRETS = 32
-"""Up to this number, steps mount the notification Secrets of all clusters; beyond it, only that of their own."""
+"""Maximum number of notification Secrets that a step mounts. With more, it mounts only its own cluster's."""
 NO_SECRET = "capi-rollout-notify"  # noqa: S105 - an optional volume needs a name even if nobody is notified
 
 _READ_BY_ARGO = {"workflows.argoproj.io/configmap-type": "Parameter"}
 
 
 def are_separate(site: Site) -> bool:
-    """Return whether the site exports a ConfigMap for each cluster."""
+    """Return whether the run parameters are exported as one ConfigMap per cluster instead of inline."""
     if len(site.notify_secrets) > MOUNTED_SECRETS:
         return True
-    # The JSON is quick to measure, and keeps the ConfigMaps of a site that an earlier release exported with them.
+    # Measuring the JSON is quick, and keeps the ConfigMaps wherever an earlier release exported them.
     return len(json.dumps(values_by_cluster(site))) > INLINE or size(site_values(site)) > INLINE
 
 
@@ -36,14 +36,14 @@ def in_template(site: Site) -> str:
 
 
 def semaphore(site: Site) -> list[Manifest]:
-    """Return the ConfigMap of `maxConcurrentClusters`, if the site has a limit."""
+    """Return the semaphore's ConfigMap in a list, which is empty if `maxConcurrentClusters` is not set."""
     limit = site.max_concurrent_clusters
     data = {LIMIT: str(limit)}
     return [manifest("v1", "ConfigMap", metadata(SEMAPHORE, site.argo.namespace), data=data)] if limit else []
 
 
 def config_maps(site: Site) -> list[Manifest]:
-    """Return the ConfigMap of each cluster; none for a small site."""
+    """Return each cluster's settings ConfigMap. Empty if the settings fit into the WorkflowTemplate."""
     if not are_separate(site):
         return []
     known = values_by_cluster(site)
@@ -59,7 +59,10 @@ def config_maps(site: Site) -> list[Manifest]:
 
 
 def of_unlisted(site: Site) -> dict[str, str]:
-    """Return the step inputs for a cluster without a ConfigMap. It may have opted out of remediation in a lost one."""
+    """Return the step inputs for a cluster without a ConfigMap.
+
+    Remediation is off, because a missing ConfigMap may have disabled it.
+    """
     return _inputs(values_by_cluster(site)[""] | {"maxRemediations": "0"})
 
 

@@ -24,9 +24,9 @@ class _Verbatim(str):
 
 
 def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] = ()) -> str:
-    """Return the text for parameters by NAMESPACE/NAME; the empty key has those of all clusters.
+    """Return the YAML for the parameters of each NAMESPACE/NAME. The empty key holds the defaults for all clusters.
 
-    The clusters in `same_soak` inherit the site's soak time, which is written once.
+    The clusters in `same_soak` inherit the global soak time, which is written once.
     """
     document = {
         cluster or DEFAULTS: {name: _structure(name, text) for name, text in own.items()}

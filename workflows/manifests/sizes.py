@@ -10,17 +10,26 @@ T = TypeVar("T")
 
 KIB = 1024
 ANNOTATION = 250 * KIB
-"""Client-side apply copies an object into its annotations, which hold 256 KiB. The rest is for those of other tools."""
+"""Size limit for an exported object.
+
+Client-side apply copies it into the annotations, whose 256 KiB other tools share.
+"""
 ENVIRONMENT = 92 * KIB
-"""Argo Events passes a Sensor or EventSource to its pod as base64 in one variable, which Linux limits to 128 KiB."""
+"""Size limit for a Sensor or EventSource.
+
+Argo Events passes it to its pod as base64 in one environment variable, which Linux limits to 128 KiB.
+"""
 SETTINGS = 32 * KIB
-"""Argo puts a step's inputs into one variable too: twice, and once of that with its quotes escaped twice."""
+"""Size limit for a cluster's settings.
+
+Argo puts a step's inputs into one environment variable twice, once with doubly escaped quotes.
+"""
 EXPRESSION = 100_000
-"""Characters of one CEL expression."""
+"""Maximum length of one CEL expression, in characters."""
 
 
 def size(value: object) -> int:
-    """Return the bytes of a value as Go writes it in JSON, which escapes `<`, `>` and `&`."""
+    """Return the size in bytes of a value in Go's JSON encoding, which escapes `<`, `>` and `&`."""
     text = json.dumps(value, separators=(",", ":"))
     return len(text) + 5 * sum(map(text.count, "<>&"))
 
@@ -31,7 +40,7 @@ def batches(items: Sequence[T], most: int) -> list[Sequence[T]]:
 
 
 def packed(items: Iterable[tuple[T, object]], limit: int) -> list[list[T]]:
-    """Split a list, in order, so that each part fits an object of `limit` bytes. Each item comes with its content."""
+    """Split (item, content) pairs, in order, into lists of items whose content fits into an object of `limit` bytes."""
     parts: list[list[T]] = []
     free = 0
     for item, content in items:
@@ -45,7 +54,7 @@ def packed(items: Iterable[tuple[T, object]], limit: int) -> list[list[T]]:
 
 
 def numbered(name: str, parts: Iterable[T]) -> Iterator[tuple[str, T]]:
-    """Name the parts `name`, `name-2`, `name-3`: the first one is the object that a smaller site has."""
+    """Name the parts `name`, `name-2`, `name-3` and so on, so that the first keeps its name when the fleet grows."""
     return ((name if number == 1 else f"{name}-{number}", part) for number, part in enumerate(parts, start=1))
 
 

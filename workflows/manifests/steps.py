@@ -1,7 +1,7 @@
-"""One workflow step is one sentence: `python -m guards VERB`, its parameters as data.
+"""Argo templates for the workflow's steps, each of which runs `python -m guards VERB` with its parameters as data.
 
-Argo writes `source` to a file and hands its path to the command: a JSON list of name and value, so that no parameter
-is ever pasted into a program or a command line.
+Argo writes `source`, a JSON list of names and values, to a file and passes its path to the command. No parameter is
+ever interpolated into a program or a command line.
 """
 
 from collections.abc import Iterable
@@ -38,7 +38,7 @@ OWN = {
     "workflowNamespace": "{{workflow.namespace}}",
     "workflowUid": "{{workflow.uid}}",
 }
-"""Knobs that the template fills in itself; the node's name comes from the downward API."""
+"""Parameters that the template sets itself. The Node's name comes from the downward API instead."""
 
 _AGAIN = ", ".join(str(int(code)) for code in RETRIED)
 
@@ -48,15 +48,18 @@ RETRY = RetryStrategy(
     expression=f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [{_AGAIN}]",
     backoff=models.Backoff(duration="5s", factor=models.IntOrString(root="2"), cap="2m"),
 )
-"""Lost pods and interrupted steps start again; what a guard decided is never asked twice."""
+"""Retry strategy for lost pods and interrupted steps. A guard's decision is never retried."""
 
 
 EXPECTS_MORE: dict[str, Any] = {"annotations": {"workflows.argoproj.io/progress": "0/1000"}}
-"""Argo's progress counts only the pods that exist. Until it reports its own figure, this pod stands for the others."""
+"""Initial progress annotation that lets a pod stand in for future pods until it reports its own figure.
+
+Argo's progress counts only the pods that exist.
+"""
 
 
 class _Verb(ScriptConstructor):
-    """Runs a verb of `guards`; the image needs no Hera."""
+    """A script constructor that runs a `guards` subcommand, so that the image does not need Hera."""
 
     def generate_source(self, instance: HeraScript) -> str:
         return "{{inputs.parameters}}"
@@ -77,10 +80,10 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
     retried: bool = True,
     **more: Any,
 ) -> Script:
-    """The template of one verb.
+    """Return the template of one step.
 
-    `acts`: gets the account and credentials of the remediation, where it is enabled. `tells`: gets the URLs of
-    those who are told how a run goes, where the site has some. `evaluates`: gets the Secrets of the health checks.
+    `acts` adds the remediation ServiceAccount and credentials, if remediation is enabled. `tells` mounts any
+    notification Secrets. `evaluates` mounts the health checks' Secrets.
     """
     remediates = acts and site.remediation.enabled
     return script(
@@ -101,7 +104,7 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
 
 
 def script(site: Site, verb: str, inputs: list[Parameter], **more: Any) -> Script:
-    """`python -m guards VERB` in a container that may do nothing but that."""
+    """Return a Script that runs `python -m guards VERB` in an unprivileged, read-only container."""
     return Script(
         constructor=_Verb(),
         command=["python", "-m", "guards", verb],
@@ -127,7 +130,9 @@ def _resources(site: Site) -> Resources:
 
 
 def pod(site: Site) -> dict[str, Any]:
-    """What all pods of a WorkflowTemplate of ours have in common: restricted, and early away from a lost node."""
+    """Return the settings shared by all the orchestrator's pods, including a restricted security context and early
+    eviction from a lost Node.
+    """
     wanted = site.pod_template
     tolerated = [models.Toleration.model_validate(each.model_dump(by_alias=True)) for each in wanted.tolerations]
     return {
@@ -141,7 +146,7 @@ def pod(site: Site) -> dict[str, Any]:
             fs_group=65532,
             seccomp_profile=models.SeccompProfile(type="RuntimeDefault"),
         ),
-        # The steps run on machines of a cluster that may be rolling itself: leave a lost node early.
+        # A self-managed cluster may be replacing the Node that a step runs on, so leave a lost Node early.
         "tolerations": [_leaves_early("not-ready"), _leaves_early("unreachable"), *tolerated],
     }
 
@@ -152,12 +157,18 @@ def _leaves_early(state: str) -> models.Toleration:
 
 
 def _tmp() -> EmptyDirVolume:
-    """In memory: a Talos key may pass through it, and must never reach a disk. The step writes some 100 KiB at most."""
+    """Return the in-memory /tmp volume.
+
+    A Talos key may pass through it and must never reach a disk. A step writes about 100 KiB at most.
+    """
     return EmptyDirVolume(name="tmp", mount_path="/tmp", medium="Memory", size_limit=models.Quantity(root="16Mi"))  # noqa: S108 - in the pod
 
 
 def output(name: str, default: str) -> Parameter:
-    """A file the step writes; `default` where it did not come to that (Argo fails a reference without one)."""
+    """Return an output parameter read from a file.
+
+    `default` applies if the step did not write it, since Argo would otherwise fail a reference to it.
+    """
     return Parameter(name=name, value_from=models.ValueFrom(path=f"{OUTPUTS}/{name}", default=default))
 
 
@@ -166,25 +177,31 @@ def summary() -> Parameter:
 
 
 def timeline() -> Parameter:
-    """Its log, cut in the middle: pods go with the machine they ran on, outputs stay with the run."""
+    """Return the output with the step's shortened log.
+
+    It stays with the run even after the pod's machine is replaced.
+    """
     return output(
         "timeline", "no timeline: the step ended before it could write one, or its image is of an older release"
     )
 
 
 def of_the_run(result: Parameter) -> Parameter:
-    """An output of the Workflow too: one that has ended well has no message."""
+    """Make the parameter a global output of the Workflow too, because a successful Workflow has no status message."""
     result.global_name = result.name
     return result
 
 
 def stored_timeline() -> Artifact:
-    """It outlives the Workflow. Not packed, so that a browser can show it."""
+    """Return the timeline artifact, which outlives the Workflow.
+
+    It is not archived, so that a browser can display it.
+    """
     return Artifact(name="report", path=f"{OUTPUTS}/timeline", archive=NoneArchiveStrategy(), optional=True)
 
 
 def _inputs(site: Site) -> list[Parameter]:
-    """Every knob with its value, so that each template is safe as an entrypoint too."""
+    """Return a step's inputs, each with an explicit value, so that the template is also safe as an entrypoint."""
     asked = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in ASKED}
     values = asked | OWN
     inputs = {name: Parameter(name=name, value=value) for name, value in values.items()}
@@ -203,7 +220,10 @@ def _from_settings(key: str, default: str) -> Parameter:
 
 
 def _receivers(site: Site) -> list[SecretVolume]:
-    """Optional: a Secret that is not there must not keep a run from watching. The step says that it is not."""
+    """Return the volumes of the notification Secrets.
+
+    They are optional: the step reports a missing one and keeps running.
+    """
     secrets = site.notify_secrets
     if len(secrets) > settings.MOUNTED_SECRETS:
         secrets = ("{{inputs.parameters.notifySecret}}",)
@@ -211,12 +231,18 @@ def _receivers(site: Site) -> list[SecretVolume]:
 
 
 def _of_checks(site: Site, verb: str) -> list[SecretVolume]:
-    """Optional: without its Secret a check fails and says why, and a broken machine can still be replaced."""
+    """Return the volumes of the health checks' Secrets.
+
+    They are optional: a check without its Secret fails with the reason, and a broken machine can still be replaced.
+    """
     return _numbered("checks", SECRETS_FOLDER, checks.secrets(site, of_checks=verb != "preflight"))
 
 
 def _talos(site: Site) -> SecretVolume:
-    """The credentials; optional, because a cluster without a key is only watched."""
+    """Return the volume with the Talos credentials.
+
+    It is optional, because a cluster without one simply gets no remediation.
+    """
     return _secret("talos", TALOS_FOLDER, site.remediation.talos_secret)
 
 

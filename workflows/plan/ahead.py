@@ -1,4 +1,4 @@
-"""One look at a cluster and at what is around it, and what a run that began now would decide."""
+"""Poll a cluster once and predict what a run started now would decide."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -41,35 +41,35 @@ T = TypeVar("T")
 
 NODE = Kind("Node", "", "nodes", ("v1",))
 NAMESPACE_OF_CLUSTER = "cluster.x-k8s.io/cluster-namespace"
-"""Beside CLUSTER_LABEL an annotation that Cluster API puts on the Nodes of its Clusters."""
+"""The annotation with the Cluster's namespace, which Cluster API puts on Nodes along with CLUSTER_LABEL."""
 _DEFAULT_DEADLINE = parse_duration(RUN_DEADLINE)
 
 
 @dataclass(frozen=True, slots=True)
 class Ahead:
-    """What a plan is made of."""
+    """The inputs of a plan for one live cluster."""
 
     now: Situation
-    """Its look is at the cluster as it is, or as it would be after a commit."""
+    """The cluster's current state, or its predicted state after the commits."""
     result: Result
-    """What preflight says to that."""
+    """The preflight result for that state."""
     refusals: tuple[Finding, ...]
     manages_itself: bool | None
-    """Whether its machines are those of the management cluster; None = that cannot be read."""
+    """True if the cluster is its own management cluster. None if the Nodes cannot be read."""
     commits: str = ""
-    """Which ones are taken as applied; "" = none."""
+    """The git range that is assumed to be applied. Empty if none."""
     written: tuple[Insight, ...] = ()
-    """What their files say against it."""
+    """Problems found in the files of those commits."""
     elsewhere: tuple[str, ...] = ()
-    """Pools that they change and that are not in this Cluster."""
+    """Pools that the commits change outside this Cluster."""
     credential_ends: datetime | None = None
-    """Of the caller's client certificate."""
+    """Expiry of the caller's client certificate, if known."""
     removals: tuple[Removal, ...] = ()
     """Pools that lose machines without a replacement, now or after the commits."""
     unread: tuple[str, ...] = ()
-    """What may replace machines of this Cluster and could not be evaluated."""
+    """Objects or changes that may replace this Cluster's machines but could not be evaluated."""
     deadline: timedelta = _DEFAULT_DEADLINE
-    """How long a run may last."""
+    """The maximum duration of a run."""
     exempt: tuple[Change, ...] = ()
     """The changes of exempt MachineDeployments, which are not in the poll."""
 
@@ -81,9 +81,10 @@ class Ahead:
 def look_ahead(
     reader: Reader, parameters: Parameters, files: "Files | None" = None, deadline: str = RUN_DEADLINE
 ) -> Ahead:
-    """`reader` reads all pools; `parameters`: of the run that would begin; `files`: what is taken as applied.
+    """Poll the cluster and predict the preflight result of a run with `parameters`, assuming that `files` are applied.
 
-    `deadline` is used if the applied WorkflowTemplate gives none. Raises KubeError, Unreadable.
+    `reader` must read all pools. `deadline` is used if the applied WorkflowTemplate sets none. Raises KubeError or
+    Unreadable.
     """
     now = reader.look()
     snapshot, of_runs = now.look.snapshot, now.mode.applied_to(parameters)
@@ -135,11 +136,14 @@ def _deadline(cluster: ManagementCluster, namespace: str, configured: str) -> ti
         )
     except (Forbidden, NotFound, NotServed, Malformed):
         applied = None
-    return applied if applied and applied < UNLIMITED else parse_duration(configured)  # unlimited: the steps keep it
+    return applied if applied and applied < UNLIMITED else parse_duration(configured)  # unlimited: steps enforce it
 
 
 def _removals(snapshot: Snapshot, written: list[Removal]) -> Iterator[Removal]:
-    """Count the machines that exist. A pool that the snapshot lacks, of another kind for example, is as written."""
+    """Yield the pools that lose machines, with live machine counts.
+
+    Pools missing from the snapshot, such as other kinds, keep the counts from their manifests.
+    """
     left = {(each.kind, each.name): each for each in written}
     for pool in snapshot.pools:
         machines = len(living(snapshot.machines_in(pool)))
@@ -153,7 +157,9 @@ def _removals(snapshot: Snapshot, written: list[Removal]) -> Iterator[Removal]:
 
 
 def _unreadable(look: Look) -> Iterator[str]:
-    """Name a control plane of another kind, and pools whose machines cannot be compared with their templates."""
+    """Yield the names of an unsupported control plane, and of pools whose machines cannot be compared with their
+    templates.
+    """
     reference = look.snapshot.cluster.control_plane_ref
     if reference and Scope.CONTROL_PLANE in look.scopes and not look.snapshot.pools_of(Scope.CONTROL_PLANE):
         yield str(reference)
@@ -161,7 +167,10 @@ def _unreadable(look: Look) -> Iterator[str]:
 
 
 def _unread(files: "Files", snapshot: Snapshot) -> Iterator[str]:
-    """Includes changed pools that match no live one: those of a ClusterClass have generated names."""
+    """Yield this Cluster's changes that cannot be evaluated.
+
+    That includes changed pools that match no live one, such as ClusterClass pools with generated names.
+    """
     yield from _here(files.unread, snapshot.cluster)
     names = {(pool.kind, pool.name) for pool in snapshot.pools}
     changes: Iterator[Change] = _here(files.rolled, snapshot.cluster)
@@ -169,7 +178,7 @@ def _unread(files: "Files", snapshot: Snapshot) -> Iterator[str]:
 
 
 def _here(by_place: "Mapping[Place, Sequence[T]]", cluster: ClusterFacts) -> Iterator[T]:
-    """Those of this Cluster; a file need not say which one it is for."""
+    """Yield the entries that belong to this Cluster. An entry without a cluster name or namespace matches any."""
     for place, changes in by_place.items():
         if place.cluster in ("", cluster.name) and place.namespace in ("", cluster.namespace):
             yield from changes
@@ -195,7 +204,7 @@ def cluster_of(node: Object) -> tuple[str | None, str | None]:
 
 
 def certificate_ends(path: str | None) -> datetime | None:
-    """When a client certificate is over; None = there is none, or nothing tells."""
+    """Return the expiry of the client certificate at `path`, or None if there is none or it cannot be read."""
     try:
         return from_pem(Path(path).read_bytes()).end if path else None
     except (OSError, ValueError):

@@ -1,4 +1,4 @@
-"""Which pools roll between two trees, and because of which fields."""
+"""Detection of the pools whose machines are replaced between two git trees, and of the fields that cause it."""
 
 from collections.abc import Iterator
 from copy import deepcopy
@@ -25,7 +25,7 @@ WORKER_VERSION = ("spec", "template", "spec", "version")
 
 @dataclass(frozen=True, slots=True, order=True)
 class Place:
-    """Where a Cluster is. Two realms may be two management clusters."""
+    """The identity of a Cluster. Different realms may be different management clusters."""
 
     realm: str
     namespace: str
@@ -33,7 +33,7 @@ class Place:
 
 
 def rolled(after: Tree, before: Tree) -> dict[Place, list[Change]]:
-    """The pools whose machines are replaced. Raises Malformed."""
+    """Return the pools whose machines are replaced, by cluster. Raises Malformed."""
     found: dict[Place, list[Change]] = {}
     for (applier, item), (had, old) in changes.both(after, before):
         if item.is_empty or old.is_empty:
@@ -78,12 +78,18 @@ def _why(after: Tree, before: Tree, item: Object, old: Object) -> Iterator[str]:
 
 
 def is_comparable(item: Object, old: Object) -> bool:
-    """Return whether two control planes' configurations have one schema, as those that a run compares itself do."""
+    """Return whether two control planes' configurations share a schema.
+
+    That is always so for kinds that a run compares itself.
+    """
     return item.adapter is not None and (item.adapter.compares_origins or item.version == old.version)
 
 
 def _differing(item: Object, old: Object) -> list[tuple[Path, Path]]:
-    """Return (path, former path) of each changed field that rolls the pool. API versions place them differently."""
+    """Return (path, former path) for each changed field that triggers a rollout.
+
+    The paths differ between API versions.
+    """
     if not (item.adapter and old.adapter):
         return [(path, path) for path in parallel.rolls(item, old)]
     paths = zip(_fields(item.adapter), _fields(old.adapter), strict=True)
@@ -96,7 +102,7 @@ def _fields(adapter: Adapter) -> tuple[Path, ...]:
 
 
 def _templates(after: Tree, before: Tree, item: Object, old: Object) -> Iterator[str]:
-    """What is new in the templates that have got another name."""
+    """Yield the paths that differ in each template that the pool now references under a new name."""
     names = {reference.kind: reference for reference in references_of(old)}
     for reference in references_of(item):
         was = names.get(reference.kind)
@@ -111,7 +117,10 @@ def _found(tree: Tree, reference: Reference) -> Object | None:
 
 
 def _config(item: Object, old: Object, adapter: Adapter) -> Iterator[str]:
-    """As the provider compares: what is only written in another way is the same."""
+    """Yield the changed paths in the control plane's configuration.
+
+    Like the provider, ignore differences in formatting.
+    """
     root, exempt = adapter.config_path, (*adapter.never_rolls, *adapter.may_roll)
     new, former = (talos_fingerprints(_without(each, root, exempt)).values for each in (item, old))
     exempt_paths = tuple(_short(".".join(path)) for path in exempt)
@@ -129,7 +138,9 @@ def _without(item: Object, root: Path, exempt: tuple[Path, ...]) -> dict[str, An
 
 
 def _paths(new: Object, old: Object, root: tuple[str, ...], of: str) -> Iterator[str]:
-    """Paths alone, and none into a patch: what it holds may be secret."""
+    """Yield the differing paths below `root`, without values and cut at the first list index, because a patch may hold
+    secrets.
+    """
     for path, _ in changes.differences(new, old):
         if f"{path}.".startswith(".".join(root)) or ".".join(root).startswith(f"{path}."):
             head, bracket, _ = path.partition("]")

@@ -1,4 +1,4 @@
-"""Pools that Cluster API makes from a ClusterClass, and that a commit rolls."""
+"""Detection of the ClusterClass pools whose machines a commit replaces."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -12,7 +12,7 @@ NEW_VERSION = "topology.version"
 
 
 def of_class(now: Seen, was: Seen) -> list[Change]:
-    """None for a Cluster without one. Raises Malformed."""
+    """Return the changes to a Cluster's ClusterClass pools. Empty if it has no ClusterClass. Raises Malformed."""
     made = {item.name: item for item, _ in rolling(now, was)} | _pools(now)  # the latter have their strategies
     reasons: dict[str, list[str]] = {}
     for item, why in _rolling(now, was):
@@ -38,7 +38,10 @@ def _pools(seen: Seen) -> dict[str, Object]:
 
 
 def _rolling(now: Seen, was: Seen) -> Iterator[tuple[Object, str]]:
-    """A new version rolls all of them, one pool after the other."""
+    """Yield each pool that rolls out, with the reason.
+
+    A new Kubernetes version affects all pools, one after another.
+    """
     version, before = now.version.value, was.version.value
     if now.cluster.root.at(*topology.TOPOLOGY) and version != before:
         filled = (pool for pool in topology.pools_of(was.cluster) if pool.text("replicas") != "0")

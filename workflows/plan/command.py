@@ -35,7 +35,7 @@ examples:
 
 
 class Form(StrEnum):
-    """Forms of a plan on stdout."""
+    """The output formats of `plan`."""
 
     TABLE = "table"
     JSON = "json"

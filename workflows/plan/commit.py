@@ -1,4 +1,4 @@
-"""A cluster as it would be once a commit is applied."""
+"""Prediction of a cluster's state after a commit is applied."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -16,14 +16,14 @@ class Change:
     """A pool whose machines a commit replaces."""
 
     cluster: str
-    """Name of its Cluster; "" = it does not say."""
+    """The name of the pool's Cluster. Empty if the manifest does not specify it."""
     namespace: str
     pool: Pool
-    """As far as it is written there."""
+    """The pool as far as its manifest defines it."""
     before: str
-    """Its Kubernetes version until then."""
+    """The pool's Kubernetes version before the commit."""
     why: tuple[str, ...]
-    """Each field that differs; of what may be secret only the path."""
+    """A description of each changed field. Only the path is given if the value may be secret."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,9 +34,9 @@ class Removal:
     name: str
     scope: Scope
     machines: int | None
-    """How many it has now; None if its manifest leaves that to an autoscaler."""
+    """The pool's current number of machines. None if its manifest leaves that to an autoscaler."""
     remaining: int | None
-    """How many it will have; None if it is left as it is, without being applied any more."""
+    """The number of machines that will remain. None if the pool is no longer applied but is not deleted."""
     why: str
     whole: bool = False
     """The pool itself is deleted."""
@@ -47,14 +47,14 @@ class Removal:
 
     @property
     def deleted(self) -> int | None:
-        """None if the number is unknown."""
+        """The number of machines that will be deleted, or None if it is unknown."""
         if self.remaining is None:
             return 0
         return None if self.machines is None else self.machines - self.remaining
 
 
 def applied(snapshot: Snapshot, changes: Iterable[Change]) -> Snapshot:
-    """With every machine of the changed pools outdated."""
+    """Return the snapshot after the changes, with every machine of the changed pools marked as outdated."""
     changed = {(change.pool.kind, change.pool.name): change for change in changes}
     found = {(pool.scope, pool.name): changed.get((pool.kind, pool.name)) for pool in snapshot.pools}
     changed_pools = (pool for pool in snapshot.pools if found[pool.scope, pool.name])
@@ -73,7 +73,7 @@ def _pool(pool: Pool, change: Change | None) -> Pool:
     written = change.pool
     return replace(
         pool,
-        generation=pool.generation + 1,  # how the last run ended was about another one
+        generation=pool.generation + 1,  # the last run's outcome applies to the old generation
         version=written.version or pool.version,
         strategy=written.strategy,
         wrong_strategy="",  # both follow from the strategy at the next poll

@@ -1,4 +1,4 @@
-"""What speaks against replacing the machines, or is worth knowing before it begins."""
+"""The errors, warnings and notes that `plan` reports before a rollout."""
 
 from collections.abc import Callable, Iterator
 from datetime import UTC, timedelta
@@ -30,14 +30,14 @@ from workflows.status.pace import time_left
 from workflows.status.screen import about
 
 SOON = timedelta(days=1)
-"""A roll whose length nobody knows is taken to be over by then."""
+"""The assumed maximum duration of a rollout that has no estimate."""
 _JUDGED_LIVE = ("minor-skip", "downgrade", "version-skew")
 """The running machines tell more than two commits: a revert can undo an unfinished upgrade."""
 
 
 def concerns(ahead: Ahead) -> tuple[Insight, ...]:
-    """The worst first. Errors mean that it is not feasible."""
-    found = {insight.what: insight for source in SOURCES for insight in source(ahead)}  # files may say the same
+    """Return all findings, most severe first. An error means that the rollout is not feasible."""
+    found = {insight.what: insight for source in SOURCES for insight in source(ahead)}  # removes duplicates
     return worst_first(found.values())
 
 
@@ -70,7 +70,7 @@ def _of_files(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _moving_all_the_same(ahead: Ahead) -> Iterator[Insight]:
-    """Cluster API asks no run."""
+    """Warn that Cluster API is replacing machines even though preflight would refuse a run."""
     typed = pause_commands(ahead.look.snapshot)
     if ahead.refusals and typed and not ahead.commits:
         yield Insight(
@@ -89,7 +89,7 @@ def _versions(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _window(ahead: Ahead) -> Iterator[Insight]:
-    """Whether it is over before the next maintenance window is."""
+    """Report whether the rollout fits into the current or next maintenance window."""
     windows, now = parse_windows(ahead.look.parameters.windows), ahead.look.snapshot.server_time
     if not windows or not any(is_outdated(ahead.look.snapshot, pool) for pool in ahead.look.pools):
         return
@@ -135,7 +135,10 @@ def _another_run(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _credential(ahead: Ahead) -> Iterator[Insight]:
-    """Whoever watches, or pulls the brake, needs one that lasts."""
+    """Warn if the caller's client certificate expires before the rollout ends.
+
+    It is needed to watch or pause the run.
+    """
     left = time_left(ahead.look, ahead.now.usual)
     ends, now = ahead.credential_ends, ahead.look.snapshot.server_time
     if ends is not None and ends < now + (left.time if left else SOON):
@@ -158,9 +161,9 @@ def _gate(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _of_status(ahead: Ahead) -> Iterator[Insight]:
-    """What `status` says too."""
+    """Yield the findings that `status` also reports."""
     for source in (held_up, unread, in_passing):
-        found = source(ahead.now)  # in watch mode, `_window` has said more about the windows
+        found = source(ahead.now)  # in watch mode, `_window` reports on the windows in more detail
         yield from (insight for insight in found if insight.rule != "window" or ahead.look.parameters.enforce)
 
 

@@ -1,4 +1,4 @@
-"""Warn when a rollout may take longer than Argo lets a run last."""
+"""The warning for a rollout that may exceed the run's Argo deadline."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -35,7 +35,7 @@ def past_the_deadline(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _assumed(ahead: Ahead) -> timedelta:
-    """Pools roll in parallel unless they are gated."""
+    """Estimate the rollout's duration from PER_MACHINE. Pools roll out in parallel unless they are gated."""
     snapshot = ahead.look.snapshot
     counts = [len(outdated(snapshot, pool)) for pool in ahead.look.pools]
     return PER_MACHINE * (sum(counts) if is_gated(snapshot) else max(counts, default=0))

@@ -1,4 +1,4 @@
-"""What `plan -o json` prints, and what its screen and its Markdown are made of."""
+"""The document that `plan -o json` prints, from which the terminal and Markdown output are also rendered."""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -32,26 +32,26 @@ class Going(Document):
 
     name: str
     why: tuple[str, ...]
-    """Each field that differs; of patches a fingerprint or the path, never the value."""
+    """A description of each changed field. Patches are shown by fingerprint or path, never by value."""
 
 
 class PoolPlan(Document):
-    """A pool with something to replace."""
+    """A pool that has machines to replace."""
 
     kind: str
     name: str
     scope: Scope
     replicas: int
     why: tuple[str, ...]
-    """Of all its machines together."""
+    """The reasons for replacement, combined over all the pool's machines."""
     machines: tuple[Going, ...]
-    """In the order in which Cluster API takes them; none where no cluster was asked."""
+    """The machines in the order in which Cluster API replaces them. Empty if no cluster was queried."""
     in_order: bool
-    """False: which one is next is not settled."""
+    """False if the order of the machines cannot be predicted."""
     under_way: tuple[str, ...]
     """Machines that are being replaced now."""
     exempt: bool = False
-    """It rolls out without permits, by its own strategy."""
+    """True if the pool rolls out without permits, by its own strategy."""
 
 
 class PoolRemoval(Document):
@@ -61,40 +61,42 @@ class PoolRemoval(Document):
     name: str
     scope: Scope
     machines: int | None
-    """How many it has now; None if the manifests do not determine the number."""
+    """The pool's current number of machines. None if the manifests do not determine it."""
     deleted: int | None
-    """0 if the pool stays although it is no longer applied; None for all of an unknown number."""
+    """The number of machines deleted: 0 if the pool is no longer applied but stays, None if all of
+    an unknown number.
+    """
     why: str
 
 
 class Plan(Document):
-    """What would be replaced in one cluster."""
+    """The rollout plan for one cluster."""
 
     cluster: str
     namespace: str
     looked_at: datetime | None
-    """None = no cluster was asked: no machine is known by its name."""
+    """The time of the poll. None if no cluster was queried, in which case machine names are unknown."""
     commits: str
-    """Those that are taken as applied; "" = the cluster as it is."""
+    """The git range that is assumed to be applied. Empty for the cluster's current state."""
     decision: str
-    """What preflight says; "" = it was not asked."""
+    """The preflight decision. Empty if preflight was not run or does not apply."""
     exit: int
-    """3 = not feasible."""
+    """The exit code, which is 3 if the rollout is not feasible."""
     sentence: str
     version_from: tuple[str, ...]
     version_to: tuple[str, ...]
     left: TimeLeft | None
-    """None = nothing tells how long it takes."""
+    """The estimated remaining time, or None if there is no estimate."""
     pools: tuple[PoolPlan, ...]
-    """In rollout order if `enforced`; otherwise they roll in parallel."""
+    """The pools to replace: in rollout order if `enforced`, otherwise they roll out in parallel."""
     insights: tuple[Insight, ...]
     enforced: bool = False
-    """A gate holds each machine until a run permits its removal."""
+    """True if the gate holds each machine until a run permits its removal."""
     gate: GateStatus | None = None
-    """As in `status`; None in watch mode, or if no cluster was asked."""
+    """The gate's state, as `status` reports it. None in watch mode or if no cluster was queried."""
     removals: tuple[PoolRemoval, ...] = ()
     unread: tuple[str, ...] = ()
-    """What may replace further machines and could not be evaluated."""
+    """Objects or changes that may replace further machines but could not be evaluated."""
     not_checked: tuple[str, ...] = ()
     """Templates that the commits introduce and whose existence the files cannot show."""
     sequential: bool = False
@@ -102,12 +104,12 @@ class Plan(Document):
 
 
 def of_cluster(ahead: Ahead, checks: Iterable[Insight] = ()) -> Plan:
-    """`checks`: the results of the health checks."""
+    """Build the plan for a live cluster. `checks` are the results of the health checks."""
     snapshot, result = ahead.look.snapshot, ahead.result
     seen, found = document(ahead.now), worst_first((*concerns(ahead), *checks))
     pools = [p for p in pools_in_order(ahead.look) if p in ahead.look.pools] if snapshot.gate else ahead.look.pools
     moot = result.decision is Decision.CONVERGED and (ahead.removals or ahead.unread)  # preflight has seen neither
-    # Without the applied soak times and checks, preflight takes a stored replacement for closed.
+    # Without the applied soak times and checks, preflight treats a stored replacement as closed.
     unclosed = result.decision is Decision.CONVERGED and any(each.departed_at for each in replacements_of(ahead.now))
     sentence = "no machine is outdated, but a replacement is open" if unclosed else result.text
     return Plan(
@@ -134,16 +136,19 @@ def of_cluster(ahead: Ahead, checks: Iterable[Insight] = ()) -> Plan:
 
 
 class Commits(Document):
-    """What commits would replace, as far as files tell."""
+    """The offline plan for a git range, based only on the files."""
 
     commits: str
     exit: int
-    """3 = not feasible."""
+    """The exit code, which is 3 if the rollout is not feasible."""
     clusters: tuple[Plan, ...]
-    """Those with something to replace or remove."""
+    """The clusters that have machines to replace or remove."""
     insights: tuple[Insight, ...]
     unread: tuple[str, ...] = ()
-    """What may replace machines and could not be evaluated. No machine goes only if this and `clusters` are empty."""
+    """Changes that may replace machines but could not be evaluated.
+
+    Only if this and `clusters` are both empty is no machine affected.
+    """
 
 
 def of_files(files: Files) -> Commits:
@@ -161,7 +166,9 @@ def of_files(files: Files) -> Commits:
 
 
 def _held_scopes(place: Place, files: Files) -> list[Scope]:
-    """The gate holds rollouts and a control plane that scales down, but not the deletion of a pool."""
+    """Return the scopes of the changes that the gate holds: rollouts and control-plane scale-downs, but not pool
+    deletions.
+    """
     shrunk = (each for each in files.removed.get(place, ()) if each.remaining and each.scope is Scope.CONTROL_PLANE)
     pools: list[Pool | Removal] = [*(each.pool for each in files.rolled.get(place, ())), *shrunk]
     return [each.scope for each in pools if not files.is_exempt(place, each.scope, each.name)]
@@ -211,7 +218,7 @@ def _removal(each: Removal) -> PoolRemoval:
 
 
 def _shrunk(pool: PoolPlan, removals: Iterable[Removal]) -> PoolPlan:
-    """Return the pool with the replicas that the commits leave it."""
+    """Return the pool with its replica count after any scale-down."""
     left = next((each.remaining for each in removals if (each.kind, each.name) == (pool.kind, pool.name)), None)
     return pool.model_copy(update={"replicas": left}) if left else pool
 

@@ -39,7 +39,10 @@ def names_in(tree: Tree, place: Place, parameter: str) -> tuple[str, ...]:
 
 
 def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope]) -> Insight:
-    """`scopes`: of the pools that the commit changes."""
+    """Return the note that explains what starts a gated rollout.
+
+    `scopes` are those of the pools that the commit changes.
+    """
     submit = cli_hint("submit", cluster, namespace or "")
     impact = "The control plane goes first. Its change triggers a run; if events are disabled, submit one."
     held = "machine"

@@ -1,4 +1,4 @@
-"""What commits would replace as far as files tell, and what these say against it: the rules of `verify`."""
+"""Offline analysis of a git range: which machines it would replace, and which `verify` rules it violates."""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
@@ -43,7 +43,7 @@ from workflows.verify.rules.topology import TOPOLOGY, class_of
 from workflows.verify.tree import Tree
 
 OF_THE_TREE: tuple[Rule, ...] = (appliers.unread, groups.misspelt, broken)
-"""What cannot be read may be what rolls."""
+"""Rules applied to the whole tree, because an unreadable file may be the one that triggers a rollout."""
 OF_WHAT_ROLLS: tuple[Rule, ...] = (
     pools.pools,
     waves.waves,
@@ -54,14 +54,14 @@ OF_WHAT_ROLLS: tuple[Rule, ...] = (
 )
 
 OF_A_STRATEGY = ("strategy", "max-surge", "max-unavailable", "control-plane-size")
-"""Irrelevant for a pool that replaces nothing."""
+"""IDs of the rollout strategy rules, which are ignored for a pool that replaces no machines."""
 
 Rolled = dict[Place, list[Change]]
 ANYWHERE = Place("", "", "")
 
 
 class NoPools(Exception):
-    """Nothing of the tree is a pool: nothing was looked at."""
+    """The tree contains no control plane or MachineDeployment, so nothing was compared."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,13 +70,13 @@ class Files:
     rolled: Rolled
     """Cluster -> its pools whose machines are replaced."""
     objections: tuple[Insight, ...]
-    """The worst first."""
+    """The problems found in the files, most severe first."""
     enforced: dict[Place, tuple[str, ...]] = field(default_factory=dict)
     """Gated cluster -> its `workerOrder`."""
     removed: dict[Place, list[Removal]] = field(default_factory=dict)
     """Cluster -> its pools that lose machines, or are no longer applied."""
     unread: dict[Place, list[str]] = field(default_factory=dict)
-    """Cluster, or ANYWHERE -> what may replace machines and could not be evaluated."""
+    """Cluster, or ANYWHERE -> the changes that may replace machines but could not be evaluated."""
     exempt: dict[Place, tuple[str, ...]] = field(default_factory=dict)
     """Cluster -> the keys of its exempt pools."""
     not_checked: dict[Place, list[str]] = field(default_factory=dict)
@@ -141,7 +141,9 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
 
 
 def _postponed(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
-    """Return the MachineDeployments whose strategy does not refuse an enforced run, because other pools have work."""
+    """Return the MachineDeployments with a wrong strategy that fail an enforced run only after the other pools are
+    done.
+    """
     ours = [each.pool for each in changes if pool_key(each.pool.scope, each.pool.name) not in exempt]
     wrong = [pool.name for pool in ours if pool.scope is Scope.WORKERS and any(strategy_of(pool))]
     return wrong if len(wrong) < len(ours) else []
@@ -188,7 +190,7 @@ def _version_steps(after: Tree, before: Tree) -> Iterator[Insight]:
 
 
 def _control_plane_sizes(after: Tree, removals: dict[Place, list[Removal]]) -> Iterator[Insight]:
-    """A control plane that shrinks must keep three machines, unless its Cluster is deleted too."""
+    """Yield an error for each control plane that shrinks below three machines, unless its Cluster is deleted too."""
     for place in sorted(removals.keys() & {place_of(after, each) for each in after.judged if has_machines(each[1])}):
         for each in removals[place]:
             is_pool = each.scope is Scope.CONTROL_PLANE and each.kind != MACHINE
@@ -202,7 +204,7 @@ def _control_plane_sizes(after: Tree, removals: dict[Place, list[Removal]]) -> I
 
 
 def _is_minor(change: Change) -> bool:
-    """Whether it goes over to another minor version of Kubernetes."""
+    """Return whether the change moves to another Kubernetes minor version."""
     return numbers(change.before)[:2] != numbers(change.pool.version)[:2]
 
 

@@ -7,7 +7,7 @@ from workflows.status.insight import Insight, Level
 
 
 def hook_insights(parameter: str) -> Iterator[Insight]:
-    """Yield one line for the run parameter `hooks` of the config file, if it names any."""
+    """Yield one note that lists the hooks in the run parameter `hooks`, if there are any."""
     levels = parse_hooks(parameter)
     names = {
         phase: [f"{name} ({pool})" if pool else name for pool, own in levels.items() for name in own.get(phase, ())]

@@ -1,4 +1,4 @@
-"""A plan as Markdown, for the comment of a pull request."""
+"""Rendering of a plan as Markdown, for a pull request comment."""
 
 import re
 from collections.abc import Iterator
@@ -48,5 +48,5 @@ def _insight(insight: Insight) -> Iterator[str]:
 
 
 def _plain(text: str) -> str:
-    """As it is, on one line: names may hold anything."""
+    """Return the text on one line with Markdown escaped, because names may contain any character."""
     return MARKUP.sub(r"\\\1", printable(text, 2_000))

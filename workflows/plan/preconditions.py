@@ -57,7 +57,7 @@ def _not_applied(secret: str, _key: str) -> bytes | None:
 
 
 def precondition_insights(look: Look) -> Iterator[Insight]:
-    """Yield an error for each reason not to start, and say what was not checked."""
+    """Yield a finding for each unmet precondition, and notes on those that were not checked."""
     for each in unmet(look):
         level = Level.ERROR if each.status is Status.FAILED else Level.WARNING
         yield Insight(

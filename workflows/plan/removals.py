@@ -22,7 +22,7 @@ def removed(after: Tree, before: Tree) -> dict[Place, list[Removal]]:
     """Return the removals of each cluster, the control plane first."""
     found: dict[Place, dict[tuple[str, str], Removal]] = {}
     for place, removal in (*_scaled_down(after, before), *_dropped(after, before)):
-        found.setdefault(place, {})[removal.kind, removal.name] = removal  # the later one removes more
+        found.setdefault(place, {})[removal.kind, removal.name] = removal  # a later entry removes more machines
     return {place: sorted(each.values(), key=lambda one: (one.scope, one.name)) for place, each in found.items()}
 
 
@@ -42,7 +42,10 @@ def _scaled_down(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
 
 
 def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
-    """Clusters come last: deleting one deletes its pools, even those that are exempt from pruning."""
+    """Yield a removal for each pool that is no longer applied.
+
+    Clusters come last, because deleting one deletes its pools, even those exempt from pruning.
+    """
     for applier, item, by in sorted(pruned.dropped(after, before), key=lambda each: each[1].is_a(CLUSTER)):
         place, kept = place_of(before, (applier, item)), by is not None and not pruned.deletes(by, item)
         if by is None:
@@ -61,7 +64,7 @@ def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
 
 
 def _pools(item: Object) -> Pools:
-    """The object itself, or the pools in the topology of a Cluster."""
+    """Return the pools that an object defines: itself, or those in a Cluster's topology."""
     if not item.is_a(CLUSTER):
         scope = Scope.CONTROL_PLANE if item.group == CONTROL_PLANE or is_control_plane_machine(item) else Scope.WORKERS
         absent = None if _autoscaler(item, "max") else 1
@@ -77,7 +80,10 @@ def _pools(item: Object) -> Pools:
 
 
 def _at_most(item: Object, replicas: int | None) -> int | None:
-    """Without `replicas`, Cluster API keeps the current number up to the autoscaler's maximum."""
+    """Return `replicas`, or the autoscaler's maximum if it is unset.
+
+    Cluster API then keeps the current number up to that maximum.
+    """
     return _number(_autoscaler(item, "max")) if replicas is None else replicas
 
 

@@ -1,4 +1,4 @@
-"""A plan as lines: for a terminal of any width, or for a pipe."""
+"""Rendering of a plan as text, for a terminal of any width or a pipe."""
 
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
@@ -15,7 +15,7 @@ from workflows.status.screen import about as duration
 
 
 def screen(found: Plan | Commits, width: int) -> Iterator[Styled]:
-    """No line is longer than `width` but commands, which must stay whole to be copied."""
+    """Yield the plan's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied."""
     for number, block in enumerate(_blocks(found, width)):
         if number:
             yield "", ""
@@ -38,7 +38,7 @@ def plans_of(found: Plan | Commits) -> tuple[Plan, ...]:
 
 
 def names(found: Plan | Commits) -> str:
-    """The machines in their order, a line each; where no cluster was asked, the pools."""
+    """Return the machine names in replacement order, one per line, or the pool names if no cluster was queried."""
     pools = [pool for plan in plans_of(found) for pool in plan.pools]
     replaced = (each.name for pool in pools for each in (pool.machines or (pool,)))
     shrunk = (each.name for plan in plans_of(found) for each in plan.removals if each.deleted != 0)
@@ -74,7 +74,7 @@ def time_of(plan: Plan) -> str:
 
 
 def headline(plan: Plan) -> str:
-    """What it comes to, in one sentence."""
+    """Return a one-sentence summary of the plan."""
     idle = plan.exit == 0 and (plan.decision not in ("", Decision.ROLL) or not plan.pools)
     unread = f"; not read: {few(plan.unread)}" if plan.unread else ""
     if idle and not plan.removals:
@@ -95,12 +95,12 @@ def headline(plan: Plan) -> str:
 
 
 def _is_unseen(pool: PoolPlan) -> bool:
-    """The machines of an exempt MachineDeployment are not read."""
+    """Return whether the pool is an exempt MachineDeployment, whose machines are not read."""
     return pool.exempt and pool.scope is Scope.WORKERS
 
 
 def _count(pool: PoolPlan) -> int:
-    """Outdated machines beyond `replicas` are deleted, not replaced."""
+    """Return the number of machines to replace. Outdated machines beyond `replicas` are deleted, not replaced."""
     return min(len(pool.machines), pool.replicas)
 
 
@@ -127,7 +127,7 @@ def _removal(removal: PoolRemoval, width: int) -> Iterator[Styled]:
 
 
 def about(pool: PoolPlan) -> str:
-    """How it rolls."""
+    """Return a one-line description of how the pool rolls out."""
     count = _count(pool) if pool.machines or pool.under_way else pool.replicas
     if pool.exempt:
         return f"{count} of {pool.replicas}; exempt, so it rolls out without permits"

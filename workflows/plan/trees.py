@@ -1,4 +1,4 @@
-"""What two commits would each apply, or one and the working tree: read as `verify` reads it."""
+"""Loading of the manifests that two commits, or a commit and the working tree, would apply, as `verify` does it."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,9 +14,10 @@ from workflows.verify.tree import Tree, load
 
 @contextmanager
 def two_trees(folder: str, commits: str, helm: str | None = None) -> Iterator[tuple[Tree, Tree]]:
-    """(after, before). `A..B`: B, and where it has left A; without B the last commit. `A`: the working tree.
+    """Yield the trees (after, before) for a git range.
 
-    Raises NoCommit, BadSettings, TooMany.
+    `A..B` compares B, by default HEAD, with its merge base with A. `A` compares the working tree with A. Raises
+    NoCommit, BadSettings or TooMany.
     """
     repository = Repository(folder)
     try:
@@ -31,7 +32,7 @@ def two_trees(folder: str, commits: str, helm: str | None = None) -> Iterator[tu
 
 
 def _files(repository: Repository, commits: str) -> tuple[Files, Files, IsSame]:
-    """(after, before, whether a file is the same in both)."""
+    """Return the files after and before the range, and a function that tests whether a file is the same in both."""
     since, dots, until = commits.partition("..")
     if not dots:
         before = Commit(repository, since)

@@ -1,4 +1,4 @@
-"""Changes that may replace machines and that `plan` cannot evaluate. While there is one, "none" is never the answer."""
+"""Detection of changes that `plan` cannot evaluate. If there is one, it never reports that no machine is replaced."""
 
 import re
 from collections.abc import Iterator
@@ -62,7 +62,7 @@ def unapplied(after: Tree, before: Tree) -> Iterator[tuple[Place, Finding]]:
 
 
 def _inputs(seen: Seen) -> dict[str, Any]:
-    """What can replace a Cluster's machines, apart from what `classes` evaluates."""
+    """Return the Cluster's fields that can trigger a rollout but that the ClusterClass analysis does not evaluate."""
     cluster = seen.cluster
     found = {"spec.controlPlaneRef": [cluster.root.text("spec", "controlPlaneRef", key) for key in ("kind", "name")]}
     spec = cluster.root.at(*topology.TOPOLOGY)

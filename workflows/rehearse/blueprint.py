@@ -1,6 +1,6 @@
-"""What a rehearsal knows of a cluster: its pools, how fast their machines come and go, and what its runs are told.
+"""The description of a cluster for a rehearsal: its pools, machine timings and run parameters.
 
-No name of a machine, no address and no Secret is in it: the file of `--snapshot` may be sent to others.
+It contains no machine names, addresses or Secrets, so the `--snapshot` file can be shared.
 """
 
 import re
@@ -28,7 +28,7 @@ from workflows.yamls.plain import dump
 from workflows.yamls.reading import NotYaml, documents
 
 EXAMPLE_SIZE = 3
-"""Machines of a pool that nothing tells of."""
+"""The number of machines assumed for a pool of unknown size."""
 MARK = "# A cluster for rehearsals"
 HEAD = f"""\
 {MARK}: capi-rollout rehearse --snapshot {{path}}
@@ -37,11 +37,14 @@ HEAD = f"""\
 
 
 class BadBlueprint(Exception):
-    """The file cannot be used. The text names it, every key at fault, what was seen and expected."""
+    """The snapshot file cannot be used.
+
+    The message names the file and each invalid key, with what was seen and expected.
+    """
 
 
 def _share(value: Any) -> int | str:
-    """As Kubernetes writes it."""
+    """Validate a Kubernetes IntOrString value: a number of machines or a percentage."""
     whole = isinstance(value, int) and not isinstance(value, bool) and value >= 0
     if whole or (isinstance(value, str) and re.fullmatch(r"\d{1,4}%?", value)):
         found: int | str = value
@@ -67,28 +70,28 @@ class Pool(Part):
     max_unavailable: Share = 1
     strategy: str = "RollingUpdate"
     starting: Duration | None = None
-    """From the creation of a machine until it is Ready; absent: as bare metal usually takes."""
+    """Time from a machine's creation until it is Ready. Defaults to typical bare-metal timings."""
     deleting: Duration | None = None
-    """From its deletion until it is gone."""
+    """Time from a machine's deletion until it is gone."""
     drain_timeout: Duration | None = None
-    """After so long Cluster API goes on although a machine is not drained; absent: never."""
+    """Time after which Cluster API deletes a machine that has not drained. Unlimited if absent."""
     exempt: bool | None = None
-    """Neither gated nor a reason to refuse a run."""
+    """True if the pool is not gated and never causes a run to be refused."""
 
 
 class Blueprint(Part):
-    """One cluster, with every machine well."""
+    """The description of one cluster, whose machines are all healthy at the start."""
 
     cluster: ObjectName
     namespace: ObjectName = "default"
     version: Version = INITIAL.version
-    """Kubernetes."""
+    """The cluster's Kubernetes version."""
     control_plane: Pool
     workers: tuple[Pool, ...] = Field(default=(), strict=False)
-    """In enforce mode, in rollout order."""
+    """The MachineDeployments. In enforce mode they are listed in rollout order."""
     enforce: bool | None = None
     control_plane_provider: Provider | None = None
-    """Absent for `talos`."""
+    """The control-plane provider. Absent for the default, `talos`."""
     parameters: RunValues = Field(default={})
     canary: CanaryText | None = None
     """Enforce mode: soak times and approval stops, as in the run parameter."""
@@ -123,14 +126,14 @@ class Blueprint(Part):
 
     @property
     def exempt(self) -> str:
-        """The run parameter of the same name."""
+        """The value of the run parameter `exempt`: the keys of the exempt pools, separated by commas."""
         workers = [pool_key(Scope.WORKERS, pool.name) for pool in self.workers if pool.exempt]
         return ",".join([Scope.CONTROL_PLANE, *workers] if self.control_plane.exempt else workers)
 
     def simulation(
         self, seed: int, api: str, *, remediator: bool, enforce: bool = False, provider: str = SIDEROLABS
     ) -> Simulation:
-        """The cluster at its first instant."""
+        """Return a new simulation of this cluster in its initial state."""
         paces = {pool.name: METAL.scaled(*map(_seconds, (pool.starting, pool.deleting))) for pool in self.pools}
         found = Simulation(
             seed=seed, api=api, remediator=remediator, cluster=self.cluster, namespace=self.namespace,
@@ -159,7 +162,7 @@ def _seconds(duration: timedelta | None) -> float | None:
 
 
 def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
-    """A cluster as far as the site file describes it, and what had to be assumed."""
+    """Return a cluster's blueprint from the config file, and the assumptions made where the file has no value."""
     described, workers = cluster.control_plane, cluster.workers
     control_plane = (
         Pool(name=described.name, replicas=described.replicas or EXAMPLE_SIZE)
@@ -183,23 +186,28 @@ def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
 
 
 def defaults_of(site: Site, namespace: str, cluster: str) -> dict[str, str]:
-    """What a run of this cluster is told where nobody says otherwise."""
+    """Return this cluster's default run parameters from the config file."""
     acting = {"maxRemediations": DEFAULT_REMEDIATIONS} if site.remediation.enabled else {}
     return acting | site.parameters_of(namespace, cluster)
 
 
 def apart(name: str, control_plane: Pool) -> str:
-    """A MachineDeployment may be called as the control plane is; here pools are known by their names alone."""
+    """Return a worker pool's name, with a suffix if it equals the control plane's.
+
+    The simulator identifies pools by name alone.
+    """
     return f"{name}-workers" if name == control_plane.name else name
 
 
 def patch_version(version: str) -> str:
-    """It, if another patch of it can be thought of; else the example's."""
+    """Return `version` if it has the form vX.Y.Z, so that its patch number can be raised, else the
+    example's version.
+    """
     return version if re.fullmatch(r"v\d+\.\d+\.\d+", version) else INITIAL.version
 
 
 def save(blueprint: Blueprint, path: Path) -> None:
-    """Write the file of `--snapshot`, over an older one only. BadBlueprint, OSError."""
+    """Write a snapshot file. Raises BadBlueprint if the path holds anything but an older snapshot, or OSError."""
     if path.exists() and not path.read_text(encoding="utf-8", errors="replace").startswith(MARK):
         raise BadBlueprint(f"{path} already exists and is not a snapshot")
     document = blueprint.model_dump(mode="json", by_alias=True, exclude_none=True)
@@ -207,7 +215,7 @@ def save(blueprint: Blueprint, path: Path) -> None:
 
 
 def load(path: Path) -> Blueprint:
-    """Read it again. Raises BadBlueprint."""
+    """Read a snapshot file. Raises BadBlueprint."""
     try:
         found = list(documents(path.read_text(encoding="utf-8"), str(path)))
     except (OSError, UnicodeDecodeError) as error:

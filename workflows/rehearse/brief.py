@@ -1,4 +1,4 @@
-"""A rehearsal as somebody sees it who has never seen one: a row for each machine, then how it ended."""
+"""The default view of a rehearsal: one row per machine, followed by the run's result."""
 
 from collections.abc import Iterator
 from textwrap import wrap
@@ -14,13 +14,13 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 WIDTH = 100
-"""Columns at most."""
+"""Maximum output width in columns."""
 PAUSE = 0.12
-"""Seconds that a terminal shows each change: a roll of six machines takes five."""
+"""Seconds for which the animation shows each change. A rollout of six machines takes about five seconds."""
 LONGEST = 15.0
-"""Seconds for all of them, however large the pools are."""
+"""Maximum duration of the whole animation in seconds, however large the pools are."""
 BESIDES = 40
-"""Columns of a row beside its two names."""
+"""Width of a row in columns, excluding its two machine names."""
 ROUTINE = ("next", "budget", "quorum")
 """Rules that every enforced rollout logs. The table already shows their effect."""
 HEADINGS = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR")
@@ -30,13 +30,13 @@ Styled = tuple[str, str]
 
 
 def text(rehearsal: Rehearsal) -> str:
-    """All of it, for a pipe."""
+    """Return the whole view as plain text, for non-terminal output."""
     lines = (*_title(rehearsal, WIDTH), *table(rehearsal.frames[-1], WIDTH), *_ending(rehearsal, WIDTH))
     return "".join(f"{line}\n" for line, _ in lines)
 
 
 def play(rehearsal: Rehearsal, console: "Console", longest: float = LONGEST) -> None:
-    """On a terminal: the table fills, then the rest follows."""
+    """Animate the table on a terminal, then print the result."""
     from rich.live import Live
     from rich.text import Text
 
@@ -60,7 +60,10 @@ def _title(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
 
 
 def table(frame: Frame, width: int) -> Iterator[Styled]:
-    """A row for each server. Where names are long, a successor is told by its number; then DOWN AT has to go."""
+    """Yield one row per server.
+
+    If space is short, abbreviate successors to their number, then drop the DOWN AT column.
+    """
     names = successors = max(len(name) for slot in frame.slots for name in (slot.was, slot.now))
     short = 2 * names + BESIDES > width
     if short:
@@ -98,7 +101,7 @@ def _ending(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
 
 
 def _remarks(rehearsal: Rehearsal) -> Iterator[str]:
-    """What a rule had to say on the way, each rule once."""
+    """Yield the first log line of each rule that was reported, except routine ones in enforce mode."""
     rules_seen = set(ROUTINE if rehearsal.enforce else ())
     for line in rehearsal.lines:
         if isinstance(line.event, Reported) and line.event.rule not in rules_seen:
@@ -123,10 +126,10 @@ def _wrapped(line: str, style: str, width: int, indent: int = 2) -> Iterator[Sty
 
 
 def clock(seconds: float) -> str:
-    """Hours and minutes."""
+    """Format seconds as H:MM."""
     return f"{int(seconds) // 3600}:{int(seconds) // 60 % 60:02}"
 
 
 def lasting(seconds: float) -> str:
-    """In the unit that somebody would use."""
+    """Format a duration in seconds if it is under 100 s, otherwise in minutes."""
     return f"{seconds:.0f} s" if seconds < 100 else f"{seconds / 60:.0f} min"

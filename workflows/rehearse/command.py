@@ -37,7 +37,7 @@ STUCK = "remediation faults (a machine is stuck; the run may reboot it, then del
 
 
 class WithFaults(TyperCommand):
-    """Its help lists the faults, which nobody loads for another command."""
+    """A command whose help lists the faults. They are imported only when that help is shown."""
 
     def format_epilog(self, ctx: Any, formatter: Any) -> None:
         from guards.simulator.catalogue import FAULTS
@@ -151,7 +151,7 @@ def _compare(watch: "Play", enforce: "Play") -> int:
 
 
 def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
-    """The cluster that was asked for; also written to `save`."""
+    """Return the blueprint of the selected cluster, and write it to `save` if that is given."""
     from guards.simulator.state import COMMUNITY, SIDEROLABS
     from workflows.rehearse import blueprint
 
@@ -174,7 +174,7 @@ def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
 
 
 def _list(output: Output) -> None:
-    """Everything that can be played on the example cluster."""
+    """Print the scenarios and faults that can be simulated on the example cluster."""
     from guards.simulator.catalogue import FAULTS
     from guards.simulator.scenarios import SCENARIOS
 

@@ -21,14 +21,14 @@ PEAKS = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKERS, "  
 
 @dataclass(frozen=True, slots=True)
 class Side:
-    """One mode's run. `frames` continue after the run, because the controllers do."""
+    """The rehearsal of one mode. `frames` extend past the end of the run, because the controllers keep working."""
 
     run: Rehearsal
     frames: tuple[Frame, ...]
 
 
 def compare(watch: Play, enforce: Play) -> tuple[Side, Side]:
-    """Run both, and record both clusters until the longer run ends."""
+    """Rehearse both modes, and record both clusters until the longer run ends."""
     plays = watch, enforce
     films = [Film(play.simulation) for play in plays]
     runs = [perform(play) for play in plays]
@@ -72,7 +72,10 @@ def _row(label: str, cells: Sequence[str]) -> str:
 
 
 def _bar(frames: Sequence[Frame], index: int, step: float) -> str:
-    """Sample the middle of each column, so that bars overlap only where the outages did."""
+    """Return one machine's timeline bar.
+
+    It samples the middle of each column, so bars overlap only where the outages did.
+    """
     samples = (next(f for f in reversed(frames) if f.at <= (column + 0.5) * step) for column in range(COLUMNS))
     return "".join(UP if frame.slots[index].state == READY else DOWN for frame in samples)
 

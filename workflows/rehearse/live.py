@@ -1,4 +1,4 @@
-"""The blueprint of a living cluster, read with a person's kubeconfig. Changes nothing, and reads no Secret."""
+"""Building a blueprint from a live cluster with the user's kubeconfig. It changes nothing and reads no Secret."""
 
 from datetime import timedelta
 
@@ -19,17 +19,17 @@ from workflows.rehearse.blueprint import Blueprint, Pool, apart, patch_version
 from workflows.status.pace import Source, Usual
 
 TELLING = timedelta(minutes=3)
-"""Of a control plane's deletions."""
+"""The shortest estimate of a control-plane deletion time that is trusted."""
 
 
 class NothingToRehearse(Exception):
-    """The cluster is none that a run would watch. The text says why."""
+    """The cluster has no supported control plane. The message gives the reason."""
 
 
 def blueprint(cluster: ManagementCluster, clock: Clock, asked: Parameters, run_parameters: dict[str, str]) -> Blueprint:
-    """Its pools as they are now, at the pace of their machines so far. Raises guards.kube.errors, NothingToRehearse.
+    """Return a blueprint with the live cluster's pools and their measured timings.
 
-    `run_parameters`: name -> text.
+    `run_parameters` maps parameter names to text values. Raises the errors of guards.kube.errors, or NothingToRehearse.
     """
     everything = asked.model_copy(update={"scope": Scope.ALL, "enforce": False})
     snapshot = Observer(cluster, clock, everything).look()
@@ -63,7 +63,7 @@ def _pool(snapshot: Snapshot, seen: Seen, drain: timedelta | None = None) -> Poo
     return Pool(
         name=seen.name,
         replicas=seen.replicas,
-        max_surge=1 if surge is None else surge,  # what an absent one means
+        max_surge=1 if surge is None else surge,  # the default if unset
         max_unavailable=0 if unavailable is None else unavailable,
         strategy=seen.strategy.type,
         starting=usual.pace.starting,
@@ -73,15 +73,16 @@ def _pool(snapshot: Snapshot, seen: Seen, drain: timedelta | None = None) -> Poo
 
 
 def _deleting(seen: Seen, usual: timedelta | None) -> timedelta | None:
-    """A control plane does not wait for Ready before the next machine goes: what is left of a turn is too short then.
+    """Return the pool's estimated deletion time, or None if it is unknown or too short to trust.
 
-    Taken for true, it would foretell two empty slots that nobody will see. Only a long one tells something.
+    A control plane does not wait for Ready before deleting the next machine, so its deletion time is underestimated.
+    Using that value would wrongly predict two replicas down at once.
     """
     return None if usual is None or (seen.scope is Scope.CONTROL_PLANE and usual < TELLING) else usual
 
 
 def parameters_of_runs(cluster: ManagementCluster, namespace: str, asked: Parameters) -> dict[str, str] | None:
-    """What the applied WorkflowTemplate tells the runs of this cluster; None where it cannot be read."""
+    """Return the run parameters that the applied WorkflowTemplate gives this cluster, or None if it cannot be read."""
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
         settings = config_maps_in(cluster, namespace)

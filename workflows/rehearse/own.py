@@ -1,4 +1,4 @@
-"""A commit on a cluster of one's own, or on the example, and the faults that were asked for."""
+"""Setup of a rehearsal: a simulated commit on the user's cluster or the example, with the requested faults."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -18,12 +18,12 @@ EXAMPLE = Blueprint(
     cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),)
 )  # fmt: skip
 BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fault.rule}
-"""Rule of a log's line -> the first fault that shows it."""
+"""Rule ID -> the first fault that triggers it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Struck:
-    """A fault, and the pool that it strikes."""
+    """A fault and the pool into which it is injected."""
 
     fault: Fault
     pool: Pool
@@ -31,7 +31,7 @@ class Struck:
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """Parameters of the run that were given, and how the management cluster is simulated."""
+    """The user's options for a rehearsal: run parameters, random seed and simulated Cluster API version."""
 
     given: Mapping[str, str]
     seed: int
@@ -39,7 +39,10 @@ class Settings:
 
 
 def _fault_of(name: str, what: str = "fault", others: Iterable[str] = ()) -> Fault:
-    """By its name, or by the rule that answers it. ValueError, which also knows `others`."""
+    """Return the fault with this name or rule ID.
+
+    Otherwise raise ValueError, with suggestions that include `others`.
+    """
     fault = FAULTS.get(name) or BY_RULE.get(name)
     if fault is None:
         near = did_you_mean(name, (*others, *FAULTS, *BY_RULE))
@@ -48,7 +51,10 @@ def _fault_of(name: str, what: str = "fault", others: Iterable[str] = ()) -> Fau
 
 
 def example(name: str, seed: int = 0, api: str = "v1beta2", given: Mapping[str, str] | None = None) -> Rehearsal:
-    """A scenario; or a fault, by its name or its rule, where only the pool rolls that it strikes. ValueError."""
+    """Rehearse a scenario, or a fault by name or rule ID, on the example cluster.
+
+    With a fault, only the affected pool rolls out. Raises ValueError.
+    """
     return perform(example_play(name, Settings(given or {}, seed, api)))
 
 
@@ -68,7 +74,10 @@ def example_play(name: str, settings: Settings) -> Play:
 def commit_play(
     blueprint: Blueprint, faults: Sequence[str], only: str | None, settings: Settings, source: Sequence[str]
 ) -> Play:
-    """A commit for all pools in scope, or for one, and these faults. ValueError. `source`: the blueprint's flags."""
+    """Set up a commit to all pools in scope, or to the pool `only`, with these faults.
+
+    `source` holds the flags that selected the blueprint. Raises ValueError.
+    """
     given = settings.given
     pools = _rolling(blueprint, given.get("scope", ""), only)
     struck = [_struck(fault, blueprint, pools) for fault in faults]
@@ -104,13 +113,16 @@ def _struck(text: str, blueprint: Blueprint, rolling: Sequence[Pool]) -> Struck:
 
 
 def _places(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
-    """What may stand behind the @, and the pools that it means."""
+    """Return each valid target of `--fault NAME@TARGET`, with the pools that it selects."""
     scopes = {str(Scope.WORKERS): blueprint.workers, str(Scope.CONTROL_PLANE): (blueprint.control_plane,)}
     return scopes | {pool.name: (pool,) for pool in blueprint.pools}
 
 
 def _rolling(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, ...]:
-    """The pools that the commit changes: one, or those of the scope. ValueError."""
+    """Return the pools that the commit changes: `only`, or those in the scope.
+
+    Raises ValueError for an unknown pool.
+    """
     known = {pool.name: pool for pool in blueprint.pools}
     if only is not None:
         if only not in known:
@@ -123,7 +135,9 @@ def _rolling(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, 
 def _staged(
     blueprint: Blueprint, struck: Sequence[Struck], pools: Sequence[Pool], settings: Settings
 ) -> tuple[Simulation, Parameters]:
-    """A commit gives these pools the next patch of Kubernetes, and the faults strike."""
+    """Build the simulation and run parameters, upgrade `pools` to the next Kubernetes patch release, and inject the
+    faults.
+    """
     parameters = run_parameters(_parameters(blueprint, struck, settings.given))
     world = blueprint.simulation(
         settings.seed,
@@ -140,7 +154,7 @@ def _staged(
 
 
 def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[str, str]) -> dict[str, str]:
-    """The cluster's own, then what a fault takes to happen, then what was asked for."""
+    """Return the run parameters: the cluster's own, overridden by those the faults require, then by the user's."""
     found = {"clusterName": blueprint.cluster, "clusterNamespace": blueprint.namespace, **blueprint.parameters}
     found |= {
         "enforce": str(bool(blueprint.enforce)).lower(),
@@ -152,7 +166,7 @@ def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[s
         found["canary"] = blueprint.canary
     if blueprint.exempt:
         found["exempt"] = blueprint.exempt
-    found.pop("requiredConditions", None)  # whoever sets them is not simulated
+    found.pop("requiredConditions", None)  # the controllers that set them are not simulated
     for fault, pool in ((each.fault, each.pool) for each in struck):
         if fault.remediates and found.get("maxRemediations", "0") == "0":
             found["maxRemediations"] = DEFAULT_REMEDIATIONS
@@ -163,7 +177,7 @@ def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[s
 
 
 def _other_parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[str, str]) -> str:
-    """What the faults take that the cluster's own runs are not told."""
+    """Return a note on the parameters that the faults change from the cluster's own. Empty if there are none."""
     own, played = _parameters(blueprint, (), given), _parameters(blueprint, struck, given)
     other = {name: value for name, value in played.items() if own.get(name) != value}
     instead = flags({name: value for name, value in other.items() if name != "controlPlaneProvider"})

@@ -1,6 +1,6 @@
-"""One simulated run: the shipped guards against a simulated management cluster, in the order of the WorkflowTemplate.
+"""One simulated run: the production steps against a simulated management cluster, in the WorkflowTemplate's order.
 
-Needs no cluster. The same scenario and seed give the same timeline, byte for byte.
+It needs no cluster. The same scenario and seed give the same timeline, byte for byte.
 """
 
 from collections.abc import Mapping
@@ -24,19 +24,19 @@ from workflows.rehearse.slots import Film
 from workflows.yamls.hints import did_you_mean
 
 RUN = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
-"""Whoever may touch machines is a pod of a Workflow, holds the Lease in its name, and knows its own Node."""
+"""The simulated Workflow's identity. A run that remediates or grants permits needs one to hold the Lease."""
 NODE = "management-1"
 APPROVED_AFTER = timedelta(minutes=5)
 
 
 @dataclass(frozen=True, slots=True)
 class Play:
-    """A run that is about to begin."""
+    """A prepared rehearsal: the simulation and the parameters of the run."""
 
     name: str
     summary: str
     typed: str
-    """What to type behind `rehearse` for it, but for the seed."""
+    """The `rehearse` arguments that reproduce this run, without the seed."""
     seed: int
     simulation: Simulation
     parameters: Parameters
@@ -60,7 +60,10 @@ def scenario_play(name: str, seed: int, api: str, overrides: Mapping[str, str]) 
 
 
 def run_parameters(given: Mapping[str, str]) -> Parameters:
-    """The parameters of a run; one that remediates or grants permits gets an identity. Hooks are not simulated."""
+    """Validate the run parameters, adding a Workflow identity if the run remediates or grants permits.
+
+    Hooks are dropped, because they are not simulated.
+    """
     given = {name: value for name, value in given.items() if name != "hooks"}
     parameters = Parameters.model_validate(given)
     if acts(parameters) or parameters.enforce:
@@ -69,12 +72,12 @@ def run_parameters(given: Mapping[str, str]) -> Parameters:
 
 
 def acts(parameters: Parameters) -> bool:
-    """Whether the run may reboot and delete."""
+    """Return whether the run may reboot and delete machines."""
     return parameters.max_remediations > 0
 
 
 def perform(play: Play) -> Rehearsal:
-    """Run it to its end."""
+    """Run a prepared rehearsal to its end and return the result."""
     simulation = play.simulation
     began = simulation.engine.seconds
     transcript = _Transcript(simulation.now(), [])
@@ -102,7 +105,7 @@ def perform(play: Play) -> Rehearsal:
 
 
 class _Transcript(Journal):
-    """Keeps what the steps say instead of printing it."""
+    """A journal that records the steps' log lines instead of printing them."""
 
     def __init__(self, start: datetime, lines: list[Line], step: str = "") -> None:
         super().__init__()
@@ -114,7 +117,7 @@ class _Transcript(Journal):
 
 
 def _steps(world: Environment, parameters: Parameters) -> tuple[str, Result]:
-    """Run rounds until one ends without a suspension. Each approval is given after APPROVED_AFTER."""
+    """Repeat the sequence of steps until it ends without a suspension. Each approval is given after APPROVED_AFTER."""
     assert isinstance(world.cluster, Simulation)
     resumed: list[dict[str, Any]] = []
     while True:
@@ -129,7 +132,9 @@ def _steps(world: Environment, parameters: Parameters) -> tuple[str, Result]:
 
 
 def _round(world: Environment, parameters: Parameters, resumed: list[dict[str, Any]]) -> tuple[str, Result]:
-    """preflight, control-plane, workers: each only when the one before lets it, as in the WorkflowTemplate."""
+    """Run preflight, control-plane and workers in order, each only if the previous one allows it, as the
+    WorkflowTemplate does.
+    """
     result = _step("preflight", world, parameters, resumed)
     decision = str(result.decision or "")
     if result.exit != Exit.DONE or result.decision is not Decision.ROLL:
@@ -143,7 +148,7 @@ def _round(world: Environment, parameters: Parameters, resumed: list[dict[str, A
 
 
 def _step(verb: str, world: Environment, parameters: Parameters, resumed: list[dict[str, Any]]) -> Result:
-    """Each step is a process of its own, with a last word of its own."""
+    """Run one step with a fresh journal, as its own pod would have."""
     assert isinstance(world.journal, _Transcript)
     if parameters.workflow_uid:
         assert isinstance(world.cluster, Simulation)
@@ -154,12 +159,12 @@ def _step(verb: str, world: Environment, parameters: Parameters, resumed: list[d
 
 
 def _pod(step: str) -> dict[str, Any]:
-    """The node of a Workflow whose step is at work."""
+    """Return the Workflow status node of a running step."""
     return {"type": "Pod", "templateName": step, "phase": "Running", "startedAt": "2026-01-05T00:00:00Z"}
 
 
 def flags(given: Mapping[str, str]) -> list[str]:
-    """Parameters as somebody types them."""
+    """Return the run parameters as command-line flags."""
     from guards.parameters import KNOBS
 
     typed = []
@@ -172,7 +177,7 @@ def flags(given: Mapping[str, str]) -> list[str]:
 
 
 def _tally(simulation: Simulation) -> dict[str, tuple[int, int, int]]:
-    """(deleting, notReady, down) per scope, the maximum of every event from now on."""
+    """Return a dict, updated after every event, with each scope's peak (deleting, notReady, down) counts."""
     worst = {str(scope): (0, 0, 0) for scope in SCOPES}
 
     def measure() -> None:

@@ -1,4 +1,4 @@
-"""How one simulated run went: the document of `rehearse -o json`, and what its views are made of."""
+"""The result of one simulated run: the document that `rehearse -o json` prints and that all views are rendered from."""
 
 from datetime import datetime
 
@@ -14,28 +14,28 @@ class _Model(BaseModel):
 
 
 class Line(_Model):
-    """One line that a step said."""
+    """One line of a step's log."""
 
     at: datetime
     elapsed: int
-    """Whole simulated seconds since the first look."""
+    """Whole simulated seconds since the first poll."""
     step: str
     text: str
     event: Event | None = Field(default=None, exclude=True)
-    """The event that the step recorded with it."""
+    """The event that the step recorded with this line, if any."""
 
 
 class Worst(_Model):
-    """The largest counts of one scope at any event of the world, seen by the guards or not."""
+    """One scope's peak machine counts in the simulation, whether or not a poll observed them."""
 
     deleting: int = 0
     not_ready: int = 0
     down: int = 0
-    """Slots without a machine that really served."""
+    """Peak number of replicas that were actually out of service."""
 
 
 class Rehearsal(_Model):
-    """How one simulated run went."""
+    """The result of one simulated run."""
 
     scenario: str
     summary: str
@@ -54,11 +54,11 @@ class Rehearsal(_Model):
     worst: dict[str, Worst]
     lines: list[Line]
     typed: str = Field(exclude=True)
-    """What to type behind `rehearse`, but for the seed."""
+    """The `rehearse` arguments that reproduce this run, without the seed."""
     frames: tuple[Frame, ...] = Field(exclude=True)
-    """Each change of a machine, for people to look at."""
+    """The state of all servers at each change, for the table and chart views."""
 
     @property
     def again(self) -> str:
-        """What to type behind `rehearse` for the same one."""
+        """The `rehearse` arguments that reproduce this run, including the seed."""
         return self.typed + (f" --seed {self.seed}" if self.seed else "")

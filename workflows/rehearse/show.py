@@ -1,4 +1,4 @@
-"""A rehearsal in the form that was asked for; by itself as its log, every line that the steps say."""
+"""Output of a rehearsal in the requested format, including the full log view."""
 
 from typing import TYPE_CHECKING
 
@@ -14,7 +14,7 @@ OUTPUTS = ("table", "json", "yaml", "name")
 
 
 def show(rehearsal: Rehearsal, output: str = "table", console: "Console | None" = None, *, log: bool = False) -> None:
-    """Print it. `log`: every line that the steps say, instead of a row for each machine."""
+    """Print the rehearsal. With `log`, print every log line instead of one row per machine."""
     if output not in OUTPUTS:
         raise ValueError(f"output {output!r} is not one of {', '.join(OUTPUTS)}")
     if output == "json":
@@ -53,7 +53,7 @@ def _summary(rehearsal: Rehearsal) -> str:
 
 
 def _show(rehearsal: Rehearsal, console: "Console | None") -> None:
-    """A table that fills is for people alone: FORCE_COLOR makes no terminal of a pipe."""
+    """Animate the table on a real terminal, and print plain text otherwise, even if FORCE_COLOR is set."""
     from rich.console import Console
 
     console = console or Console(highlight=False)

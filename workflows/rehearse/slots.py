@@ -1,6 +1,6 @@
-"""What a rehearsal does to each server: which machine was in it, which is now, and how long none served.
+"""Per-server history of a rehearsal: the original machine, the current one, and the downtime.
 
-Watches the simulated world itself, not what the guards see of it.
+It records the simulation's true state, not what the steps observe.
 """
 
 from collections.abc import Iterable
@@ -16,37 +16,37 @@ READY = "Ready"
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """One server. Times are simulated seconds since the first look."""
+    """The state of one server. Times are simulated seconds since the first poll."""
 
     scope: str
     was: str
-    """The Machine in it at the first look."""
+    """The name of the Machine on this server at the first poll."""
     now: str
-    """The latest one; the same as long as nobody has replaced it."""
+    """The name of the latest Machine on this server, which equals `was` until it is replaced."""
     state: str = READY
-    """How far that one is."""
+    """The latest Machine's state, such as Ready, draining or booting."""
     down_at: float | None = None
-    """When it first stopped serving."""
+    """The time when the server first went out of service, or None."""
     since: float = 0.0
-    """When it last began or stopped serving."""
+    """The time when the server last went into or out of service."""
     before: float = 0.0
-    """Seconds of not serving, up to `since`."""
+    """Seconds of downtime before `since`."""
 
     def down(self, now: float) -> float:
-        """Seconds of not serving, up to `now`."""
+        """Return the total seconds of downtime up to `now`."""
         return self.before + (0.0 if self.state == READY else now - self.since)
 
 
 @dataclass(frozen=True, slots=True)
 class Frame:
-    """All servers at an instant at which one of them changed, or the run ended."""
+    """The state of all servers at one moment: when one of them changed, or when the run ended."""
 
     at: float
     slots: tuple[Slot, ...]
 
 
 class Film:
-    """Every change, from the first look on."""
+    """A recorder that adds a Frame whenever a server's state changes in the simulation."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
@@ -68,7 +68,7 @@ class Film:
             self._frames.append(Frame(now, tuple(fresh.values())))
 
     def frames(self) -> tuple[Frame, ...]:
-        """The last one is of the present instant."""
+        """Return the recorded frames, followed by one for the current time."""
         return (*self._frames, Frame(self._now, tuple(self._slots.values())))
 
 
@@ -95,7 +95,10 @@ def _state(machine: MachineRecord | None) -> str:
 
 
 def worst(frames: Iterable[Frame], scope: str = "") -> tuple[int, float]:
-    """The most servers without a machine that serves, at once, and for how many seconds in all. Both scopes: ""."""
+    """Return the peak number of servers down at once, and the total seconds at that peak.
+
+    An empty `scope` means both.
+    """
     seconds: dict[int, float] = {0: 0.0}
     for frame, following in pairwise(frames):
         down = sum(slot.state != READY and scope in ("", slot.scope) for slot in frame.slots)

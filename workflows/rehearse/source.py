@@ -1,4 +1,4 @@
-"""Where the cluster of a rehearsal comes from: the site file, the management cluster, a snapshot, or nowhere."""
+"""Selection of the cluster to rehearse: from the config file, the management cluster, a snapshot, or the example."""
 
 import shlex
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ NEXT = "Next: add --from-cluster"
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """What the flags say of it."""
+    """The command-line options that select the cluster to rehearse."""
 
     which: Which
     from_cluster: bool
@@ -31,7 +31,7 @@ class Source:
 
     @property
     def typed(self) -> list[str]:
-        """The same flags again."""
+        """The command-line flags that select the same source again."""
         values = {
             "--site": self.which.site, "--snapshot": self.snapshot, "--kubeconfig": self.which.kubeconfig,
             "--context": self.which.context, "--namespace": self.which.namespace,
@@ -40,7 +40,7 @@ class Source:
         return [*(["--from-cluster"] if self.from_cluster else []), *flags]
 
     def blueprint(self) -> Blueprint:
-        """The cluster. Problem."""
+        """Return the blueprint of the selected cluster. Raises Problem."""
         if self.snapshot is not None:
             return self._recorded(self.snapshot)
         if self.from_cluster:
@@ -69,7 +69,7 @@ class Source:
     def _live(self) -> Blueprint:
         where = self.which.target()
         with self.which.connected() as client:
-            client.served_version(CLUSTER)  # from here an outage is an error, not something to sit out
+            client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
             try:
                 of_runs = live.parameters_of_runs(client, where.namespace, where.parameters)
                 return live.blueprint(
@@ -81,7 +81,7 @@ class Source:
                 raise Problem(error.exit, f"WorkflowTemplate in {where.namespace}: {error}") from error
 
     def _defaults(self, where: Target) -> dict[str, str]:
-        """What runs would be told, where no WorkflowTemplate tells it."""
+        """Return the config file's run parameters, as a fallback when the WorkflowTemplate cannot be read."""
         site, asked = self._site(), where.parameters
         origin = f"the parameters in {self.which.site or SITE}" if site else "the default parameters"
         say(f"no readable WorkflowTemplate in namespace {where.namespace}; using {origin}")
@@ -91,7 +91,7 @@ class Source:
         return load_site(self.which.site or SITE) if self.which.site or SITE.exists() else None
 
     def _described(self) -> Blueprint:
-        """By the site file, as far as it does."""
+        """Return the blueprint from the config file, and print what had to be assumed."""
         where = self.which.target().parameters
         key = (where.cluster_namespace, where.cluster_name)
         site = self._site()

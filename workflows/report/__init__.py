@@ -1,7 +1,5 @@
-"""`report`: one run after the fact, made of what is left of it. From the laptop; nothing is written.
+"""`report`: summarize a finished run. It runs on the user's machine and is read-only.
 
-remains     finds it: the Workflow, the Cluster's Lease, Events                (the only I/O)
-slots       which machine went when, and what replaced it, from the events of its steps
-record      all of it as one document: `-o json`
-text        the document as lines, and as Markdown;  page, drawing, style: as one HTML page
+It reads the Workflow, the Cluster's Lease and Events, and reconstructs when each machine was replaced from the steps'
+events. The result is one document, printed as JSON, text, Markdown or a standalone HTML page.
 """

@@ -1,4 +1,4 @@
-"""`report`: flags in, text out."""
+"""The `report` command: its options and output."""
 
 from enum import StrEnum
 from typing import Annotated

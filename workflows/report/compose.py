@@ -1,4 +1,4 @@
-"""What is left of a run, put together."""
+"""Assembly of a Report from a run's Workflow, Lease and Events."""
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime
@@ -21,7 +21,7 @@ from workflows.status.run import read_run
 
 
 def compose(found: Remains) -> Report:
-    """Raises Malformed."""
+    """Build the Report from the run's stored data. Raises Malformed."""
     run = read_run(found.workflow)
     past, steps = history(found.workflow), tuple(_steps(found.workflow))
     ended = run.ended_at or max((step.ended_at for step in steps), default=created(found.workflow))
@@ -52,7 +52,7 @@ def compose(found: Remains) -> Report:
 
 
 def _steps(workflow: Object) -> Iterator[Step]:
-    """Those that had a pod."""
+    """Yield each step that ran a pod, with its start, end and number of attempts."""
     for name, attempts in groupby(pods_of(workflow), key=lambda each: each[0]):
         times = [(instant(pod, "startedAt"), instant(pod, "finishedAt")) for _, pod in attempts]
         instants = [time for each in times for time in each if time is not None]
@@ -72,7 +72,7 @@ def _marks(events: Iterable[Event]) -> Iterator[Mark]:
 
 def _mark(event: Event) -> Mark | None:
     if isinstance(event, Reported) and event.rule == "replacement":
-        return None  # one for each stage of each replacement
+        return None  # too noisy: there is one for each stage of each replacement
     if isinstance(event, Reported | PermitChanged | ReplacementChanged):
         return Mark(at=event.at, what=str(event.finding), rule=event.finding.rule)
     if isinstance(event, Ended) and event.exit:
@@ -87,7 +87,7 @@ def _acts(found: Remains, uid: str) -> Iterator[Mark]:
 
 
 def _warnings(found: Remains, places: Iterable[Slot], since: datetime, until: datetime) -> Iterator[Mark]:
-    """What controllers have warned of meanwhile, about machines that were replaced or down."""
+    """Yield the controllers' warning Events from during the run, about machines that were replaced or down."""
     names = {span.machine for place in places for span in place.spans}
     for event in found.events:
         if event.about in names and since <= event.at <= until:

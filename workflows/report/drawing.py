@@ -1,4 +1,4 @@
-"""The timeline as SVG: a row for each place of a machine, the steps above, and what was said on the way as pins."""
+"""The report's timeline as SVG: one row per replica, with the steps above and events as numbered pins."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -11,16 +11,16 @@ from workflows.report.record import Report, Slot, Span
 from workflows.status.screen import about
 
 WIDTH, LEFT, RIGHT = 1040, 250, 66
-"""Of the picture, of the names before the bars, of the durations behind them."""
+"""Widths in pixels of the picture, the name column left of the bars, and the duration column right of them."""
 TOP, ROW, BAR = 86, 26, 12
 STEPS = 32
-"""Where the steps stand, below the pins."""
+"""The y coordinate of the row of steps, below the pins."""
 PIN = 17
-"""Two pins are never closer."""
+"""Minimum distance between two pins, in pixels."""
 LETTER = 7
-"""Width of one, at most: names that are too long are cut."""
+"""Maximum width of one character in pixels, used to truncate long names."""
 TICKS = (1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720, 1440)
-"""Minutes."""
+"""Candidate intervals between axis ticks, in minutes."""
 CLASSES = {
     State.READY: "ready",
     State.DELETING: "deleting",
@@ -42,7 +42,7 @@ class _Axis:
         return round(LEFT + share * (WIDTH - LEFT - RIGHT), 1)
 
     def ticks(self) -> Iterator[datetime]:
-        """Whole minutes of the clock, seven or fewer."""
+        """Yield the axis ticks at round clock times, at the shortest interval that gives about seven or fewer."""
         minutes = (self.until - self.since).total_seconds() / 60
         every = next((tick for tick in TICKS if minutes / tick <= 7), TICKS[-1]) * 60
         first = -(-self.since.timestamp() // every) * every
@@ -52,7 +52,7 @@ class _Axis:
 
 
 def drawing(report: Report) -> str:
-    """One `svg` element. Its colours are the page's."""
+    """Return the timeline as one `svg` element, whose colours come from the page's stylesheet."""
     axis = _Axis(report.began_at, report.ended_at)
     rows, height = [], TOP
     for scope, places in groupby(report.slots, key=lambda slot: slot.scope):
@@ -93,7 +93,7 @@ def _row(axis: _Axis, place: Slot, y: int) -> str:
 
 
 def _short(place: Slot) -> str:
-    """The new machine by the end of its name alone: the rest is its pool's, as the old one's is."""
+    """Return the row's label. The new machine appears only by its suffix, because it shares the old one's prefix."""
     first = place.was or place.now
     new = "" if place.now == first else f" → {place.now.rsplit('-', 1)[-1]}"
     room = LEFT // LETTER - len(new)
@@ -101,7 +101,7 @@ def _short(place: Slot) -> str:
 
 
 def _bar(axis: _Axis, span: Span, y: int) -> str:
-    least = 8 if span.state is State.DOWN else 1.5  # the machine that has ended a run was down for no time in it
+    least = 8 if span.state is State.DOWN else 1.5  # keep even a zero-length outage visible: it may have ended the run
     x, width = axis.x(span.since), max(least, axis.x(span.until) - axis.x(span.since) - 1)
     why = f": {span.waits_for}" if span.waits_for else ""
     tooltip = f"{span.machine} {span.state}{why}, {about(span.time)} from {span.since:%H:%M:%S}"
@@ -112,7 +112,7 @@ def _bar(axis: _Axis, span: Span, y: int) -> str:
 
 
 def _pins(axis: _Axis, report: Report, height: int) -> Iterator[str]:
-    """Numbered as in the list below the picture."""
+    """Yield the SVG pins of the events, numbered as in the list below the picture."""
     free = 0.0
     for number, mark in enumerate(report.marks, 1):
         x, kind = axis.x(mark.at), "grave" if mark.grave else "note"

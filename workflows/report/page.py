@@ -1,4 +1,4 @@
-"""A Report as one HTML page: nothing is loaded, nothing runs, and what others have written is text."""
+"""Rendering of a Report as one HTML page, without external resources or scripts and with all external text escaped."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -12,7 +12,7 @@ from workflows.report.text import HEADING, cells, clock, mark, outcome, sentence
 from workflows.status.screen import about
 
 POLICY = "default-src 'none'; style-src 'unsafe-inline'"
-"""For the browser: whatever stood in the page, it would not be run."""
+"""The page's Content-Security-Policy, which stops the browser from running or loading anything."""
 
 
 def page(report: Report) -> str:

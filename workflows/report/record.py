@@ -1,4 +1,7 @@
-"""What `report -o json` prints, and what its other forms are made of. Times are those of the run's own log."""
+"""The document that `report -o json` prints, from which the other formats are rendered.
+
+Times come from the run's own log.
+"""
 
 from datetime import datetime, timedelta
 
@@ -8,13 +11,13 @@ from workflows.status.document import RunStatus
 
 
 class Span(Document):
-    """One place for a machine, as long as nothing changes there."""
+    """A period during which one replica stayed in the same state."""
 
     state: State
     machine: str
-    """The one that is there, or was there last."""
+    """The replica's current machine, or its last one if it has none."""
     waits_for: str
-    """Mostly in Cluster API's words; "" = unknown."""
+    """The reason for waiting, usually a message from Cluster API. Empty if unknown."""
     since: datetime
     until: datetime
 
@@ -24,20 +27,20 @@ class Span(Document):
 
 
 class Slot(Document):
-    """A place whose machine has been replaced, or was down."""
+    """The history of one replica whose machine was replaced or down during the run."""
 
     scope: str
-    """`cluster` in runs of earlier releases where both scopes shared one budget."""
+    """The replica's scope. It is `cluster` in runs of earlier releases in which both scopes shared one budget."""
     spans: tuple[Span, ...]
 
     @property
     def was(self) -> str:
-        """The machine in it when the run began; "" = nothing tells."""
+        """The replica's machine when the run began. Empty if unknown."""
         return "" if self.spans[0].state is State.STARTING else self.spans[0].machine
 
     @property
     def now(self) -> str:
-        """The latest machine in it; the same one where none has come in its place."""
+        """The replica's latest machine, which equals `was` if it was not replaced."""
         return self.spans[-1].machine
 
     @property
@@ -46,7 +49,7 @@ class Slot(Document):
 
     @property
     def away(self) -> tuple[Span, ...]:
-        """While no machine there was seen to be Ready."""
+        """The spans during which the replica had no machine that was seen to be Ready."""
         return tuple(span for span in self.spans if span.state is not State.READY)
 
     @property
@@ -59,14 +62,14 @@ class Slot(Document):
 
 
 class Mark(Document):
-    """Something that was worth saying on the way."""
+    """A notable event on the run's timeline."""
 
     at: datetime
     what: str
     rule: str = ""
-    """Its name in docs/operate.md."""
+    """The ID of the rule that reported the event, as in docs/operate.md. Empty if none."""
     grave: bool = False
-    """The run has ended because of it."""
+    """True if the event is a failure that ended a step."""
 
 
 class Permit(Document):
@@ -77,7 +80,7 @@ class Permit(Document):
     kind: str
     name: str
     floor: int | None
-    """MachineSet only: the replicas that it may shrink to."""
+    """For a MachineSet, the lowest replica count that the permit allows. Otherwise None."""
 
 
 class Replacement(Document):
@@ -87,11 +90,11 @@ class Replacement(Document):
     pool: str
     cause: str
     successor: str
-    """Empty if none was recorded."""
+    """The name of the new Machine. Empty if none was recorded."""
     opened_at: datetime | None
-    """When the run saw its machine depart; None if an earlier run did, or if the event is lost."""
+    """The time when the run saw the old machine leave. None if an earlier run saw it, or if the event was lost."""
     closed_at: datetime | None
-    """None if it was left open or closed by hand, or if the event is lost."""
+    """The time when the replacement closed. None if it was left open or closed manually, or if the event was lost."""
     left_open: bool = False
 
 
@@ -100,32 +103,32 @@ class Step(Document):
     began_at: datetime
     ended_at: datetime
     attempts: int
-    """Pods: more than one where a machine took the first one with it."""
+    """The number of pods that ran the step. More than one if a pod was lost, for example with its machine."""
 
 
 class Line(Document):
     at: datetime | None
-    """None = it stands for lines that are missing."""
+    """The line's time. None if it is a placeholder for omitted lines."""
     step: str
     text: str
 
 
 class Report(Document):
-    """One run that has ended."""
+    """The report of one finished run."""
 
     cluster: str
     namespace: str
     run: RunStatus
     began_at: datetime
-    """When its first step began; before that it was queued."""
+    """The time when the run's first step began. Until then the run was queued."""
     ended_at: datetime
     steps: tuple[Step, ...]
     slots: tuple[Slot, ...]
     marks: tuple[Mark, ...]
     missing: tuple[str, ...]
-    """What is not known any more, and why."""
+    """The data that is no longer available, each with the reason."""
     log: tuple[Line, ...]
-    """For reading only: nothing else is derived from it."""
+    """The steps' log, for display only. Nothing else in the report is derived from it."""
     permits: tuple[Permit, ...] = ()
     replacements: tuple[Replacement, ...] = ()
 

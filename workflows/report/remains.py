@@ -1,4 +1,7 @@
-"""What is left of a run: Argo keeps its Workflow for a week, the API server Events for an hour."""
+"""Retrieval of a finished run's data.
+
+Argo keeps its Workflow for a week, and the API server keeps Events for an hour.
+"""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -14,16 +17,16 @@ from workflows.status.situation import Reader, Situation, labels_of
 
 
 class NothingLeft(Exception):
-    """There is no run to report on. The text says what to type."""
+    """There is no finished run to report on. The message names the next command to run."""
 
 
 @dataclass(frozen=True, slots=True)
 class Warned:
-    """An Event of type Warning that somebody else has written."""
+    """A Kubernetes Warning Event from another controller."""
 
     at: datetime
     about: str
-    """Name of the object."""
+    """Name of the object that the Event is about."""
     what: str
 
 
@@ -31,14 +34,17 @@ class Warned:
 class Remains:
     workflow: Object
     now: Situation
-    """The Cluster as it is today, with its Lease."""
+    """The Cluster's current state, including its Lease."""
     events: tuple[Warned, ...]
     unread: tuple[str, ...]
-    """What could not be read, and why."""
+    """The data that could not be read, each with the reason."""
 
 
 def remains(reader: Reader, name: str = "") -> Remains:
-    """Of the run with this name; "" = the latest that has ended. Raises NothingLeft, guards.kube.errors."""
+    """Fetch the data of the named run, or of the latest finished one if `name` is empty.
+
+    Raises NothingLeft or the errors of guards.kube.errors.
+    """
     now = reader.look()
     runs = reader.cluster.list(WORKFLOW, reader.namespace, labels_of(reader.parameters), read_run)
     run = _wanted(runs, name)
@@ -58,7 +64,7 @@ def _wanted(runs: list[Run], name: str) -> Run | None:
 
 
 def _events(reader: Reader) -> tuple[tuple[Warned, ...], tuple[str, ...]]:
-    """(what others have warned of, why that is not known)."""
+    """Return the Warning Events of other controllers, and the error message if they could not be read."""
     try:
         found = reader.cluster.list(EVENT, reader.parameters.cluster_namespace, "", _warning)
     except (Forbidden, Malformed) as error:
@@ -67,7 +73,7 @@ def _events(reader: Reader) -> tuple[tuple[Warned, ...], tuple[str, ...]]:
 
 
 def _warning(event: Object) -> Warned | None:
-    """None: it is none, or we have written it ourselves."""
+    """Parse an Event. Return None unless it is a Warning from another controller."""
     if text(event, "type") != "Warning" or text(event, "reportingController") == REPORTER:
         return None
     at = instant(event, "eventTime") or instant(event, "deprecatedFirstTimestamp") or created(event)

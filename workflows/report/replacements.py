@@ -1,4 +1,4 @@
-"""When a run's replacements opened and closed, from its events and the records that are still stored."""
+"""Reconstruction of when a run's replacements opened and closed, from its events and the stored records."""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -30,7 +30,7 @@ def replacements(past: History, stored: Records, ended: datetime, *, failed: boo
 
 
 def _of_events(events: Iterable[ReplacementChanged]) -> list[Replacement]:
-    """A Machine that is updated in place twice has two records of the same name."""
+    """Pair opening and closing events into replacements. A Machine updated in place twice has two of the same name."""
     found: list[Replacement] = []
     for event in events:
         opening = next((each for each in found if each.name == event.name and each.closed_at is None), None)

@@ -1,6 +1,7 @@
 """Pair each removed machine with its replacement, and turn machine events into time spans.
 
-Cluster API does not record which Machine replaces which. A new one takes the slot of its pool that was vacated first.
+Cluster API does not record which Machine replaces which, so a new one is assigned to the replica of its pool that was
+vacated first.
 """
 
 from collections.abc import Iterable, Sequence
@@ -15,7 +16,7 @@ from workflows.report.record import Slot, Span
 EMPTY = (State.DELETING, State.ABSENT)
 
 Change = tuple[datetime, State, str, str]
-"""Time, state, machine and what it waits for."""
+"""A replica's state change: its time, the new state, the machine and the reason for waiting."""
 
 
 @dataclass
@@ -24,7 +25,7 @@ class _Place:
     pool: str | None
     changes: list[Change] = field(default_factory=list)
     lost_at: datetime | None = None
-    """Events were lost at this time, and none has mentioned this slot since."""
+    """The time when events were lost, if none has mentioned this replica since. Otherwise None."""
 
     def turn(self, at: datetime, state: State, machine: str, waits_for: str = "") -> None:
         self.lost_at = None
@@ -44,14 +45,16 @@ class _Place:
         return self.changes[-1][2]
 
     def takes(self, event: MachineChanged) -> bool:
-        """Return whether the new machine can be the replacement for the one in this slot."""
+        """Return whether the new machine can be the replacement for this replica's machine."""
         if self.state not in EMPTY or self.scope not in (event.scope, "cluster") or self.pool not in (None, event.pool):
             return False
         deleting_since = next((at for at, state, _, _ in self.changes if state is State.DELETING), event.at)
         return self.state is State.ABSENT or deleting_since < (event.created or event.at)
 
     def backdate(self, at: datetime) -> None:
-        """The slot was refilled at this time, before any poll saw that its machine was gone."""
+        """Move the start of the replica's vacancy back to `at`, because it was refilled before any poll saw its machine
+        gone.
+        """
         if self.changes and self.state is State.ABSENT and self.changes[-1][0] > at:
             self.turn(at, State.ABSENT, self.changes.pop()[2])
 
@@ -104,9 +107,9 @@ class _Places:
 
 
 def slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:
-    """Return the slots whose machine was replaced or unavailable, by scope and in the order of their first event.
+    """Return the replicas whose machine was replaced or unavailable, by scope and in the order of their first event.
 
-    `present`: the Machines that exist now. Their timestamps stand in for lost events.
+    `present` holds the Machines that exist now. Their timestamps substitute for lost events.
     """
     places = _Places()
     for event in _with_lost_arrivals(events, ended_at, present):

@@ -1,4 +1,4 @@
-"""How the page looks: on a light screen, on a dark one, and on paper."""
+"""The HTML report's stylesheet, for light mode, dark mode and print."""
 
 STYLE = """
 :root {

@@ -1,4 +1,4 @@
-"""A Report for people: as lines for a terminal, and as Markdown."""
+"""Rendering of a Report as terminal text and as Markdown."""
 
 import re
 import sys
@@ -12,14 +12,14 @@ from workflows.status.layout import table, wrapped
 from workflows.status.screen import about, starter
 
 WIDTH = 100
-"""Columns of a sentence at most."""
+"""Maximum width of wrapped text, in columns."""
 HEADING = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "WAITED LONGEST FOR")
 SIGNS = re.compile(r"([\\`*_\[\]<>|#])")
-"""What Markdown would not leave as it is."""
+"""The characters that must be escaped in Markdown."""
 
 
 def lines(report: Report, width: int = sys.maxsize) -> Iterator[str]:
-    """All of it but the log. `width`: of the terminal; only commands are longer, which must stay whole to be copied."""
+    """Yield the report without its log, wrapped to `width`. Commands are never wrapped, so that they can be copied."""
     sentence, brake = sentence_and_brake(report)
     yield from _wrapped(f"{report.namespace}/{report.cluster}   run {report.run.name}, {started(report)}", "  ", width)
     yield from _wrapped(f"{mark(report)} {outcome(report)}: {printable(sentence, 2_000)}", "  ", width)
@@ -39,7 +39,7 @@ def lines(report: Report, width: int = sys.maxsize) -> Iterator[str]:
 
 
 def markdown(report: Report) -> Iterator[str]:
-    """For a ticket, or a wiki."""
+    """Yield the report as Markdown lines, for a ticket or wiki."""
     sentence, brake = sentence_and_brake(report)
     yield f"## {_escaped(report.namespace)}/{_escaped(report.cluster)}: {mark(report)} {outcome(report)}"
     yield from ("", _escaped(sentence), "")
@@ -76,7 +76,7 @@ def outcome(report: Report) -> str:
 
 
 def sentence_and_brake(report: Report) -> tuple[str, tuple[str, ...]]:
-    """The last sentence, and the commands of the brake where it has some."""
+    """Return the run's final status message, and its commands to pause the rollout, if any."""
     sentence, commands = report.run.reason, report.run.commands
     return sentence + ("." if commands and not sentence.endswith(".") else ""), tuple(
         printable(command, 500) for command in commands
@@ -84,7 +84,7 @@ def sentence_and_brake(report: Report) -> tuple[str, tuple[str, ...]]:
 
 
 def remarks(report: Report) -> tuple[Mark, ...]:
-    """All marks but the last word, which stands above."""
+    """Return the report's events except failures, because the final status message is already shown above them."""
     return tuple(each for each in report.marks if not each.grave)
 
 
@@ -93,7 +93,7 @@ def started(report: Report) -> str:
 
 
 def when(report: Report) -> str:
-    """Its time, and what it has seen."""
+    """Return a line with the run's start and end, its time in the queue and its machine counts."""
     queued = report.began_at - report.run.created_at
     count, updated = report.replaced, report.run.updated
     parts = [

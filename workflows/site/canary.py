@@ -1,4 +1,4 @@
-"""The keys `soak` and `approval`, and the run parameter that they become."""
+"""The config keys `soak` and `approval`, and their conversion to the run parameter `canary`."""
 
 import json
 from datetime import timedelta
@@ -30,7 +30,7 @@ class Approval(PoolApproval):
 
 
 class Level(Protocol):
-    """The site, a cluster or a pool."""
+    """A config level that can set `soak` and `approval`: the top level, a cluster or a pool."""
 
     @property
     def soak(self) -> str | None: ...

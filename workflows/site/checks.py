@@ -28,7 +28,7 @@ def _on_export(validate: Callable[[str], str]) -> Callable[[str, ValidationInfo]
 
 
 LONGEST = 4000
-"""Characters of an expression or a query."""
+"""Maximum length of an expression or query, in characters."""
 
 
 def _short(text: str) -> str:
@@ -175,7 +175,7 @@ _Location = tuple[str | int, ...]
 
 
 def _levels(cluster: Any) -> Iterator[tuple[_Location, str, Checks]]:
-    """Yield the path within the cluster, the pool key and the checks: the cluster's own, then each pool's."""
+    """Yield (config path, pool key, checks) for the cluster itself and then for each of its pools."""
     yield (), "", cluster.checks
     if cluster.control_plane:
         yield ("controlPlane",), str(Scope.CONTROL_PLANE), cluster.control_plane.checks
@@ -195,13 +195,13 @@ def uncompiled_warning(site: Any) -> str:
 
 
 def checks_of(site: Any, cluster: Any) -> tuple[Check, ...]:
-    """Return the checks of the site, the cluster and its pools; none in watch mode."""
+    """Return a cluster's health checks from the top level, the cluster and its pools. Empty in watch mode."""
     own = (check.spec(pool) for _, pool, checks in _levels(cluster) for check in checks)
     return (*(check.spec() for check in site.checks), *own) if site.enforces(cluster) else ()
 
 
 def require_valid_checks(site: Any) -> None:
-    """Raise a ValidationError at each repeated name and at each admin Secret."""
+    """Raise a ValidationError for each duplicate check name and each use of an admin kubeconfig Secret."""
     _raise(_mistakes(site))
 
 

@@ -61,7 +61,7 @@ class Infrastructure(Part):
 
     @model_validator(mode="after")
     def _may_be_granted(self) -> "Infrastructure":
-        """The exported Role grants the machines by these words."""
+        """Validate the group and kinds, because the exported Role grants access based on them."""
         if reason := no_infrastructure(self.group, self.machines):
             raise ValueError(reason)
         if self.templates != f"{self.machines}Template":
@@ -85,7 +85,7 @@ Patch = Annotated[
         }
     ),
 ]
-"""Text once it is loaded, whatever it was in the file."""
+"""A Talos patch. It is always a string after loading, whatever its form in the config file."""
 
 
 class Defaults(Part):
@@ -127,7 +127,7 @@ class Pool(Part):
     checks: Checks = ()
     """Health checks for this pool, in addition to the cluster's."""
     hooks: Hooks = Hooks()
-    """Hooks for this pool. They run after those of the site and the cluster."""
+    """Hooks for this pool. They run after the top-level and cluster hooks."""
 
 
 class ControlPlane(Pool):
@@ -152,12 +152,12 @@ class Notification(Part):
 
 
 def _absent_if_empty(given: object) -> object:
-    """Early releases took `notify: {}`, and `urlSecret` without a value."""
+    """Treat `notify: {}` and an empty `urlSecret` as unset, because early releases accepted them."""
     return None if given in ({}, {"urlSecret": None}) else given
 
 
 class _Empty(Part):
-    """The same as no `notify`."""
+    """An empty mapping, equivalent to omitting `notify`."""
 
 
 OptionalNotification = Annotated[
@@ -196,7 +196,7 @@ class Exempt(Part):
 
     @property
     def keys(self) -> tuple[str, ...]:
-        """The pools as the run parameter `exempt` names them."""
+        """The exempt pools' keys, as used in the run parameter `exempt`."""
         workers = (pool_key(Scope.WORKERS, name) for name in self.machine_deployments)
         return (*([str(Scope.CONTROL_PLANE)] if self.control_plane else []), *workers)
 
@@ -255,7 +255,10 @@ class Cluster(Part):
     def _exported_pools_are_complete(
         cls, given: Any, validate: ValidatorFunctionWrapHandler, info: ValidationInfo
     ) -> Any:
-        """With an overlay every entry is exported. Skipping an incomplete one would have its pool pruned."""
+        """Require complete pools if the cluster has an overlay.
+
+        Skipping an incomplete one would get its pool pruned.
+        """
         errors: list[Any] = []
         if info.data.get("overlay"):
             pools = enumerate(given) if isinstance(given, list | tuple) else ()

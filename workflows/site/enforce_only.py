@@ -8,12 +8,12 @@ from pydantic.alias_generators import to_camel
 from pydantic_core import InitErrorDetails
 
 KEYS = ("protect", "soak", "approval", "checks", "hooks", "max_concurrent_clusters")
-"""Attributes of the site, a cluster or a pool."""
+"""The attributes, at the top, cluster or pool level, that require enforce mode."""
 _Location = tuple[str | int, ...]
 
 
 def require_enforce(site: Any) -> None:
-    """Raise a ValidationError at each of these keys that applies to no enforced cluster."""
+    """Raise a ValidationError for each enforce-only key that applies to no enforced cluster."""
     errors = [
         InitErrorDetails(
             type="value_error", loc=(*path, to_camel(key)), input=value, ctx={"error": ValueError(_error(whom))}

@@ -1,4 +1,4 @@
-"""What the values of a site file look like: patterns with their words, and what all its parts have in common."""
+"""Value patterns for the config file, their descriptions for error messages, and the base class of its sections."""
 
 from collections.abc import Sequence
 from typing import Annotated, Any
@@ -65,7 +65,7 @@ FORMS = {
     OBJECT_NAME: "an object name: lowercase letters, digits, hyphens and dots",
     ENCRYPTED: "a file name that ends with .sops.yaml",
 }
-"""Pattern -> what a text is that fits it."""
+"""Regex pattern -> a description of the expected value, for error messages."""
 
 Name = Annotated[str, Field(pattern=DNS_LABEL)]
 KindName = Annotated[str, Field(pattern=KIND)]
@@ -79,7 +79,10 @@ EXTENSION = "x-"
 
 
 class Part(BaseModel):
-    """A mapping of the file. Unknown keys are refused, and no value is turned into one of another type."""
+    """Base class of the config file's mappings.
+
+    Unknown keys are rejected, and values are never coerced to another type.
+    """
 
     model_config = ConfigDict(
         frozen=True,
@@ -87,7 +90,7 @@ class Part(BaseModel):
         strict=True,
         alias_generator=to_camel,
         populate_by_name=True,
-        use_attribute_docstrings=True,  # an editor shows them
+        use_attribute_docstrings=True,  # editors show them as descriptions
     )
 
     @model_validator(mode="before")

@@ -1,4 +1,4 @@
-"""How the hooks of the site, its clusters and their pools add up."""
+"""Merging and validation of hooks across the top level, clusters and pools."""
 
 import json
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ _Location = tuple[str | int, ...]
 
 @dataclass(frozen=True)
 class HookFiles:
-    """Where the files of `python` hooks are, and whether building the template may import them."""
+    """The folder of the `python` hook files, and whether building the template may import them."""
 
     folder: Path = field(default=Path(), compare=False)
     importable: bool = True
@@ -95,7 +95,7 @@ def in_order(site: Any, phase: Phase) -> tuple[Hook, ...]:
 
 
 def require_valid_hooks(site: Any) -> None:
-    """Raise a ValidationError at each repeated or redefined name, and for a phase that has no order."""
+    """Raise a ValidationError for each duplicate or redefined hook name, and for a phase with contradictory orders."""
     errors = [
         InitErrorDetails(type="value_error", loc=path, input=None, ctx={"error": ValueError(text)})
         for path, text in _mistakes(site)
@@ -133,7 +133,10 @@ def as_hook(given: Any) -> Hook:
 
 
 def changes(site: Any, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
-    """Return the fields of the site that change when hooks are appended to one level. Raises ValueError."""
+    """Return the Site fields that change when hooks are appended at the top, cluster or pool level.
+
+    Raises ValueError.
+    """
     if cluster is None and pool is None:
         return {"hooks": site.hooks + hooks}
     found = [each for each in site.clusters if cluster in (None, each.name, f"{each.namespace}/{each.name}")]

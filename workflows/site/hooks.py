@@ -1,4 +1,7 @@
-"""One level's `hooks` in the config file. Nothing here imports a hook's code. Docstrings become the reference."""
+"""The model of a `hooks` section in the config file.
+
+It never imports hook code. Its docstrings become the reference page.
+"""
 
 import re
 from collections.abc import Iterator
@@ -20,7 +23,7 @@ RESERVED_ACCOUNTS = frozenset(
 )
 """The orchestrator's ServiceAccounts. Each can write permits or start a run that does."""
 LONGEST_NAME = 40
-"""With its prefix, the name of a hook's template stays within 63 characters."""
+"""Maximum length of a hook's name, so that its template's name with the prefix stays within 63 characters."""
 
 
 def _short(name: str) -> str:
@@ -75,7 +78,7 @@ class HookEnv(Part):
     name: Annotated[str, Field(pattern=NOT_BLANK)]
     """Name of the variable."""
     value: str | None = None
-    """Its value. Set this or `valueFrom`."""
+    """The variable's value. Set this or `valueFrom`."""
     value_from: dict[str, Any] | None = None
     """A Kubernetes `EnvVarSource`, such as `secretKeyRef`."""
 
@@ -119,7 +122,10 @@ class Hook(Part):
     """
 
     name: Annotated[Name, AfterValidator(_short)]
-    """Name of the step, up to 40 characters. A phase and a name have one definition in the whole file."""
+    """Name of the step, up to 40 characters.
+
+    Within a phase, a name must have the same definition throughout the file.
+    """
     python: Annotated[Any, AfterValidator(_code), WithJsonSchema({"type": "string", "pattern": LOCATION})] = None
     """`FILE:ATTRIBUTE` of a Hera `@script` function or template, relative to the config file. Only `export` imports
     it, also with `--check`. Set one of `python`, `container` and `templateRef`."""
@@ -130,7 +136,7 @@ class Hook(Part):
     inputs: tuple[Annotated[str, AfterValidator(_value)], ...] = Field(default=(), strict=False)
     """With `templateRef`: the values that the template declares as inputs, such as `machine`."""
     with_: Annotated[dict[str, str], AfterValidator(_constants)] = Field(default={}, alias="with")
-    """Constant text for further inputs."""
+    """Additional inputs for the hook, as constant strings."""
     service_account_name: Annotated[ObjectName, AfterValidator(_not_reserved)] | None = None
     """A ServiceAccount of yours in `argo.namespace`. The default, `capi-rollout-hook`, may only report results."""
     timeout: Annotated[str, BeforeValidator(_with_unit), AfterValidator(_usable_timeout)] = "10m"
@@ -161,13 +167,13 @@ class Hooks(Part):
     """Steps of your own, by phase. Each list runs in order."""
 
     before_rollout: tuple[Hook, ...] = Field(default=(), strict=False)
-    """Before the first machine of a run."""
+    """Hooks that run before the first machine of a run."""
     before_machine: tuple[Hook, ...] = Field(default=(), strict=False)
-    """Before each machine is removed."""
+    """Hooks that run before each machine is removed."""
     after_machine: tuple[Hook, ...] = Field(default=(), strict=False)
-    """After each machine has been replaced."""
+    """Hooks that run after each machine has been replaced."""
     after_rollout: tuple[Hook, ...] = Field(default=(), strict=False)
-    """At the end of a run, also after a failure or a stop. A failed hook does not skip the others."""
+    """Hooks that run at the end of a run, also after a failure or a stop. A failed hook does not skip the others."""
 
     def of(self, phase: Phase) -> tuple[Hook, ...]:
         found: tuple[Hook, ...] = getattr(self, phase.name.lower())

@@ -34,7 +34,9 @@ class ImageFactory(Part):
 
     @property
     def spec(self) -> dict[str, Any]:
-        """The fields that are set. The provider treats an empty list as a change at every comparison."""
+        """The schematic without its empty fields, because the provider treats an empty list as a change at every
+        comparison.
+        """
         return {key: value for key, value in self.model_dump(mode="json", by_alias=True).items() if value}
 
 

@@ -73,7 +73,7 @@ class Site(Part):
     enforce: bool = False
     """Block each machine's removal until a run permits it. If false, runs only monitor. See docs/enforce-setup.md."""
     preconditions: Preconditions = Preconditions()
-    """What must hold before a machine is replaced. See docs/preconditions.md."""
+    """Conditions that must hold before a machine is replaced. See docs/preconditions.md."""
     protect: bool = False
     """Enforce mode: reject deleting a pool that has machines, or a scale-down over the budget. See docs/protect.md."""
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
@@ -85,7 +85,7 @@ class Site(Part):
     checks: Checks = ()
     """Enforce mode: health checks before each healthy machine and after the last. See docs/checks.md."""
     hooks: Hooks = Hooks()
-    """Enforce mode: your own steps around each rollout and machine. Those of the cluster and the pool follow them."""
+    """Enforce mode: your own steps around each rollout and machine. Cluster and pool hooks run after them."""
     max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
     """Enforce mode: how many clusters may roll out at once. No limit by default. See docs/fleet.md."""
     control_plane_provider: Provider = registry.DEFAULT
@@ -253,12 +253,12 @@ class Site(Part):
 
     @property
     def notify_secrets(self) -> tuple[str, ...]:
-        """Names of the Secrets that say who is told how the runs go."""
+        """Names of the Secrets that hold the notification receivers' URLs."""
         found = (self.notify, *(cluster.notify for cluster in self.clusters))
         return tuple(dict.fromkeys(each.secret for each in found if each and each.receiver != Notify.NOBODY))
 
     def patch_sources(self, cluster: Cluster, pool: Pool) -> list[PatchSource]:
-        """Return how the file spells the patches of a pool; empty for a site that was built in Python."""
+        """Return a pool's patches as written in the config file. Empty for a Site that was built in Python."""
         return self._patch_sources.by_pool.get((cluster.namespace, cluster.name, pool.name), [])
 
     def enforces(self, cluster: Cluster) -> bool:
@@ -287,7 +287,10 @@ class Site(Part):
         return tuple(dict.fromkeys(filter(None, map(self.adapter_of, self.clusters_in(namespace)))))
 
     def service_account_of(self, cluster: Cluster) -> str | None:
-        """Return NAMESPACE/NAME of the account whose DELETE the gate holds; None if the gate holds no DELETE."""
+        """Return the provider's ServiceAccount whose DELETE is gated, as NAMESPACE/NAME.
+
+        None if DELETE is not gated.
+        """
         adapter = self.adapter_of(cluster)
         if adapter is None or not isinstance(adapter.gate, DeleteGate):
             return None
@@ -300,7 +303,9 @@ class Site(Part):
         return self.events.enabled and any(map(self.adapter_of, self.clusters))
 
     def asked_parameters(self, cluster: Cluster) -> dict[str, str]:
-        """Return a cluster's own `parameters`. The site's remediation is off where the provider does not allow it."""
+        """Return a cluster's own `parameters`, with inherited remediation turned off if its provider does not support
+        it.
+        """
         adapter = self.adapter_of(cluster)
         inherits = self.remediation.enabled or "maxRemediations" in self.parameters
         return cluster.parameters | (
@@ -308,7 +313,10 @@ class Site(Part):
         )
 
     def own_parameters(self, cluster: Cluster) -> dict[str, str]:
-        """Return the run parameters of this cluster alone. `enforce` is one: an unlisted cluster has no gate."""
+        """Return the run parameters specific to this cluster.
+
+        They include `enforce`, because an unlisted cluster has no gate.
+        """
         provider = self.provider_of(cluster)
         own = self.asked_parameters(cluster) | (
             {} if provider == registry.DEFAULT else {"controlPlaneProvider": provider}
@@ -351,7 +359,9 @@ class Site(Part):
 
     @property
     def suspends(self) -> bool:
-        """Whether a run can be suspended: for an approval, until a maintenance window, or to give up its slot."""
+        """Whether a run can be suspended: for an approval, for a maintenance window, or to release the fleet's
+        semaphore.
+        """
         settings = (each for cluster in self.enforced for each in parse_canary(self._canary_of(cluster)).values())
         windows = any(self.windows if each.windows is None else each.windows for each in self.enforced)
         may_last = self.has_checks or self.soaks or bool(self.preconditions.probes)
@@ -360,7 +370,10 @@ class Site(Part):
 
     @property
     def waits(self) -> bool:
-        """Whether a run can wait on purpose. The steps then keep `argo.deadline`: Argo would count the waits."""
+        """Whether a run can have deliberate waits.
+
+        If so, the steps enforce `argo.deadline`, because Argo would count the waits.
+        """
         return (
             bool(self.max_concurrent_clusters)
             or self.suspends
@@ -370,13 +383,13 @@ class Site(Part):
         )
 
     def parameters_of(self, namespace: str, name: str) -> dict[str, str]:
-        """What the runs of one cluster are told where nobody says otherwise; clusters of others have the site's."""
+        """Return a cluster's default run parameters. An unlisted cluster gets the top-level ones."""
         own = (self.own_parameters(cluster) for cluster in self.clusters_in(namespace) if cluster.name == name)
         return self.windows_of_runs | self.parameters | next(own, {})
 
     @property
     def windows_of_runs(self) -> dict[str, str]:
-        """As a parameter of every run; {} = there are none."""
+        """The top-level maintenance windows as a run parameter. Empty if there are none."""
         return {"windows": "; ".join(self.windows)} if self.windows else {}
 
     def infrastructure_in(self, namespace: str) -> tuple[Kind, ...]:

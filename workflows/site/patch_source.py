@@ -13,25 +13,28 @@ KEEP_BOM = "keepBom"
 @dataclass(frozen=True, slots=True)
 class PatchSource:
     text: str
-    """What is exported. The providers compare it byte by byte, so a different text replaces machines."""
+    """The exported text. The providers compare it byte by byte, so any change replaces machines."""
     place: Place
     documents: tuple[Node, ...]
     serialized: bool = False
-    """The text was generated from a mapping or a list."""
+    """True if the text was generated from a mapping or a list."""
     dropped_bom: bool = False
-    """The file starts with a byte order mark that is not in the text."""
+    """True if the file starts with a byte order mark that was dropped from the text."""
 
 
 @dataclass(frozen=True, slots=True)
 class PatchSources:
-    """The sources of a site's patches. They do not affect whether two sites are equal."""
+    """The source form of all patches in the config file. It is ignored when two Sites are compared."""
 
     by_pool: dict[tuple[str, str, str], list[PatchSource]] = field(default_factory=dict, compare=False)
     """(namespace, cluster, pool) -> its patches."""
 
 
 def read_patch(entry: Node, folder: Path) -> PatchSource:
-    """Raises NotYaml and OverLimit; for a file also OSError and UnicodeDecodeError."""
+    """Read one `strategicPatches` entry.
+
+    Raises NotYaml or OverLimit, and for a file also OSError or UnicodeDecodeError.
+    """
     keys = entry.entries()
     keep_bom = keys[KEEP_BOM].value if KEEP_BOM in keys else False
     if keys.keys() - {KEEP_BOM} == {"file"} and isinstance(keep_bom, bool):

@@ -1,8 +1,8 @@
-"""Unquoted values that a mapping patch cannot carry unchanged.
+"""Detection of unquoted values that change when a mapping patch is serialized.
 
-YAML reads `off`, `010` and `1.10` as `false`, `8` and `1.1`, and that is how a mapping is serialized. Talos keeps the
-spelling in a text field. Exporting the spelling instead would change the patches of existing pools and replace their
-machines, also when the earlier export is not at hand. So the user has to choose.
+YAML reads `off`, `010` and `1.10` as `false`, `8` and `1.1`, and a mapping is serialized that way, whereas Talos keeps
+the spelling in a text field. Exporting the original spelling would change the patches of existing pools and replace
+their machines, even when the earlier export is unavailable for comparison. The user therefore has to choose.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""The key `preconditions`, and the run parameters that it becomes."""
+"""The config key `preconditions`, and its conversion to run parameters."""
 
 from typing import Annotated
 
@@ -31,22 +31,34 @@ class ClusterPreconditions(Part):
 
 
 class Preconditions(ClusterPreconditions):
-    """What a run in enforce mode verifies before each permit. Kubernetes versions are always verified."""
+    """The conditions that a run in enforce mode verifies before each permit.
+
+    Kubernetes versions are always verified.
+    """
 
     references: bool = False
-    """The referenced templates exist, and the Secrets that the run may read. Grants `list` on the templates."""
+    """Verify that the referenced templates exist, and any referenced Secrets the run may read.
+
+    Grants `list` on the templates.
+    """
     talosctl: TalosctlImage | None = None
-    """The Talos configuration validates with the talosctl of this image. Use your newest Talos version as the tag."""
+    """Validate the Talos configuration with the talosctl of this image. Use your newest Talos version as the tag."""
     hosts: bool = False
-    """Sidero Metal and Metal3: a freed host comes back. Grants `list` on the hosts, for Sidero by a ClusterRole."""
+    """Sidero Metal and Metal3: verify that a freed host can be reused.
+
+    Grants `list` on the hosts, for Sidero by a ClusterRole.
+    """
     images: bool = False
-    """The installer or OS image exists. The step pods must be able to reach it."""
+    """Verify that the installer or OS image exists. The step pods must be able to reach it."""
     disruption_budgets: DisruptionBudgets | None = None
-    """No PodDisruptionBudget makes a drain impossible. The step pods must be able to reach the workload cluster."""
+    """Verify that no PodDisruptionBudget makes a drain impossible.
+
+    The step pods must be able to reach the workload cluster.
+    """
 
     @property
     def probes(self) -> str:
-        """The run parameter `preconditions`."""
+        """The enabled probes, as the value of the run parameter `preconditions`."""
         budgets = self.disruption_budgets
         enabled = {
             Probe.REFERENCES: self.references,

@@ -1,4 +1,4 @@
-"""Parameters of a run that the site file sets for all runs."""
+"""Validation of the run parameters that the config file sets."""
 
 from typing import Annotated
 
@@ -10,7 +10,7 @@ from workflows.yamls.hints import did_you_mean
 
 RUNS_OWN = ("clusterName", "clusterNamespace", "scope", "tcpGeneration", "acknowledge")
 OF_THE_SITE = tuple(knob.name for knob in ASKED if knob.name not in RUNS_OWN)
-"""Parameters of a run that may have a value for all runs."""
+"""Names of the run parameters that the config file may set."""
 
 
 def _known(given: dict[str, str]) -> dict[str, str]:
@@ -33,4 +33,4 @@ _Text = Annotated[
     ),
 ]
 RunValues = Annotated[dict[str, _Text], AfterValidator(_known)]
-"""Name -> text, as the WorkflowTemplate has it; checked as the steps will."""
+"""Run parameters as name -> string, as in the WorkflowTemplate, validated with the steps' own parser."""

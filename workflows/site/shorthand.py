@@ -1,4 +1,4 @@
-"""What people may write shorter in a site file, written out: `defaults` of the pools, patches that are not text."""
+"""Expansion of the config file's shorthands: pool `defaults`, and patches given as mappings or files."""
 
 from collections.abc import Callable
 from functools import partial
@@ -15,9 +15,10 @@ PATCHES = "strategicPatches"
 
 
 def written_out(root: Node, folder: Path, mistakes: list[str], sources: PatchSources | None = None) -> Node:
-    """The same with every pool complete and every patch as text. `folder`: where a patch's `file` is looked for.
+    """Return the document with defaults applied to every pool and every patch converted to text.
 
-    What is not a Talos configuration is added to `mistakes`, each once. `sources` receives the patches as written.
+    A patch's `file` is relative to `folder`. Invalid patches are added to `mistakes`, each once. `sources` receives the
+    patches as written.
     """
     defaults, patches = root.entries("defaults"), _Patches(folder, mistakes)
     by_pool = sources.by_pool if sources else {}
@@ -38,7 +39,10 @@ def written_out(root: Node, folder: Path, mistakes: list[str], sources: PatchSou
 
 
 def _with_defaults(pool: Node, defaults: dict[str, Node]) -> Node:
-    """What the pool says itself wins; its patches come after those of the defaults, as Talos applies them."""
+    """Return the pool merged over the defaults.
+
+    Its own values win, and its patches follow the default ones, in the order Talos applies them.
+    """
     if not isinstance(pool.value, dict):
         return pool
     own = pool.value
@@ -49,7 +53,10 @@ def _with_defaults(pool: Node, defaults: dict[str, Node]) -> Node:
 
 
 def _changed(node: Node, path: tuple[str, ...], change: Callable[[Node], Node]) -> Node:
-    """The same with what is at the path changed; `*` is every item of a list. What is not there is left out."""
+    """Return a copy with `change` applied at `path`, where `*` means every list item.
+
+    A missing path changes nothing.
+    """
     if not path:
         return change(node)
     key, *rest = path
@@ -61,7 +68,7 @@ def _changed(node: Node, path: tuple[str, ...], change: Callable[[Node], Node]) 
 
 
 class _Patches:
-    """Reads and checks each entry once, however many pools share it."""
+    """A reader that parses and validates each patch once, however many pools share it."""
 
     def __init__(self, folder: Path, mistakes: list[str]) -> None:
         self._folder, self._mistakes = folder, mistakes
@@ -77,7 +84,7 @@ class _Patches:
             sources.append(self._read[key])
             return Node(self._read[key].text, entry.place)
 
-        for name in ("version", "talosVersion"):  # 1.10 lacks its v; quotes would not help
+        for name in ("version", "talosVersion"):  # report 1.10 as lacking its v, not as a number
             pool = _changed(pool, (name,), lambda node: Node(node.typed, node.place) if node.typed else node)
         return _changed(pool, (PATCHES, "*"), text)
 

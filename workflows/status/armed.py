@@ -1,4 +1,6 @@
-"""When a brake that a person has armed is pulled: at a breach that is seen, never at one that is only concluded."""
+"""`watch --arm-brake`: pause the rollout automatically on a budget violation that is observed, never on an inferred
+one.
+"""
 
 from collections.abc import Callable
 
@@ -15,7 +17,10 @@ from workflows.status.situation import Situation
 
 
 def armed(cluster: ManagementCluster, tell: Callable[[str], object]) -> Callable[[Situation], None]:
-    """Return the action for each poll. It skips the first one, whose violation may be over at the next."""
+    """Return a callback for each poll that pauses the violating pools.
+
+    It skips the first poll, whose violation may be transient.
+    """
     polled: bool = False
     told: set[str] = set()
 
@@ -39,13 +44,13 @@ def to_pause(look: Look) -> tuple[Pool, ...]:
     if is_unreachable(snapshot) or look.memory.jumping_since is not None:
         return ()
     if snapshot.cluster.deleting:
-        return ()  # all machines go by intent, and a pause would block the deletion
+        return ()  # all machines are meant to go, and a pause would block the deletion
     broken = {scope for counts in budgets(look) if _is_seen(counts, look) for scope in _scopes(counts, look)}
     return tuple(pool for pool in unbraked(snapshot) if pool.scope in broken and not is_held(snapshot, pool))
 
 
 def _is_seen(counts: Counts, look: Look) -> bool:
-    """Not from a report that is old, or that a machine's Node has stopped sending."""
+    """Return whether the budget is violated according to current data, not stale or unreported Node status."""
     return any(over_budget(counts, look)) and not any(map(is_hidden, (*counts.not_ready, *counts.deleting)))
 
 

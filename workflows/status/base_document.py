@@ -5,12 +5,12 @@ from pydantic.alias_generators import to_camel
 
 
 class Document(BaseModel):
-    """What all documents for programs have in common."""
+    """Base class of the machine-readable output documents: immutable, with camelCase keys."""
 
     model_config = ConfigDict(
         frozen=True,
         alias_generator=to_camel,
         populate_by_name=True,
-        use_attribute_docstrings=True,  # the schema has them
-        json_schema_serialization_defaults_required=True,  # they are always printed
+        use_attribute_docstrings=True,  # they become schema descriptions
+        json_schema_serialization_defaults_required=True,  # fields with defaults are always printed
     )

@@ -16,7 +16,10 @@ _NAMES_A_CLUSTER = (CLUSTER_LABEL, f"{MARK}cluster")
 
 
 class Batch:
-    """A ManagementCluster for a single poll of each of `clusters`, given as (namespace, name). It never reads again."""
+    """A caching ManagementCluster for one poll of each of `clusters`, given as (namespace, name).
+
+    It never refreshes.
+    """
 
     def __init__(self, cluster: ManagementCluster, clusters: Collection[tuple[str, str]]) -> None:
         self._cluster = cluster
@@ -36,7 +39,7 @@ class Batch:
         return self._objects[key]
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
-        """The probe of a gate. If it conflicts, the next one needs the current object."""
+        """Forward the gate probe and drop the cached object, so that a retry after a conflict reads the current one."""
         self._objects.pop((kind, namespace, body["metadata"]["name"]), None)
         return self._cluster.update_status(kind, namespace, body, dry_run=dry_run)
 
@@ -50,7 +53,9 @@ class Batch:
         return [read(each) for each in here if wanted.items() <= (each["metadata"].get("labels") or {}).items()]
 
     def _of_all(self, kind: Kind, namespace: str, key: str) -> builtins.list[Object] | None:
-        """None if the request fails, as without permission to list in all namespaces: each cluster then asks itself."""
+        """Return the cached list for all clusters, or None if the request fails, such as without cluster-wide
+        permission. Each cluster then lists on its own.
+        """
         request = kind, "" if self._spread and kind != WORKFLOW else namespace, key and f"{key} in ({self._names})"
         if request not in self._lists:
             try:

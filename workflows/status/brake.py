@@ -1,4 +1,4 @@
-"""`brake` and `release`: flags in, text and exit code out."""
+"""The `brake` and `release` commands: their options, output and exit codes."""
 
 import sys
 from collections.abc import Iterator
@@ -100,7 +100,7 @@ def release(which: Which, yes: Yes = False, pool: Pools = None) -> None:
 
 
 def _left_paused(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> Iterator[str]:
-    """Describe the pauses of others, which include a brake pasted from a run's message."""
+    """Describe the pauses that `brake` did not set, including those made with the commands from a run's message."""
     annotate = f"kubectl -n {snapshot.cluster.namespace} annotate"
     for one in (one for one in pauses if not one.by):
         yield f"{one} stays paused: `brake` did not pause it. If you annotated it yourself, run:"
@@ -110,7 +110,7 @@ def _left_paused(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> I
 
 
 def goes_on(snapshot: "Snapshot", pools: "tuple[Pool, ...]") -> Iterator[str]:
-    """What pausing does not stop."""
+    """Yield a warning for each deletion or in-place update in progress that a pause does not fully stop."""
     from guards.kube.capi.control_planes import registry
     from guards.kube.capi.control_planes.adapter import DeleteGate
 

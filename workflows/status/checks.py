@@ -54,7 +54,7 @@ def secrets_in(cluster: ManagementCluster, run_namespace: str) -> Secrets:
 
 
 def try_checks(client: Client, run_namespace: str, checks: Iterable[tuple[str, str, Check]]) -> tuple[Tried, ...]:
-    """`checks`: each with its Cluster's namespace and name. Their Secrets are read from `run_namespace`."""
+    """Evaluate (namespace, cluster name, check) entries in parallel. Their Secrets are read from `run_namespace`."""
     read = secrets_in(client, run_namespace)
 
     def evaluate(each: tuple[str, str, Check]) -> Tried:

@@ -1,4 +1,4 @@
-"""`status`, `watch` and `explain`: flags in, text and exit code out."""
+"""The `status`, `watch`, `explain`, `runs` and `stop` commands: their options, output and exit codes."""
 
 import sys
 from collections.abc import Callable, Iterator
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from workflows.terminal.options import Target
 
 OF_A_RUN = tuple(knob.name for knob in ASKED if knob.name not in ("clusterName", "clusterNamespace"))
-"""All parameters of a run but those that say which Cluster."""
+"""Names of all run parameters except those that select the Cluster."""
 
 NO_ACTIVE_RUN = "no run is active; waiting for the next one. For the last one: capi-rollout report"
 
@@ -194,14 +194,14 @@ def _braked(what: str) -> None:
 
 
 def reader(client: "Client", where: "Target", name: str = "") -> "Reader":
-    """`name`: of one run; "" = the latest."""
+    """Return a Reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
     from guards.journal import Journal
     from guards.kube.capi.observe import Observer
     from guards.run import Poller
     from workflows.status.mode import detect
     from workflows.status.situation import Reader
 
-    client.served_version(CLUSTER)  # from here an outage is an error, not something to sit out
+    client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
     mode = detect(client, where.namespace, where.parameters)
     poller = Poller(Observer(client, client, mode.applied_to(where.parameters)), client, Journal(sys.stderr))
     return Reader(client, poller, where.namespace, name, (client.reads, poller.observer.pace), mode)
@@ -214,7 +214,7 @@ def to_the_end(
     act: "Callable[[Situation], None] | None" = None,
     form: Stream = Stream.TABLE,
 ) -> None:
-    """Show every change until the run has ended, and leave with its exit code."""
+    """Show every change until the run has ended, then exit with its exit code."""
     end = followed(reader, console, timeout, act, form)
     say_result(end.exit, end.sentence, end.commands)
 
@@ -242,7 +242,7 @@ def console(*, stderr: bool = False) -> "Console":
 
 @contextmanager
 def left_alone() -> Iterator[None]:
-    """Ctrl-C ends the looking, never the run."""
+    """On Ctrl-C, exit with a note that the run continues."""
     try:
         yield
     except KeyboardInterrupt:

@@ -1,4 +1,4 @@
-"""What `status -o json` prints, and what the screen is made of. Times are the API server's."""
+"""The document that `status -o json` prints, from which the text output is rendered. Times are the API server's."""
 
 import json
 from collections.abc import Iterable
@@ -50,7 +50,9 @@ class RunStatus(Document):
     commands: tuple[str, ...] = ()
     """Shell commands that would have paused the rollout when the run ended."""
     suspended_for: SuspendedFor | None = None
-    """manual: Argo's Suspend; check: it has given up its slot while a check fails; null if it is not suspended."""
+    """Why the run is suspended; null if it is not. manual: Argo's Suspend; check: it released the fleet's semaphore
+    while a check fails.
+    """
 
 
 class PoolStatus(Document):
@@ -104,7 +106,7 @@ class Status(Document):
     machines: tuple[MachineStatus, ...]
     insights: tuple[Insight, ...]
     gate: GateStatus | None = None
-    """Null in watch mode."""
+    """The state of the admission gate; null in watch mode."""
 
 
 def schema() -> str:
@@ -135,19 +137,19 @@ def document(now: Situation) -> Status:
 
 
 def _machines(look: Look) -> Iterable[Machine]:
-    """In enforce mode, outdated machines are listed in rollout order."""
+    """Return the machines. In enforce mode, outdated ones are listed in rollout order."""
     pools = pools_in_order(look) if look.snapshot.gate else ()
     turn = {m.uid: place for place, m in enumerate(m for pool in pools for m in in_order(look.snapshot, pool))}
     return sorted(look.machines, key=lambda machine: turn.get(machine.uid, -1))
 
 
 def in_order_of_age(found: Iterable[str]) -> tuple[str, ...]:
-    """The oldest first."""
+    """Return the distinct, non-empty versions, oldest first."""
     return tuple(sorted({each for each in found if each}, key=numbers))
 
 
 def run_status(run: Run, namespace: str, watcher: Watcher | None = None) -> RunStatus:
-    """`watcher`: who holds the Lease."""
+    """Build the status document of a run. `watcher` is the holder of the Lease."""
     return RunStatus(
         name=run.name,
         namespace=namespace,
@@ -187,7 +189,7 @@ def _pool(now: Situation, pool: Pool) -> PoolStatus:
 
 
 def estimate(now: Situation) -> TimeLeft | None:
-    """How long the rest of a roll will take; None = nothing is left, or nothing tells."""
+    """Estimate the rollout's remaining time. Return None if nothing is left or there is no estimate."""
     left = time_left(now.look, now.usual)
     if left is None:
         return None

@@ -1,4 +1,4 @@
-"""Change one object that controllers write too."""
+"""Read-modify-write of an object that controllers also update, with retries on conflict."""
 
 from collections.abc import Callable
 from itertools import count
@@ -8,13 +8,13 @@ from guards.kube.errors import Conflict
 from guards.kube.ports import ManagementCluster, Object
 
 TRIES = 5
-"""Somebody else writes it every few seconds at most."""
+"""Number of attempts on conflict. Other writers update the object every few seconds at most."""
 
 
 def edit(
     cluster: ManagementCluster, kind: Kind, namespace: str, name: str, change: Callable[[Object], Object | None]
 ) -> bool:
-    """Write what `change` makes of the object as it is now; None = leave it as it is. Whether it was written."""
+    """Apply `change` to the current object and write the result, unless it is None. Return whether it was written."""
     for attempt in count(1):
         changed = change(cluster.get(kind, namespace, name))
         if changed is None:

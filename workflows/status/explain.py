@@ -1,4 +1,4 @@
-"""Why it is not moving, in one paragraph: what is waited for, since when, for how long still, and what to type."""
+"""The text of `explain`: what a rollout is waiting for, since when and for how long, and which commands to run."""
 
 from collections.abc import Iterator
 from datetime import datetime, timedelta
@@ -58,7 +58,7 @@ def _of_rollout(now: Situation) -> tuple[str, tuple[str, ...]]:
     if scope is not None and (reason is None or reason.level is not Level.ERROR):
         verdict = decide(now.look, scope)
         if reason is None or not (reason.machine or reason.what in verdict.sentence):
-            sentences.insert(0, _sentence(verdict.sentence))  # in the words of the step's own log
+            sentences.insert(0, _sentence(verdict.sentence))  # the same message as in the step's log
         sentences += [_reason(each) for each in of_gate(now)][:1]
         sentences += [*_deadline(now, scope, verdict), *_left(now)]
     return " ".join([*sentences, *queue]), reason.commands if reason else _to_look_at(now.look)
@@ -95,7 +95,7 @@ def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
 
 
 def _waited_for(now: Situation) -> Scope | None:
-    """The first scope that is not done; before all others the one that a step is watching."""
+    """Return the unfinished scope that a step is monitoring, else the first unfinished one, or None."""
     scopes = [scope for scope in now.look.scopes_with_pools if unfinished(now.look.snapshot, (scope,))]
     return max(scopes, key=lambda scope: _is_watched(now, scope), default=None)
 
@@ -105,13 +105,13 @@ def _is_watched(now: Situation, scope: Scope) -> bool:
 
 
 def _to_look_at(look: Look) -> tuple[str, ...]:
-    """The first machine that is on its way."""
+    """Return the `kubectl describe` command for the first machine in transition, if any."""
     command = f"kubectl -n {look.snapshot.cluster.namespace} describe machine"
     return tuple(f"{command} {machine.name}" for machine in look.machines if phase(machine) not in AT_REST)[:1]
 
 
 def _deadline(now: Situation, scope: Scope, verdict: Verdict) -> Iterator[str]:
-    """How long the run that looks will go on waiting."""
+    """Yield when the active run last saw progress, when it will time out, and when it polls next."""
     if not _is_watched(now, scope) or verdict.exit is not None:
         return
     progress, limit = timeout(now.look, scope)

@@ -1,4 +1,4 @@
-"""`status --all`: one row per cluster, judged by the same rules as the status of a single one."""
+"""`status --all`: one row per cluster, evaluated by the same rules as a single cluster's status."""
 
 import sys
 from collections.abc import Callable, Iterator, Sequence
@@ -28,7 +28,10 @@ from workflows.terminal.target import Target
 T = TypeVar("T")
 
 BATCH = 25
-"""Clusters that share their lists. Few enough that the objects of one cluster are read within seconds."""
+"""Number of clusters that share list requests.
+
+It is small enough that one cluster's objects are read within seconds.
+"""
 
 
 class State(StrEnum):
@@ -36,7 +39,7 @@ class State(StrEnum):
     """The cluster, its runs or its Lease could not be read."""
     QUEUED = "queued"
     WAITING = "waiting"
-    """For a soak time, a check, an approval, a window, or Resume after Argo's Suspend."""
+    """The run waits for a soak time, a check, an approval, a window, or a Resume after Argo's Suspend."""
     ROLLING = "rolling"
     HELD = "held"
     DEGRADED = "degraded"
@@ -56,7 +59,7 @@ class ClusterRow(Document):
 
 
 class _Once(Poller):
-    """Does not wait for an outage to end: the other clusters are still to be read."""
+    """A Poller that does not retry during an outage, because the other clusters still have to be read."""
 
     def reachable(self, ask: Callable[[], T]) -> T:
         return ask()

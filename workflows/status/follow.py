@@ -1,4 +1,4 @@
-"""One look after the other, until the run has ended."""
+"""The polling loop that follows a run until it ends, and the changes between polls."""
 
 from collections.abc import Callable, Iterator
 from datetime import timedelta
@@ -15,7 +15,7 @@ from workflows.status.screen import activity
 from workflows.status.situation import Reader, Situation
 
 PERIOD = timedelta(seconds=10)
-"""Longest time between two looks; whatever changes wakes earlier."""
+"""Longest time between two polls. A watch event triggers one earlier."""
 
 
 def follow(
@@ -25,9 +25,9 @@ def follow(
     act: Callable[[Situation], None] | None = None,
     idle: Callable[[], None] | None = None,
 ) -> Result:
-    """Show every look until the run that is under way has ended; where there is none, until the next one has.
+    """Show every poll until the active run, or else the next one, has ended, and return its result.
 
-    `act` is given each look too, once it has been shown. `idle` is called once, when it first has to wait for a run.
+    `act` is called with each poll after it is shown. `idle` is called once, the first time there is no active run.
     """
     reader.watch()
     started = reader.poller.clock.now()
@@ -54,7 +54,10 @@ def follow(
 
 
 def changes(before: Status | None, now: Status) -> Iterator[str]:
-    """What is new since the look before, a line each; at the first one all that is not at its best."""
+    """Yield one line for each change since the previous poll.
+
+    At the first poll, yield everything except up-to-date machines.
+    """
     known = dict(_states(before)) if before else {machine.name: Phase.DONE for machine in now.machines}
     for subject, state in _states(now):
         if known.get(subject) != state:

@@ -1,4 +1,4 @@
-"""What the gate does to each pool right now. The core's plan covers only what a run would permit."""
+"""The gate's current effect on each pool. The core's plan, by contrast, covers only what a run would permit."""
 
 from enum import StrEnum
 
@@ -22,7 +22,7 @@ def is_gated(snapshot: Snapshot) -> bool:
 
 
 def exempt_deployments(parameters: Parameters) -> list[str]:
-    """Return the names of the exempt MachineDeployments. The rules do not see them."""
+    """Return the names of the exempt MachineDeployments, which are not in the snapshot."""
     return [key.partition("/")[2] for key in parameters.exempt if key != Scope.CONTROL_PLANE]
 
 

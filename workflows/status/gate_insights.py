@@ -1,4 +1,4 @@
-"""Insights of enforce mode: the core's findings, and what only an observer without a run can see."""
+"""Insights for enforce mode: the core's gate findings, and the problems that arise while no run is active."""
 
 import re
 from collections.abc import Iterator
@@ -27,11 +27,14 @@ from workflows.terminal.program import OWN_COMMAND
 NEEDS_OPERATOR = FINAL | {"scope", "delete-machine", "manual-delete", "override", "unused-permit"}
 _SHOWN_ELSEWHERE = ("override", "replacement", "suspended")
 _COMMAND = re.compile(rf"(?:(?:kubectl|talosctl) |{OWN_COMMAND})[^;'\"]+?(?=(?:(?:;|, or )[^'\"]*)?$)")
-"""A command in a finding. None is followed by a quote, so text quoted from an annotation never matches."""
+"""Regex for a command in a finding's text.
+
+It never matches before a quote, which excludes text quoted from an annotation.
+"""
 
 
 def gate_health(now: Situation) -> Iterator[Insight]:
-    """Yield what is wrong with, or unknown about, the gate itself."""
+    """Yield insights about a gate that is down, misconfigured or unverified."""
     snapshot = now.look.snapshot
     if now.mode.warning:
         yield Insight(level=Level.WARNING, rule="gate", what=now.mode.warning, commands=(DOCTOR,))
@@ -49,7 +52,7 @@ def gate_health(now: Situation) -> Iterator[Insight]:
 
 
 def gate_insights(now: Situation, look: Look) -> Iterator[Insight]:
-    """Yield what is held, why, and what goes next. `look` has the scope of the run in question."""
+    """Yield insights on what is held, why, and what goes next. `look` must have the scope of the relevant run."""
     yield from _overrides(look)
     if is_gated(look.snapshot):
         yield from _of_live_gate(now, look)
@@ -77,7 +80,7 @@ def _of_live_gate(now: Situation, look: Look) -> Iterator[Insight]:
 
 
 def split_commands(finding: Finding) -> tuple[str, tuple[str, ...]]:
-    """Move the commands out of the text, which is wrapped, to lines of their own."""
+    """Return a finding's text and its commands separately, so that wrapping the text does not break them."""
     what = whole(finding)
     commands = tuple(_COMMAND.findall(what)) if finding.rule in {*NEEDS_OPERATOR, "back-off", "approval"} else ()
     for number, command in enumerate(commands, 1):
@@ -92,7 +95,10 @@ def _of_finding(finding: Finding) -> Insight:
 
 
 def _wrong_strategy(look: Look, turn: Turn, finding: Finding) -> Iterator[Insight]:
-    """Once no other pool has work, preflight's refusal takes the place of this."""
+    """Warn about a pool skipped for its strategy while other pools roll out.
+
+    After that, preflight's refusal is shown instead.
+    """
     if turn.pool in look.parked:
         impact = "A run rolls out the other pools, then fails. Correct the strategy, or list the pool under `exempt`."
         yield Insight(level=Level.WARNING, rule=finding.rule, what=whole(finding), impact=impact)

@@ -43,19 +43,21 @@ class ReplacementStatus(Document):
     pool: str
     """control-plane, or workers/NAME."""
     cause: str
-    """permit; unpermitted, such as an override or a manual delete; or inferred, if no run saw the departure."""
+    """How it began: permit; unpermitted, such as an override or a manual delete; or inferred, if no run saw the
+    departure.
+    """
     opened_at: datetime
     departed_at: datetime | None
-    """Null while the permit is unused."""
+    """When the old machine left; null while the permit is unused."""
     successor: str
-    """Empty until there is one."""
+    """Name of the new Machine; empty until there is one."""
     in_place: bool
     scale_down: bool
-    """The replica was removed, so no successor comes."""
+    """True if the replica was removed, so that there is no successor."""
     available_at: datetime | None
-    """The start of the soak time and of stableFor."""
+    """When the successor became available, which starts the soak time and stableFor."""
     waiting_for: str
-    """For people. A check is marked as failing only while a run evaluates it."""
+    """Human-readable reason why it is still open. A check is marked as failing only while a run evaluates it."""
 
 
 class GateStatus(Document):
@@ -65,14 +67,14 @@ class GateStatus(Document):
     reason: str
     """Why the gate is down or unverified."""
     pending: tuple[NextRemoval, ...]
-    """In rollout order; empty while the gate is down."""
+    """The next removal of each pool, in rollout order; empty while the gate is down."""
     overrides: tuple[OverrideStatus, ...]
     replacements: tuple[ReplacementStatus, ...] = ()
-    """Oldest first. The rollout is not complete while there is one."""
+    """The open replacements, oldest first. The rollout is not complete while there is one."""
 
 
 def gate_status(now: Situation, look: Look) -> GateStatus | None:
-    """`look` has the scope of the run in question."""
+    """Return the gate's status, or None in watch mode. `look` must have the scope of the relevant run."""
     if now.proof is None:
         return None
     overrides = active_overrides(look.snapshot)

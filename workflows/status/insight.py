@@ -36,7 +36,7 @@ class Insight(BaseModel):
     commands: tuple[str, ...] = ()
     """Commands to run next."""
     logged: bool = Field(default=False, exclude=True)
-    """The sentence in the log of the step says `what` too."""
+    """True if the step's status message already contains `what`."""
 
 
 def worst_first(found: Iterable[Insight]) -> tuple[Insight, ...]:
@@ -44,7 +44,7 @@ def worst_first(found: Iterable[Insight]) -> tuple[Insight, ...]:
 
 
 def ours(verb: str, snapshot: Snapshot, *flags: str) -> str:
-    """A command of ours that finds this Cluster also where there is no site file."""
+    """Return a CLI command line that selects this Cluster explicitly, so that it works without a config file."""
     cluster = snapshot.cluster
     return cli_hint(verb, cluster.name, "" if cluster.namespace == "default" else cluster.namespace, *flags)
 

@@ -1,6 +1,6 @@
-"""What is worth a person's attention: what is seen, since when, what comes of it, and what to type.
+"""The insights that `status` shows: each problem, its start, its impact and the commands to run.
 
-The words of rules are those of the guards, so that a run's log says the same.
+Rule findings use the same text as a run's log.
 """
 
 from collections.abc import Callable, Iterator
@@ -31,13 +31,19 @@ from workflows.status.situation import Situation
 from workflows.status.suspended import suspended_in_argo
 
 UNWATCHED = timedelta(minutes=2)
-"""A run renews its Lease every 15 s. Its pod may start anew in between."""
+"""Time without a Lease renewal after which a run counts as not polling.
+
+It renews every 15 s, but its pod may restart.
+"""
 SETTLES = timedelta(minutes=1)
-"""The Talos provider finds a new machine in etcd up to half a minute after its Node is Ready."""
+"""Grace period after a machine's Ready condition changes.
+
+The Talos provider finds a new etcd member up to 30 s after its Node is Ready.
+"""
 
 
 def insights(now: Situation) -> tuple[Insight, ...]:
-    """The worst first."""
+    """Return all insights, most severe first."""
     return worst_first(insight for source in SOURCES for insight in source(now))
 
 
@@ -73,7 +79,7 @@ def _at_the_hook(now: Situation) -> Iterator[Insight]:
 
 
 def _stuck(now: Situation) -> Iterator[Insight]:
-    """Machines that take much longer than the others did, or do not move at all."""
+    """Yield a warning for each machine that is much slower than usual or has stalled."""
     for pool in now.look.pools:
         for machine in now.look.snapshot.machines_in(pool):
             usual = usual_time(now.usual, machine)
@@ -98,7 +104,9 @@ def _late(now: Situation, machine: Machine, late: Delay, usual: timedelta | None
 
 
 def held_up(now: Situation) -> Iterator[Insight]:
-    """The Talos provider replaces nothing while etcd or a component is not well; in mid-replacement that is normal."""
+    """Warn if unhealthy etcd or components block the Talos provider, except during a replacement,
+    when that is normal.
+    """
     for pool in now.look.pools:
         machines = now.look.snapshot.machines_in(pool)
         phases = {phase(machine) for machine in machines}
@@ -114,7 +122,10 @@ def held_up(now: Situation) -> Iterator[Insight]:
 
 
 def _blocked(now: Situation) -> Iterator[Insight]:
-    """Yield what keeps a controller from creating a machine. Waiting for a moving control plane is expected."""
+    """Yield the reason why a controller cannot create a machine.
+
+    It is informational while the control plane is rolling out.
+    """
     snapshot = now.look.snapshot
     control_plane_moves = any(phase(m) is not Phase.DONE for m in snapshot.machines_of(Scope.CONTROL_PLANE))
     for pool in now.look.pools:
@@ -138,7 +149,7 @@ def _describe(now: Situation, pool: Pool) -> str:
 
 
 def _refused(now: Situation) -> Iterator[Insight]:
-    """What would keep a run from beginning, or holds up the one that waits."""
+    """Yield the problems that would make preflight refuse a run, or that block the active one."""
     if not any(is_outdated(now.look.snapshot, pool) for pool in now.look.pools):
         return
     for pool in filter(is_paused, now.look.parked):
@@ -167,7 +178,7 @@ def _refused(now: Situation) -> Iterator[Insight]:
 
 
 def _unwatched(now: Situation) -> Iterator[Insight]:
-    """Machines are being replaced, and nobody looks."""
+    """Warn if machines are being replaced while no run is polling."""
     if not moving(now.look.snapshot) or (now.live is None and now.look.parameters.enforce):
         return
     if now.live is None:
@@ -191,7 +202,9 @@ def _unwatched(now: Situation) -> Iterator[Insight]:
 
 
 def _unwatched_since(now: Situation) -> datetime | None:
-    """The oldest sign of this roll that is still there, or the end of the last run where that came later."""
+    """Estimate since when the rollout is unmonitored: its oldest visible change, or the last run's end if that is
+    later.
+    """
     signs = []
     for pool in moving(now.look.snapshot):
         machines = now.look.snapshot.machines_in(pool)
@@ -207,7 +220,7 @@ def _age(now: Situation, instant: datetime) -> timedelta:
 
 
 def in_the_queue(now: Situation) -> Iterator[Insight]:
-    """Runs that Argo has not begun, or has given no slot."""
+    """Yield insights for runs that Argo has not started or that wait for the fleet's semaphore."""
     if now.live and now.live.in_queue:
         yield Insight(
             level=Level.INFO,
@@ -230,7 +243,7 @@ def in_the_queue(now: Situation) -> Iterator[Insight]:
 
 
 def _without_pod(now: Situation) -> Iterator[Insight]:
-    """The run has begun, and its step does not: the image, no room on any node."""
+    """Warn if the run has started but its pod cannot, for example because of the image or a lack of Node capacity."""
     if now.live is None or now.live.phase == "Pending" or not now.live.waits:
         return
     selector = f"-l workflows.argoproj.io/workflow={now.live.name}"
@@ -253,7 +266,7 @@ def _acts(now: Situation) -> Iterator[Insight]:
 
 
 def in_passing(now: Situation) -> Iterator[Insight]:
-    """What the log of a run says in passing."""
+    """Yield the informational findings that a run also logs."""
     shown = {*findings(now.look), *_held_deletions(now)}
     for finding in remarks(now.look):
         if finding not in shown and finding.rule not in ("paused", "newest-spec"):  # shown above, or only logged
@@ -262,7 +275,10 @@ def in_passing(now: Situation) -> Iterator[Insight]:
 
 
 def _unreachable(now: Situation) -> Iterator[Insight]:
-    """Cluster API keeps a Machine's last word for minutes after it has lost sight."""
+    """Warn if Cluster API cannot reach the workload cluster.
+
+    It keeps a Machine's last conditions for minutes afterwards.
+    """
     cluster = now.look.snapshot.cluster
     if is_unreachable(now.look.snapshot):
         yield Insight(
@@ -275,7 +291,9 @@ def _unreachable(now: Situation) -> Iterator[Insight]:
 
 
 def unread(now: Situation) -> Iterator[Insight]:
-    """Yield what the counts leave out. Under a ClusterClass, a pool gets its new version after the pools before it."""
+    """Yield insights on what the status omits: unreadable data, an unsupported control plane, and ClusterClass pools
+    that get the new version later.
+    """
     for pool in (each for each in now.look.pools if each.pending and not is_outdated(now.look.snapshot, each)):
         impact = f"Its machines ({pool.replicas}) will be replaced too, and are not counted yet."
         yield Insight(level=Level.INFO, what=f"{pool}: {pool.pending}", impact=impact)

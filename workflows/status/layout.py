@@ -1,4 +1,4 @@
-"""Sentences, tables and commands in so many columns. Nothing is cut off: what has no room goes to the next line."""
+"""Layout of text, tables and commands for a given width. Content is wrapped, never truncated."""
 
 import sys
 from collections.abc import Iterator, Sequence
@@ -10,22 +10,25 @@ GAP = "  "
 
 
 def columns() -> int:
-    """Of standard output. A pipe has no end: its reader wants a line for each thing."""
+    """Return the terminal's width. For a pipe it is unlimited, so that each item stays on one line."""
     return get_terminal_size().columns if sys.stdout.isatty() else sys.maxsize
 
 
 def wrapped(text: str, width: int, indent: str = GAP) -> list[str]:
-    """Between words, never in a name. `indent`: of all lines but the first."""
+    """Wrap text at spaces, never inside a name. `indent` applies to all lines but the first."""
     return wrap(text, max(width, 1), subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
 
 
 def continued(command: str, width: int) -> str:
-    """On several lines that a shell takes for one."""
+    """Wrap a long command with shell line continuations."""
     return command if len(command) <= width else " \\\n".join(wrapped(command, width - 2, 3 * GAP))
 
 
 def table(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[list[str]]:
-    """The lines of each row, the heading first. Empty columns are left out; those without room stand below the row."""
+    """Yield the lines of each row, heading first.
+
+    Empty columns are omitted, and those that do not fit go below their row.
+    """
     filled = [column for column in zip(*rows, strict=True) if any(column[1:])]
     sizes = [max(map(len, column)) + len(GAP) for column in filled]
     room = max(1, sum(end - len(GAP) <= width for end in accumulate(sizes)))

@@ -16,7 +16,7 @@ from guards.parameters import Parameters
 from workflows.manifests.applied import applied_values, config_maps_in
 
 PROBES = 3
-"""A run may write the RolloutPermit during a probe."""
+"""Number of probe attempts, because a run may write the RolloutPermit during a probe."""
 _APPLIED = {"clusterName", "enforce", "workerOrder", "checks", "canary", "exempt", "controlPlaneProvider", "syncPeriod"}
 _APPLIED |= {"preconditions", "waive"}
 Probe = Callable[[ManagementCluster, Gate], str | None]
@@ -39,18 +39,18 @@ class Proof:
 
 @dataclass(frozen=True, slots=True)
 class Mode:
-    """How a Cluster is rolled out."""
+    """A Cluster's detected mode (enforce or watch), with the related run parameters."""
 
     enforce: bool = False
     worker_order: tuple[str, ...] = ()
     warning: str = ""
-    """What is inconsistent or unreadable about it."""
+    """A warning if the mode's configuration is inconsistent or unreadable. Otherwise empty."""
     checks: str = ""
-    """The run parameter, only ever from the applied WorkflowTemplate."""
+    """The run parameter `checks`, taken only from the applied WorkflowTemplate."""
     provider: str = ""
-    """The `controlPlaneProvider` of its runs; "" to keep the one in the parameters."""
+    """The `controlPlaneProvider` of the Cluster's runs. Empty to keep the one in the parameters."""
     from_template: bool = False
-    """The applied WorkflowTemplate was read, so `checks` and the fields below are those of its runs."""
+    """True if the applied WorkflowTemplate was read, so that `checks` and the fields below come from it."""
     canary: str = ""
     exempt: tuple[str, ...] = ()
     sync_period: timedelta = timedelta(0)
@@ -68,7 +68,10 @@ class Mode:
 
 
 def detect(cluster: ManagementCluster, run_namespace: str, asked: Parameters) -> Mode:
-    """Go by what is applied. The config file (`asked`) counts only if the WorkflowTemplate cannot be read."""
+    """Detect the Cluster's mode from the applied objects.
+
+    The config file (`asked`) is used only if the WorkflowTemplate cannot be read.
+    """
     applied = _of_template(cluster, run_namespace, asked)
     mode = _mode(cluster, run_namespace, asked, applied)
     if applied is None:

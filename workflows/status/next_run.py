@@ -18,6 +18,6 @@ def submit_command(now: Situation, scope: Scope = Scope.ALL) -> str:
 
 
 def unacknowledged(now: Situation) -> list[Finding]:
-    """Return the failures that block a new run. The poll has the last run's parameters, which may acknowledge them."""
+    """Return the failures that block a new run, ignoring any `acknowledge` that the last run's parameters contain."""
     asked = now.look.parameters.model_copy(update={"acknowledge": False})
     return list(last_run(replace(now.look, parameters=asked), now.ledger))

@@ -39,7 +39,7 @@ class WorkflowSource(Protocol):
 
 
 class Unfinished(Result):
-    """The wait ended before the run did."""
+    """The result returned when waiting stopped before the run finished."""
 
 
 @dataclass
@@ -52,7 +52,7 @@ class Follower:
     name: str
     uid: str
     tell: Callable[[str], object] | None = None
-    """Called with the reason of each suspension, and when the run queues."""
+    """A callback that receives a message when the run is suspended or queued."""
     _told: suspensions.Suspension | None = None
     _suspended: bool = False
     _queued: datetime | None = None
@@ -104,7 +104,10 @@ class Follower:
 
 
 def result_of(workflow: Object) -> Result | None:
-    """None while the Workflow runs. Its outcome is the report's; without one it is not established."""
+    """Return the run's result from its `report` step, or None while it runs.
+
+    Without a report the outcome is unknown.
+    """
     phase, message = text(workflow, "status", "phase"), text(workflow, "status", "message") or "without a message"
     if phase not in _ENDED:
         return None
@@ -114,7 +117,7 @@ def result_of(workflow: Object) -> Result | None:
     if not found:
         return unknown(f"the Workflow ended as {phase} ({message}) without its report")
     report = found[-1]
-    if text(report, "phase") == "Error" and text(report, "outputs", "exitCode") == "0":  # a store for artifacts is down
+    if text(report, "phase") == "Error" and text(report, "outputs", "exitCode") == "0":  # artifact store is down
         return Result(Exit.DONE, f"{_summary(workflow)}; Argo could not store the report: {text(report, 'message')}")
     if text(report, "phase") != "Succeeded":
         message = text(report, "message")

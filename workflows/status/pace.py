@@ -1,4 +1,4 @@
-"""How far each machine is, whether it takes longer than usual, and how long the rest will take."""
+"""Rollout progress: each machine's phase, whether it is slower than usual, and the estimated time left."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -15,7 +15,7 @@ from guards.parameters import Scope
 from workflows.status.gate import is_gated
 
 SLOW = 2
-"""A phase that has lasted so many times as long as usual is slow."""
+"""A phase counts as slow once it exceeds its usual duration by this factor."""
 
 
 class Phase(StrEnum):
@@ -33,7 +33,7 @@ class Phase(StrEnum):
 
 
 AT_REST = (Phase.DONE, Phase.OUTDATED)
-"""Phases of a machine that waits for nothing but its turn."""
+"""The phases of a machine that is not in transition."""
 
 
 def phase(machine: Machine) -> Phase:
@@ -54,7 +54,7 @@ def phase(machine: Machine) -> Phase:
 
 
 def since(machine: Machine) -> datetime | None:
-    """When its phase began, by the API server's clock; None = nothing tells."""
+    """Return when the machine's phase began, by the API server's clock, or None if that is unknown."""
     now = phase(machine)
     if now in (Phase.INSTALLING, Phase.BOOTING):
         return machine.created_at
@@ -69,13 +69,16 @@ class Source(StrEnum):
 
     @property
     def label(self) -> str:
-        """The text for messages. The values are part of the JSON output and cannot change."""
+        """The source's name in messages.
+
+        The enum values cannot be reworded, because they are part of the JSON output.
+        """
         return "the last rollout" if self is Source.LAST_ROLL else "this rollout so far"
 
 
 @dataclass(frozen=True, slots=True)
 class Usual:
-    """What is usual in one pool, and how that is known."""
+    """A pool's typical replacement timings, and the rollout in which they were measured."""
 
     pace: Pace
     source: Source
@@ -87,13 +90,16 @@ class Usual:
 
     @property
     def deleting(self) -> timedelta | None:
-        """What a turn takes besides; None also where a new machine is not waited for before the next one goes."""
+        """The typical deletion time: a whole replacement minus the startup time.
+
+        None if unknown, or if replacements overlap.
+        """
         turn, starting = self.pace.turn, self.pace.starting
         return turn - starting if turn and starting and turn > starting else None
 
 
 Paces = Mapping[tuple[Scope, str], Usual]
-"""Scope and name of a pool -> what is usual there."""
+"""(scope, pool name) -> the pool's typical timings."""
 
 
 def paces(snapshot: Snapshot, ledger: Ledger) -> Paces:
@@ -107,7 +113,7 @@ def _usual(snapshot: Snapshot, pool: Pool, ledger: Ledger) -> Usual:
 
 
 def usual_time(usual: Paces, machine: Machine) -> timedelta | None:
-    """How long the phase that it is in took others of its pool."""
+    """Return how long the machine's current phase typically takes in its pool, or None if that is unknown."""
     found = usual.get((machine.scope, machine.pool))
     return found.of(phase(machine)) if found else None
 
@@ -117,9 +123,9 @@ class Delay(StrEnum):
 
     NONE = ""
     SLOW = "slow"
-    """It takes much longer than the others did."""
+    """The machine takes much longer than the others in its pool did."""
     STALLED = "stalled"
-    """It has not come any further for stuckAfter."""
+    """The machine has made no progress for `stuckAfter`."""
 
 
 def delay(machine: Machine, look: Look, usual: timedelta | None) -> Delay:
@@ -139,14 +145,14 @@ def _expected_wait(machine: Machine, look: Look) -> timedelta:
 
 
 def _still(machine: Machine, look: Look) -> timedelta | None:
-    """For how long it has not reached another milestone; None = the latest one was not seen."""
+    """Return the time since the machine's latest milestone, or None if reaching it was not observed."""
     reached = look.memory.milestones.get(machine.uid)
     return look.now - reached.at if reached and reached.at > look.memory.started_at else None
 
 
 @dataclass(frozen=True, slots=True)
 class Left:
-    """How long the rest will take, and how that is known."""
+    """An estimate of a rollout's remaining time, and the data that it is based on."""
 
     time: timedelta
     machines: int
@@ -154,7 +160,10 @@ class Left:
 
 
 def time_left(look: Look, usual: Paces) -> Left | None:
-    """Estimate the rest: pools roll in parallel unless they are gated. None if nothing is left or it is unknown."""
+    """Estimate the remaining time, or return None if nothing is left or it is unknown.
+
+    Pools roll out in parallel unless gated.
+    """
     found = {pool: _left(look, usual, pool) for pool in look.snapshot.pools if _is_unfinished(look.snapshot, pool)}
     if is_gated(look.snapshot):
         return _sequential(look, {pool: found[pool] for pool in pools_in_order(look) if pool in found})
@@ -164,7 +173,9 @@ def time_left(look: Look, usual: Paces) -> Left | None:
 
 
 def _sequential(look: Look, found: Mapping[Pool, Left | None]) -> Left | None:
-    """The control plane first, then as many MachineDeployments at a time as the budget allows."""
+    """Estimate a gated rollout: the control plane first, then as many MachineDeployments at a time as the budget
+    allows.
+    """
     control_plane, workers = timedelta(0), [timedelta(0)] * min(len(found), look.parameters.max_concurrent_unavailable)
     last = None
     for pool in (pool for pool in found if pool in look.pools):
@@ -183,7 +194,7 @@ def _is_unfinished(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def _after_control_plane(snapshot: Snapshot, pool: Pool, found: Mapping[Pool, Left | None]) -> Left | None:
-    """What one pool takes, with what it has to wait for."""
+    """Return a pool's remaining time, plus the control plane's if the pool must wait for it."""
     waits = waits_for_control_plane(snapshot, pool)
     parts = [found[pool], *(left for each, left in found.items() if waits and each.scope is Scope.CONTROL_PLANE)]
     known = [left for left in parts if left is not None]
@@ -193,7 +204,7 @@ def _after_control_plane(snapshot: Snapshot, pool: Pool, found: Mapping[Pool, Le
 
 
 def _left(look: Look, usual: Paces, pool: Pool) -> Left | None:
-    """None also while a machine stalls: it may take for ever."""
+    """Estimate one pool's remaining time. Return None without timings, or while a machine is stalled."""
     found, machines = usual[pool.scope, pool.name], look.snapshot.machines_in(pool)
     turn, starting = found.pace.turn, found.pace.starting
     if turn is None or starting is None:
@@ -206,7 +217,7 @@ def _left(look: Look, usual: Paces, pool: Pool) -> Left | None:
 
 
 def _rest(machine: Machine, snapshot: Snapshot, turn: timedelta, starting: timedelta) -> timedelta:
-    """What one machine will still take."""
+    """Estimate the remaining time for one machine."""
     now, began = phase(machine), since(machine)
     lasted = snapshot.server_time - began if began else timedelta(0)
     if now in AT_REST:

@@ -1,7 +1,7 @@
-"""Pause pools, their MachineSets and their updating Machines, and lift only the pauses that were set here.
+"""Pause pools, their MachineSets and their updating Machines, and lift only the pauses that `brake` set.
 
-Cluster API checks only that the paused annotation exists, so its value can name its author. Removing or overwriting
-the pause then also removes the claim to it.
+Cluster API checks only that the paused annotation exists, so its value can name its author. Removing or overwriting the
+annotation then also removes the record of ownership.
 """
 
 import time
@@ -24,13 +24,13 @@ from workflows.status.edit import edit
 from workflows.terminal.person import whoami
 
 FIELD_MANAGER = "capi-rollout"
-"""The API server derives it from the client's User-Agent. Flux leaves its fields alone."""
+"""The CLI's field manager name, which the API server derives from its User-Agent. Flux leaves its fields alone."""
 OURS = "capi-rollout brake by "
 """Prefix of the paused annotation's value; the author and the time follow."""
 BRAKED_ANNOTATION = f"{MARK}braked"
-"""Earlier releases wrote the author here, and "true" as the value of the pause."""
+"""The annotation in which earlier releases recorded the author, while setting the paused annotation to "true"."""
 CONFIRM_TRIES, CONFIRM_EVERY = 20, 0.5
-"""How often, and how many seconds apart, the MachineDeployment controller is checked for having seen the pause."""
+"""Number of checks, and seconds between them, while waiting for the MachineDeployment controller to confirm a pause."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,7 @@ class Pause:
     kind: Kind
     name: str
     by: str
-    """Who set the brake, and when; "" if the pause is not ours."""
+    """The author and time of the pause. Empty if `brake` did not set it."""
 
     def __str__(self) -> str:
         return f"{self.kind.name} {self.name}"
@@ -85,7 +85,10 @@ def pull(
 
 
 def _updating(cluster: ManagementCluster, snapshot: Snapshot, pools: Sequence[Pool]) -> list[str]:
-    """List the Machines anew, since an in-place update may have started after the poll. It ignores a pool's pause."""
+    """Return the pools' Machines that are updating in place, which a pool's pause does not stop.
+
+    They are relisted, because an update may have started after the poll.
+    """
     if not (members := {machine.name for pool in pools for machine in snapshot.machines_in(pool)}):
         return []
     found = cluster.list(MACHINE, snapshot.cluster.namespace, f"{CLUSTER_LABEL}={snapshot.cluster.name}", lambda m: m)
@@ -100,7 +103,10 @@ class _Unconfirmed(Exception):
 def _sets_until_settled(
     cluster: ManagementCluster, snapshot: Snapshot, pool: Pool, sleep: Callable[[float], object], *, wait: bool
 ) -> Iterator[str]:
-    """Yield each MachineSet once. A reconcile that began before the pause may add one until Paused turns True."""
+    """Yield each MachineSet's name once, until the pause is confirmed.
+
+    A reconcile that began earlier may add one until Paused turns True.
+    """
     kind, seen = pool_kind(pool.kind, pool.provider), set[str]()
     for _ in range(CONFIRM_TRIES):
         deployment = cluster.get(kind, snapshot.cluster.namespace, pool.name)
@@ -135,7 +141,7 @@ def pauses(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[P
 
 
 def lift(cluster: ManagementCluster, namespace: str, pause: Pause) -> bool:
-    """Remove exactly this pause of ours. Return False if it has been removed or replaced since it was read."""
+    """Remove this pause if `brake` set it. Return False if it has been removed or replaced since it was read."""
 
     def lifted(item: Object) -> Object | None:
         return _annotated(item, None) if pause.by and braked_by(item) == pause.by else None
@@ -146,7 +152,10 @@ def lift(cluster: ManagementCluster, namespace: str, pause: Pause) -> bool:
 
 
 def braked_by(item: Object) -> str:
-    """Return who set the brake on this object; "" if it is not paused, or somebody else has written the pause."""
+    """Return the author and time of the object's `brake` pause.
+
+    Empty if it is not paused, or was paused by something else.
+    """
     value = annotation(item, PAUSED_ANNOTATION) or ""
     if _managers(item) - {FIELD_MANAGER}:
         return ""

@@ -39,7 +39,7 @@ def _qualified(pool: Pool) -> str:
 
 
 def in_parallel(look: Look, released: Collection[Pool]) -> tuple[Pool, ...]:
-    """Return the pools that would then roll together, if they exceed a budget that a released pool counts against."""
+    """Return the pools that would roll out together after the release, if that exceeds a released pool's budget."""
     snapshot, active = look.snapshot, {*released, *moving(look.snapshot)}
     shared = look.parameters.budget_scope is BudgetScope.CLUSTER
     rolling = tuple(

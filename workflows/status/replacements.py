@@ -1,4 +1,7 @@
-"""The open replacements as the CLI sees them. It evaluates no check, so only a run can tell that one has passed."""
+"""The open replacements as the CLI reports them.
+
+It evaluates no health checks, so only a run can determine that one has passed.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -36,12 +39,12 @@ def _stored(look: Look) -> list[Replacement]:
 
 
 def _as_stored(look: Look, record: Replacement) -> Replacement | None:
-    """Return None if a machine of this record has departed since a run stored it."""
+    """Return the stored version of this record, or None if there is none or another of its machines has left since."""
     return next((each for each in _stored(look) if (each.name, each.departed) == (record.name, record.departed)), None)
 
 
 def describe(record: Replacement) -> str:
-    """Return a sentence without its full stop."""
+    """Describe an open replacement and what it waits for, without a final full stop."""
     name = str(record)
     return f"{name[0].upper()}{name[1:]} is open, and waits for {record.waiting_for}"
 

@@ -1,4 +1,4 @@
-"""A Workflow of ours, as far as people want to know of it."""
+"""Parsing of the orchestrator's Workflows into the run details that the CLI shows."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -21,13 +21,13 @@ from workflows.status.outcome import REPORT, result_of
 from workflows.terminal.person import SUBMITTED_BY
 
 STARTING = ("ContainerCreating", "PodInitializing")
-"""What the pod of every step says for a second or two."""
+"""Pod waiting reasons that are normal for a second or two while a step starts."""
 ESSENTIAL = (*STEPS, CONCLUDE, REPORT)
-"""If one of these pods cannot start, that of the exit handler probably cannot either."""
+"""The steps that a run cannot do without. If one's pod cannot start, the exit handler's probably cannot either."""
 HOOK = re.compile(rf"\]\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
-"""The phase and the name of a hook in the path of a node."""
+"""Regex that extracts a hook's phase and name from a node's path."""
 CREATOR = tuple(f"workflows.argoproj.io/creator{by}" for by in ("-preferred-username", "-email", ""))
-"""Labels in which Argo's server says who was logged in, the most readable first."""
+"""Labels in which the Argo Server records the submitting user, most readable first."""
 
 
 class SuspendedFor(StrEnum):
@@ -41,42 +41,42 @@ class SuspendedFor(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """One Workflow, as of one look."""
+    """The state of one run's Workflow at one poll."""
 
     name: str
     uid: str
     scope: str
     generation: str
-    """Of the control plane whose change has started it; "" = a person did."""
+    """The control-plane generation that triggered the run. Empty if it was submitted manually."""
     creator: str
-    """Who has submitted it; "" = not known."""
+    """The user who submitted the run. Empty if unknown."""
     created_at: datetime
     began_at: datetime | None
-    """When it left the queue."""
+    """The time when the run left the queue."""
     ended_at: datetime | None
     phase: str
-    """Argo's; "Pending" also where Argo has not looked at it yet."""
+    """The Workflow's Argo phase. It is also "Pending" if Argo has not processed it yet."""
     step: str
-    """The one that is at work, or waits for its pod; "" = none."""
+    """The step that is running or waiting for its pod. Empty if there is none."""
     waits: str
-    """Why it does not run, in Argo's words: the lock, the image, no room on any node; "" = it runs."""
+    """Argo's message on why the run is blocked, such as the lock, the image or scheduling. Empty if it is not."""
     result: Result | None
-    """How the rollout ended; None = it has not."""
+    """The run's result, or None if it has not ended."""
     replaced: int | None
-    """Machines; None = it has not ended, or recorded no count."""
+    """The number of machines replaced. None if the run has not ended or recorded no count."""
     parameters: Mapping[str, str]
-    """Those it was given, and the WorkflowTemplate's for the rest as soon as Argo has looked at it."""
+    """The run's arguments, plus the WorkflowTemplate's defaults once Argo has processed the Workflow."""
     updated: int = 0
-    """Machines that were updated in place."""
+    """The number of machines that were updated in place."""
     suspension: suspensions.Suspension | None = None
     in_queue: datetime | None = None
-    """Since when it has been waiting for a slot of maxConcurrentClusters."""
+    """The time when the run began waiting for the `maxConcurrentClusters` semaphore, or None."""
     suspended_in_argo: bool = False
-    """`spec.suspend` is set. That is independent of `suspension`, which is a wait of the run's own."""
+    """True if `spec.suspend` is set. This is independent of `suspension`, a wait that the run itself requested."""
     shutdown: str = ""
     """`spec.shutdown`: Stop or Terminate."""
     cannot_start: bool = False
-    """`waits` is about a step without which the run does nothing, not about a hook or a round."""
+    """True if the pod of an essential step cannot start, as opposed to that of a hook or a round."""
 
     @property
     def live(self) -> bool:
@@ -84,12 +84,15 @@ class Run:
 
     @property
     def has_pod(self) -> bool:
-        """False during a wait under the WorkflowTemplate of an earlier release."""
+        """Whether a pod keeps running for the run. False during a wait under an earlier release's WorkflowTemplate."""
         return self.suspension is None or self.suspension.watched
 
     @property
     def suspended_for(self) -> SuspendedFor | None:
-        """A run that gives up its slot waits as for a maintenance window, with the rule `check`."""
+        """The reason why the run is suspended, or None.
+
+        A wait for a check differs from one for a window only by its rule ID.
+        """
         if self.suspended_in_argo:
             return SuspendedFor.MANUAL
         if self.suspension is None:
@@ -100,7 +103,7 @@ class Run:
 
 
 def read_run(workflow: Object) -> Run:
-    """Raises Malformed."""
+    """Parse a Workflow into a Run. Raises Malformed."""
     phase = text(workflow, "status", "phase") or "Pending"
     busy = [step for step in read_steps(workflow) if step.phase in ("Running", "Pending")]
     essential = [node for node in nodes_of(workflow) if _is_blocked(node) and text(node, "templateName") in ESSENTIAL]
@@ -143,7 +146,10 @@ def _why(node: Object) -> str:
 
 
 def _creator(workflow: Object) -> str:
-    """Argo's server knows better: a run that is resubmitted there keeps our annotation."""
+    """Return who submitted the run.
+
+    The Argo Server's labels take precedence, because a run resubmitted there keeps the CLI's annotation.
+    """
     named = (*(label(workflow, key) for key in CREATOR), annotation(workflow, SUBMITTED_BY))
     return printable(next(filter(None, named), ""), 63)
 

@@ -1,4 +1,4 @@
-"""The runs of one cluster: what became of them, and how one is stopped. Argo keeps them for a week."""
+"""Listing and stopping the runs of one cluster. Argo keeps them for a week."""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
@@ -24,7 +24,7 @@ from workflows.status.situation import Situation, labels_of
 
 
 def runs_of(cluster: ManagementCluster, namespace: str, parameters: Parameters) -> tuple[RunStatus, ...]:
-    """The newest first."""
+    """Return the cluster's runs, newest first."""
     found = cluster.list(WORKFLOW, namespace, labels_of(parameters), read_run)
     return tuple(run_status(run, namespace) for run in sorted(found, key=lambda run: run.created_at, reverse=True))
 
@@ -52,7 +52,10 @@ def _row(run: RunStatus, now: datetime) -> tuple[str, ...]:
 
 
 def remembered(ledger: Ledger, name: str = "") -> str:
-    """What the Lease knows of the last run, also when Argo has forgotten it; "" = nothing, or not of this `name`."""
+    """Describe the last run's outcome from the Lease, which outlives the Workflow.
+
+    Empty if there is none, or if it is not the run `name`.
+    """
     last = ledger.outcome
     if last is None or last.exit is None or name not in ("", last.workflow):
         return ""
@@ -61,10 +64,11 @@ def remembered(ledger: Ledger, name: str = "") -> str:
 
 
 def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
-    """Have Argo end it, as `argo stop` does; how it ends, in words.
+    """Stop the run as `argo stop` does, and return a description of how it ends.
 
-    One that waits for the lock is terminated: Argo stops it only when its turn has come. So is one whose pod cannot
-    start: its report would not start either, and the lock would be kept for days. A hook's pod does not count.
+    A run that waits for the lock is terminated instead, because Argo would stop it only when its turn comes. So is a
+    run whose pod cannot start: its report would not start either, and it would keep the lock for days. A hook's pod
+    does not count.
 
     Argo ignores a shutdown while `spec.suspend` is set, so the same write removes it. No Suspend node is resumed.
     """

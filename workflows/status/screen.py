@@ -1,4 +1,4 @@
-"""A Status as lines: for a terminal of any width, or for a pipe."""
+"""Rendering of a Status as text, for a terminal of any width or a pipe."""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
@@ -17,14 +17,17 @@ Styled = tuple[str, str]
 """A line, and its style on a terminal."""
 
 COMMAND = "cyan"
-"""The style of a line that is there to be typed."""
+"""The terminal style of a command line."""
 QUEUED = 3
-"""So many machines that only wait for their turn have a row of their own."""
+"""Maximum number of rows for machines that are only waiting to be replaced."""
 MARKS = {Level.ERROR: ("✖", "bold red"), Level.WARNING: ("⚠", "yellow"), Level.INFO: ("•", "")}
 
 
 def screen(status: Status, width: int, *, wide: bool = False) -> Iterator[Styled]:
-    """No line is longer than `width` but commands, which must stay whole to be copied. `wide`: every machine."""
+    """Yield the status lines, wrapped to `width` except for commands, which must stay copyable.
+
+    `wide` lists every machine.
+    """
     yield from ((line, style) for text, style in _head(status) for line in wrapped(text, width))
     yield from _pools(status, width)
     yield from _machines(status, width, wide)
@@ -58,7 +61,7 @@ def _run(run: RunStatus, now: datetime) -> str:
 
 
 def activity(run: RunStatus) -> str:
-    """Return the run's step, unless that name would be misleading."""
+    """Return a label for the run's current activity: its suspension, its step or its phase."""
     suspended = {SuspendedFor.MANUAL: "suspended in Argo", SuspendedFor.CHECK: "suspended for a check"}
     if run.step == WAIT:
         suspended[SuspendedFor.WINDOW] = "suspended for a window"
@@ -75,7 +78,7 @@ def last_word(reason: str) -> str:
 
 
 def about(time: timedelta) -> str:
-    """Nobody needs the seconds of an hour."""
+    """Format a duration, rounded down to whole minutes from ten minutes up."""
     seconds = max(0.0, time.total_seconds())
     return format_duration(timedelta(seconds=seconds if seconds < 600 else seconds // 60 * 60))
 
@@ -93,7 +96,7 @@ def _pool(pool: PoolStatus) -> tuple[str, ...]:
 
 
 def _machines(status: Status, width: int, wide: bool) -> Iterator[Styled]:
-    """A row for each machine that is on its way, and for the next ones; the rest is counted."""
+    """Yield a row for each machine in transition and for the next few to be replaced, and a count of the rest."""
     moving = [machine for machine in status.machines if machine.phase not in AT_REST]
     queued = [machine for machine in status.machines if machine.phase is Phase.OUTDATED]
     done = [machine for machine in status.machines if machine.phase is Phase.DONE]

@@ -1,4 +1,4 @@
-"""Where a Status is shown: redrawn on a terminal, a line for each change in a pipe."""
+"""Output of a Status: redrawn in place on a terminal, or one line per change in a pipe."""
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
@@ -17,11 +17,11 @@ if TYPE_CHECKING:
     from workflows.status.document import Status
 
 PIPE = 100
-"""Columns where there is no terminal."""
+"""Output width in columns when there is no terminal."""
 
 
 def show(status: "Status", console: "Console", *, wide: bool = False) -> None:
-    """Once."""
+    """Print the status once."""
     show_lines(partial(screen, status, wide=wide), console)
 
 
@@ -31,7 +31,7 @@ def show_lines(of_width: "Callable[[int], Iterable[Styled]]", console: "Console"
 
 @contextmanager
 def shown(console: "Console", *, wide: bool = False) -> "Iterator[Callable[[Status], None]]":
-    """Again and again."""
+    """Yield a function that shows each new status: redrawn on a terminal, otherwise as one line per change."""
     if _is_redrawn(console):
         from rich.live import Live
 
@@ -42,7 +42,7 @@ def shown(console: "Console", *, wide: bool = False) -> "Iterator[Callable[[Stat
 
 
 def as_json(console: "Console") -> "Callable[[Status], None]":
-    """The whole document on one line: at first, and whenever something has changed."""
+    """Return a function that prints the status as one line of JSON, the first time and after each change."""
     return _at_changes(console, lambda status, _: [status.model_dump_json(by_alias=True)])
 
 
@@ -63,13 +63,15 @@ def _at_changes(
 
 
 def _within(status: "Status", wide: bool, width: int) -> Iterator[Styled]:
-    """What is redrawn cannot leave a long line to the terminal, and half a command is none."""
+    """Yield the status lines with long commands split by shell continuations, because a redrawn display would truncate
+    them.
+    """
     for line, style in screen(status, width, wide=wide):
         yield continued(line, width) if style == COMMAND else line, style
 
 
 def _is_redrawn(console: "Console") -> bool:
-    """Not because of FORCE_COLOR: that makes no terminal of a pipe."""
+    """Return whether the output is a real terminal that supports redrawing. FORCE_COLOR does not affect this."""
     return console.file.isatty() and not console.is_dumb_terminal
 
 

@@ -1,4 +1,4 @@
-"""One look at everything a person asks about: the cluster, its Lease, and its latest run."""
+"""Polling of everything that the CLI reports on: the cluster, its Lease and its latest run."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -28,45 +28,48 @@ from workflows.status.pace import Paces, paces
 from workflows.status.run import Run, read_run
 
 PROOF_LASTS = timedelta(seconds=30)
-"""`watch` probes a live gate no more often."""
+"""Minimum interval at which `watch` probes a live gate."""
 
 
 def labels_of(parameters: Parameters) -> str:
-    """What the runs of its Cluster are found by."""
+    """Return the label selector for the Cluster's runs."""
     return f"capi-rollout/cluster={parameters.cluster_name},capi-rollout/namespace={parameters.cluster_namespace}"
 
 
 @dataclass(frozen=True, slots=True)
 class Watcher:
-    """Who holds the Lease."""
+    """The holder of the Cluster's Lease."""
 
     run: str
-    """Namespace, name and UID of its Workflow."""
+    """The holder's Workflow, as NAMESPACE/NAME/UID."""
     looked_at: datetime | None
-    """When it renewed the Lease last: every 15 s while it looks."""
+    """The time of the last Lease renewal, which happens every 15 s while the run polls."""
 
     def is_run(self, run: Run) -> bool:
         return self.run.endswith(f"/{run.uid}")
 
 
-@dataclass(frozen=True)  # without slots: cached properties
+@dataclass(frozen=True)  # no slots, because cached_property needs __dict__
 class Situation:
-    """What one look has found."""
+    """The result of one CLI poll: the cluster's state, its Lease and its runs."""
 
     look: Look
     ledger: Ledger
     watcher: Watcher | None
     run: Run | None
-    """The latest one of this Cluster."""
+    """The Cluster's active run, else its next queued or latest one. None if there are no runs."""
     namespace: str
-    """Of the runs."""
+    """The namespace of the runs."""
     unread: tuple[str, ...]
-    """What could not be read, and why: nothing is known of it, which is not the same as nothing."""
+    """The data that could not be read, each with the reason. Such data is unknown, not absent."""
     queued: tuple[Run, ...]
     """The runs that wait behind `run`."""
     mode: Mode = field(default_factory=Mode)
     proof: Proof | None = None
-    """None in watch mode. A gate that is down is also `missing` in the snapshot, so that no rule relies on it."""
+    """The result of probing the gate, or None in watch mode.
+
+    A gate that is down is also `missing` in the snapshot, so that no rule relies on it.
+    """
 
     @cached_property
     def in_run_scope(self) -> Look:
@@ -87,23 +90,26 @@ class Situation:
 
     @cached_property
     def usual(self) -> Paces:
-        """How long machines take here."""
+        """The typical replacement timings of each pool."""
         return paces(self.look.snapshot, self.ledger)
 
 
 @dataclass
 class Reader:
-    """Looks again and again; what earlier looks have taught is kept, as a run keeps it. Raises guards.kube.errors."""
+    """A repeated poller for the CLI that keeps state between polls, as a run does.
+
+    Raises the errors of guards.kube.errors.
+    """
 
     cluster: ManagementCluster
     poller: Poller
-    """Of the Cluster that is asked about. Budgets and timeouts are those of its latest run."""
+    """The poller of the selected Cluster. Budgets and timeouts are taken from its latest run."""
     namespace: str
-    """Of the Workflows."""
+    """The namespace of the Workflows."""
     name: str = ""
-    """Of the run that is followed; "" = the latest."""
+    """The name of the run to follow. Empty for the latest."""
     limits: tuple[Pace, ...] = ()
-    """What holds its reads back."""
+    """The rate limiters that apply to this reader's requests."""
     mode: Mode = field(default_factory=Mode)
     _live_at: datetime | None = None
     _memory: Memory | None = None
@@ -147,7 +153,9 @@ class Reader:
         return snapshot, proof
 
     def watch(self) -> None:
-        """From now on a change of a run ends a wait of the poller, as those of machines do."""
+        """Watch the Cluster's Workflows too, so that a change to a run wakes the poller, and apply the interactive rate
+        limits.
+        """
         for limit in self.limits:
             limit.allow(*FOR_A_PERSON)
         if WORKFLOW.name not in self._unread:
@@ -180,7 +188,7 @@ class Reader:
 
 
 def foremost(runs: Sequence[Run]) -> Run | None:
-    """The one that is at work, else the next in the queue, else the latest."""
+    """Return the running run, else the next queued one, else the latest."""
     live = [run for run in runs if run.live]
     if live:
         return min(live, key=lambda run: (run.phase == "Pending", run.created_at))
@@ -188,7 +196,7 @@ def foremost(runs: Sequence[Run]) -> Run | None:
 
 
 def _memory(snapshot: Snapshot, ledger: Ledger, watcher: Watcher | None, run: Run | None) -> Memory:
-    """What the run that is under way has learnt so far; without one everything begins with this look."""
+    """Return the active run's stored state, or a fresh state that starts at this poll if there is none."""
     renewed = watcher.looked_at if watcher else None
     if run is None or ledger.progress is None or renewed is None or not is_under_way(ledger, run.uid):
         return with_history(Memory(started_at=snapshot.taken_at), ledger)
@@ -198,9 +206,11 @@ def _memory(snapshot: Snapshot, ledger: Ledger, watcher: Watcher | None, run: Ru
 
 
 def _pinned_anew(memory: Memory, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> Memory:
-    """Machines of a pool that is new, or has grown, may be down: until it is whole. A run ends then, a person looks on.
+    """Update the pinned pools: re-pin each once all its replicas are Ready.
 
-    At the `first` look no pool is new: the run, whose memory this may be, knows those of its own scope only.
+    Until then, machines of a new or scaled-up pool may be down. A run would end on such a change, but the CLI keeps
+    watching. At the `first` poll no pool counts as new, because the state may come from a run that pinned only its own
+    scope.
     """
     if first:
         pins = advance(Memory(started_at=snapshot.taken_at), snapshot, parameters).memory.pinned
@@ -221,7 +231,7 @@ def _with_templates(memory: Memory, snapshot: Snapshot, ledger: Ledger, run: Run
 
 
 def _with_waits(memory: Memory, ledger: Ledger, run: Run | None) -> Memory:
-    """Take the deliberate waits from the active run: only its pods can evaluate all of them."""
+    """Copy the deliberate waits from the active run's state, because only its pods can evaluate all of them."""
     if run and run.live and (own := ledger.progress) and is_under_way(ledger, run.uid):
         if own.waited != memory.waited:
             memory = replace(memory, waited=own.waited, progress={**memory.progress, **own.progress})
@@ -232,7 +242,10 @@ def _with_waits(memory: Memory, ledger: Ledger, run: Run | None) -> Memory:
 
 
 def _with_suspend(memory: Memory, snapshot: Snapshot, run: Run | None) -> Memory:
-    """Take Argo's Suspend from the Workflow. The stored wait lags, and is missing while the run has no pod."""
+    """Derive the waits for Argo's Suspend from the Workflow.
+
+    The stored wait lags, and is missing while the run has no pod.
+    """
     pools = snapshot.pools if snapshot.gate and run and run.suspended_in_argo else ()
     wait = Wait("suspended", "the Workflow is suspended in Argo", before="the next machine")
     others = (each for each in memory.waits if each.rule != wait.rule)
@@ -244,7 +257,10 @@ def _is_whole(pool: Pool, snapshot: Snapshot) -> bool:
 
 
 def _parameters(asked: Parameters, run: Run | None) -> Parameters:
-    """The budgets and timeouts of the run, for everything that is asked about; where it says none, the cluster's."""
+    """Return the run's budgets and timeouts, applied to the requested scope.
+
+    Values that the run does not set come from the cluster.
+    """
     if run is None:
         return asked
     place = {"clusterName": asked.cluster_name, "clusterNamespace": asked.cluster_namespace, "scope": asked.scope.value}
@@ -256,5 +272,5 @@ def _parameters(asked: Parameters, run: Run | None) -> Parameters:
         own |= {"canary": asked.canary, "checks": asked.checks, "exempt": asked.exempt}
         own |= {"preconditions": asked.preconditions, "waive": asked.waive}
         return read_parameters(given | place).model_copy(update=own)
-    except BadInput:  # of another release
+    except BadInput:  # the run is from another release
         return asked

@@ -1,4 +1,4 @@
-"""Insights about a suspended run: why it is suspended, and what it misses if it waits without a pod."""
+"""Insights about a suspended run: why it is suspended, and which work that delays."""
 
 from collections.abc import Iterator
 
@@ -37,7 +37,7 @@ def suspended_in_argo(now: Situation) -> Iterator[Insight]:
 
 
 def without_its_slot(now: Situation) -> Iterator[Insight]:
-    """Yield when a run that has given up its slot evaluates its checks again."""
+    """Yield an insight on when a run that released the fleet's semaphore over a failing check will continue."""
     if (run := now.live) is None or run.suspension is None or run.suspended_for is not SuspendedFor.CHECK:
         return
     what = f"Run {run.name} has given up its slot, because a check keeps failing"
@@ -58,7 +58,7 @@ def without_its_slot(now: Situation) -> Iterator[Insight]:
 
 
 def behind_a_suspension(now: Situation) -> Iterator[Insight]:
-    """Yield the work that a suspended run keeps waiting."""
+    """Yield warnings about work that a suspended run blocks: a newer spec, queued runs or repairs."""
     if now.live is None or (suspension := now.live.suspension) is None:
         return
     name, stop = now.live.name, ours("stop", now.look.snapshot)

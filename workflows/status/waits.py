@@ -1,4 +1,7 @@
-"""Insights about deliberate waits. Commands come from the wait's own field: its text quotes the checked system."""
+"""Status insights for deliberate waits, such as a failing health check.
+
+Commands come from the wait's `command` field, never from its text, which quotes the checked system.
+"""
 
 from dataclasses import replace
 

@@ -56,7 +56,7 @@ class _Address:
 
 
 class ArgoServer:
-    """Implements `Backend`. `owned`: whether `close` closes the service's session."""
+    """A `Backend` that talks to Argo Server. If `owned` is true, `close` closes the service's session."""
 
     def __init__(self, service: WorkflowsService, *, owned: bool) -> None:
         url = (service.host or "").rstrip("/")
@@ -148,7 +148,7 @@ class ArgoServer:
 
 class _CreateRequest(models.WorkflowCreateRequest):
     def json(self, **options: Any) -> str:
-        """Hera calls this method, which pydantic has deprecated with a warning."""
+        """Serialize to JSON. Overridden because Hera calls this method, for which pydantic warns of deprecation."""
         return self.model_dump_json(**options)
 
 

@@ -25,7 +25,7 @@ class State(StrEnum):
 
 @dataclass
 class Turn:
-    """What became of one cluster."""
+    """The state and result of one cluster's run in `submit --all`."""
 
     target: Target
     state: State = State.NOT_STARTED
@@ -48,7 +48,10 @@ class Turn:
 
 
 def in_order(targets: Sequence[Target], roll: Callable[[Turn], Result]) -> list[Turn]:
-    """Return a Turn for every target. `roll` submits a run, records its name in the Turn, and waits for its result."""
+    """Roll out the targets in order until one does not succeed, and return a Turn for every target.
+
+    `roll` submits a run, records its name in the Turn, and waits for its result.
+    """
     turns = [Turn(target) for target in targets]
     for turn in turns:
         try:

@@ -46,7 +46,7 @@ def submission(target: Target) -> Object:
         "apiVersion": f"{WORKFLOW.group}/{WORKFLOW.versions[0]}",
         "kind": WORKFLOW.name,
         "metadata": {
-            # Argo wants names of at most 63 characters; the API server adds five.
+            # Argo limits names to 63 characters; the API server appends five.
             "generateName": f"capi-{target.parameters.cluster_name[:40].rstrip('-')}-",
             "namespace": target.namespace,
             **_described(target),

@@ -1,1 +1,1 @@
-"""What Talos accepts: Kubernetes versions and machine configuration patches."""
+"""Validation of Talos settings: supported Kubernetes versions and machine configuration patches."""

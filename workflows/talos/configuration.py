@@ -1,4 +1,7 @@
-"""Patches that are valid alone and fatal together, or for one talosVersion. `talosctl` finds the rest."""
+"""Detect Talos patches that are valid alone but fail in combination or for a given talosVersion.
+
+`talosctl` finds the remaining errors.
+"""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -17,7 +20,7 @@ SUPERSEDED: dict[Path, str] = {
     ("machine", "kubelet"): "KubeletConfig",
     ("machine", "install"): "UnattendedInstallConfig",
 }
-"""Field -> the kind of document beside which Talos refuses it."""
+"""Configuration fields that Talos rejects if a document of the mapped kind is also present."""
 INSTALLER: Path = ("machine", "install", "image")
 _RETIRED_INSTALLER = re.compile(r"ghcr\.io/siderolabs/installer:(v\d.*)")
 
@@ -27,7 +30,7 @@ class Configuration:
     """A machine configuration after some patches, reduced to what the checks need."""
 
     documents: Mapping[tuple[str, str], str]
-    """(kind, name) of each document beside the main one -> where it comes from."""
+    """The origin of each document other than the main one, by (kind, name)."""
     uncertain: frozenset[str] = frozenset()
     """Kinds that only a newer bootstrap provider generates."""
     fields: Mapping[Path, Node] = field(default_factory=dict)
@@ -70,7 +73,7 @@ class Configuration:
         return replace(self, fields=fields)
 
     def errors(self) -> Iterator[Fault]:
-        """Yield what keeps a machine from starting, once every patch is applied."""
+        """Yield the faults that prevent a machine from starting. Call it after all patches are applied."""
         yield from self._conflicts(uncertain=False)
         image = self.fields.get(INSTALLER)
         tag = _RETIRED_INSTALLER.fullmatch(image.text()) if image else None
@@ -78,7 +81,7 @@ class Configuration:
             yield image, f"{image.text()} is not published: from v1.14 on, use an installer of the Talos Image Factory"
 
     def warnings(self) -> Iterator[Fault]:
-        """Yield what does so only under a newer bootstrap provider."""
+        """Yield the faults that prevent a machine from starting only under a newer bootstrap provider."""
         for node, text in self._conflicts(uncertain=True):
             yield node, f"with a bootstrap provider built on Talos 1.14 or newer, {text}"
 

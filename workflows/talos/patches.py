@@ -1,4 +1,4 @@
-"""What Talos takes: the versions of Kubernetes, and patches of its machine configuration."""
+"""The Kubernetes versions that Talos supports, and validation of single machine configuration patches."""
 
 import re
 from collections.abc import Iterator
@@ -23,20 +23,23 @@ SUPPORTED: dict[Minor, tuple[Minor, Minor]] = {
     (1, 13): ((1, 31), (1, 36)),
     (1, 14): ((1, 32), (1, 37)),
 }
-"""Talos -> oldest and newest Kubernetes: talos/pkg/machinery/compatibility; a test compares them up to v1.13.9."""
+"""The oldest and newest supported Kubernetes version for each Talos minor version.
+
+Source: talos/pkg/machinery/compatibility. A test compares the two up to v1.13.9.
+"""
 TESTED: Minor = (1, 13)
 """The Talos that the tested bootstrap provider is built on, and that FIELDS describes."""
 
 CONTRACT = re.compile(r"v\d+\.\d+($|\.)")
-"""What the bootstrap provider takes for a talosVersion."""
+"""The format that the bootstrap provider accepts for a talosVersion."""
 
 VERBS = ("add", "replace", "remove", "move", "copy", "test")
-"""Of JSON6902."""
+"""The operations of a JSON6902 patch."""
 
 SECTIONS = ("version", "debug", "persist", "machine", "cluster")
-"""The keys of Talos' first document; every other one has apiVersion and kind."""
+"""The top-level keys of the main Talos configuration document. All other documents have apiVersion and kind."""
 WHOLE = ("", "/", "/machine", "/cluster")
-"""Pointers to so much of a configuration that a machine cannot start without it."""
+"""JSON pointers to whole sections of the configuration, without which a machine cannot start."""
 EMPTIED = "removes the generated configuration, so no machine could boot"
 FIELDS = {
     "machine": frozenset(
@@ -57,14 +60,17 @@ FIELDS = {
         }
     ),
 }
-"""Of Talos' first document, which refuses any other: v1alpha1_types.go of v1.13.9; a test compares them."""
+"""The fields that Talos allows in each section of its main document.
+
+Source: v1alpha1_types.go of v1.13.9. A test compares the two.
+"""
 
 Fault = tuple[Node, str]
-"""Where, and what was seen and expected."""
+"""A validation error: the YAML node, and a message with the actual and the expected value."""
 
 
 def faults(document: Node, talos_version: str) -> Iterator[Fault]:
-    """What is wrong with one document of a strategic patch: a part of a configuration, or a list of operations."""
+    """Yield the faults in one document of a strategic patch: a partial configuration or a list of operations."""
     if not isinstance(document.value, list):
         yield from _part(document, known=(minor(talos_version) or TESTED) <= TESTED)
     elif not document.value:
@@ -74,7 +80,7 @@ def faults(document: Node, talos_version: str) -> Iterator[Fault]:
 
 
 def _part(document: Node, known: bool) -> Iterator[Fault]:
-    """`known`: whether this Talos has no fields but those that are written down here."""
+    """Yield the faults in a partial configuration. If `known` is true, fields missing from FIELDS are faults."""
     keys = document.entries()
     if not keys:
         seen = str(document.value)[:40]
@@ -104,7 +110,7 @@ def _section(name: str, section: Node, known: bool) -> Iterator[Fault]:
 
 
 def operation_faults(entry: Node) -> Iterator[Fault]:
-    """Of one operation of JSON6902."""
+    """Yield the faults in one JSON6902 operation."""
     verb, path = entry.text("op"), entry.text("path")
     if verb not in VERBS or "path" not in entry.entries():
         yield entry, f"op is {verb!r}, expected {', '.join(VERBS)}, with a path"

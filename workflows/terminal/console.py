@@ -1,4 +1,4 @@
-"""What every command has in common: data on stdout, progress and errors on stderr, one exit code per ending."""
+"""Output and error handling for all commands: data on stdout, progress and errors on stderr, and exit codes."""
 
 import functools
 import json
@@ -21,11 +21,11 @@ P = ParamSpec("P")
 
 
 LONGEST_LINE = 8_192
-"""Characters of one line on stderr: the summary of a run has as many bytes at most."""
+"""Maximum characters in one line on stderr. It equals the byte limit of a run's summary."""
 
 
 class Output(StrEnum):
-    """Forms of a result on stdout."""
+    """Output formats for a result on stdout."""
 
     TABLE = "table"
     JSON = "json"
@@ -37,18 +37,18 @@ OutputOption = Annotated[Output, typer.Option("-o", "--output", help="Output for
 
 
 class Debug:
-    """Whether errors show where they come from (--debug)."""
+    """Global --debug switch: whether errors print a traceback."""
 
     on = False
 
 
 def say(text: str, *, bold: bool = False) -> None:
-    """A line about what happens, on stderr."""
+    """Print a progress message to stderr."""
     _tell(text, bold=bold)
 
 
 def emit(document: Any, output: Output, *, table: str, name: str, verbatim: bool = False) -> None:
-    """A result on stdout, in the form that was asked for. `table` and `name` are its two texts for people."""
+    """Print a result to stdout in the requested format. `table` and `name` are the texts for those two formats."""
     if output is Output.JSON:
         text = json.dumps(document, indent=2, ensure_ascii=False)
     elif output is Output.YAML:
@@ -62,7 +62,7 @@ def emit(document: Any, output: Output, *, table: str, name: str, verbatim: bool
 
 
 def say_result(code: int, sentence: str, brake: tuple[str, ...] = ()) -> None:
-    """The last word of a command that waited for a run, its brake on lines of its own, and the exit code."""
+    """Print a run's final status message and any `brake` commands to stderr, then exit with `code`."""
     colour = typer.colors.GREEN if code == 0 else typer.colors.RED
     _tell(f"{'done' if code == 0 else f'exit {code}'}: {sentence}", fg=colour)
     if brake:
@@ -71,7 +71,10 @@ def say_result(code: int, sentence: str, brake: tuple[str, ...] = ()) -> None:
 
 
 def reported(command: Callable[P, None]) -> Callable[P, None]:
-    """Every foreseen error of a command as one line and its exit code; a traceback is a bug (or --debug)."""
+    """Decorate a command to print an expected error as one line and exit with its code.
+
+    A traceback appears only for a bug, or with --debug.
+    """
 
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
@@ -90,12 +93,12 @@ def reported(command: Callable[P, None]) -> Callable[P, None]:
 
 
 def _tell(text: str, **style: Any) -> None:
-    """On stderr. Much of it was written by others: nothing in it may move a terminal's cursor."""
+    """Print text to stderr without control characters, because much of it comes from untrusted sources."""
     lines = (printable(line, LONGEST_LINE) for line in as_typed(text).split("\n"))
-    # By itself typer would write past a screen that is redrawn, whose next picture then wipes the line out.
+    # Without `file`, typer bypasses a live display, whose next redraw then erases the line.
     typer.secho("\n".join(lines), file=sys.stderr, err=True, color=_colour(), **style)
 
 
 def _colour() -> bool | None:
-    """None: as the terminal can; typer itself does not know NO_COLOR (https://no-color.org)."""
+    """Return False if NO_COLOR is set, else None to auto-detect. Typer ignores NO_COLOR (https://no-color.org)."""
     return False if os.environ.get("NO_COLOR") else None

@@ -1,4 +1,4 @@
-"""What the commands are given: the run's parameters as flags, the site file, and which management cluster."""
+"""Options that commands share: run parameters as flags, the config file, and the management cluster."""
 
 import inspect
 import shlex
@@ -50,10 +50,10 @@ _OWN_DEFAULT = {
 
 @dataclass(frozen=True, slots=True)
 class Which:
-    """Which rollout a command is about, as its flags say. Every field but the first is a flag."""
+    """The command-line flags that select a rollout. Every field except `given` is a flag."""
 
     given: dict[str, str]
-    """The parameters of a run that were set: name -> text."""
+    """The run parameters that were set on the command line, as text by name."""
     kubeconfig: Kubeconfig = None
     context: Context = None
     namespace: Namespace = None
@@ -63,7 +63,7 @@ class Which:
         return target(self.site, self.namespace, self.given)
 
     def targets(self) -> list["Target"]:
-        """For --all: every cluster of the config file, in its order."""
+        """Return a Target for every cluster of the config file, in file order, for --all."""
         if self.given.keys() & {"clusterName", "clusterNamespace"}:
             raise Problem(Exit.USAGE, "--all and a cluster were both given. Next: pass only one")
         site = load_site(self.site or SITE)
@@ -75,7 +75,7 @@ class Which:
 
 
 def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Give a command the flags of `Which` and one per parameter of a run. It gets them as its first argument."""
+    """Add the flags of `Which` and one flag per run parameter to a command, which gets a `Which` as first argument."""
     knobs = tuple(knob for knob in ASKED if knob.name not in without)
     _, *shared = inspect.signature(Which).parameters.values()
 
@@ -112,7 +112,7 @@ def _flag(knob: Knob) -> inspect.Parameter:
 
 
 def _shape(knob: Knob) -> str:
-    """What to write after the flag: choices, or the kind of value that the default is."""
+    """Return the flag's metavar: its choices, or the value type inferred from its default."""
     if knob.name == "clusterName":
         return "[NAMESPACE/]NAME"
     if knob.choices:
@@ -153,13 +153,13 @@ def load_site(path: Path, *, for_export: bool = False) -> "Site":
 
 
 def _site(path: Path | None) -> "Site | None":
-    """The site file; None where none was named and there is none."""
+    """Load the config file. Return None if no path was given and the default file does not exist."""
     return None if path is None and not SITE.exists() else load_site(path or SITE)
 
 
 @contextmanager
 def management_cluster(kubeconfig: str | None, context: str | None) -> "Iterator[Client]":
-    """A client of the cluster that was chosen, which is said before anything is asked of it."""
+    """Yield a client for the management cluster. Print its context and server before the first request."""
     from guards.kube.api.client import Client
     from guards.kube.api.connect import connect
 

@@ -1,4 +1,4 @@
-"""Who types a command, for the record. It proves nothing: that is the audit log's work."""
+"""Identify the user who runs a command. The name is informational; only the audit log is authoritative."""
 
 import getpass
 import os
@@ -7,11 +7,11 @@ import platform
 from guards.naming import MARK
 
 SUBMITTED_BY = f"{MARK}submitted-by"
-"""Annotation of a Workflow."""
+"""The Workflow annotation that records who submitted the run."""
 
 
 def whoami() -> str:
-    """`user@host`."""
+    """Return the current user as `user@host`."""
     try:
         user = getpass.getuser()
     except (ImportError, KeyError, OSError):  # in a container a user may have no name

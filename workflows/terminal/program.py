@@ -1,4 +1,4 @@
-"""What a person types for this program: the command that is installed, or the module in a clone."""
+"""The program name to show in messages: the installed command, or `python -m workflows` in a clone."""
 
 import re
 import shlex
@@ -16,7 +16,7 @@ OWN_COMMAND = rf"(?<![\w/=.-])(?:{PROGRAM}|{MODULE}) (?=(?:{_VERBS})(?![\w-]))"
 
 
 def name() -> str:
-    """As this process was started: also `.venv/bin/python -m workflows`, where no environment is active."""
+    """Return the command that started this process, such as `capi-rollout` or `.venv/bin/python -m workflows`."""
     if Path(sys.argv[0]).parts[-2:] != ("workflows", "__main__.py"):
         return PROGRAM
     return f"{shlex.quote(sys.orig_argv[0])} -m workflows"

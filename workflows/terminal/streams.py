@@ -1,4 +1,4 @@
-"""Standard output and standard error that notice when nobody gets what is written: a full disk, a closed pipe."""
+"""Wrappers for stdout and stderr that detect failed writes, such as a full disk or a closed pipe."""
 
 import io
 import os
@@ -8,11 +8,11 @@ from contextlib import ExitStack, contextmanager
 from typing import Any, TextIO
 
 PIPE_CLOSED = 141
-"""What a shell sees of a program that SIGPIPE ended: its reader (head, less) had enough."""
+"""The exit code that a shell reports after SIGPIPE, when the reader (head, less) closed the pipe."""
 
 
 class Unwritten(Exception):
-    """What was said did not arrive. No OSError: whoever is on the way would take it for one of their own."""
+    """Raised if output cannot be written. It is not an OSError, so that unrelated handlers do not catch it."""
 
     def __init__(self, error: OSError) -> None:
         super().__init__(f"cannot write the output ({error.strerror})")
@@ -24,18 +24,18 @@ class _Checked(io.FileIO):
         try:
             return super().write(data)
         except OSError as error:
-            # The interpreter writes once more what is left, when it ends.
+            # The interpreter flushes the remaining output again at exit.
             os.dup2(os.open(os.devnull, os.O_WRONLY), self.fileno())
             raise Unwritten(error) from None
 
 
 @contextmanager
 def checked() -> Iterator[None]:
-    """Within it, what cannot be written raises Unwritten; at its end all of it is written."""
+    """Make failed writes to stdout and stderr raise Unwritten within the context, and flush both on exit."""
     with ExitStack() as ends:
         for name in ("stdout", "stderr"):
             before: TextIO | None = getattr(sys, name)
-            if before is not None:  # else closed by whoever started us
+            if before is not None:  # None if the parent process closed it
                 stream = _checked(before)
                 ends.callback(setattr, sys, name, before)
                 ends.callback(stream.close)

@@ -27,9 +27,9 @@ class Target:
     instance_id: str | None = None
     """The config file's `argo.instanceID`, if `namespace` is its `argo.namespace`."""
     deadline: str = RUN_DEADLINE
-    """Its `argo.deadline`, on the same condition."""
+    """The config file's `argo.deadline`, if `namespace` is its `argo.namespace`."""
     warning: str = ""
-    """Set if the config file does not list the cluster."""
+    """A warning if the config file does not list the cluster, else empty."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,7 @@ def resolve(site: "Site | None", namespace: str | None, given: dict[str, str], h
 
 
 def split_cluster(given: dict[str, str]) -> dict[str, str]:
-    """Accept NAMESPACE/NAME as the cluster's name."""
+    """Split a clusterName of the form NAMESPACE/NAME into clusterName and clusterNamespace."""
     namespace, slash, name = given.get("clusterName", "").partition("/")
     if not (slash and name):
         return given

@@ -1,4 +1,4 @@
-"""Verify anybody's GitOps tree: would a rollout without a spare machine work as it is written there?
+"""Verify that the manifests in any GitOps tree allow a rollout without a spare machine.
 
-`files` reads, `located` keeps lines, `builds` applies kustomizations, `rules` judge, `render` prints.
+The package reads the files with their line numbers, builds kustomizations, evaluates the rules and prints the findings.
 """

@@ -1,4 +1,4 @@
-"""Helm charts that are in the tree: what is in them is known only to `helm template`, run when somebody asks for it."""
+"""Helm charts in the tree. They are rendered with `helm template`, and only on request."""
 
 import json
 import os
@@ -19,36 +19,37 @@ from workflows.yamls.reading import NotYaml, documents
 
 SECONDS = 120
 MOST = 64 * 2**20
-"""Characters of the manifests of one chart."""
+"""The maximum size of one chart's rendered manifests, in characters."""
 LACKS_CHARTS = "missing in charts/ directory"
-"""In what helm says where nobody has run `helm dependency build`; Argo CD and Flux do."""
+"""Part of helm's error message if `helm dependency build` has not been run. Argo CD and Flux run it themselves."""
 NOT_VERIFIED = "objects are not verified; `--helm` does it with helm on PATH"
 _PARTS = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
-"""What a chart has in its folder, by Helm's rules or by custom."""
+"""Names of files and folders that belong to a chart, by Helm's rules or by convention."""
 _SOURCE = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
 
 
 class NotRendered(Exception):
-    """helm has made nothing that can be verified. The text says why."""
+    """Raised if helm produces no output that can be verified. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class Release:
-    """One use of a chart. `values`: files' texts and mappings, later ones win."""
+    """One Helm release of a chart. `values` holds YAML texts, of which later ones take precedence."""
 
     name: str
     namespace: str
     values: tuple[str, ...]
     at: Node
-    """What applies it."""
+    """The YAML node that declares the release."""
     settings: tuple[str, ...] = ()
-    """`key=value`, as `--set` takes them."""
+    """`key=value` arguments for `--set`."""
 
 
 class Charts:
-    """`helm`: the program, when charts are to be rendered; None: they are told and left unread.
+    """The Helm charts of a tree.
 
-    `top`: the folder out of which no link of a chart may lead, for helm follows them.
+    `helm` is the program; if None, charts are reported but not rendered. No symlink in a chart may point outside `top`,
+    because helm follows symlinks.
     """
 
     def __init__(self, paths: Iterable[str], helm: str | None, top: str, files: Files | None = None) -> None:
@@ -56,28 +57,31 @@ class Charts:
         self._top = os.path.realpath(top)
         self._at_the_top = {each for each in folders if os.path.realpath(each) == self._top}
         self.folders = {each for each in folders if self._outermost(folders, each) in (each, None)}
-        """Charts that are in no other chart."""
+        """Folders of the charts that are not subcharts."""
         self.used: set[str] = set()
-        """Charts that something of this tree applies."""
+        """Folders of the charts that an applier in this tree uses."""
         self._helm, self.renders = helm, helm is not None
         self._files = files or Worktree()
 
     def of(self, path: str) -> str | None:
-        """The chart that the file is a part of."""
+        """Return the folder of the chart that contains the file, or None."""
         return self._outermost(self.folders, path)
 
     def _outermost(self, charts: set[str], path: str) -> str | None:
         return next((at for at in (".", *trail_of(path)) if at in charts and self._has(at, path)), None)
 
     def _has(self, chart: str, path: str) -> bool:
-        """A chart at the root shares its folder with all else that the repository holds."""
+        """Return whether the path belongs to the chart.
+
+        A chart at the repository root owns only the usual chart files.
+        """
         return chart not in self._at_the_top or bool(_PARTS.fullmatch(os.path.relpath(path, chart).partition("/")[0]))
 
     def is_template(self, path: str) -> bool:
         return self.of(path) is not None and "templates" in path.split("/")[:-1]
 
     def build(self, folder: str, release: Release | None) -> Build:
-        """What the chart makes; without a release, with its own values."""
+        """Render a chart. Without a release, use the chart's default values."""
         build = Build(folder)
         build.files.add(os.path.normpath(f"{folder}/Chart.yaml"))
         place = release.at.place if release else Place(os.path.normpath(f"{folder}/Chart.yaml"), 1)
@@ -92,7 +96,10 @@ class Charts:
         return build
 
     def alone(self, folders: list[str]) -> list[Build]:
-        """Charts that nothing of the tree applies. Where none is rendered that is said once, or there were hundreds."""
+        """Build the charts that no applier uses.
+
+        Without helm, return one warning for all of them instead of hundreds.
+        """
         if self._helm is not None or len(folders) < 2:
             return [self.build(each, None) for each in folders]
         place = Place(os.path.normpath(f"{folders[0]}/Chart.yaml"), 1)
@@ -102,7 +109,7 @@ class Charts:
         return [Build(folders[0], problems=[unread])]
 
     def _rendered(self, helm: str, folder: str, release: Release | None) -> str:
-        """The manifests. Raises NotRendered."""
+        """Return the output of `helm template`. Raises NotRendered."""
         if link := self._leads_out(folder):
             raise NotRendered(f"{link} is a link out of this tree")
         command = [helm, "template", "--skip-schema-validation"]  # a `$ref` may name any host, or any file
@@ -116,8 +123,8 @@ class Charts:
                     command += ["--values", file]
                 command += [word for setting in release.settings for word in ("--set", setting)]
             folder = self._files.on_disk(folder, f"{scratch}/chart")
-            command += ["--", release.name if release else "release", os.path.abspath(folder)]  # no name is an option
-            own = {"PATH": os.environ.get("PATH", os.defpath), "HOME": scratch}  # no plugins of a person
+            command += ["--", release.name if release else "release", os.path.abspath(folder)]  # `--` ends the options
+            own = {"PATH": os.environ.get("PATH", os.defpath), "HOME": scratch}  # excludes the user's helm plugins
             try:
                 done = subprocess.run(  # noqa: S603
                     command, capture_output=True, errors="replace", env=own, timeout=SECONDS, check=False
@@ -133,7 +140,7 @@ class Charts:
         return done.stdout
 
     def _leads_out(self, folder: str) -> str | None:
-        """A link to what the chart must not show; None when there is none."""
+        """Return a symlink in the chart that points outside the tree, or None."""
         ahead = [folder]
         for each in ahead:
             paths = (f"{at}/{name}" for at, folders, files in os.walk(each) for name in (*folders, *files))
@@ -141,12 +148,15 @@ class Charts:
                 if not within(real := os.path.realpath(link), self._top):
                     return link
                 if real not in ahead:
-                    ahead.append(real)  # a folder of the tree, with links of its own
+                    ahead.append(real)  # inside the tree, but it may contain more symlinks
         return None
 
 
 def _not_rendered(folder: str, release: Release | None, place: Place, error: str) -> Finding:
-    """What others bring (charts it depends on, values that nobody in this tree gives) is not a fault of the tree."""
+    """Return the finding for a chart that failed to render.
+
+    Missing dependencies or external values are only warnings.
+    """
     template = f"helm template {shell.path(folder)}"
     if LACKS_CHARTS in error:
         text = f"the chart {folder} needs charts that are not in this tree, its objects are not verified"
@@ -159,12 +169,14 @@ def _not_rendered(folder: str, release: Release | None, place: Place, error: str
 
 
 def as_text(values: Node) -> str:
-    """YAML is a superset of JSON."""
+    """Serialize Helm values as JSON, which is valid YAML."""
     return json.dumps(values.plain())
 
 
 def _take(build: Build, folder: str, text: str, place: Place) -> None:
-    """Objects, at the first line of the template they come from: a template's own lines are not those of its output."""
+    """Add helm's rendered objects to the build, located at line 1 of their template, since output lines do not map
+    back.
+    """
     for part in re.split(r"^---$", text, flags=re.MULTILINE):
         source = _SOURCE.search(part)
         path = os.path.normpath(f"{folder}/{source[1]}") if source else place.path

@@ -26,7 +26,7 @@ examples:
   capi-rollout verify . -o sarif > verify.sarif
 """
 COMMIT = "HEAD"
-"""For one tree. A large one takes a minute; one that was made to keep a CI busy takes for ever."""
+"""The default commit to compare the tree with."""
 
 
 @reported
@@ -71,7 +71,7 @@ def _usage(text: str) -> Problem:
 
 
 def _asked_for(paths: list[Path]) -> tuple[str, frozenset[str]]:
-    """(folder, files of it whose findings are told; none for all). Raises Problem."""
+    """Return the folder to verify and the files to report on (empty for all). Raises Problem."""
     for path in paths:
         if not path.exists():
             raise _usage(f"{path}: no such file or folder. Next: capi-rollout verify .")
@@ -88,7 +88,10 @@ def _asked_for(paths: list[Path]) -> tuple[str, frozenset[str]]:
 
 
 def _tell(report: "Report", output: Form, folder: str, options: "Options", *, asked: bool) -> None:
-    """`asked`: whether somebody named the commit. Green without having looked at what was asked for is not green."""
+    """Print the report and exit. Fail if something that was requested could not be verified.
+
+    `asked` is true if the user passed --since.
+    """
     from guards.core.wording import few
     from workflows.verify.findings import Level
     from workflows.verify.render import rendered, summary

@@ -1,4 +1,4 @@
-"""The files of a commit, where `files` has those of the working tree."""
+"""Read files from a git commit, through the same interface as the working tree."""
 
 import os
 from collections.abc import Iterator
@@ -9,26 +9,26 @@ from workflows.verify.files import below, decoded, is_hidden, is_read
 from workflows.verify.git import LINK, SUBMODULE, Entry, NoCommit, Repository
 
 LINKS = 8
-"""Links that lead to links."""
+"""The maximum length of a symlink chain."""
 
 
 class Commit:
-    """What the working tree was before it was changed: where it and the commit that is named part.
+    """The files at the merge base of the named commit and `tip`: the baseline for a change.
 
-    `tip`: the full name of another commit, instead of the working tree's.
+    `tip` is HEAD by default, or the full hash of another commit.
     """
 
     def __init__(self, repository: Repository, name: str, tip: str = "HEAD") -> None:
-        """Raises NoCommit."""
+        """Load the file list of the merge base. Raises NoCommit."""
         self.repository = repository
         self._files: dict[str, tuple[Repository, Entry]] = {}
         self.changed: set[str] = set()
-        """Files that differ from it in the working tree."""
+        """Files that differ between this commit and the working tree."""
         commit = repository.commit(name)
         self._take(repository, commit if name == tip else repository.common(commit, tip), "")
 
     def _take(self, repository: Repository, commit: str, prefix: str) -> None:
-        """With the submodules that are there, at the commits that this one names."""
+        """Record a commit's files, including those of checked-out submodules at their pinned commits."""
         self.changed |= {prefix + name for name in repository.changed(commit)}
         for name, entry in repository.tree(commit).items():
             if entry.mode != SUBMODULE:
@@ -41,13 +41,13 @@ class Commit:
                     raise NoCommit(f"submodule {name}: {error}", f"git -C {shell.path(name)} fetch --all") from error
 
     def is_same(self, path: str) -> bool:
-        """Whether the file is in the working tree as it is in the commit."""
+        """Return whether the file is identical in the working tree and in this commit."""
         name = self.repository.inside(path)
         target = self._behind(name)
         return target in self._files and not {name, target} & self.changed
 
     def is_same_in(self, other: "Commit", path: str) -> bool:
-        """Whether the file is in both commits the same."""
+        """Return whether the file is identical in both commits."""
         own, others = (each._files.get(each._behind(each.repository.inside(path))) for each in (self, other))
         return own is not None and others is not None and own[1] == others[1]
 
@@ -71,7 +71,10 @@ class Commit:
                 yield os.path.normpath(f"{folder}/{os.path.relpath(name, root)}")
 
     def on_disk(self, folder: str, scratch: str) -> str:
-        """Links become files. What `helm dependency build` has fetched is in no commit, and is taken as it is now."""
+        """Return a directory with the folder's content at this commit, written to `scratch` if the folder has changed.
+
+        Symlinks become files. Archives from `helm dependency build` are in no commit, so the current ones are used.
+        """
         root = self.repository.inside(folder)
         if not below(root, [*self.changed]):
             return folder
@@ -91,7 +94,7 @@ class Commit:
         return repository.content(entry.id)
 
     def _behind(self, name: str) -> str:
-        """What a link leads to."""
+        """Resolve symlinks within the commit and return the target's name."""
         for _ in range(LINKS):
             if name not in self._files or self._files[name][1].mode != LINK:
                 break

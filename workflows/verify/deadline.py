@@ -1,4 +1,4 @@
-"""An end of the work on one tree, whatever somebody made that tree to do."""
+"""Time and memory limits for verifying one tree, which may be hostile."""
 
 import signal
 import threading
@@ -10,14 +10,17 @@ from workflows.yamls.reading import TooMany
 
 SECONDS = 300
 MEMORY = 2048
-"""MiB. The largest tree that is read takes 400; a long text that is put in at many places takes any number."""
+"""The memory limit in MiB.
+
+The largest accepted tree needs 400, but repeated substitution of a long text is unbounded.
+"""
 USED = Path("/proc/self/statm")
-"""Linux says here how many pages a process has; the sixth number is that of its data."""
+"""The Linux file with this process's memory use in pages. Its sixth number is the data size."""
 
 
 @contextmanager
 def at_most(seconds: int) -> Iterator[None]:
-    """By an alarm, where the system has one. Raises TooMany."""
+    """Limit the time (by SIGALRM, where available), memory and recursion of the block. Raises TooMany."""
 
     def stop(number: int, frame: object) -> None:
         raise TooMany(f"{seconds} seconds of work")
@@ -41,14 +44,15 @@ def at_most(seconds: int) -> Iterator[None]:
 
 @contextmanager
 def _bounded_memory() -> Iterator[None]:
-    """On top of what the process has. A limit that somebody has set stays; other threads would be hit, so none then.
+    """Limit the data segment to its current size plus MEMORY.
 
-    git and helm inherit it. It counts what can be written, not the addresses that a program in Go reserves.
+    An existing limit is kept, and none is set if other threads exist, since it would affect them. git and helm inherit
+    the limit. It counts writable memory, not the address space that a Go program reserves.
     """
     if not USED.exists() or threading.active_count() > 1:
         yield
         return
-    import resource  # Windows has none
+    import resource  # not available on Windows
 
     soft, hard = resource.getrlimit(resource.RLIMIT_DATA)
     most = int(USED.read_text().split()[5]) * resource.getpagesize() + MEMORY * 2**20

@@ -1,6 +1,6 @@
-"""Where texts come from. Paths are as the working tree has them, written from here.
+"""File access for verify. Paths are working-tree paths, relative to the current directory.
 
-A tree may be anybody's: nothing outside of it is read through a link, no device, nothing without bounds.
+The tree is untrusted: symlinks out of it are not followed, devices are not read, and all reads are bounded.
 """
 
 import os
@@ -14,47 +14,47 @@ from workflows.yamls.reading import TooMany
 
 YAML = (".yaml", ".yml")
 JSON = ".json"
-"""Read by Argo CD and by kustomize; most of it is not a manifest."""
+"""The JSON suffix. Argo CD and kustomize read such files, but most of them are not manifests."""
 JSONNET = ".jsonnet"
-"""Run by Argo CD. Only listed here, to say that it is not read."""
+"""The Jsonnet suffix. Argo CD evaluates such files; verify only reports that it does not read them."""
 LARGEST = 16 * 2**20
-"""Bytes of one file. The largest bundles of CustomResourceDefinitions have about 4 MiB."""
+"""The maximum file size in bytes. The largest bundles of CustomResourceDefinitions have about 4 MiB."""
 MOST = 50_000
-"""YAML and JSON files of one tree."""
+"""The maximum number of YAML and JSON files in one tree."""
 DEEPEST = 100
 
 
 class Unreadable(Exception):
-    """A file that is there and is not text, or must not be read. The text says why."""
+    """Raised if a file exists but is not text or must not be read. The message gives the reason."""
 
 
 class Files(Protocol):
     """A tree of text files."""
 
     def text(self, path: str) -> str | None:
-        """None when there is no such file. Raises Unreadable."""
+        """Return the file's text, or None if it does not exist. Raises Unreadable."""
 
     def under(self, folder: str) -> Iterator[str]:
-        """YAML and JSON files at and below a folder, in order; nothing below a folder whose name begins with a dot.
+        """Yield the YAML and JSON files at and below a folder in order, skipping hidden folders.
 
-        A folder that cannot be looked into is there itself, as a file that cannot be read.
+        A folder that cannot be listed is yielded itself, as an unreadable file.
         """
 
     def hidden(self, folder: str) -> Iterator[str]:
-        """Those that `under` leaves out for a dot, but for git's own."""
+        """Yield the files in hidden folders that `under` skips, except those in .git."""
 
     def on_disk(self, folder: str, scratch: str) -> str:
-        """Where another program finds all that is in a folder: there itself, or written to `scratch`."""
+        """Return a directory where another program can read the folder: the folder itself, or a copy in `scratch`."""
 
 
 class Folders:
-    """Where folders really are: asked for each file, followed once."""
+    """A cache of the real paths of folders, so that each folder's symlinks are resolved only once."""
 
     def __init__(self) -> None:
         self._real: dict[str, str] = {}
 
     def place(self, path: str) -> str:
-        """The links of its folder followed; a link that it is itself stays one."""
+        """Return the path with symlinks resolved in its folder, but not in its last component."""
         folder, name = os.path.split(path)
         if folder not in self._real:
             self._real[folder] = os.path.realpath(folder or ".")
@@ -62,7 +62,7 @@ class Folders:
 
 
 class Worktree:
-    """Files as they are on disk. `top`: nothing outside of it is read."""
+    """The files of the working tree on disk. Nothing outside `top` is read."""
 
     def __init__(self, top: str | None = None) -> None:
         self._top = os.path.realpath(top) if top is not None else None
@@ -88,13 +88,13 @@ class Worktree:
             raise Unreadable(error.strerror) from error
 
     def _real(self, path: str) -> str:
-        """Where a path leads; a link may lead anywhere on the machine that verifies."""
+        """Return the real path, and raise if a symlink leads to a file outside the tree."""
         real = self._folders.place(path)
         linked = os.path.islink(real)
         if linked:
             real = os.path.realpath(real)
         top = self._top or self._walked
-        ours = linked or self._top or (top and within(os.path.abspath(path), top))  # a folder may be the link
+        ours = linked or self._top or (top and within(os.path.abspath(path), top))  # a parent folder may be the symlink
         if ours and top and not within(real, top) and not os.path.isdir(real):
             raise Unreadable("a symlink that points outside this tree") if linked else FileNotFoundError(path)
         return real
@@ -138,12 +138,14 @@ def _walked(top: str, *, dots: bool = False) -> Iterator[str]:
 
 
 class Without:
-    """The files of a tree without those that somebody asked to leave out; what is asked for by name is still read."""
+    """A view of a tree whose listings omit excluded files. Such files can still be read by name."""
 
     def __init__(
         self, files: Files, folder: str, patterns: tuple[str, ...], in_git: Callable[[str], bool] = lambda path: True
     ) -> None:
-        """`in_git`: False for what git ignores. Nobody applies that, unless it is the very folder that is verified."""
+        """Wrap `files`. `in_git` returns False for git-ignored paths, which are omitted unless `folder` itself is
+        ignored.
+        """
         self._files = files
         self._folder = folder
         self._patterns = [os.path.normpath(each).strip("/") for each in patterns]
@@ -160,7 +162,7 @@ class Without:
         return self._kept(self._files.hidden(folder))
 
     def _kept(self, paths: Iterator[str]) -> Iterator[str]:
-        """Raises TooMany."""
+        """Yield the paths that are neither excluded nor ignored by git. Raises TooMany."""
         count = 0
         for path in filter(self._in_git, paths):
             if self._is_out(path):
@@ -196,7 +198,7 @@ def below(folder: str, paths: list[str]) -> list[str]:
 
 
 def trail_of(path: str) -> list[str]:
-    """`a`, `a/b` and `a/b/c` of `a/b/c`."""
+    """Return all prefixes of a path: `a`, `a/b` and `a/b/c` for `a/b/c`."""
     return list(accumulate(path.split("/"), "{}/{}".format))
 
 

@@ -1,4 +1,4 @@
-"""What verify says: a finding per place that is wrong, and the catalogue of rules."""
+"""The findings that verify reports, and its catalogue of rules."""
 
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -11,7 +11,10 @@ from workflows.yamls.located import Place
 class Level(StrEnum):
     ERROR = "error"
     WARNING = "warning"
-    """Cannot be seen from here, or wrong only under circumstances; does not change the exit code."""
+    """A problem that cannot be confirmed from the tree, or that applies only sometimes.
+
+    It does not affect the exit code.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,11 +23,11 @@ class Finding:
     level: Level
     place: Place
     object: str
-    """`Kind namespace/name`, or the file itself."""
+    """The affected object as `Kind namespace/name`, or the file's path."""
     text: str
-    """What was seen and what was expected."""
+    """The message, with the actual and the expected state."""
     next: str
-    """A command to type. Safe to paste: what comes from the tree is quoted in it."""
+    """A suggested command. It is safe to paste, because values from the tree are quoted."""
 
     @property
     def sentence(self) -> str:
@@ -32,7 +35,7 @@ class Finding:
 
 
 def finding(rule: str, what: Object | str, place: Place, text: str, *, next: str = "") -> Finding:
-    """An error. Without a `next` of its own: open the file at the line."""
+    """Return an error finding. The default `next` command opens the file at the line."""
     command = next or f"${{EDITOR:-vi}} +{place.line} {shell.path(place.path)}"
     return Finding(rule, Level.ERROR, place, str(what), text, command)
 
@@ -42,9 +45,9 @@ def warning(rule: str, what: Object | str, place: Place, text: str, *, next: str
 
 
 def verify_what(prints: str) -> str:
-    """A command: verify the objects that this command prints, where verify itself cannot follow them.
+    """Return a shell command that verifies the output of `prints`, for content that verify cannot build itself.
 
-    In a folder of their own outside of the tree: there may be Secrets among them.
+    The output goes to a temporary folder outside the tree, because it may contain Secrets.
     """
     return f'built=$(mktemp -d) && {prints} > "$built/all.yaml" && capi-rollout verify "$built"'
 
@@ -74,4 +77,4 @@ RULES = {
     "secret-build": "every encrypted Secret reaches the cluster, decrypted",
     "namespace": "no `namespace:` of a build moves an object out of the namespace it names",
 }
-"""Rule -> what must hold."""
+"""The requirement that each rule checks, by rule id."""

@@ -1,4 +1,4 @@
-"""The forms of a report. Apart from what makes them: the command line knows them before it verifies anything."""
+"""The output formats of verify. They have their own module so that the CLI can load them without the renderers."""
 
 from enum import StrEnum
 

@@ -1,6 +1,6 @@
-"""What git knows of a tree, asked of the program itself: a commit's files, and what has changed since.
+"""Query the git program for a commit's files and for changes since that commit.
 
-A checkout may come with a configuration of its own: no program that it names is run, and nothing is fetched.
+A checkout's git configuration is untrusted: no program that it names is run, and nothing is fetched.
 """
 
 import os
@@ -15,17 +15,17 @@ from workflows.verify import shell
 from workflows.verify.files import Folders, trail_of
 
 LINK, SUBMODULE = "120000", "160000"
-"""Modes of what is not a file of its own."""
+"""The git file modes of a symlink and of a submodule."""
 OF_A_HOOK = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX")
-"""Set by git for its hooks; from another folder they lead nowhere, or to another repository."""
+"""Variables that git sets for its hooks. From another folder they are invalid or point to another repository."""
 OFFLINE = {"GIT_ALLOW_PROTOCOL": "none", "GIT_NO_LAZY_FETCH": "1", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
 ENCRYPTED = (b"\0GITCRYPT", b"U2FsdGVkX1")
-"""How files begin that git-crypt and transcrypt have written."""
+"""The first bytes of files encrypted by git-crypt and transcrypt."""
 SAFE = ("-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null")
 
 
 class NoCommit(Exception):
-    """There is nothing to compare with. The text says why; `fetch` is the command that brings it, if there is one."""
+    """Raised if there is no commit to compare with. `fetch` is the command that fetches it, if there is one."""
 
     def __init__(self, why: str, fetch: str = "") -> None:
         super().__init__(why)
@@ -41,11 +41,11 @@ class Entry:
 
 
 class Repository:
-    """The repository that holds a folder."""
+    """The git repository that contains a given folder."""
 
     def __init__(self, folder: str) -> None:
-        """Raises NoCommit where there is none."""
-        if not _is_below_one(folder):  # most that is not a repository is known without asking git
+        """Locate the repository. Raises NoCommit if the folder is not in one."""
+        if not _is_below_one(folder):  # detects most non-repositories without running git
             raise NoCommit(f"{folder} is not in a git repository")
         self.top = os.path.realpath(git(folder, "rev-parse", "--show-toplevel").removesuffix("\n"))
         if not os.path.exists(f"{self.top}/.git"):
@@ -55,7 +55,7 @@ class Repository:
         self._modules: dict[str, Repository] = {}
 
     def commit(self, name: str) -> str:
-        """Its full name. Raises NoCommit."""
+        """Resolve a revision to its full commit hash. Raises NoCommit."""
         try:
             found = git(self.top, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}").strip()
         except NoCommit:
@@ -70,7 +70,7 @@ class Repository:
         remote, _, branch = name.partition("/")
         if branch and (remote in remotes or remote == "origin"):
             branch = re.split("[~^]", branch)[0]
-            into = shell.word(f"{branch}:refs/remotes/{remote}/{branch}")  # a clone of one branch keeps no other
+            into = shell.word(f"{branch}:refs/remotes/{remote}/{branch}")  # for single-branch clones
             return f"git fetch {'--unshallow ' if self._is_shallow else ''}{shell.word(remote)} {into}"
         if self._is_shallow:
             return "git fetch --unshallow"
@@ -81,71 +81,73 @@ class Repository:
         return git(self.top, "rev-parse", "--is-shallow-repository").strip() == "true"
 
     def common(self, commit: str, tip: str = "HEAD") -> str:
-        """Where it and the commit part: what others have done to that branch since is no change of this one."""
+        """Return the merge base of `commit` and `tip`, so that later commits on the base branch do not count as
+        changes.
+        """
         head = git(self.top, "cat-file", "commit", tip).partition("\n\n")[0]
         if f"parent {commit}" in head.splitlines():
-            return commit  # also of the merge that a CI checks out with nothing before it
+            return commit  # also works for a merge commit that CI checked out without history
         found = run(self.top, "merge-base", tip, commit).stdout.decode().strip()
         if not found and self._is_shallow:
             raise NoCommit("this shallow clone lacks the merge base", "git fetch --unshallow")
         return found or commit
 
     def tree(self, commit: str) -> dict[str, Entry]:
-        """Its files by name."""
+        """Return the commit's files by name."""
         lines = (line.partition("\t") for line in git(self.top, "ls-tree", "-r", "-z", commit).split("\0") if line)
         return {name: Entry(about[:6], about.split()[2]) for about, _, name in lines}
 
     def changed(self, commit: str) -> set[str]:
-        """Files that differ from the commit, new ones that git does not know left out, and submodules."""
+        """Return the files that differ from the commit, excluding untracked files and submodules."""
         arguments = ("--name-only", "-z", "--no-renames", "--no-ext-diff", "--no-textconv", "--ignore-submodules=all")
         listed = git(self.top, "diff", *arguments, commit, settings=self._without_filters)
         return {name for name in listed.split("\0") if name}
 
     @property
     def _without_filters(self) -> dict[str, str]:
-        """Programs that would change files on their way into git."""
+        """Return git settings that disable all filter drivers, which would otherwise run external programs."""
         listed = run(self.top, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
         drivers = {name.rpartition(".")[0] for name in listed.split("\0") if name}
         return {f"{each}.{key}": value for each in drivers for key, value in _NO_FILTER.items()}
 
     def holds_open(self, path: str) -> bool:
-        """Whether git has a file, or would take it, and not as git-crypt or transcrypt write it."""
+        """Return whether the file is not ignored by git and not encrypted by git-crypt or transcrypt."""
         id = self._staged.get(self.inside(path))
         return self.holds(path) and not (id and self.content(id).startswith(ENCRYPTED))
 
     @cached_property
     def _staged(self) -> dict[str, str]:
-        """What the next commit would have: name -> id of the content."""
+        """Return the blob id of each file in the git index, by name."""
         lines = (line.partition("\t") for line in git(self.top, "ls-files", "--stage", "-z").split("\0") if line)
         return {name: about.split()[1] for about, _, name in lines if not about.startswith(SUBMODULE)}
 
     def holds(self, path: str) -> bool:
-        """Whether git has a file or folder, or would take it: not one that it is told to ignore."""
+        """Return whether git tracks the file or folder, or would: that is, it is not ignored."""
         return self._ignored.isdisjoint(trail_of(self.inside(path)))
 
     @cached_property
     def _ignored(self) -> set[str]:
-        """Files, and folders of which git has nothing."""
+        """Return the files and the whole folders that git ignores."""
         listed = git(self.top, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
         return {name.removesuffix("/") for name in listed.split("\0")}
 
     def has_new(self) -> bool:
-        """Whether there are files that git does not know yet."""
+        """Return whether there are untracked files."""
         return bool(git(self.top, "ls-files", "--others", "--exclude-standard"))
 
     def remotes(self) -> set[str]:
-        """Addresses this repository is fetched from."""
+        """Return the URLs of the repository's remotes."""
         lines = git(self.top, "remote", "-v").splitlines()
         return {parts[1] for line in lines if len(parts := line.split()) > 1}
 
     def inside(self, path: str) -> str:
-        """Of a file in the working tree: its name in the repository."""
+        """Return a working-tree file's path relative to the repository root."""
         real = self._folders.place(path)
         inside = real.removeprefix(f"{self.top}/")
         return inside if inside != real else os.path.relpath(real, self.top)
 
     def content(self, id: str) -> bytes:
-        """Of a file of a commit. Raises NoCommit."""
+        """Return the content of a git blob. Raises NoCommit."""
         stdin, stdout = self._batch()
         stdin.write(f"{id}\n".encode())
         stdin.flush()
@@ -164,7 +166,7 @@ class Repository:
         return self._process.stdin, self._process.stdout
 
     def module(self, name: str) -> "Repository":
-        """A submodule that is there."""
+        """Return the repository of a checked-out submodule."""
         if name not in self._modules:
             self._modules[name] = Repository(f"{self.top}/{name}")
         return self._modules[name]
@@ -189,13 +191,13 @@ _ADVICE = re.compile(rb"^\s+(git config .*)$", re.MULTILINE)
 
 
 def git(folder: str, *arguments: str, settings: Mapping[str, str] | None = None) -> str:
-    """What it prints. Raises NoCommit."""
+    """Run git and return its output. Raises NoCommit if it fails."""
     done = run(folder, *arguments, settings=settings)
     if b"promisor remote" in done.stderr:
         raise _left_behind()
     if done.returncode:
         message = done.stderr.decode(errors="replace").strip() or arguments[-1]
-        advice = _ADVICE.search(done.stderr)  # whose repository it is, in the containers of a CI
+        advice = _ADVICE.search(done.stderr)  # git's hint on dubious ownership, common in CI containers
         raise NoCommit(f"git {arguments[0]}: {message}".splitlines()[0], advice[1].decode() if advice else "")
     return done.stdout.decode(errors="surrogateescape")
 
@@ -205,7 +207,7 @@ def _left_behind() -> NoCommit:
 
 
 def run(folder: str, *arguments: str, settings: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[bytes]:
-    """Raises NoCommit where there is no git."""
+    """Run git and return the completed process. Raises NoCommit if git is not installed."""
     command = ("git", "-C", folder, *SAFE, *arguments)
     try:
         return subprocess.run(command, capture_output=True, check=False, env=_environment(settings or {}))  # noqa: S603
@@ -214,7 +216,10 @@ def run(folder: str, *arguments: str, settings: Mapping[str, str] | None = None)
 
 
 def _environment(settings: Mapping[str, str]) -> dict[str, str]:
-    """`settings` go by the environment, which takes any name, beside those that a CI gives there."""
+    """Return git's environment, with `settings` appended to any GIT_CONFIG_* variables that CI has set.
+
+    The environment is used because it accepts any key name.
+    """
     known = {key: value for key, value in os.environ.items() if key not in OF_A_HOOK} | OFFLINE
     first = int(known.get("GIT_CONFIG_COUNT") or 0)
     for number, (name, value) in enumerate(settings.items(), first):

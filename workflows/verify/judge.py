@@ -1,4 +1,4 @@
-"""Read a tree, apply every rule to it, and to what changed since a commit."""
+"""Load a tree and evaluate every rule against it and against its changes since a commit."""
 
 import os
 from collections.abc import Callable, Iterable, Iterator
@@ -36,7 +36,7 @@ Rule = Callable[[Tree], Iterator[Finding]]
 
 
 def broken(tree: Tree) -> Iterator[Finding]:
-    """What cannot be built or read. A file that nobody uses counts with what nobody applies, where there is such."""
+    """Yield build and parse errors. Those of unused files count as unapplied content, if the tree has any."""
     for applier in tree.subjects:
         yield from applier.problems
     samples = any(not each.reached for each in tree.appliers)
@@ -64,44 +64,46 @@ OF_WHAT_IS_APPLIED: tuple[Rule, ...] = (
     broken,
 )
 OF_FILES: tuple[Rule, ...] = (plaintext.plaintext, appliers.elsewhere, appliers.unlisted)
-"""About what is written, whoever applies it."""
+"""Rules that check files as written, regardless of what applies them."""
 OF_A_CHANGE = (changes.immutable, fixed.fixed, parallel.parallel, pruned.pruned)
 NOBODY = "; nothing in this tree applies it"
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """`since`: the commit whose changes are verified too; `only`: files whose findings are told, all when empty."""
+    """Options of verify. `since` is the commit to compare with; `only` limits the report to those
+    files, unless empty.
+    """
 
     since: str = "HEAD"
     exclude: tuple[str, ...] = ()
     only: frozenset[str] = frozenset()
     helm: str | None = None
-    """The program, when charts are to be rendered."""
+    """The path of helm, or None if charts are not to be rendered."""
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What was found, in the order of files and lines, and how much was looked at."""
+    """The result of verify: findings sorted by file and line, and counts of what was checked."""
 
     findings: tuple[Finding, ...]
     files: int
     objects: int
-    """Objects that rules are about, and that somebody may apply."""
+    """The number of objects that the rules check and that may be applied."""
     unseen: str = ""
-    """Why changes since the commit were not verified; "" when they were."""
+    """The reason why changes since the commit were not verified. Empty if they were."""
     fetch: str = ""
-    """The command that brings the commit."""
+    """The command that fetches the missing commit."""
     same: bool = False
-    """Nothing differs from the commit: there was no change to verify."""
+    """Whether the tree is identical to the commit, so that there was no change to verify."""
     unreached: int = 0
-    """Objects that rules are about and that nobody applies, as far as the tree says."""
+    """The number of objects that the rules check but that nothing in the tree applies."""
     left_out: int = 0
-    """YAML files that somebody asked to leave out."""
+    """The number of YAML files that the user excluded."""
     elsewhere: int = 0
-    """Findings in files that were not asked for."""
+    """The number of findings in files other than the requested ones."""
     missed: tuple[str, ...] = ()
-    """Files that were asked for, and that nothing of this tree reads."""
+    """Requested files that the tree does not use."""
 
     def count(self, level: Level) -> int:
         return sum(1 for each in self.findings if each.level is level)
@@ -161,7 +163,10 @@ def _changed(tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Opt
 
 
 def _found(tree: Tree, rules: Iterable[Rule]) -> Iterator[Finding]:
-    """Errors of what nobody applies are warnings: it may be a sample, or somebody else's."""
+    """Yield the rules' findings.
+
+    Errors in unapplied content become warnings: it may be a sample or applied elsewhere.
+    """
     rules = tuple(rules)
     for reached in (True, False):
         part = tree.of(reached=reached)
@@ -182,7 +187,7 @@ def _judged(tree: Tree, *, reached: bool) -> set[tuple[str, ...]]:
 
 
 def _in_order(found: list[Finding]) -> list[Finding]:
-    """Each one once, the graver one: a base that several overlays use is judged in each of them."""
+    """Sort and deduplicate findings, preferring errors. A shared base produces the same finding in each overlay."""
     unique: dict[tuple[object, ...], Finding] = {}
     for each in sorted(dict.fromkeys(found), key=lambda each: each.level is Level.WARNING):
         unique.setdefault((each.rule, each.place, each.object, each.text.removesuffix(NOBODY)), each)

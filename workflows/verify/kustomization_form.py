@@ -1,4 +1,4 @@
-"""The form of a kustomization.yaml: which keys there are, and what each one holds (api/types of kustomize 5.8)."""
+"""The schema of a kustomization.yaml: its keys and their types (api/types of kustomize 5.8)."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -7,7 +7,7 @@ from workflows.yamls.located import Node, Place
 
 TEXT, FLAG, NUMBER, ANY, TEXTS = "text", "true or false", "a whole number", "anything", "a mapping of text to text"
 Shape = Any
-"""One of the words above, a list with the shape of its items, or a dict of keys."""
+"""A schema type: one of the scalar type names above, a list with the type of its items, or a dict of keys."""
 
 _GVK = {"group": TEXT, "version": TEXT, "kind": TEXT}
 _SELECTOR = {**_GVK, "name": TEXT, "namespace": TEXT, "annotationSelector": TEXT, "labelSelector": TEXT}
@@ -59,12 +59,12 @@ Problem = tuple[Place, str]
 
 
 def normal(content: Node) -> Node:
-    """With the keys spelled as kustomize spells them: it takes any capitals."""
+    """Return the kustomization with its top-level keys in canonical case. kustomize ignores the case of keys."""
     return Node({_SPELLED.get(key.lower(), key): node for key, node in content.entries().items()}, content.place)
 
 
 def problems(content: Node) -> Iterator[Problem]:
-    """Why kustomize would not take this (normal) kustomization at all."""
+    """Yield the reasons why kustomize would reject this normalized kustomization."""
     yield from _of(content, FORM, "")
     kind = content.text("kind") or "Kustomization"
     if kind not in VERSIONS:

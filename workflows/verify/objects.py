@@ -1,4 +1,4 @@
-"""One Kubernetes object of the tree, with the place of everything in it."""
+"""A Kubernetes object from the tree, with the file and line of each value."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -31,7 +31,7 @@ APPLIERS = {
     *((ARGO, "Application"), (ARGO, "ApplicationSet")),
     *((FLUX, "Kustomization"), (FLUX_HELM, "HelmRelease")),
 }
-"""(group, kind) of what applies others."""
+"""The (group, kind) pairs of objects that apply other objects."""
 
 EVENT_SOURCE = Kind("EventSource", ARGO, "eventsources", ("v1alpha1",))
 SENSOR = Kind("Sensor", ARGO, "sensors", ("v1alpha1",))
@@ -52,11 +52,11 @@ JUDGED = (
     EVENT_SOURCE,
     SENSOR,
 )
-"""Kinds that rules are about. A tree without any of them has not been verified."""
+"""The kinds that the rules check. A tree without any of them counts as not verified."""
 _JUDGED = {(kind.group, kind.name) for kind in JUDGED}
 
 ANY_NAMESPACE = ""
-"""An object that names no namespace goes where its Application or Kustomization says."""
+"""The namespace of an object that specifies none. Its Application or Kustomization sets the real one."""
 
 
 def same_namespace(one: str, other: str) -> bool:
@@ -64,16 +64,16 @@ def same_namespace(one: str, other: str) -> bool:
 
 
 Key = tuple[str, str, str, str]
-"""(group, kind, namespace, name): what is one object for the API server."""
+"""An object's identity in the API server: (group, kind, namespace, name)."""
 
 
 @dataclass(frozen=True)
 class Object:
-    """As it would be applied: read from a file, with the patches of its kustomizations."""
+    """A Kubernetes object as it would be applied: read from a file and patched by its kustomizations."""
 
     root: Node
     names: tuple[tuple[str, str], ...] = ()
-    """(namespace, name) that it had before a kustomization changed them; the first is what its author wrote."""
+    """The object's earlier (namespace, name) pairs, before kustomizations changed them. The first is the original."""
 
     @cached_property
     def kind(self) -> str:
@@ -101,7 +101,7 @@ class Object:
 
     @property
     def path(self) -> str:
-        """The file in which it begins."""
+        """Return the path of the file that defines the object."""
         return self.root.place.path
 
     @cached_property
@@ -116,13 +116,16 @@ class Object:
 
     @cached_property
     def adapter(self) -> Adapter | None:
-        """Of a supported control plane. For an unknown API version, the preferred one of its kind."""
+        """Return the adapter if this is a supported control plane, else None.
+
+        An unknown API version gets the preferred one.
+        """
         found = [each for each in registry.of_kind(self.kind) if self.is_a(each.kind)]
         return (registry.of_version(self.kind, self.version) or found[0]) if found else None
 
     @property
     def is_pool(self) -> bool:
-        """A MachineDeployment or a supported control plane."""
+        """Return whether this is a MachineDeployment or a supported control plane."""
         return self.adapter is not None or self.is_a(MACHINE_DEPLOYMENT)
 
     @property
@@ -137,7 +140,7 @@ class Object:
 
     @property
     def is_control_plane(self) -> bool:
-        """Of any provider."""
+        """Return whether this is a control plane of any provider."""
         return self.group == CONTROL_PLANE and self.kind.endswith("ControlPlane")
 
     @cached_property
@@ -146,7 +149,7 @@ class Object:
 
     @property
     def is_machine_template(self) -> bool:
-        """An infrastructure provider's template, like MetalMachineTemplate."""
+        """Return whether this is an infrastructure machine template, such as MetalMachineTemplate."""
         return self.kind.endswith("MachineTemplate") and self.group.startswith("infrastructure.")
 
     def annotation(self, key: str) -> Node | None:
@@ -156,16 +159,16 @@ class Object:
         return self.root.text("metadata", "labels", key)
 
     def place(self, *path: str | int) -> Place:
-        """Of the value, or where it belongs when it is absent."""
+        """Return the source location of the value at the path, or of its nearest parent if it is absent."""
         return self.root.nearest(*path)[0].place
 
     def changed(self, root: Node) -> "Object":
-        """With other content; it remembers the names it had."""
+        """Return a copy with new content, adding the current name to the history of names."""
         return replace(self, root=root, names=(*self.names, (self.namespace, self.name)))
 
 
 def grouped(pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:
-    """Index values by their keys, in their order."""
+    """Group values by key, preserving their order."""
     found: dict[K, list[T]] = {}
     for key, value in pairs:
         found.setdefault(key, []).append(value)
@@ -173,7 +176,7 @@ def grouped(pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:
 
 
 def objects_in(document: Node) -> list[Object]:
-    """A document's object, or those of a List; none in one that has no kind."""
+    """Return the document's object, or the items of a List. Empty if it lacks kind or apiVersion."""
     if not document.text("kind") or not document.text("apiVersion"):
         return []
     if document.text("kind").endswith("List") and document.at("items"):

@@ -1,6 +1,6 @@
-"""A report as text for people, for programs, for code scanning (SARIF 2.1.0) and for a CI log (GitHub, Forgejo).
+"""Render a verify report as a table, JSON, SARIF 2.1.0 or CI annotations (GitHub, Forgejo).
 
-Whatever comes from the tree is printed as text: no control character of it reaches a terminal, no line of it a CI log.
+Text from the tree is escaped, so that it cannot inject control characters into a terminal or lines into a CI log.
 """
 
 import json
@@ -21,7 +21,10 @@ SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schem
 
 
 def rendered(report: "Report", form: Form, missing: str = "") -> str:
-    """`missing`: why a commit that was asked for could not be compared with; a CI shows it as an error."""
+    """Return the report in the given format.
+
+    `missing` is why the --since comparison failed; CI formats show it as an error.
+    """
     if form is Form.JSON:
         return json.dumps(document(report), indent=2)
     if form is Form.SARIF:
@@ -56,7 +59,7 @@ def _block(each: Finding) -> str:
 
 
 def _command(each: Finding) -> str:
-    """A workflow command of GitHub Actions; Forgejo and Gitea read the same."""
+    """Format a finding as a GitHub Actions workflow command, which Forgejo and Gitea also read."""
     file, message = (
         _escaped(_utf8(each.place.path), also=":,"),
         _escaped(f"{printable(each.sentence)}. Next: {each.next}"),
@@ -74,7 +77,7 @@ def _escaped(text: str, also: str = "") -> str:
 
 
 def _utf8(path: str) -> str:
-    """A path is bytes; what is not UTF-8 in it is shown as such."""
+    """Return the path as valid UTF-8, with a replacement character for each invalid byte."""
     return os.fsencode(path).decode(errors="replace")
 
 

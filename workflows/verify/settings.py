@@ -1,4 +1,4 @@
-"""What a repository says about its own verification: `.capi-rollout-verify.yaml` in the folder that is verified."""
+"""Read the verify settings from `.capi-rollout-verify.yaml` in the verified folder."""
 
 import os
 
@@ -12,11 +12,11 @@ KEYS = ("exclude",)
 
 
 class BadSettings(Exception):
-    """The text says file, line, what was seen and what was expected."""
+    """Raised for an invalid settings file. The message gives the file, the line, and the actual and expected value."""
 
 
 def excluded(files: Files, folder: str) -> tuple[str, ...]:
-    """The patterns of `exclude`. Raises BadSettings."""
+    """Return the `exclude` patterns from the settings file. Raises BadSettings."""
     path = os.path.normpath(f"{folder}/{NAME}")
     try:
         text = files.text(path)

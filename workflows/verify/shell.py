@@ -1,4 +1,4 @@
-"""Words of a command that a person will paste: what is in a tree may have been written to be pasted."""
+"""Quote values for shell commands that a user will paste, because text in the tree may be malicious."""
 
 import re
 from shlex import quote
@@ -7,7 +7,7 @@ _NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
 
 
 def word(text: str) -> str:
-    """One word for bash and zsh, whatever is in it, on one line."""
+    """Quote any text as a single word on one line, for bash and zsh."""
     if text.isprintable():
         return quote(text)
     return "$'" + "".join(map(_escaped, text.encode(errors="surrogateescape"))) + "'"
@@ -19,15 +19,15 @@ def _escaped(byte: int) -> str:
 
 
 def path(text: str) -> str:
-    """A path: never an option, and no command of an editor."""
+    """Quote a path so that it cannot be read as an option or as an editor's `+` command."""
     return word(f"./{text}" if text[:1] in ("-", "+", "") else text)
 
 
 def name(text: str, instead: str = "NAME") -> str:
-    """The name of a Kubernetes object; where it can be none, a word to fill in."""
+    """Return the text if it is a valid Kubernetes object name, else the placeholder `instead`."""
     return text if _NAME.fullmatch(text) else instead
 
 
 def printable(text: str) -> str:
-    """Text for a terminal or a log: no control character, no line of its own, nothing that turns the writing around."""
+    """Escape control characters, line breaks and bidirectional overrides, for output to a terminal or a log."""
     return "".join(char if char.isprintable() else char.encode("unicode_escape").decode() for char in text)

@@ -1,4 +1,4 @@
-"""The files of a tree, parsed once each; what cannot be parsed is a finding."""
+"""Parse and cache the files of a tree. A parse error becomes a finding."""
 
 import os
 import re
@@ -16,13 +16,13 @@ from workflows.yamls.reading import LEVELS, Budget, NotYaml, documents
 
 IsSame = Callable[[str], bool]
 OF_A_MANIFEST = ("apiVersion", "kind", "metadata")
-"""Words that every manifest holds."""
+"""Keys that every manifest contains."""
 TO_FILL_IN = re.compile(r"\{\{|\{%|\$\{|@\w+@")
-"""What somebody replaces before anybody applies the file: in templates of Jinja, Go, clusterctl, make."""
+"""Matches a template placeholder of Jinja, Go, clusterctl or make, which is replaced before the file is applied."""
 
 
 class Broken(NamedTuple):
-    """Where reading ended, and why."""
+    """The location and reason of a read or parse error."""
 
     place: Place
     text: str
@@ -30,20 +30,20 @@ class Broken(NamedTuple):
 
 
 class Sources:
-    """Documents by file, and the findings about reading them."""
+    """A cache of parsed YAML documents by file, with the findings from reading them."""
 
     def __init__(self, files: Files, known: "Sources | None" = None, is_same: IsSame = lambda path: False) -> None:
-        """`known`: another tree, whose parsed files are taken where `is_same`."""
+        """Set up the cache. Files for which `is_same` is true are reused from `known`, the sources of another tree."""
         self.files = files
         self.problems: dict[str, list[Finding]] = {}
-        """File -> what is wrong with reading it."""
+        """Read and parse errors, by file."""
         self._known, self._is_same = known, is_same
         self._budget = Budget()
         self._read: dict[str, list[Node] | None] = {}
         self._kustomizations: dict[str, Node | None] = {}
 
     def documents(self, path: str) -> list[Node] | None:
-        """None when there is no such file. What cannot be read is said once, and left out."""
+        """Return a file's documents, or None if it does not exist. Unreadable parts are reported once and omitted."""
         if path not in self._read:
             self._read[path] = self._parsed(path)
         return self._read[path]
@@ -52,7 +52,7 @@ class Sources:
         return [item for document in self.documents(path) or [] for item in objects_in(document)]
 
     def text(self, path: str) -> str | None:
-        """Of a file that need not be YAML; "" when it cannot be read, None when there is none."""
+        """Return the raw text of any file: "" if it is unreadable, None if it does not exist."""
         if self._known is not None and self._is_same(path):
             return self._known.text(path)
         try:
@@ -61,12 +61,12 @@ class Sources:
             return ""
 
     def manifests(self, files: list[str]) -> list[str]:
-        """Those that may hold objects as they are."""
+        """Return the files that may contain plain manifests: no Jsonnet, and only JSON that looks like a manifest."""
         data = (path for path in files if not path.endswith(JSONNET))
         return [path for path in data if not path.endswith(JSON) or self.is_manifest(path)]
 
     def is_manifest(self, path: str) -> bool:
-        """Whether a file looks like one; what cannot be looked at may be one."""
+        """Return whether a file looks like a manifest. True if it is unreadable."""
         if self._known is not None and self._is_same(path):
             return self._known.is_manifest(path)
         try:
@@ -76,21 +76,23 @@ class Sources:
         return all(word in text for word in OF_A_MANIFEST)
 
     def inline(self, scalar: Node) -> list[Node]:
-        """YAML inside a YAML scalar."""
+        """Parse the YAML documents embedded in a scalar, and record any parse error as a finding."""
         return self._noted(*self.try_inline(scalar))
 
     def try_inline(self, scalar: Node) -> tuple[list[Node], Broken | None]:
-        """The same for a caller that says by itself what cannot be read."""
+        """Parse the YAML documents embedded in a scalar, and return them with any error for the caller to report."""
         return self._all(str(scalar.value), scalar.place.path, scalar.place.line - (not scalar.block))
 
     def kustomization(self, folder: str) -> Node | None:
-        """With its keys spelled as kustomize does."""
+        """Return a folder's kustomization with its keys in canonical case, or None."""
         if folder not in self._kustomizations:
             self._kustomizations[folder] = next(iter(self.kustomizations(folder).values()), None)
         return self._kustomizations[folder]
 
     def kustomizations(self, folder: str) -> dict[str, Node]:
-        """File -> content; kustomize refuses more than one, and one that is not a mapping."""
+        """Return a folder's kustomizations by file name. kustomize rejects more than one, and one that is not a
+        mapping.
+        """
         found = {}
         for path in (os.path.normpath(f"{folder}/{name}") for name in FILE_NAMES):
             read = self.documents(path)
@@ -109,7 +111,7 @@ class Sources:
         except Unreadable as error:
             return self._noted([], Broken(Place(path, 1), f"cannot be read ({error})"))
         if text is not None and path.endswith(JSON):
-            text = text.replace("\t", " ")  # YAML has every other thing of JSON
+            text = text.replace("\t", " ")  # apart from tabs, JSON is valid YAML
         return None if text is None else self._noted(*self._all(text, path, 0))
 
     def _all(self, text: str, path: str, before: int) -> tuple[list[Node], Broken | None]:

@@ -1,4 +1,4 @@
-"""A GitOps tree: which files make which builds, and who applies them."""
+"""The model of a GitOps tree: its files, the builds made from them, and the appliers of those builds."""
 
 import json
 import os
@@ -27,13 +27,13 @@ from workflows.yamls.located import Node
 OPTIONS = "kustomize.buildOptions"
 UNRESTRICTED = "LoadRestrictionsNone"
 PLACEHOLDER = "${"
-"""In the name of an object: a template for `clusterctl generate`, applied by nobody as it is."""
+"""Marks an object's name as part of a `clusterctl generate` template, which is never applied as it is."""
 
 BRINGS = re.compile(r"kind\W+(Application|ApplicationSet|Kustomization|HelmRelease)\b")
-"""In a text that is not read: it makes appliers."""
+"""Matches an applier kind in text that verify does not render."""
 
 Applied = tuple[Applier, Object]
-"""An object, and who applies it."""
+"""An applier and one object that it applies."""
 name_of: Callable[[Object], str] = attrgetter("name")
 
 
@@ -42,7 +42,7 @@ class Tree:
     folder: str
     paths: list[str]
     documents: list[Node]
-    """Every document as it is written, patches and values of charts too."""
+    """All YAML documents as written, including patches and Helm values."""
     sources: Sources
     kustomized: set[str]
     """Folders with a kustomization."""
@@ -52,40 +52,41 @@ class Tree:
     appliers: list[Applier] = field(default_factory=list)
     elsewhere: list[Elsewhere] = field(default_factory=list)
     subjects: list[Applier] = field(default_factory=list)
-    """The appliers whose objects are judged; rules look up what they refer to among all."""
+    """The appliers whose objects are being checked. References are still resolved among all appliers."""
     reached: bool = True
-    """Whether somebody applies them."""
+    """Whether `subjects` holds the appliers that are in use, rather than those that nothing applies."""
     in_git: Callable[[str], bool] = lambda path: True
-    """False for what git ignores."""
+    """A predicate that is False for git-ignored paths."""
     is_open: Callable[[str], bool] = lambda path: True
-    """Whether a file is, or may come, into git as it is here."""
+    """A predicate for whether a file is, or may be, committed to git without git-level encryption."""
     _groups: dict[tuple[Callable[[Object], str], bool], dict[str, list[Applied]]] = field(default_factory=dict)
 
     @cached_property
     def written(self) -> list[Object]:
-        """Every object as it is written."""
+        """Return all objects as written in their files, before any build."""
         return [item for document in self.documents for item in objects_in(document)]
 
     @cached_property
     def applied(self) -> list[Applied]:
-        """Every object as it would be applied; one with several appliers comes several times."""
+        """Return every (applier, object) pair as it would be applied. An object appears once per applier."""
         return [(applier, item) for applier in self.appliers for item in applier.objects]
 
     @cached_property
     def judged(self) -> list[Applied]:
-        """The part of `applied` that is judged now."""
+        """Return the (applier, object) pairs of the appliers that are being checked."""
         return [(applier, item) for applier in self.subjects for item in applier.objects]
 
     def meant(self, applier: Applier, name: str, means: Callable[[Object], bool]) -> list[Applied]:
-        """What an applier's objects mean by a name: others of its own, else of its cluster, else anybody's."""
+        """Resolve a name to objects, preferring the applier's own, then those of its cluster, then any."""
         named = [each for each in self.around(applier, name_of).get(name, []) if means(each[1])]
         own = [each for each in named if each[0] is applier]
         return own or [each for each in named if each[0].realm == applier.realm] or named
 
     def around(self, applier: Applier, by: Callable[[Object], str]) -> dict[str, list[Applied]]:
-        """What an applier's objects may refer to, by a key. Worked out once: there may be a thousand clusters.
+        """Return the objects that an applier's objects may refer to, grouped by the key function `by`.
 
-        What nobody applies counts only for what nobody applies.
+        The result is cached, because there may be a thousand clusters. Unapplied objects are visible only to other
+        unapplied objects.
         """
         if (by, applier.reached) not in self._groups:
             visible = (each for each in self.applied if each[0].reached or not applier.reached)
@@ -94,12 +95,12 @@ class Tree:
 
     @cached_property
     def argo_cds(self) -> ArgoCds:
-        """Whose settings are in the tree."""
+        """Return the Argo CD instances that are configured in the tree."""
         return ArgoCds(self.appliers, self.documents, self.written)
 
     @cached_property
     def used(self) -> set[str]:
-        """Files that some applier reads."""
+        """Return the files that any applier reads."""
         return {path for applier in self.appliers for path in applier.files}
 
     @cached_property
@@ -107,11 +108,11 @@ class Tree:
         return {os.path.realpath(path) for path in self.used}
 
     def of(self, *, reached: bool) -> "Tree":
-        """The same tree, to judge what is applied, or what nobody applies."""
+        """Return a view of the tree that checks either the applied content (`reached`) or the unapplied content."""
         return replace(self, subjects=[each for each in self.appliers if each.reached is reached], reached=reached)
 
     def governed(self, path: str) -> bool:
-        """Whether the file counts only when a kustomization lists it."""
+        """Return whether the file is below a kustomization, and so is applied only if one lists it."""
         return any(folder in self.kustomized for folder in folders_above(path, self.folder))
 
 
@@ -144,14 +145,14 @@ def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm
 
 
 def _bring_appliers(tree: Tree) -> bool:
-    """Whether there may be more of them: in charts that are not rendered, or made by the Flux operator."""
+    """Return whether unrendered charts or the Flux operator's ResourceSets may create further appliers."""
     texts = (tree.sources.text(path) or "" for path in (() if tree.charts.renders else tree.templates))
     sets = (json.dumps(item.plain) for item in tree.written if item.kind == "ResourceSet")
     return any(map(BRINGS.search, chain(sets, texts)))
 
 
 def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
-    """Where some may be hidden from verify, whatever is left may be applied by one of them."""
+    """Yield all appliers of the tree. If some may be hidden from verify, unreferenced content counts as applied."""
     roots = _roots(tree, context)
     loose = [path for path in context.paths if not tree.governed(path)]
     first = unnamed(context, roots, loose, tree.folder)
@@ -159,7 +160,7 @@ def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
     named = arrivals.named(first, context)
     files = {path for applier in named for path in applier.files}
     folders = {at for applier in named for build in applier.builds for at in build.folders}
-    # An applier of templates or workflows alone does not tell who applies the clusters.
+    # Appliers of only templates or workflows do not show what applies the clusters.
     machines = any(item.is_pool or item.is_a(CLUSTER) for applier in named for item in applier.objects)
     known = machines and not context.anywhere and not _bring_appliers(tree)
     rest = unnamed(
@@ -189,7 +190,10 @@ def _makes_objects(tree: Tree, chart: str) -> bool:
 
 
 def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
-    """`known`: whether the tree says who applies its machines. Templates to be filled in are told apart."""
+    """Yield the applier with `reached` set, and split off each clusterctl template as an unapplied applier.
+
+    `known` is true if the tree shows which appliers apply its machines.
+    """
     build = applier.builds[0]
     open_ = [item for item in build.objects if PLACEHOLDER in item.name]
     templates = {item.path for item in open_ if applier.label.startswith("folder")}
@@ -204,7 +208,7 @@ def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
 
 
 def folders_above(path: str, top: str) -> Iterator[str]:
-    """The folder of the file and those above it, up to `top`."""
+    """Yield the file's folder and its parents, up to `top`."""
     at = os.path.dirname(path) or "."
     while True:
         yield at
@@ -224,7 +228,7 @@ def is_component(sources: Sources, folder: str) -> bool:
 
 
 def _roots(tree: Tree, context: Context) -> list[str]:
-    """Kustomizations that no other one uses."""
+    """Return the folders of the kustomizations that no other kustomization includes."""
     whole = sorted(folder for folder in tree.kustomized if not is_component(tree.sources, folder))
     parts = {part for folder in whole for part in context.builder.build(folder).folders if part != folder}
-    return [folder for folder in whole if folder not in parts]  # of a circle the first one, at which it closes
+    return [folder for folder in whole if folder not in parts]  # a cycle yields its first folder

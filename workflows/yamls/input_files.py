@@ -10,7 +10,7 @@ from workflows.yamls.reading import Budget, NotYaml, TooMany, documents
 
 MIB = 2**20
 MAX_BYTES = 4 * MIB
-"""Of one file, and of its text once aliases are expanded."""
+"""The maximum size of an input file, and of its text after aliases are expanded."""
 MAX_VALUES = 500_000
 MAX_LEVELS = 64
 BOM = "\N{ZERO WIDTH NO-BREAK SPACE}"
@@ -56,7 +56,7 @@ def parse(text: str, path: str, before: int = 0) -> list[Node]:
 
 
 def _check_expanded(level: list[Node], start: Place) -> None:
-    """Measure with aliases expanded: a small file can stand for a very large or deep one."""
+    """Raise OverLimit if the documents are too large or too deep with aliases expanded, which a small file can be."""
     characters = 0
     for _ in range(MAX_LEVELS):
         below: list[Node] = []

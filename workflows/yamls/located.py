@@ -1,4 +1,4 @@
-"""YAML in which every value knows its file and line. Values are never changed in place: a patch makes new ones."""
+"""YAML nodes that carry their file and line. Nodes are immutable: a patch creates new ones."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -10,24 +10,24 @@ from typing import Any
 class Place:
     path: str
     line: int
-    """From 1."""
+    """The line number, starting at 1."""
 
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A value. Its place is where its key stands, or its list item, or the document begins."""
+    """A YAML value with its source location: that of its key, its list item or the start of its document."""
 
     value: Any
     """A scalar, or dict[str, Node], or list[Node]."""
     place: Place
     style: str = ""
-    """How a scalar is written: in quotes, as a block, or plainly ("")."""
+    """The YAML style of a scalar: a quote character, a block indicator, or "" for plain."""
     typed: str = field(default="", compare=False)
     """The spelling of an unquoted boolean or number, like `off` or `1.10`."""
 
     @property
     def block(self) -> bool:
-        """Whether the text begins on the line after its key."""
+        """Return whether this is a block scalar, whose text starts on the line after its key."""
         return self.style in ("|", ">")
 
     @property
@@ -35,12 +35,12 @@ class Node:
         return self.style in ("'", '"')
 
     def at(self, *path: str | int) -> "Node | None":
-        """The value at the path; None when absent or null."""
+        """Return the node at the path, or None if it is absent or null."""
         here, rest = self.nearest(*path)
         return None if rest or here.value is None else here
 
     def nearest(self, *path: str | int) -> tuple["Node", tuple[str | int, ...]]:
-        """The deepest value on the path that exists, and what of the path is left: where an absent field belongs."""
+        """Return the deepest existing node on the path and the rest of the path, to locate an absent field."""
         here = self
         for done, key in enumerate(path):
             below = _child(here.value, key)
@@ -50,28 +50,28 @@ class Node:
         return here, ()
 
     def text(self, *path: str | int) -> str:
-        """A scalar as text; "" when absent or no scalar."""
+        """Return the scalar at the path as a string. Empty if it is absent or not a scalar."""
         found = self.at(*path)
         return "" if found is None or isinstance(found.value, dict | list) else str(found.value)
 
     def entries(self, *path: str | int) -> dict[str, "Node"]:
-        """A mapping; empty when absent or something else."""
+        """Return the mapping at the path. Empty if it is absent or not a mapping."""
         found = self.at(*path)
         return found.value if found and isinstance(found.value, dict) else {}
 
     def items(self, *path: str | int) -> list["Node"]:
-        """A list; empty when absent or something else."""
+        """Return the list at the path. Empty if it is absent or not a list."""
         found = self.at(*path)
         return found.value if found and isinstance(found.value, list) else []
 
     def plain(self) -> Any:
-        """Without places, as a YAML library would have read it."""
+        """Return the value as plain Python data, without source locations."""
         if isinstance(self.value, dict):
             return {key: node.plain() for key, node in self.value.items()}
         return [node.plain() for node in self.value] if isinstance(self.value, list) else self.value
 
     def scalars(self, change: Callable[["Node"], "Node"]) -> "Node":
-        """The same with every scalar changed; itself where nothing is."""
+        """Return a copy with `change` applied to every scalar, or this node if nothing changed."""
         if isinstance(self.value, dict):
             content: Any = {key: node.scalars(change) for key, node in self.value.items()}
             same = all(map(is_, content.values(), self.value.values()))
@@ -94,7 +94,7 @@ def _child(value: Any, key: str | int) -> Node | None:
 
 
 def written(content: Any, place: Place) -> Node:
-    """Plain data as nodes that all stand at one place."""
+    """Convert plain data to nodes that all have the same source location."""
     if isinstance(content, dict):
         return Node({key: written(value, place) for key, value in content.items()}, place)
     return Node([written(value, place) for value in content] if isinstance(content, list) else content, place)

@@ -1,4 +1,4 @@
-"""What is wrong with a file that people wrote: line, key, what was seen and what was expected, in words of theirs."""
+"""Turn pydantic validation errors into readable messages with the line, key, and actual and expected value."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -20,7 +20,7 @@ EXPECTED = {
     "greater_than_equal": "{ge} or more",
     "less_than_equal": "{le} or less",
 }
-"""Kind of a mistake -> what would have been none."""
+"""A description of the expected value, by pydantic error type."""
 
 
 def mistakes(
@@ -30,10 +30,10 @@ def mistakes(
     forms: Mapping[str, str],
     nested: Mapping[str, str] | None = None,
 ) -> list[str]:
-    """`site.yaml:7: clusters[0].name: seen 'Home', expected …`, in the order of the file.
+    """Return the errors in file order, like `site.yaml:7: clusters[0].name: seen 'Home', expected …`.
 
-    A value that several places share is told once, where it stands. `forms`: pattern of a text -> what such a text is.
-    `nested`: a key that people write one level too high -> the key that it belongs under.
+    A value that is used in several places is reported once, at its definition. `forms` maps a regex pattern to its
+    description. `nested` maps a key that users often put one level too high to its correct parent.
     """
     found: dict[tuple[Place, str], str] = {}
     for problem in sorted(error.errors(), key=lambda problem: len(problem["loc"])):
@@ -70,7 +70,10 @@ def _seen(value: Any) -> str:
 
 
 def _found(root: Node, keys: Keys) -> tuple[Node, str]:
-    """Where it stands, or would belong, and its path. A single entry may stand without its list."""
+    """Return the nearest node for an error location, and its dotted path.
+
+    A list of one may be written as a bare entry.
+    """
     here, path = root, ""
     for key in keys:
         below, absent = here.nearest(key)
@@ -81,7 +84,7 @@ def _found(root: Node, keys: Keys) -> tuple[Node, str]:
 
 
 def _siblings(model: type[BaseModel], keys: Keys) -> list[str]:
-    """The keys that are known beside the last one of `keys`."""
+    """Return the valid keys of the mapping that holds the last of `keys`."""
     for key in keys[:-1]:
         if isinstance(key, str):
             field = next(info for name, info in model.model_fields.items() if key in (info.alias, name))
@@ -90,5 +93,5 @@ def _siblings(model: type[BaseModel], keys: Keys) -> list[str]:
 
 
 def _model_of(annotation: Any) -> type[BaseModel]:
-    """Of a part of the file that may be absent, or of each item of a list."""
+    """Return the model class inside an optional or list annotation."""
     return annotation if isinstance(annotation, type) else _model_of(annotation.__args__[0])

@@ -1,7 +1,7 @@
-"""YAML of every exported file, and of the site file: one private dumper and one private loader.
+"""A private YAML dumper and loader for the exported files and the config file.
 
-Hera changes PyYAML's own dumpers when it is imported; these classes are not touched by that. YAML 1.1 and 1.2 readers
-must agree on every scalar, so whatever one of them could read as a boolean, a number or nothing is quoted.
+Importing Hera changes PyYAML's own dumpers, but not these classes. YAML 1.1 and 1.2 readers must agree on every scalar,
+so any string that either could read as a boolean, a number or null is quoted.
 """
 
 import re
@@ -18,20 +18,20 @@ except ImportError:
     from yaml import SafeDumper, SafeLoader  # type: ignore[assignment]
 
 _PLAIN = re.compile(r"[A-Za-z/](?:[\w.,/()=<>@+-]|:(?!\s|$)| (?![\s#]|$))*", re.ASCII)
-"""Text without quotes: begins with a letter or '/', no ': ', no ' #', no space at the end."""
+"""Matches a string that needs no quotes: it starts with a letter or '/', and has no ': ', ' #' or trailing space."""
 
 _RESERVED = frozenset({"y", "n", "yes", "no", "on", "off", "true", "false", "null"})
 
 
 class _Dumper(SafeDumper):
-    """Block style, no anchors, no wrapped lines, the order of keys as given."""
+    """A YAML dumper with block style, no anchors, no line wrapping, and keys in insertion order."""
 
     def ignore_aliases(self, data: Any) -> bool:
         return True
 
 
 def is_plain(text: str) -> bool:
-    """Return whether every YAML reader takes this for a string without quotes."""
+    """Return whether every YAML reader parses the unquoted text as a string."""
     return bool(_PLAIN.fullmatch(text)) and text.lower() not in _RESERVED
 
 
@@ -50,12 +50,12 @@ _Dumper.add_representer(str, _text)
 
 
 def dump(document: Any) -> str:
-    """One YAML document of plain dicts, lists, strings, numbers and booleans."""
+    """Serialize plain dicts, lists, strings, numbers and booleans as one YAML document."""
     return yaml.dump(document, Dumper=_Dumper, sort_keys=False, width=2**31 - 1, allow_unicode=True)
 
 
 def dump_all(documents: Iterable[Any]) -> str:
-    """Several documents, separated by `---`."""
+    """Serialize several YAML documents, separated by `---`."""
     return "---\n".join(dump(document) for document in documents)
 
 
@@ -76,7 +76,7 @@ def anchored(written: str, name: str, text: str) -> str:
 
 
 class _Loader(SafeLoader):
-    """Refuses a key that is given twice, where PyYAML silently takes the last one."""
+    """A YAML loader that rejects duplicate keys, of which PyYAML silently keeps the last."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Hashable, Any]:
         seen: set[str] = set()
@@ -88,5 +88,5 @@ class _Loader(SafeLoader):
 
 
 def load(text: str) -> Any:
-    """The only document in `text`. Raises yaml.YAMLError with line and column."""
+    """Parse a single YAML document. Raises yaml.YAMLError with line and column."""
     return yaml.load(text, Loader=_Loader)  # noqa: S506 - a SafeLoader

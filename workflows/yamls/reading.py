@@ -1,7 +1,7 @@
-"""Text to located values. Unknown tags are data, an alias costs nothing until it would cost everything.
+"""Parse YAML into nodes with source locations. Unknown tags are treated as data, and alias expansion is limited.
 
-Read from the events of libyaml, which stops at 1,000 levels, and not from its nodes: half the time, and an alias is one
-value shared, where building it again for each use takes for ever on nine lines of aliases to aliases.
+The parser uses the events of libyaml, which stops at 1,000 levels, rather than its nodes. That takes half the time and
+lets an alias share one value; rebuilding the value for each use would hang on nine lines of nested aliases.
 """
 
 import re
@@ -25,20 +25,20 @@ _INTEGER = re.compile(r"[-+]?(?:0b[01_]+|0x[\da-fA-F_]+|0o[0-7_]+|[\d][\d_]*)")
 _FLOAT = re.compile(r"[-+]?(?:\d[\d_]*\.[\d_]*(?:[eE][-+]?\d+)?|\.\d[\d_]*(?:[eE][-+]?\d+)?|\d[\d_]*[eE][-+]?\d+)")
 _INFINITE = re.compile(r"([-+]?)\.(?:inf|Inf|INF)|\.(?:nan|NaN|NAN)")
 _TYPES: dict[str, tuple[type, ...]] = {"int": (int,), "float": (float, int), "bool": (bool,), "null": (type(None),)}
-"""Tag -> what a value with it may be."""
+"""The allowed Python types for each YAML core tag."""
 
 DIGITS = 400
-"""Of a number. What is longer is text for Kubernetes too, and Python refuses to print it from 4,300."""
+"""The maximum length of a number. Longer ones are strings, as in Kubernetes; Python prints at most 4,300 digits."""
 ALIASED = 100_000
-"""Values that the aliases of one document may stand for. A person's file has some hundreds."""
+"""The maximum number of values that one document's aliases may expand to. Typical files have a few hundred."""
 VALUES = 3_000_000
-"""Values of one tree: 50,000 manifests, some ten seconds and 400 MiB."""
+"""The maximum number of values in one tree: about 50,000 manifests, ten seconds and 400 MiB."""
 LEVELS = 200
-"""Of nesting in one document. Large CustomResourceDefinitions have a fraction of that."""
+"""The maximum nesting depth of one document. Large CustomResourceDefinitions need a fraction of it."""
 
 
 class TooMany(Exception):
-    """More than one tree has. The text says of what."""
+    """Raised if a tree exceeds a resource limit. The message names the limit."""
 
 
 class NotYaml(Exception):
@@ -48,17 +48,17 @@ class NotYaml(Exception):
 
 
 class Budget:
-    """How many more values a tree may have, aliases counted as what they stand for."""
+    """The remaining number of YAML values that a tree may have, with aliases counted as expanded."""
 
     def __init__(self) -> None:
         self.left = VALUES
 
 
 def documents(text: str, path: str, before: int = 0, budget: Budget | None = None) -> Iterator[Node]:
-    """The documents of a file, empty ones left out. `before`: lines of the file before this text.
+    """Yield the non-empty documents in a text that starts after line `before` of its file.
 
-    Raises NotYaml at the document that cannot be read; those before it have been given. Raises TooMany,
-    and RecursionError beyond LEVELS.
+    Raises NotYaml at the first invalid document, after yielding the earlier ones. Also raises TooMany, and
+    RecursionError beyond LEVELS.
     """
     budget = budget or Budget()
     try:
@@ -70,7 +70,7 @@ def documents(text: str, path: str, before: int = 0, budget: Budget | None = Non
                 if node.value is not None:
                     yield node
     except yaml.MarkedYAMLError as error:
-        # The end of an open quote or bracket is found far below; what to mend is where it opens.
+        # An unclosed quote or bracket is detected far below, so report where it opens.
         opens = error.context and re.search("quoted|flow", error.context)
         mark = error.context_mark if opens else error.problem_mark
         assert mark is not None
@@ -82,7 +82,7 @@ def documents(text: str, path: str, before: int = 0, budget: Budget | None = Non
 
 
 def _hint(text: str, line: int) -> str:
-    """Name an invisible character on the line of an error, or on the one before it."""
+    """Return a hint about a tab or no-break space on the error's line or the one before it. Empty if there is none."""
     near = text.split("\n", line + 1)[max(line - 1, 0) : line + 1]
     if any(re.match(" *\t", each) for each in near):
         return "(a tab is used for indentation; use spaces)"
@@ -90,7 +90,7 @@ def _hint(text: str, line: int) -> str:
 
 
 class _Document:
-    """One document, built while its events are read."""
+    """A builder of one YAML document from parser events."""
 
     def __init__(self, events: Iterator[Any], path: str, before: int, most: int) -> None:
         self._events = events
@@ -98,7 +98,7 @@ class _Document:
         self._path = path
         self._before = before
         self._anchors: dict[str, tuple[Node, int] | None] = {}
-        """Name -> the value, and how many values it stands for; None while it is being read."""
+        """Each anchor's node and expanded size, by name. None while the anchor is still being parsed."""
         self.size = 0
         self._aliased = 0
         self._level = 0
@@ -108,7 +108,7 @@ class _Document:
         return self._node(event, event.start_mark.line)
 
     def _node(self, event: Any, line: int) -> Node:
-        """`line`: where its key stands, or it itself."""
+        """Build the node that starts with this event. `line` is that of its key, or its own if it has no key."""
         place = Place(self._path, self._before + line + 1)
         if isinstance(event, yaml.AliasEvent):
             node = self._alias(event)
@@ -134,7 +134,7 @@ class _Document:
         return node
 
     def _alias(self, event: Any) -> Node:
-        """The value that it stands for."""
+        """Return the node that an alias refers to, within the expansion limits."""
         if event.anchor not in self._anchors:
             raise _refused(event, "undefined alias")
         known = self._anchors[event.anchor]
@@ -166,7 +166,7 @@ class _Document:
             value = self._node(next(self._events), key.start_mark.line)
             if name == "<<" and isinstance(key, yaml.ScalarEvent) and key.implicit[0]:
                 merged += _merged(key, value)
-            elif name in found:  # libraries take the last one without a word; a reader of the file may see the first
+            elif name in found:  # libraries silently keep the last one, but a human may read the first
                 raise _refused(key, f"key {name!r} is given twice")
             else:
                 found[name] = value
@@ -190,7 +190,7 @@ class _Document:
 
 
 def _merged(key: Any, value: Node) -> list[Node]:
-    """The mappings that `<<` takes in; what comes first wins."""
+    """Return the mappings that a `<<` key merges. Earlier ones take precedence."""
     found = value.value if isinstance(value.value, list) else [value]
     if not all(isinstance(each.value, dict) for each in found):
         raise _refused(key, "`<<` of something that is not a mapping")
@@ -206,7 +206,7 @@ def _value(event: Any) -> Any:
         return plain_value(event.value) if event.implicit[0] else _text(event)
     kind = event.tag.removeprefix(_CORE)
     if kind not in _TYPES:
-        return _text(event)  # and data, whatever `!secret` or `!vault` means to whom it is for
+        return _text(event)  # unknown tags such as `!secret` or `!vault` are plain data
     value = plain_value(event.value)
     if type(value) not in _TYPES[kind]:
         raise _refused(event, f"{event.value[:40]!r} is not a valid {kind}")
@@ -214,13 +214,13 @@ def _value(event: Any) -> Any:
 
 
 def _text(event: Any) -> Any:
-    """With a sign for the character NUL, which no name of a file and no argument of a program can hold."""
+    """Return a scalar's text with NUL replaced by a visible symbol, since paths and arguments cannot contain NUL."""
     return event.value.replace("\0", "\N{SYMBOL FOR NULL}")
 
 
 @lru_cache(4096)
 def plain_value(text: str) -> Any:
-    """What a scalar without quotes means; dates and base 60 stay text, as they are for Kubernetes."""
+    """Return the typed value of an unquoted scalar. Dates and base-60 numbers stay strings, as in Kubernetes."""
     if text in _CONSTANTS:
         return _CONSTANTS[text]
     if text[0] not in "+-.0123456789" or len(text) > DIGITS:

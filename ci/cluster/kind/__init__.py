@@ -1,2 +1,4 @@
-"""The management cluster as one node of kind, for people with Docker. `cluster` holds the verbs, `docker` the node,
-`pulled` what comes from registries, `talos` what gives labs their machines."""
+"""The test management cluster as a single kind node, for users with Docker.
+
+The package implements the subcommands, manages the node, installs components from registries, and runs talos-lab.
+"""

@@ -1,4 +1,4 @@
-"""The verbs of scripts/cluster for a cluster on kind. `up` may be repeated, also after it was interrupted anywhere."""
+"""The subcommands of scripts/cluster for a kind cluster. `up` is idempotent, even after an interruption."""
 
 import json
 import shutil
@@ -15,11 +15,14 @@ from guards import __version__
 from workflows.site import Image
 
 PROGRAMS = {"api": (), "argo": (), "pods": (), "capi": ("clusterctl", "go")}
-"""What each level wants besides docker, kind and kubectl; Go builds talos-lab. argo and pods are one thing here."""
+"""The programs that each level needs besides docker, kind and kubectl.
+
+Go builds talos-lab. On kind, the levels `argo` and `pods` are the same.
+"""
 CONFIG = HERE / "kind/config.yaml"
 STEP_IMAGE = Image(tag=__version__).reference
 PATIENCE = 120
-"""Seconds for a node that was started to be Ready."""
+"""Seconds to wait for a started node to become Ready."""
 
 
 def up(level: str, talos_lab_flags: tuple[str, ...], config: Path = CONFIG) -> None:
@@ -44,7 +47,7 @@ def up(level: str, talos_lab_flags: tuple[str, ...], config: Path = CONFIG) -> N
 
 
 def whole_node(config: Path) -> None:
-    """One that was left half-made is made anew, one that is stopped is started."""
+    """Ensure that the kind node is Ready: recreate it if it is missing or incomplete, and start it if it is stopped."""
     match docker.state():
         case "running":
             pass
@@ -59,7 +62,7 @@ def whole_node(config: Path) -> None:
 
 
 def renew_pods() -> None:
-    """After a start the API tells of the pods as they were before the stop: only new ones show that they serve."""
+    """Restart all Deployments and wait for them, because pod status is stale after the node restarts."""
     found = json.loads(kube.kubectl("get", "deployments", "-A", "-o", "json"))["items"]
     for verb in (["restart"], ["status", "--timeout=300s"]):
         for namespace in sorted({each["metadata"]["namespace"] for each in found}):
@@ -71,7 +74,7 @@ def wait_ready() -> None:
     while True:
         try:
             kube.kubectl("wait", "nodes", "--all", "--for=condition=Ready", "--timeout=10s")
-        except ClusterError as error:  # its API does not answer at once
+        except ClusterError as error:  # the API server may not be up yet
             if monotonic() > deadline:
                 raise ClusterError(f"the node is not Ready: {error}; next: scripts/cluster down, up again") from error
             pause(1)
@@ -80,19 +83,19 @@ def wait_ready() -> None:
 
 
 def rights_of_tests() -> None:
-    """Argo's namespace, and the right of hand-written test Workflows to report results."""
+    """Create Argo's namespace and the RBAC that lets test Workflows report results."""
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": ARGO_NAMESPACE}}
     kube.apply(render.as_list([namespace, *(each for each in argo.settings() if each["kind"] in argo.RBAC)]))
 
 
 def step_image() -> str:
-    """This tree's, under the name that the exported template asks for: it runs here unedited."""
+    """Build this tree's step image under the name that the exported template uses, load it, and return that name."""
     pulled.step_image(STEP_IMAGE)
     return STEP_IMAGE
 
 
 def down() -> None:
-    """Nothing of it stays, with or without --purge."""
+    """Remove the kind cluster completely, with or without --purge."""
     with alone():
         if reason := docker.silence():
             raise ClusterError(
@@ -105,7 +108,7 @@ def down() -> None:
 
 
 def status() -> tuple[list[str], bool]:
-    """A line for the node and for each Deployment, and whether all of them run."""
+    """Return status lines for the node and each Deployment, and whether all of them are running."""
     state = docker.silence() or docker.state()
     if state != "running":
         return [f"{docker.NODE:<80}  {state}; next: scripts/cluster up --provider kind, or down"], False
@@ -115,7 +118,7 @@ def status() -> tuple[list[str], bool]:
 
 
 def deployments(items: Iterable[render.Object]) -> Iterable[tuple[str, int, int]]:
-    """Name, pods that are available, pods that are wanted."""
+    """Yield (name, available replicas, desired replicas) for each Deployment."""
     for each in items:
         name = f"{each['metadata']['namespace']}/{each['metadata']['name']}"
         yield name, each["status"].get("availableReplicas", 0), each["spec"]["replicas"]

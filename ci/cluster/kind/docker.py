@@ -1,4 +1,4 @@
-"""The node that kind runs in a container: is it there, is it whole, which images does it know?"""
+"""Manage the kind node's Docker container: query its state, create or remove it, and load images."""
 
 import shutil
 import subprocess
@@ -15,7 +15,7 @@ CLUSTER_LABEL = "io.x-k8s.kind.cluster"
 
 
 def check(*programs: str) -> None:
-    """A container engine that answers, and the programs. A docker client alone is not enough."""
+    """Raise ClusterError unless the programs are on PATH and a Docker daemon responds."""
     if missing := [each for each in programs if not shutil.which(each, path=environment()["PATH"])]:
         raise ClusterError(f"not on PATH: {', '.join(missing)}; next: install what is missing, or leave out --provider")
     if reason := silence():
@@ -23,7 +23,7 @@ def check(*programs: str) -> None:
 
 
 def silence() -> str:
-    """Why no daemon answers; nothing when one does."""
+    """Return why the Docker daemon is unreachable. Empty if it responds."""
     if not shutil.which("docker"):
         return "docker is not on PATH"
     asked = subprocess.run(["docker", "version"], capture_output=True, text=True, check=False)
@@ -31,7 +31,10 @@ def silence() -> str:
 
 
 def state() -> str:
-    """`missing`, `half-made`, or what Docker calls it: running, exited, … kind writes the kubeconfig last."""
+    """Return the node's state: `missing`, `half-made`, or Docker's own, such as `running` or `exited`.
+
+    `half-made` means that there is no kubeconfig, which kind writes last.
+    """
     found = shows("docker", "ps", "--all", "--filter", f"name=^/{NODE}$", "--format", "{{.State}}").strip()
     if not found:
         return "missing"
@@ -45,7 +48,7 @@ def create(image: str, config: Path) -> None:
 
 
 def remove() -> None:
-    """The node with all that it holds, as `kind delete cluster` does it; nothing when there is none."""
+    """Remove the node's container and volumes, like `kind delete cluster`. Do nothing if it does not exist."""
     if state() != "missing":
         shows("docker", "rm", "--force", "--volumes", NODE)
 
@@ -58,7 +61,7 @@ def remove_machines() -> None:
 
 
 def load_program(reference: str, program: Path) -> None:
-    """Make an image known to the node that holds one static binary."""
+    """Build an image from one static binary and load it into the kind node."""
     archive = IMAGES / f"{reference.rpartition('/')[2].replace(':', '-')}.tar"
     if not archive.exists():
         IMAGES.mkdir(parents=True, exist_ok=True)
@@ -67,7 +70,7 @@ def load_program(reference: str, program: Path) -> None:
 
 
 def shows(*command: str) -> str:
-    """Standard output of one command."""
+    """Run a command and return its stdout. Raise ClusterError if it fails."""
     done = subprocess.run(command, env=environment(), capture_output=True, text=True, check=False)
     if done.returncode:
         raise ClusterError(f"{' '.join(command)}: {done.stderr.strip()}; next: docker ps --all")
@@ -75,7 +78,7 @@ def shows(*command: str) -> str:
 
 
 def run(*command: str, **variables: str) -> None:
-    """One command against the kind cluster, with these variables in its environment; all it says goes to stderr."""
+    """Run a command against the kind cluster with extra environment variables, sending its output to stderr."""
     done = subprocess.run(command, env=environment() | variables, stdout=sys.stderr, check=False)
     if done.returncode:
         raise ClusterError(f"{' '.join(command)} ended with {done.returncode}, see above; next: the same command again")

@@ -1,7 +1,7 @@
-"""What comes from registries: the node, Argo's release, Cluster API by clusterctl; and the step image, made by Docker.
+"""Install components into the kind cluster: the node image, Argo, Cluster API (by clusterctl) and the step image.
 
-The first three can come from elsewhere: KIND_NODE_IMAGE, ARGO_MANIFEST (a file or a URL) and CLUSTERCTL_CONFIG (a file)
-in the environment.
+Docker builds the step image. The other three are downloaded, and can be overridden with the environment variables
+KIND_NODE_IMAGE, ARGO_MANIFEST (a file or a URL) and CLUSTERCTL_CONFIG (a file).
 """
 
 import json
@@ -23,7 +23,7 @@ PROVIDERS = {
     "bootstrap-talos": "CABPT_VERSION",
     "control-plane-talos": "CACPPT_VERSION",
 }
-"""Label of a provider -> its pin."""
+"""The name of each provider's pinned version in versions.env, by provider label."""
 
 
 def node_image() -> str:
@@ -36,7 +36,7 @@ def step_image(reference: str) -> None:
 
 
 def argo_workflows() -> None:
-    """Argo's release, unless it stands."""
+    """Install the pinned Argo Workflows release, unless it is already installed."""
     images = "jsonpath={.items[*].spec.template.spec.containers[*].image}"
     running = kube.kubectl("-n", ARGO_NAMESPACE, "get", "deployments", "-o", images)
     version = pins()["ARGO_WF_VERSION"]
@@ -46,12 +46,15 @@ def argo_workflows() -> None:
 
 
 def argo_stands(images: list[str], version: str) -> bool:
-    """Controller and server, both of this version. They are the last that the release holds."""
+    """Return whether Argo's controller and server both have this version. They are the release's last objects."""
     return len(images) == 2 and all(image.endswith(f":{version}") for image in images)
 
 
 def cluster_api() -> None:
-    """Core and providers, unless they stand. clusterctl adds nothing to a management cluster that lacks one of them."""
+    """Install Cluster API and its providers if none is present. Raise if an installation differs from the pins.
+
+    clusterctl adds nothing to a management cluster that lacks one of them.
+    """
     wanted = {provider: pins()[pin] for provider, pin in PROVIDERS.items()}
     found = standing(json.loads(kube.kubectl("get", "deployments", "-A", "-l", LABEL, "-o", "json"))["items"])
     if not found:
@@ -63,7 +66,7 @@ def cluster_api() -> None:
 
 
 def standing(deployments: list[Object]) -> dict[str, str]:
-    """Provider -> version, of the managers that are there."""
+    """Return the version of each installed provider, by provider label."""
     return {
         each["metadata"]["labels"][LABEL]: each["spec"]["template"]["spec"]["containers"][0]["image"].rpartition(":")[2]
         for each in deployments
@@ -71,7 +74,7 @@ def standing(deployments: list[Object]) -> dict[str, str]:
 
 
 def differences(found: Mapping[str, str], wanted: Mapping[str, str]) -> Iterator[str]:
-    """A phrase for each provider that is missing, or of another version than wanted."""
+    """Yield a message for each provider that is missing or has the wrong version."""
     for provider, version in wanted.items():
         if provider not in found:
             yield f"{provider} is missing"
@@ -80,7 +83,7 @@ def differences(found: Mapping[str, str], wanted: Mapping[str, str]) -> Iterator
 
 
 def init(wanted: Mapping[str, str], config: str) -> list[str]:
-    """`clusterctl init` with exactly these providers."""
+    """Return the `clusterctl init` command for exactly these providers."""
     command = ["clusterctl", "init", "--wait-providers", *(["--config", config] if config else [])]
     for provider, version in wanted.items():
         kind, _, name = provider.rpartition("-")

@@ -1,4 +1,4 @@
-"""talos-lab on the node of kind: Talos machines for the labs, as the processes have them."""
+"""Run talos-lab on the kind node, to simulate Talos machines as in the process-based test cluster."""
 
 import json
 from string import Template
@@ -10,7 +10,7 @@ from ci.cluster.settings import BIN, HERE, TALOS_SUBNET
 
 
 def up(flags: tuple[str, ...]) -> None:
-    """Started, or started anew when its program or its flags have changed. The route goes when the node stops."""
+    """Deploy talos-lab, restarting it if its binary or flags changed, and add its route, which a node restart drops."""
     build("lab")
     image = f"localhost/talos-lab:{(BIN / '.stamps/lab').read_text()}"
     docker.load_program(image, BIN / "talos-lab")

@@ -1,4 +1,4 @@
-"""How many machines are unavailable in the worst case, if the controllers use every permit."""
+"""Count the machines that are unavailable in the worst case, in which the controllers use every permit."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -12,11 +12,11 @@ from guards.core.permits import MACHINE, MACHINE_SET, Gate, Permit
 from guards.parameters import Scope
 
 GRACE = timedelta(seconds=40)
-"""A revoked permit counts for this long: a write admitted just before has 34 s to be stored."""
+"""The time for which a revoked permit still counts: a write admitted just before has 34 s to be stored."""
 
 
 def gate_of(snapshot: Snapshot) -> Gate:
-    """Return the snapshot's gate; an empty one where none was read."""
+    """Return the snapshot's gate, or an empty one if none was read."""
     return snapshot.gate or Gate()
 
 
@@ -31,7 +31,10 @@ def _names(permit: Permit, target: Machine | MachineSet) -> bool:
 
 
 def _is_spent_by_update(permit: Permit, machine: Machine) -> bool:
-    """The Machine outlives its update, so the policy rejects a permit that is older than its Updating condition."""
+    """Return whether an in-place update has used up the permit.
+
+    The Machine outlives its update, so the policy rejects a permit that is older than its Updating condition.
+    """
     changed = machine.update_changed_at
     return changed is not None and permit.granted_at is not None and changed >= permit.granted_at
 
@@ -69,7 +72,7 @@ def _entries(snapshot: Snapshot) -> tuple[Permit, ...]:
 
 
 def is_open(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether an override or an exemption lets the whole pool roll without permits."""
+    """Return whether an override or an exemption lets the whole pool roll out without permits."""
     targets = {(pool.kind, pool.name), ("Cluster", snapshot.cluster.name)}
     return pool.exempt or any((each.kind, each.name) in targets for each in gate_of(snapshot).overrides)
 

@@ -1,4 +1,4 @@
-"""The stops that need a person's approval."""
+"""Approval stops: the points at which a rollout waits for manual approval."""
 
 import hashlib
 from collections.abc import Iterator
@@ -21,7 +21,10 @@ def settings(look: Look, pool: Pool) -> Canary:
 
 
 def approval(look: Look, pool: Pool, _removal: Removal) -> Iterator[Wait]:
-    """Stops follow from the Machines alone, so no new pod or run can miss one."""
+    """Yield a wait if an approval stop before the pool's next removal has not been approved.
+
+    Stops are derived only from the Machines, so a new pod or run cannot miss one.
+    """
     if not look.parameters.canary:
         return
     pending = {stop: seen for stop, seen in _stops(look, pool) if not _is_approved(look, stop)}
@@ -46,7 +49,9 @@ def _stops(look: Look, pool: Pool) -> Iterator[tuple[str, str]]:
 
 
 def leads(look: Look, single: Pool, later: Pool) -> bool:
-    """Return whether a pool of one machine has changed ahead of a later pool, which its stop then holds."""
+    """Return whether a single-machine pool was updated before a later pool, so that its approval
+    stop holds that pool.
+    """
     if single.replicas != 1:
         return False
     old = [changed_at(m) for m in look.snapshot.machines_in(later) if m.outdated]
@@ -68,6 +73,6 @@ def _is_approved(look: Look, stop: str) -> bool:
 
 
 def spec_id(snapshot: Snapshot) -> str:
-    """Identify the specs of all pools. Scaling a MachineDeployment does not change the id."""
+    """Return a short hash of the specs of all pools. Scaling a MachineDeployment does not change it."""
     specs = sorted(f"{p.uid} {p.template if p.scope is Scope.WORKERS else p.generation}" for p in snapshot.pools)
     return hashlib.sha256("\n".join(specs).encode()).hexdigest()[:12]

@@ -1,4 +1,4 @@
-"""What the result of a health check means for a replacement, and for the repair of a broken machine."""
+"""Decide whether health check results hold a replacement or the repair of a broken machine."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
@@ -15,9 +15,12 @@ from guards.core.wording import names
 from guards.durations import format_duration
 
 ROUTINE = "routine"
-"""The notification key of the waits that every machine has, so that they are announced once."""
+"""The notification key shared by the waits that occur for every machine, so that they are announced once."""
 SILENT, REPORTED = timedelta(seconds=90), timedelta(seconds=15)
-"""A check can fail this long before the Node's condition changes: if the kubelet falls silent, and if it reports."""
+"""The time by which a check may fail before the Node's condition changes.
+
+SILENT applies if the kubelet stops responding, and REPORTED if it reports the failure.
+"""
 
 
 def checks_of(look: Look, pools: Collection[str]) -> list[Check]:
@@ -73,7 +76,7 @@ def why_not_skipped(look: Look, check: Check, broken: Machine) -> Iterator[str]:
 
 
 def note_passes(look: Look) -> Memory:
-    """Record the latest unbroken row of passes of each check that a repair may skip."""
+    """Record the latest period of consecutive passes of each check that sets `skipForRepair`."""
     ahead = look.snapshot.server_ahead
     passed = {
         str(check): (reading.passed[0] + ahead, reading.passed[1] + ahead)

@@ -18,7 +18,7 @@ _CONTROLLERS = {
 
 
 def cli(look: Look, verb: str, flags: str = "") -> str:
-    """Return a command of our CLI for this Cluster."""
+    """Return a command line of this project's CLI for the polled Cluster."""
     cluster, runs = look.snapshot.cluster, look.parameters.workflow_namespace
     elsewhere = f"-n {runs}" if verb in ("submit", "approve") and runs not in ("", "argo") else ""
     return cli_hint(verb, cluster.name, cluster.namespace, flags, elsewhere)
@@ -58,7 +58,7 @@ def unmark(look: Look, machine: str) -> str:
 
 
 def resume(look: Look) -> str:
-    """Return the command that lifts Argo's Suspend."""
+    """Return the `argo resume` command for this Workflow."""
     return f"argo resume -n {look.parameters.workflow_namespace} {look.parameters.workflow_name}"
 
 

@@ -1,4 +1,4 @@
-"""What must be true of the stored data before a machine goes: no other replacement is open, and the checks pass."""
+"""Data-safety conditions for removing a machine: no other replacement is open, and the health checks pass."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
@@ -35,18 +35,18 @@ def counted_against(look: Look, pool: Pool, removal: Removal) -> list[Replacemen
 
 
 def holding(look: Look, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the open replacements if they leave no room for this removal."""
+    """Return the other open replacements if this removal would exceed the limit on them, otherwise an empty list."""
     others = counted_against(look, pool, removal)
     return others if len(others) + len(with_data(removal)) > most_open(look) else []
 
 
 def with_data(removal: Removal) -> list[Machine]:
-    """Return the machines of a removal that each open a record."""
+    """Return the removal's machines that may hold data. Each of them gets a replacement record."""
     return [m for m in removal.machines if m.node or m.has_host] if removal.loss is not Loss.NOTHING else []
 
 
 def soak(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield the soak times of the replacements that hold this removal, and that of a degraded successor itself."""
+    """Yield the soak waits of the replacements that hold this removal, and of a degraded successor being removed."""
     for record in holding(look, pool, removal):
         yield from soak_of(look, record)
     serving = {m.name: m.node_ready_since for m in removal.machines if m.node_ready is Ready.TRUE}
@@ -64,7 +64,7 @@ def hooks_after(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def hooks_before(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield the hooks that must succeed first, for the very machines that would go now."""
+    """Yield a wait for the hooks that must succeed before each of the removal's machines is removed."""
     for machine in with_data(removal):
         yield from wait_for(lacking(look, key_of(pool), machine.name))
 
@@ -78,7 +78,7 @@ def health_checks(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def check_waits(look: Look, pool: Pool, machines: Collection[Machine], *, broken: bool) -> Iterator[Wait]:
-    """The checks of the pool apply, and those of every open replacement."""
+    """Yield a wait for each unsatisfied health check of the pool, or of any pool with a replacement in progress."""
     started = [each for each in open_replacements(look) if each.departed_at]
     after, occasion = _last_disturbance(look, pool, started), f"{pool} {few(m.name for m in machines)}"
     for check in checks_of(look, [key_of(pool), *(each.pool for each in started)]):
@@ -94,7 +94,7 @@ def check_waits(look: Look, pool: Pool, machines: Collection[Machine], *, broken
 
 
 def _last_disturbance(look: Look, pool: Pool, started: list[Replacement]) -> datetime | None:
-    """A check's source needs `stableFor` to notice a machine that has left, arrived, failed or come back."""
+    """Return when a machine last left, arrived, failed or recovered. Checks need `stableFor` to reflect that."""
     times = [each.available_at or each.gone_at or each.departed_at for each in started]
     times += [m.ready_since for m in look.snapshot.machines if m.node and not _is_scale_up(look, m)]
     times += [m.ready_since for m in look.snapshot.machines_in(pool) if m.node]
@@ -102,14 +102,20 @@ def _last_disturbance(look: Look, pool: Pool, started: list[Replacement]) -> dat
 
 
 def _is_scale_up(look: Look, machine: Machine) -> bool:
-    """Such machines of other pools do not restart `stableFor`: an autoscaler could hold the rollout for ever."""
+    """Return whether the machine is a recent addition to a pool that is not being rolled out.
+
+    Such machines of other pools do not restart `stableFor`, or an autoscaler could hold the rollout forever.
+    """
     rolled = {(pin.scope, pin.name) for pin in look.memory.pinned.values() if not pin.idle}
     during_the_run = machine.created_at >= look.memory.started_at + look.snapshot.server_ahead
     return during_the_run and is_young(machine, look) and (machine.scope, machine.pool) not in rolled
 
 
 def _cycle(look: Look, removal: Removal) -> Iterator[Wait]:
-    """The control plane waits for the check, the check for a worker, and the worker for the control plane."""
+    """Yield a wait that reports a deadlock between the control plane and the workers.
+
+    The control plane waits for a check, the check for a worker, and the worker for the control plane.
+    """
     short = [pool for pool in look.snapshot.pools if stranded_replicas(look, pool)]
     if short:
         reason = (

@@ -1,4 +1,4 @@
-"""What operators need to know about a gated rollout: what is held, what goes next, and where they must step in."""
+"""Status findings about the gate: which removals are held, which are next, and where an operator must act."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -27,7 +27,7 @@ from guards.text import printable
 
 
 def findings(look: Look) -> Iterator[Finding]:
-    """Yield everything about the gate that belongs in a log or a status screen; nothing in watch mode."""
+    """Yield all gate findings for the log and the status screen. Yield nothing in watch mode."""
     if look.parameters.enforce:
         yield from map(_state, plan(look))
         yield from _further_waits(look)
@@ -53,13 +53,13 @@ def replacements(look: Look) -> Iterator[Finding]:
 
 
 def summary(look: Look) -> str:
-    """Return one line about the first pools in the plan."""
+    """Return a one-line summary of the gate's state for the first pools in the plan."""
     first = [*map(_state, plan(look)[:3]), *_further_waits(look)] or [*replacements(look)][:3]
     return "; ".join(map(str, first)) or "no removal is pending"
 
 
 def _further_waits(look: Look) -> list[Finding]:
-    """Return the deliberate waits besides the first of each turn."""
+    """Return findings for the deliberate waits other than the first one of each pool."""
     closing = (each for each in look.memory.waits if not each.before)
     later = (replace(each, command="") for turn in plan(look) for each in turn.waits[1:])  # too early for a command
     return [each.finding for each in (*later, *closing)]
@@ -73,7 +73,7 @@ def _state(turn: Turn) -> Finding:
 
 
 def ways_out(look: Look) -> Iterator[Finding]:
-    """Yield how to replace unavailable machines while so many are down that no run may grant permits."""
+    """Yield override commands for replacing unavailable machines when too many are down for a run to grant permits."""
     for turn in plan(look):
         down = (m for removal in turn.removals if removal.is_repair for m in removal.machines)
         if (machine := next(down, None)) and not (turn.hold and turn.hold.rule in ("quorum", "override", "unknown")):
@@ -90,7 +90,7 @@ def _overrides(look: Look) -> Iterator[Finding]:
 
 
 def repairs(look: Look) -> Iterator[Finding]:
-    """Yield the steps for broken machines that a controller does not remove by itself."""
+    """Yield manual repair instructions for broken machines that no controller removes by itself."""
     yield from manual_repairs(look)
     for machine in living(look.snapshot.machines_of(Scope.CONTROL_PLANE)):
         if machine.leaving:
@@ -98,7 +98,7 @@ def repairs(look: Look) -> Iterator[Finding]:
 
 
 def manual_repairs(look: Look) -> Iterator[Finding]:
-    """Yield the unavailable machines that stay until a person annotates or deletes them."""
+    """Yield instructions for the unavailable machines that stay until an operator annotates or deletes them."""
     for turn in plan(look):
         going = {m.uid for removal in turn.removals if removal.free for m in removal.machines}
         machines = living(look.snapshot.machines_in(turn.pool))
@@ -122,7 +122,7 @@ def _outranks(look: Look, pool: Pool, worker: Machine) -> bool:
 
 
 def _needs_help(look: Look, pool: Pool, machine: Machine) -> bool:
-    """A machine that may only be rebooting is waited for."""
+    """Return whether the machine needs repair or never joined. One that may only be rebooting does not count."""
     never_joined = pool.scope is Scope.CONTROL_PLANE and not machine.node and is_down(machine, look)
     return never_joined or loss_of(look, machine) is not Loss.HEALTHY
 

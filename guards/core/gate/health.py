@@ -1,4 +1,4 @@
-"""Machine health as the gate judges it: only from the current poll, and only once it has lasted."""
+"""Machine health predicates for the gate. They use only the current poll, and only states that have lasted."""
 
 from datetime import datetime, timedelta
 
@@ -17,11 +17,11 @@ from guards.core.model import Machine, Pool, Ready
 from guards.parameters import Scope
 
 STABLE_AFTER = timedelta(seconds=5)
-"""A machine that has only just become Ready may be flapping."""
+"""The time for which a machine must be Ready to count as stable: one that just became Ready may be flapping."""
 DOWN_AFTER = timedelta(seconds=30)
-"""A machine that has been unavailable for less time is only waited for."""
+"""The time for which a machine must be unavailable to count as down. Until then the gate only waits."""
 TOGETHER = timedelta(seconds=30)
-"""Machines that are this close in age were created with their Cluster, not one after the other by a rollout."""
+"""The largest age difference at which machines count as created together with their Cluster, not by a rollout."""
 
 
 def is_stable(machine: Machine, look: Look) -> bool:
@@ -63,7 +63,7 @@ def never_had_a_node(machine: Machine) -> bool:
 
 
 def _node_down_for(machine: Machine, look: Look) -> timedelta:
-    """Count only the time in which Cluster API could reach the workload cluster."""
+    """Return how long the Node has not been Ready, counting only time in which Cluster API could reach the cluster."""
     cluster = look.snapshot.cluster
     known = machine.node and machine.node_ready is not Ready.TRUE and cluster.remote_connection is Ready.TRUE
     if not known or machine.node_ready_since is None:

@@ -33,13 +33,13 @@ from guards.parameters import SCOPES, BudgetScope, Scope
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A removal that needs a permit."""
+    """A removal that needs a permit, with the context that the hold functions evaluate."""
 
     look: Look
     pool: Pool
     removal: Removal
     claimed: Mapping[str, int]
-    """Pool UID -> its share of the budget, including one machine for each pool whose turn comes first."""
+    """The budget share of each pool by UID, including one machine reserved for each pool that is ahead in the order."""
     allowed: tuple[tuple[Pool, Removal], ...] = ()
     """The removals that the same plan has already allowed."""
 
@@ -87,7 +87,7 @@ def _health_unknown(request: Request) -> Iterator[Finding]:
 
 
 def _quorum(request: Request) -> Iterator[Finding]:
-    """One control-plane machine at a time, whatever the budget, and only if all others are healthy."""
+    """Hold a control-plane removal unless it is the only one, regardless of the budget, and all peers are healthy."""
     look, pool = request.look, request.pool
     if pool.scope is not Scope.CONTROL_PLANE:
         return
@@ -98,7 +98,7 @@ def _quorum(request: Request) -> Iterator[Finding]:
         yield Finding("quorum", f"waiting for the in-place update of {target.name} to finish and settle")
     if len(machines) < pool.replicas:
         yield Finding("quorum", f"waiting for a replacement ({len(machines)} of {pool.replicas} machines exist)")
-    # The health of the whole etcd cluster says nothing while the target itself is down.
+    # Overall etcd health is meaningless while the target itself is down.
     excused = target.name in (pool.expendable or ()) and request.removal.is_repair and not is_ready(target)
     if not target.node and not excused:
         yield Finding("quorum", f"{target.name} has no Node")
@@ -111,7 +111,7 @@ def _quorum(request: Request) -> Iterator[Finding]:
 
 
 def _no_longer_free(request: Request) -> Iterator[Finding]:
-    """A surplus machine is not surplus any more if another permit of its pool is used too."""
+    """Hold a free removal if it would reduce availability once another permit of its pool is also used."""
     look, pool, removal = request.look, request.pool, request.removal
     if removal.free and unavailable(look, pool, [removal.permit]) > unavailable(look, pool):
         yield Finding("budget", "an earlier permit of this pool may still be used")
@@ -135,7 +135,7 @@ def _control_plane_unsettled(look: Look) -> Iterator[Finding]:
             yield Finding("order", f"waiting for the control plane ({count} of {pool.replicas} machines exist)")
         if doubts := [*pool.unknown, *pool.held_up, *([] if pool.etcd_healthy else ["etcd health is not reported"])]:
             yield Finding("order", f"{pool} has not settled: {few(doubts)}")
-    # Machines of a control plane whose kind is not read still tell whether it is at rest.
+    # Even for an unsupported control-plane kind, its Machines show whether it is stable.
     machines = look.snapshot.machines_of(Scope.CONTROL_PLANE)
     if moving := [m for m in machines if m.deleting_since is not None or m.leaving or not is_ready(m)]:
         yield Finding("order", f"waiting for the control plane ({names(moving)})")
@@ -161,7 +161,11 @@ def has_new_template(look: Look, pool: Pool) -> bool:
 
 
 def _template_changed(request: Request) -> Iterator[Finding]:
-    """The same commit may change the control plane one sync wave later. The topology controller changes it first."""
+    """Hold workers whose template changed during this run.
+
+    The same commit may change the control plane one sync wave later. The topology controller, by contrast, changes the
+    control plane first.
+    """
     look = request.look
     if has_new_template(look, request.pool):
         submit = commands.cli(look, "submit")
@@ -181,7 +185,7 @@ def _one_machine_per_pool(request: Request) -> Iterator[Finding]:
     if remaining(look, pool) + len(going) < pool.replicas or len(living(machines)) < len(machines):
         waiting = [m for m in machines if not is_stable(m, look) and m not in going]
         yield Finding("budget", f"waiting for {names(waiting) if waiting else 'a replacement'}")
-    if updating := [m for m in machines if is_in_update(m, look) and m not in going]:  # also beside a surplus
+    if updating := [m for m in machines if is_in_update(m, look) and m not in going]:  # even with a surplus
         yield Finding("budget", f"waiting for the in-place update of {names(updating)}")
     if unavailable(look, pool, [request.removal.permit]) > 1:
         yield Finding("budget", "an earlier permit of this pool may still be used")
@@ -210,20 +214,26 @@ def _budget(request: Request) -> Iterator[Finding]:
 
 
 def _repairs_first(request: Request) -> Iterator[Finding]:
-    """An unavailable machine is first in line, so that its unused permit is not revoked for another pool's."""
+    """Hold the removal while another pool has an allowed repair, so that the repair's unused permit is not revoked."""
     others = (each for pool, each in request.allowed if pool is not request.pool)
     if repairs := [each for each in others if each.is_repair and each.machines]:
         yield Finding("order", f"{repairs[0]} is unavailable and goes first")
 
 
 def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
-    """Only one broken machine skips the queue. From the next poll on, its record makes the others wait."""
+    """Hold a repair if this plan already allows removing a machine that may hold data.
+
+    Only one broken machine skips the queue. From the next poll on, its replacement record holds the others.
+    """
     if earlier := [m for _, each in request.allowed for m in with_data(each)]:
         yield Finding("replacement", f"the replacement of {names(earlier)} comes first")
 
 
 def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
-    """Under a shared budget the control plane cannot go before an unavailable worker, but must be healthy."""
+    """Hold a degraded worker until the control plane is done or, under a shared budget, only until it is healthy.
+
+    Under a shared budget the control plane cannot roll out before an unavailable worker is replaced.
+    """
     look = request.look
     if look.parameters.budget_scope is not BudgetScope.CLUSTER:
         yield from _control_plane_first(request)
@@ -232,7 +242,10 @@ def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
 
 
 def _open_replacement(request: Request) -> Iterator[Finding]:
-    """A replacement whose successor is available holds through deliberate waits instead: its soak time and checks."""
+    """Hold the removal if it would exceed the limit on open replacements.
+
+    A replacement whose successor is available holds it through deliberate waits instead: its soak time and checks.
+    """
     look, pool, removal = request.look, request.pool, request.removal
     limit, guarded = most_open(look), is_guarded(look, key_of(pool))
     if guarded and len(going := with_data(removal)) > limit:
@@ -265,7 +278,10 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
 
 
 def _about_to_remove(request: Request) -> Iterator[Pool]:
-    """Yield the open pools that can start a replacement at any moment. One that is in a replacement has a record."""
+    """Yield the pools with an open gate that could start a replacement at any moment.
+
+    A pool that is already replacing a machine is counted through its record.
+    """
     look = request.look
     busy = {each.pool for each in open_replacements(look) if each.available_at is None}
     for pool in look.snapshot.pools:
@@ -299,6 +315,6 @@ def first_hold(request: Request) -> Finding | None:
     loss = request.removal.loss
     if loss is Loss.BROKEN and not skips_the_queue(request.look, request.removal):
         loss = Loss.DEGRADED
-    # Last, because it ends the run: a replacement that is under way is supervised to its end.
+    # Preconditions come last because they end the run: a replacement in progress is first supervised to completion.
     holds = (*ALWAYS, *BY_LOSS[loss], _failed_precondition)
     return next((finding for hold in holds for finding in hold(request)), None)

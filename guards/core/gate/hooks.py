@@ -1,4 +1,4 @@
-"""What hooks mean for a permit and for a replacement record."""
+"""The effect of hooks on permits and replacement records."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -28,12 +28,12 @@ def most_open(look: Look) -> int:
 
 
 def round_of(look: Look, machine: str) -> Round | None:
-    """Return the machine's unfinished round."""
+    """Return the machine's unfinished round, or None if it has none."""
     return next((each for each in look.memory.rounds if each.machine == machine and not each.finished), None)
 
 
 def calling_rounds(look: Look) -> list[Round]:
-    """Return the unfinished rounds that are in a stage of hooks."""
+    """Return the unfinished rounds whose current stage runs hooks."""
     return [each for each in look.memory.rounds if each.stage.runs_hooks and not each.finished]
 
 
@@ -43,7 +43,7 @@ def is_in_hooks(look: Look) -> bool:
 
 
 def run_of(look: Look, machine: str, phase: Phase) -> HookRun | None:
-    """Return the hooks that have finished in the machine's unfinished round. Those of an earlier one do not count."""
+    """Return the finished hook run of this phase in the machine's unfinished round. Earlier rounds are ignored."""
     current = round_of(look, machine)
     runs = look.memory.workflow.display.hooks
     return next((each for each in runs if current and (each.round, each.phase) == (current.number, phase)), None)
@@ -97,7 +97,7 @@ def is_due(look: Look, record: Replacement) -> bool:
 
 
 def departure_of(look: Look, name: str) -> Departure:
-    """Return what is known of a Machine now, with the results of its `beforeMachine` hooks."""
+    """Return a Machine's current details and `beforeMachine` results, as input for its `afterMachine` hooks."""
     if (machine := _machine(look, name)) is None:
         return Departure(machine=name)
     run = run_of(look, name, Phase.BEFORE_MACHINE)
@@ -108,7 +108,10 @@ def departure_of(look: Look, name: str) -> Departure:
 
 
 def with_pending_hooks(look: Look, record: Replacement) -> Replacement:
-    """Keep the values for the `afterMachine` hooks from the permit until they have succeeded for that Machine."""
+    """Return the record with its pending `afterMachine` hooks updated.
+
+    The hooks' input values are kept from the time of the permit until the hooks have succeeded for that Machine.
+    """
     if not hooks_of(look.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
         return replace(record, permitted=None, pending=())
     stored = next((each for each in gate_of(look.snapshot).records.replacements if each.name == record.name), None)
@@ -127,9 +130,10 @@ def with_pending_hooks(look: Look, record: Replacement) -> Replacement:
 
 
 def _just_departed(look: Look, record: Replacement, stored: Replacement | None) -> str:
-    """A successor that has never been Ready leaves nothing behind, so it adds no hooks to the pending ones.
+    """Return the name of the Machine that has just departed and needs `afterMachine` hooks. Empty if there is none.
 
-    One that has left unseen and without a permit may have been Ready since the last poll.
+    A successor that was never Ready leaves nothing to clean up, so it adds no hooks. One that disappeared between polls
+    without a permit does, because it may have been Ready.
     """
     if stored and stored.departed_at:
         is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
@@ -140,7 +144,10 @@ def _just_departed(look: Look, record: Replacement, stored: Replacement | None) 
 
 
 def _permitted(look: Look, record: Replacement, stored: Departure | None) -> Departure | None:
-    """A revoked permit can still be used after its round has ended, so stored results are kept."""
+    """Return the hook input for the record's Machine that is expected to depart, or None if there is none.
+
+    Stored hook results are kept, because a revoked permit can still be used after its round has ended.
+    """
     pool = next((pool for pool in look.snapshot.pools if key_of(pool) == record.pool), None)
     name = record.successor if record.departed_at else record.name
     if pool is None or not _is_expected(look, pool, name):

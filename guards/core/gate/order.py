@@ -1,4 +1,4 @@
-"""The order of a rollout: ours for pools, the controllers' for the machines of a pool.
+"""Rollout order: this project orders the pools, and the controllers order the machines within a pool.
 
 Sources: `selectMachineForScaleDown` in the Talos provider, and machineset_deletion_order.go in Cluster API.
 """
@@ -15,11 +15,11 @@ MARKED, UPDATING, UNHEALTHY, HEALTHY = 80.0, 75.0, 50.0, 20.0
 SKIPPED = -1.0
 TEN_DAYS = 864_000
 MARGIN = 1e-9
-"""Priorities closer than this may be equal for the controller, which computes them at another instant."""
+"""The tolerance within which two deletion priorities count as equal: the controller computes them at another time."""
 
 
 def pools_in_order(look: Look) -> list[Pool]:
-    """Return the control plane, the MachineDeployments of `workerOrder`, then the others by name."""
+    """Return the pools in rollout order: the control plane, those listed in `workerOrder`, then the rest by name."""
     named = look.parameters.worker_order
     return sorted(
         look.snapshot.pools,

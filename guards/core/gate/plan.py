@@ -1,4 +1,4 @@
-"""Which removals are permitted now, and when a run can do no more."""
+"""Decide which removals are permitted now, and when a run can make no further progress."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -22,12 +22,12 @@ from guards.core.wording import names
 from guards.parameters import Scope
 
 FINAL = frozenset({"hold", "new-run", "cycle", "no-window", "scale-down", *NEEDS_COMMIT})
-"""Holds that waiting cannot lift. The run ends, so that the next one gets the mutex."""
+"""The hold rules that waiting cannot resolve. They end the run, so that the next run gets the mutex."""
 
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """A pool with pending removals."""
+    """One pool's entry in the gate's plan: its pending removals, those allowed now, and what holds the rest."""
 
     pool: Pool
     removals: tuple[Removal, ...]
@@ -35,7 +35,7 @@ class Turn:
     hold: Finding | None
     """Why the other removals must wait; None if all are allowed."""
     waits: tuple[Wait, ...] = ()
-    """The deliberate waits of a removal that nothing else holds."""
+    """The deliberate waits (such as soak time or approval) of the removals that nothing else holds."""
 
     @property
     def final(self) -> bool:
@@ -117,7 +117,10 @@ def current_sets(look: Look, permits: Iterable[Permit]) -> dict[str, str]:
 
 
 def has_repairs(look: Look) -> bool:
-    """Return whether a run has work despite an exhausted budget: free removals, hooks, or outdated machines down."""
+    """Return whether the run has work despite an exhausted budget.
+
+    That is a free removal, a due hook, or an outdated machine that is not Ready.
+    """
     turns = [turn for turn in plan(look) if look.parameters.covers(turn.pool.scope)]
     machines = (machine for turn in turns for machine in look.snapshot.machines_in(turn.pool))
     free = any(removal.free for turn in turns for removal in turn.removals)
@@ -130,7 +133,7 @@ def has_work(look: Look) -> bool:
 
 
 def _has_due_hooks(look: Look) -> bool:
-    """A successor can be unavailable only because its readiness gate waits for `afterMachine`."""
+    """Return whether any `afterMachine` hook is due. A successor's readiness gate may be waiting for it."""
     return any(is_due(look, record) for record in open_replacements(look))
 
 
@@ -147,7 +150,10 @@ def dead_end(look: Look, step: Scope = Scope.WORKERS) -> Finding | None:
 
 
 def _repairs_of_another_run(look: Look) -> Iterator[Finding]:
-    """An open replacement outside the run's scope cannot close while its successor waits for a permit."""
+    """Yield a finding for each pool outside the run's scope whose successor must itself be replaced.
+
+    Such a replacement cannot close, because this run cannot grant the permit.
+    """
     successors = {each.successor for each in open_replacements(look)}
     for turn in plan(look):
         stuck = [m for removal in turn.removals if removal.is_repair for m in removal.machines if m.name in successors]

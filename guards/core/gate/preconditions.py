@@ -1,4 +1,4 @@
-"""The reasons not to replace a machine that can be known in advance. `plan` and the run share this list."""
+"""Preconditions: reasons not to replace a machine that are known in advance. Shared by `plan` and the run."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
@@ -14,7 +14,7 @@ from guards.preconditions import Probe, is_waived, parse_probes
 from guards.rules import PRECONDITIONS, RuleId
 
 NEEDS_COMMIT = frozenset({"minor-skip", "downgrade", "kubelet-skew", "version-skew", "talos-config"})
-"""Only a new spec lifts these failures, so they end the run. It waits for all others."""
+"""The precondition failures that only a new spec can fix. They end the run, which waits for all other failures."""
 RULES_OF: dict[Probe, tuple[RuleId, ...]] = {
     Probe.REFERENCES: ("missing-template", "missing-secret"),
     Probe.TALOSCTL: ("talos-config",),
@@ -25,7 +25,7 @@ RULES_OF: dict[Probe, tuple[RuleId, ...]] = {
 
 
 def pools_to_replace(snapshot: Snapshot) -> list[Pool]:
-    """Return the pools that have a machine to replace, unless they are exempt or set aside."""
+    """Return the non-exempt pools that have replicas and an outdated machine or MachineSet."""
 
     def has_old_machines(pool: Pool) -> bool:
         old_sets = any(each.outdated and each.replicas for each in pool.sets)
@@ -69,17 +69,17 @@ def finding(outcome: Outcome) -> Finding:
 
 
 def reasons_not_to_start(look: Look) -> list[Finding]:
-    """Return the failed preconditions."""
+    """Return a finding for each failed precondition that is not waived."""
     return [finding(each) for each in unmet(look) if each.status is Status.FAILED]
 
 
 def needing_a_commit(look: Look) -> Iterator[Finding]:
-    """Yield the failures that end a run."""
+    """Yield the precondition failures that need a new commit and therefore end the run."""
     return (each for each in reasons_not_to_start(look) if each.rule in NEEDS_COMMIT)
 
 
 def not_checked(look: Look) -> Iterator[Finding]:
-    """Yield the preconditions that hold nothing although they have not passed: skipped, waived or disabled ones."""
+    """Yield a finding for each waived or skipped precondition. These have not passed, but hold no permit."""
     for each in outcomes(look):
         if _waived(look, each):
             yield Finding(each.rule, f"waived: {each.text}", each.pool)
@@ -116,14 +116,14 @@ def against_a_successor(look: Look, pool: Pool, machine: str) -> list[Finding]:
 
 
 def precondition_holds(look: Look, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Yield the failures that hold this removal until a new commit."""
+    """Yield the precondition failures that hold this removal until a new commit fixes them."""
     for each, text in _holding(look, pool, removal):
         if each.status is Status.FAILED and each.rule in NEEDS_COMMIT:
             yield Finding(each.rule, text)
 
 
 def precondition_waits(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait for each unmet precondition. A failure pages at once."""
+    """Yield a wait for each unmet precondition. A failed one is marked urgent, so that it pages immediately."""
     for each, text in _holding(look, pool, removal):
         wait = Wait(each.rule, text, key=f"{each.rule}/{each.name}")
         yield replace(wait, urgent=each.status is Status.FAILED)
@@ -134,5 +134,5 @@ def is_precondition(wait: Wait) -> bool:
 
 
 def are_current(look: Look) -> bool:
-    """Return whether the enabled probes were evaluated for this very poll, as a permit requires."""
+    """Return whether the enabled probes were evaluated for the current poll, which a permit requires."""
     return not look.parameters.preconditions or look.snapshot.probed.at == look.now

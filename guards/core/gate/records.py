@@ -1,4 +1,4 @@
-"""Which replacements are open, what each one waits for, and whom it holds."""
+"""Replacement records: which are open, what each waits for, and which removals they hold."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
@@ -20,7 +20,7 @@ from guards.parameters import Scope
 
 
 def records(look: Look) -> Records:
-    """Return what the RolloutPermit should store: the roster, and the replacements that are still open."""
+    """Return the records to store in the RolloutPermit: the machine roster and the replacements that are still open."""
     return look.once(_records)
 
 
@@ -59,7 +59,9 @@ def _subject(wait: Wait) -> str:
 
 
 def closing_waits_of(look: Look, record: Replacement) -> Iterator[Wait]:
-    """Yield the hooks that are due; after them, the soak time and the checks of an available successor."""
+    """Yield the waits before a record can close: due hooks first, then an available successor's
+    soak time and checks.
+    """
     if record.pending:
         yield from after_hooks(look, record) if record.available_at or is_due(look, record) else ()
     elif record.available_at is not None:
@@ -69,7 +71,7 @@ def closing_waits_of(look: Look, record: Replacement) -> Iterator[Wait]:
 
 
 def soak_of(look: Look, record: Replacement) -> Iterator[Wait]:
-    """Yield the rest of the successor's soak time."""
+    """Yield a wait for the remainder of the successor's soak time, if any."""
     time, since = soak_time(look, record.pool), record.available_at
     if since and not record.scale_down and (soaked := age(since, look)) < time:
         seen = f"{record.successor} became available at {since:%H:%M:%S} UTC"

@@ -16,34 +16,34 @@ from guards.parameters import Scope
 
 
 class Loss(IntEnum):
-    """What a removal takes away, from the least to the most."""
+    """The impact of a removal on capacity and data, in ascending order."""
 
     NOTHING = 0
-    """An unfilled replica, a worker that never had a Node, or a new successor that has never been Ready."""
+    """The removal loses no data: an unfilled replica, a worker that never had a Node, or a successor never Ready."""
     BROKEN = 1
     DEGRADED = 2
     SURPLUS = 3
-    """A healthy machine beyond the pool's replicas."""
+    """The removal takes a healthy machine beyond the pool's replicas."""
     HEALTHY = 4
 
 
 @dataclass(frozen=True, slots=True)
 class Removal:
-    """One write of a controller."""
+    """One write by which a controller removes machines or replicas, with the permit that it needs."""
 
     permit: Permit
     machines: tuple[Machine, ...]
-    """The machines expected to go; none if the write only drops an unfilled replica."""
+    """The machines expected to be removed. Empty if the write only drops an unfilled replica."""
     loss: Loss
 
     @property
     def free(self) -> bool:
-        """It leaves the pool with as many available replicas as before. It can still destroy data."""
+        """Return whether the removal leaves the pool's available replicas unchanged. It can still destroy data."""
         return self.loss is not Loss.HEALTHY
 
     @property
     def is_repair(self) -> bool:
-        """Only machines go that are unavailable already."""
+        """Return whether the removal affects only machines that are already unavailable."""
         return self.loss <= Loss.DEGRADED
 
     def __str__(self) -> str:
@@ -51,12 +51,12 @@ class Removal:
 
 
 def removals(look: Look, pool: Pool) -> tuple[Removal, ...]:
-    """Return the pool's next removals, whether or not they are safe now. At most one of them is not free."""
+    """Return the pool's next removals, whether or not they are safe now. At most one of them reduces availability."""
     return tuple(_control_plane(look, pool) if pool.scope is Scope.CONTROL_PLANE else _workers(look, pool))
 
 
 def loss_of(look: Look, machine: Machine) -> Loss:
-    """Classify one machine. One that may only be rebooting is HEALTHY: it holds its data, and is waited for."""
+    """Classify the impact of removing one machine. One that may only be rebooting is HEALTHY: it still holds data."""
     if not is_down(machine, look):
         return Loss.HEALTHY
     if never_had_a_node(machine) or machine.name in never_ready(look):
@@ -74,7 +74,10 @@ def _control_plane(look: Look, pool: Pool) -> Iterator[Removal]:
 
 
 def _workers(look: Look, pool: Pool) -> Iterator[Removal]:
-    """Cluster API removes unavailable replicas from every old MachineSet, and available ones from the oldest."""
+    """Yield the next removals of a MachineDeployment.
+
+    Cluster API removes unavailable replicas from every old MachineSet, and available ones only from the oldest.
+    """
     old = [each for each in pool.sets if each.outdated and each.replicas]
     if not old:
         return
@@ -89,7 +92,7 @@ def _shrink(look: Look, pool: Pool, machine_set: MachineSet, spare: int) -> Remo
     down = {m.uid for m in machines if loss_of(look, m) is not Loss.HEALTHY}
     first = certainly_first(look.snapshot, pool, machines, down)
     kept = len(machines) - first
-    most = 1 + max(0, sum(each.replicas for each in pool.sets) - pool.replicas)  # what one write of it can remove
+    most = 1 + max(0, sum(each.replicas for each in pool.sets) - pool.replicas)  # the most that one write can remove
     floor = max(0, kept - spare, machine_set.replicas - most)
     if floor >= machine_set.replicas:
         return None

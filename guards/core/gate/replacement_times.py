@@ -15,9 +15,9 @@ from guards.core.model import Pool
 from guards.parameters import required_of
 
 KEPT = 3
-"""Measurements for each pool."""
+"""The number of replacement times kept per pool."""
 LONGEST = timedelta(hours=3)
-"""A longer time between two timestamps of Machines includes an outage or a pause."""
+"""The longest plausible duration between two Machine timestamps. A longer one includes an outage or a pause."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ def median_seconds(durations: Iterable[timedelta]) -> float | None:
 
 
 def note_replacement_times(look: Look) -> Memory:
-    """Measure each replacement. Time spent waiting for another pool is not part of one."""
+    """Update the measured replacement times in the run state, excluding time spent waiting for another pool."""
     memory, snapshot = look.memory, look.snapshot
     if not look.parameters.enforce:
         return memory
@@ -70,5 +70,5 @@ def _departure(look: Look, pool: Pool) -> datetime | None:
 def _arrival(look: Look, pool: Pool, since: datetime) -> datetime | None:
     successors = [m for m in living(look.snapshot.machines_in(pool)) if changed_at(m) >= since.replace(microsecond=0)]
     if successors and required_of(look.parameters.required_conditions, pool.scope):
-        return look.snapshot.server_time  # nothing tells when the last condition was met
+        return look.snapshot.server_time  # the time at which the last condition was met is unknown
     return max((available_since(machine, pool) for machine in successors), default=None)

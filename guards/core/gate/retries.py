@@ -7,13 +7,13 @@ from guards.core.model import Pool
 from guards.parameters import Scope
 
 DEFAULT_SYNC_PERIOD = timedelta(minutes=10)
-"""Of Cluster API's controllers. A resync ends every back-off."""
+"""The default sync period of Cluster API's controllers. A resync ends any back-off."""
 LONGEST_BACK_OFF = timedelta(minutes=17)
-"""controller-runtime waits at most 1,000 s after a rejected write."""
+"""The upper bound for a controller's back-off: controller-runtime waits at most 1,000 s after a rejected write."""
 JITTER = 1.1
-"""controller-runtime lengthens the sync period by up to a tenth."""
+"""The factor by which controller-runtime may lengthen the sync period: up to a tenth."""
 RECONCILE = timedelta(seconds=24)
-"""An allowance for the work queue after a resync, and for the reconcile."""
+"""The time allowed after a resync for the work queue and the reconcile."""
 RESYNCING_PROVIDERS = ("kubeadm",)
 """The control-plane providers whose `--sync-period` is part of `syncPeriod`, besides the core controller's."""
 
@@ -34,6 +34,6 @@ def longest_delay(look: Look, pool: Pool) -> timedelta:
 
 
 def _sync_period(look: Look, pool: Pool) -> timedelta:
-    """Return zero if it is unknown."""
+    """Return the sync period of the pool's controller, or zero if it is unknown."""
     covered = pool.scope is Scope.WORKERS or pool.provider in RESYNCING_PROVIDERS
     return look.parameters.sync_period if covered else timedelta(0)

@@ -1,4 +1,4 @@
-"""The machines that each pool had at the last poll. Comparing with it reveals departures, also between runs."""
+"""The roster: each pool's machines at the last poll. Comparing against it reveals departures, even between runs."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -35,7 +35,7 @@ class Group:
 
 
 def key_of(pool: Pool) -> str:
-    """Return the name of a pool in records, checks and soak settings."""
+    """Return the key that identifies a pool in records, checks and soak settings."""
     return pool_key(pool.scope, pool.name)
 
 
@@ -78,9 +78,9 @@ def departures(before: frozenset[str], now: frozenset[str]) -> list[str]:
 
 
 def inferred(look: Look, group: Group) -> Iterator[Replacement]:
-    """Yield the replacements that may be in progress in a pool without a roster.
+    """Yield the replacements that may be in progress in a pool without a stored roster.
 
-    A successor or a vacancy needs signs of a rollout. Without them the pool is new, or it is scaling up.
+    A successor or a vacancy is only inferred if there are signs of a rollout. Otherwise the pool is new or scaling up.
     """
     now = look.snapshot.server_time
 
@@ -109,7 +109,7 @@ def inferred(look: Look, group: Group) -> Iterator[Replacement]:
 
 
 def is_back(machine: Machine, look: Look) -> bool:
-    """Return whether a successor is available. Of an unsupported control plane only Ready is known."""
+    """Return whether a successor is available. For an unsupported control plane, only Ready can be checked."""
     return is_ready(machine) and not machine.updating if machine.foreign else is_stable(machine, look)
 
 
@@ -121,7 +121,10 @@ def _follows_a_permit(look: Look, machine: Machine) -> bool:
 
 
 def _oldest_outdated(look: Look, pool: Pool | None) -> datetime | None:
-    """Pools are created and rolled out in order, so only this pool's and later pools' machines tell of a rollout."""
+    """Return when the oldest outdated machine of this or a later pool got its spec, or None if there is none.
+
+    Pools are created and rolled out in order, so the machines of earlier pools are no evidence of a rollout.
+    """
     pools = pools_in_order(look)
     later = pools[pools.index(pool) :] if pool else pools
     return min((changed_at(m) for each in later for m in look.snapshot.machines_in(each) if m.outdated), default=None)

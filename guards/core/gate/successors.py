@@ -1,4 +1,4 @@
-"""Whether Cluster API would create a worker's successor. It deletes a machine without checking that."""
+"""Check that Cluster API would create a worker's successor, which it does not verify before deleting the worker."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -14,11 +14,14 @@ from guards.parameters import Scope
 from guards.preconditions import is_waived
 
 REACTION = timedelta(minutes=1)
-"""The provider of an unsupported control plane gets this long to show that the same commit has changed it."""
+"""The time that the provider of an unsupported control plane gets to start an upgrade from the same commit."""
 
 
 def no_successor(look: Look, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Yield why the replica would stay vacant. An unfilled replica or a surplus machine needs no successor."""
+    """Yield the reasons why a removed worker would get no successor.
+
+    Unfilled replicas and surplus machines need none.
+    """
     if pool.scope is not Scope.WORKERS:
         return
     staying = len(living(look.snapshot.machines_in(pool))) - len(removal.machines)
@@ -30,7 +33,7 @@ def no_successor(look: Look, pool: Pool, removal: Removal) -> Iterator[Finding]:
 
 
 def not_created(look: Look, pool: Pool) -> Iterator[Finding]:
-    """Yield why Cluster API creates no machine of this MachineDeployment now."""
+    """Yield the reasons why Cluster API would not create a machine for this MachineDeployment now."""
     snapshot = look.snapshot
     known = snapshot.pools_of(Scope.CONTROL_PLANE)
     if awaits_version(snapshot, pool):
@@ -48,7 +51,9 @@ def not_created(look: Look, pool: Pool) -> Iterator[Finding]:
 
 
 def unfinished_control_plane(look: Look) -> Iterator[Finding]:
-    """Yield what the Machines and the Cluster reveal about a control plane, even if its kind is unsupported."""
+    """Yield signs of an unfinished control-plane rollout from the Machines and the Cluster, even
+    for unsupported kinds.
+    """
     cluster, machines = look.snapshot.cluster, look.snapshot.machines_of(Scope.CONTROL_PLANE)
     if len({m.version for m in machines}) > 1:
         yield Finding("order", "the control-plane machines have different versions")

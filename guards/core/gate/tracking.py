@@ -1,4 +1,4 @@
-"""Bring the stored records up to date with a poll: open new ones, and follow each to its successor."""
+"""Update the stored replacement records from a poll: open new ones and match each to its successor."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -13,7 +13,10 @@ from guards.core.replacements import Cause, Records, Replacement
 from guards.parameters import required_of
 
 WATCH_EVERY, LONGEST_GAP = timedelta(seconds=30), timedelta(seconds=35)
-"""A successor that was never Ready is polled at least this often. In a longer gap its Node may have been Ready."""
+"""The poll interval for a successor that was never Ready, and the longest gap between polls that still proves it.
+
+During a longer gap its Node may have been Ready.
+"""
 
 
 def tracked(look: Look) -> Records:
@@ -27,7 +30,7 @@ def never_ready(look: Look) -> frozenset[str]:
 
 
 def with_watched_successors(look: Look) -> Look:
-    """Remember when each successor was last confirmed as never Ready. A Node that is hidden confirms nothing."""
+    """Record when each successor was last confirmed as never Ready. A Node with unknown status confirms nothing."""
     hidden = {m.name for m in others(look.snapshot) if m.node and is_hidden(m)}
     earlier = {name: at for name, at in look.memory.never_ready.items() if name in hidden}
     return look.remembering(never_ready=earlier | dict.fromkeys(never_ready(look) - hidden, look.now))
@@ -41,7 +44,10 @@ def _tracked(look: Look) -> Records:
 
 
 def _stored(look: Look) -> Records:
-    """A restored Cluster keeps its Machines' names. One that was only recreated under the same name starts afresh."""
+    """Return the stored records, or empty ones if the Cluster was recreated under the same name.
+
+    A Cluster restored from a backup keeps its Machines' names, and therefore its records.
+    """
     stored = gate_of(look.snapshot).records
     if stored.cluster_uid == look.snapshot.cluster.uid:
         return stored
@@ -71,7 +77,7 @@ def _of_pool(look: Look, group: Group, stored: Records) -> Iterator[Replacement]
 
 
 def _opened(look: Look, group: Group, name: str, machine: Machine | None, known: Replacement | None) -> Replacement:
-    """`known`: the record that was stored with this machine's permit."""
+    """Return the record for a departing machine: `known`, if it was stored with the machine's permit, or a new one."""
     if known and not known.departed_at:
         return known
     cause = Cause.INFERRED if machine is None else Cause.PERMIT if has_permit(look, machine) else Cause.UNPERMITTED
@@ -79,7 +85,7 @@ def _opened(look: Look, group: Group, name: str, machine: Machine | None, known:
 
 
 def _departed(look: Look, record: Replacement, name: str, machine: Machine | None) -> Replacement:
-    """The Machine has left the roster: it is being deleted, it is gone, or it has been updated in place."""
+    """Return the record restarted for a Machine that is being deleted, is gone or was updated in place."""
     at = machine and machine.deleting_since
     fresh = Replacement(
         name=record.name, pool=record.pool, cause=record.cause, opened_at=record.opened_at,
@@ -91,7 +97,10 @@ def _departed(look: Look, record: Replacement, name: str, machine: Machine | Non
 
 
 def _with_successors(look: Look, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
-    """Give each vacancy a Machine that is not `known` yet. That choice is provisional until the Machine has a host."""
+    """Yield the records with a successor assigned to each vacancy, chosen from the Machines not in `known`.
+
+    The choice is provisional until the Machine has a host.
+    """
     now, staying, names = look.snapshot.server_time, group.staying, {m.name for m in look.snapshot.machines}
     new = [machine for machine in staying if machine.name not in known]
     vacancies = group.replicas - len(staying)
@@ -99,7 +108,7 @@ def _with_successors(look: Look, group: Group, records: list[Replacement], known
         gone = stored.departed not in names
         record = replace(stored, gone_at=(stored.gone_at or now) if gone else None)
         if record.successor in known:
-            overtook = gone and stored.departed and not stored.gone_at  # its waits start with the wipe
+            overtook = gone and stored.departed and not stored.gone_at  # waits start at the old host's wipe
             yield replace(record, available_at=now) if overtook else record
         elif (gone or len(staying) >= group.replicas) and (successor := _likeliest(record, new)):
             new.remove(successor)
@@ -110,7 +119,11 @@ def _with_successors(look: Look, group: Group, records: list[Replacement], known
 
 
 def _likeliest(record: Replacement, new: list[Machine]) -> Machine | None:
-    """The earlier choice if it followed the departure, else one that followed it, has a host, or is the newest."""
+    """Return the most likely successor among the new Machines, or None if there is none.
+
+    In order of preference: the previous choice if it was created after the departure, any Machine created after the
+    departure, one with a host, the newest.
+    """
 
     def follows(machine: Machine) -> bool:
         return record.departed_at is not None and machine.created_at >= record.departed_at.replace(microsecond=0)
@@ -133,14 +146,14 @@ def _followed(look: Look, group: Group, record: Replacement, successor: Machine 
     if record.gone_at is None or not is_back(successor, look):
         return replace(record, available_at=None)
     since = available_since(successor, group.pool)
-    # Nothing tells when the last of `requiredConditions` was met, so that counts from the poll that first sees it.
+    # The time at which `requiredConditions` were all met is unknown, so use the first poll that sees them met.
     required = required_of(look.parameters.required_conditions, record.scope)
     first_seen = record.available_at or (look.snapshot.server_time if required else since)
     return replace(record, available_at=max(since, first_seen))
 
 
 def _may_have_been_ready(look: Look, record: Replacement, successor: Machine) -> bool:
-    """A Node that has changed while no pod was watching may have been Ready in between."""
+    """Return whether the successor's Node is or may have been Ready, for example while no pod was polling."""
     if is_ready(successor) or successor.node_ready is Ready.TRUE:
         return True
     if not successor.node or is_hidden(successor):
@@ -148,7 +161,7 @@ def _may_have_been_ready(look: Look, record: Replacement, successor: Machine) ->
     cluster, since = look.snapshot.cluster, successor.node_ready_since
     reconnected = cluster.remote_connection_since and cluster.remote_connection_since > successor.created_at
     if reconnected or cluster.paused or successor.paused or successor.was_paused:
-        return True  # Cluster API has not followed the Node all the time, so no condition proves anything
+        return True  # Cluster API has not observed the Node continuously, so its conditions prove nothing
     unchanged = since is not None and (since == record.node_changed_at or since <= successor.created_at + LONGEST_GAP)
     confirmed = None if look.snapshot.after_failure else look.memory.never_ready.get(successor.name)
     return not (unchanged or (confirmed is not None and look.now - confirmed <= LONGEST_GAP))

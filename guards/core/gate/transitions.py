@@ -1,4 +1,4 @@
-"""The next content of the RolloutPermit's status."""
+"""Compute the next status of the RolloutPermit: granted and revoked permits, events and deadlines."""
 
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
@@ -15,7 +15,7 @@ from guards.core.replacements import Records
 
 
 def revoked(permits: Iterable[Permit], now: datetime, keep: Collection[Permit] = ()) -> tuple[Permit, ...]:
-    """Revoke every permit but those to `keep`. This is safe whatever is known about the cluster."""
+    """Revoke every permit except those in `keep`. This is safe in any cluster state."""
     return tuple(p if p.revoked_at or p in keep else replace(p, revoked_at=now) for p in permits)
 
 
@@ -26,7 +26,7 @@ def narrowed(look: Look, wanted: Collection[Permit]) -> tuple[Permit, ...]:
 
 
 def granted(look: Look, wanted: Collection[Permit]) -> tuple[Permit, ...]:
-    """Make exactly the wanted permits outstanding, and drop the entries that no longer matter."""
+    """Return the permit list in which exactly the wanted permits are outstanding, without obsolete entries."""
     snapshot = look.snapshot
     assert snapshot.whole, "a permit needs fresh lists of every kind"
     new = [replace(p, granted_at=snapshot.server_time) for p in wanted if p not in outstanding(snapshot)]

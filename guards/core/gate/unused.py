@@ -1,4 +1,4 @@
-"""Why a controller has not used its permit: its own error, another choice of machine, back-off, or an unknown cause."""
+"""Diagnose why a controller has not used its permit: an error, a different machine, back-off or an unknown cause."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -16,25 +16,34 @@ from guards.durations import format_duration
 from guards.parameters import Scope
 
 PROMPT = timedelta(seconds=10)
-"""A controller that is not backing off uses a permit within this time."""
+"""The time within which a controller that is not backing off uses a permit."""
 PATIENCE = timedelta(minutes=2)
-"""No delay is reported as unexplained before this time: a provider may wait for a machine to finish booting."""
+"""The delay after which an unused permit is reported as unexplained.
+
+A provider may be waiting for a machine to boot.
+"""
 
 
 def may_still_retry(look: Look) -> bool:
-    """Return whether a timeout must wait for a controller's retry. `syncPeriod` may be wrong, so it has no effect."""
+    """Return whether a timeout must be postponed because a controller may still retry.
+
+    `syncPeriod` is ignored, because it may be wrong.
+    """
     return _set_was_rejected(look) or any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(look))
 
 
 def _set_was_rejected(look: Look) -> bool:
-    """The policy rejects a new MachineSet until the permit for the previous spec is revoked."""
+    """Return whether the policy may recently have rejected a new MachineSet.
+
+    The policy does so until the permit for the previous spec is revoked.
+    """
     recent = (p for p in gate_of(look.snapshot).permits if p.revoked_at and age(p.revoked_at, look) < LONGEST_BACK_OFF)
     pools = filter(None, (usable_by(permit, look.snapshot) for permit in recent))
     return any(pool.sets and not any(each.replicas for each in pool.sets if not each.outdated) for pool in pools)
 
 
 def _admitted(look: Look) -> Iterator[tuple[Pool, Permit, timedelta]]:
-    """Yield the writes that the policy would admit and no controller has made, with the time since that began."""
+    """Yield the permitted writes that no controller has made yet, each with how long it has been permitted."""
     running = look.now - look.memory.started_at
     for permit in counted(look):
         if permit.revoked_at is None and (pool := usable_by(permit, look.snapshot)):
@@ -46,7 +55,7 @@ def _admitted(look: Look) -> Iterator[tuple[Pool, Permit, timedelta]]:
 
 
 def unused_permits(look: Look) -> Iterator[Finding]:
-    """Yield the cause of each unused permit or override. A pause has a finding of its own."""
+    """Yield the cause of each unused permit or override. Paused pools are reported separately."""
     for pool, permit, waited in _admitted(look):
         if waited >= PROMPT and not (pool.paused or look.snapshot.cluster.paused):
             yield from _cause(look, pool, permit, waited)
@@ -77,13 +86,19 @@ def _cause(look: Look, pool: Pool, permit: Permit, waited: timedelta) -> Iterato
 
 
 def _reported(pool: Pool, machine: Machine | None) -> str:
-    """Return the controller's own error. A provider that tracks each member ignores the health of the one that goes."""
+    """Return the error that the pool's controller reports. Empty if there is none.
+
+    A provider that tracks each etcd member ignores the health of the member being removed.
+    """
     excused = machine is not None and pool.expendable is not None and not is_ready(machine)
     return pool.blocked or ("" if excused else "; ".join(pool.held_up))
 
 
 def _was_rejected(pool: Pool) -> bool:
-    """No object records a rejection. A controller attempts the removal once it has acted on the new spec."""
+    """Return whether the controller has probably attempted the removal and been rejected.
+
+    No object records a rejection, but a controller attempts the removal once it has acted on the new spec.
+    """
     if pool.scope is Scope.CONTROL_PLANE:
         return backs_off(pool) and not pool.unknown
     return not all(each.outdated for each in pool.sets)

@@ -21,7 +21,10 @@ def _label(number: int) -> str:
 
 
 def unsupported_step(running: Collection[str], wanted: str) -> tuple[RuleId, str] | None:
-    """Return why API servers of these versions cannot change to `wanted`. A minor that one still runs is allowed."""
+    """Return why API servers at these versions cannot change to `wanted`, or None if they can.
+
+    The oldest minor version that is still running is always allowed.
+    """
     known = {version: number for version in running if (number := minor(version)) is not None}
     target = minor(wanted)
     if target is None or not known or target == min(known.values()):
@@ -41,7 +44,7 @@ def unsupported_step(running: Collection[str], wanted: str) -> tuple[RuleId, str
 
 
 def version_outcomes(snapshot: Snapshot, pool: Pool) -> Iterator[Outcome]:
-    """Yield what forbids replacing the pool's machines with those of its version."""
+    """Yield a failed precondition for each version rule that forbids rolling the pool out to its target version."""
     for rule, text in (_of_control_plane if pool.scope is Scope.CONTROL_PLANE else _of_workers)(snapshot, pool):
         yield Outcome(rule, Status.FAILED, str(pool), pool.name, text)
 

@@ -1,7 +1,7 @@
-"""What Cluster API checks before it creates a worker, and not before it deletes one.
+"""The version checks that Cluster API runs before it creates a worker, but not before it deletes one.
 
-Without a spare machine the place of the deleted one stays empty for so long. Source:
-internal/controllers/machineset/machineset_preflight.go, on since Cluster API 1.9.
+Without a spare machine, the deleted worker's replica stays vacant until they pass. Source:
+internal/controllers/machineset/machineset_preflight.go, enabled since Cluster API 1.9.
 """
 
 import re
@@ -10,16 +10,16 @@ from guards.core.model import Pool, Snapshot
 from guards.parameters import Scope
 
 OLDEST = 3
-"""Minor versions that a kubelet may be behind the control plane."""
+"""The maximum number of minor versions that a kubelet may be behind the control plane."""
 
 
 def numbers(version: str) -> list[int]:
-    """v1.9.0 is older than v1.10.0."""
+    """Return a version's numeric components, so that v1.9.0 sorts before v1.10.0."""
     return [int(number) for number in re.findall(r"\d+", version)]
 
 
 def waits_for_control_plane(snapshot: Snapshot, workers: Pool) -> bool:
-    """Whether no machine of this MachineDeployment is created until the whole control plane has its new version."""
+    """Return whether Cluster API creates no machine for this MachineDeployment until the control plane is upgraded."""
     return heeds_control_plane(workers) and any(
         numbers(machine.version) < numbers(pool.version)
         for pool in snapshot.pools_of(Scope.CONTROL_PLANE)
@@ -29,7 +29,7 @@ def waits_for_control_plane(snapshot: Snapshot, workers: Pool) -> bool:
 
 
 def heeds_control_plane(workers: Pool) -> bool:
-    """Whether its machines wait while the control plane goes over to another version."""
+    """Return whether Cluster API delays creating this pool's machines during a control-plane version change."""
     return workers.scope is Scope.WORKERS and not _skips(workers, "ControlPlaneIsStable")
 
 
@@ -40,7 +40,7 @@ def awaits_version(snapshot: Snapshot, workers: Pool) -> bool:
 
 
 def never_created(workers: Pool, control_plane: Pool) -> str | None:
-    """Why no machine of this MachineDeployment will ever be created beside this control plane; None = it may be."""
+    """Return why Cluster API will never create this pool's machines with this control plane, or None if it can."""
     return skew(workers, control_plane.version, str(control_plane))
 
 

@@ -1,4 +1,4 @@
-"""Deliberate waits: holds that a person or the config file asks for. To add one, list its function below."""
+"""Deliberate waits: holds requested by an operator or the config file. To add one, list its function below."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -17,11 +17,14 @@ from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 
 Feature = Callable[[Look, Pool, Removal], Iterator[Wait]]
-"""Yields what a removal has to wait for."""
+"""A function that yields the deliberate waits of a removal."""
 
 
 def suspended_in_argo(look: Look, _pool: Pool, _removal: Removal) -> Iterator[Wait]:
-    """Argo's Suspend leaves a running pod alone, so the pod itself has to stop granting."""
+    """Yield a wait while the Workflow is suspended in Argo.
+
+    Argo's Suspend does not affect a running pod, so the pod itself must stop granting permits.
+    """
     if look.memory.workflow.suspended:
         yield Wait("suspended", "the Workflow is suspended in Argo", key="argo", command=commands.resume(look))
 
@@ -30,11 +33,11 @@ ALWAYS: tuple[Feature, ...] = (suspended_in_argo, precondition_waits)
 FOR_DATA: tuple[Feature, ...] = (hooks_after, soak, health_checks)
 SCHEDULED: tuple[Feature, ...] = (approval, window)
 LAST: tuple[Feature, ...] = (hooks_before,)
-"""In the order in which they are waited for. Nobody is asked for an approval before the waits above it have ended."""
+"""The wait functions, in the order in which they are awaited. Approval is requested only after earlier waits end."""
 
 
 def waits(look: Look, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
-    """Return the waits before a removal."""
+    """Return the deliberate waits that must end before a removal is permitted."""
     subject, before = str(pool), str(removal)
     if look.memory.observes:
         return tuple(each for each in look.memory.waits if each.pool == subject and each.before)
@@ -45,7 +48,7 @@ def waits(look: Look, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
 
 
 def waits_to_close(look: Look, record: Replacement) -> list[Wait]:
-    """Return the waits of a replacement that no further removal follows."""
+    """Return the waits that must end before a replacement closes, for use when no further removal follows."""
     subject = str(pool_of(look, record) or record.pool)
     if look.memory.observes:
         return [each for each in look.memory.waits if each.pool == subject and not each.before]

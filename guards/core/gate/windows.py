@@ -18,7 +18,7 @@ from guards.naming import lease_name
 from guards.windows import Opening, openings, parse_windows
 
 RESUMING = timedelta(minutes=2)
-"""From the end of a suspension until a step's pod first evaluates the checks."""
+"""The time from the end of a suspension until the step's pod first evaluates the checks."""
 
 
 def needed(look: Look, pool: Pool) -> timedelta:
@@ -33,7 +33,7 @@ def _checking(look: Look, pool: Pool) -> timedelta:
 
 
 def _openings(look: Look) -> list[Opening]:
-    """Without the time zone there is none."""
+    """Return the current and upcoming maintenance windows. Empty if their time zone is unknown."""
     try:
         return openings(parse_windows(look.parameters.windows), look.snapshot.server_time)
     except ZoneInfoNotFoundError:
@@ -60,7 +60,7 @@ def _described(look: Look, pool: Pool) -> str:
 
 
 def window(look: Look, pool: Pool, _removal: Removal) -> Iterator[Wait]:
-    """Wait for the next window that fits a replacement."""
+    """Yield a wait until the next maintenance window that is long enough for a replacement."""
     now = look.snapshot.server_time
     if (usable := _next_usable(look, pool)) is None or usable[0] <= now:
         return
@@ -69,7 +69,7 @@ def window(look: Look, pool: Pool, _removal: Removal) -> Iterator[Wait]:
 
 
 def no_window(look: Look, pool: Pool) -> Iterator[Finding]:
-    """Yield a finding if waiting for a window is pointless."""
+    """Yield a finding if no maintenance window is long enough for a replacement, or their time zone is unknown."""
     if not look.parameters.windows or _next_usable(look, pool):
         return
     if not look.once(_openings):

@@ -1,7 +1,7 @@
-"""Whether a stuck machine may be touched, and how: reboot first, delete only what a reboot did not heal.
+"""Decide whether and how to remediate a stuck machine: reboot first, and delete only if that did not help.
 
-Three questions, each in its own function: who is stuck (`candidate`), what would be next for it (`ladder`), and
-what forbids it (`objections`). No evidence, old evidence or a doubt is a reason to wait, never a reason to act.
+`candidate` finds the stuck machine, `rung` chooses the next action, and `objections` lists what forbids it. Missing,
+old or ambiguous evidence always means waiting, never acting.
 """
 
 from collections.abc import Iterator
@@ -20,38 +20,40 @@ from guards.durations import format_duration
 from guards.parameters import Scope
 
 PROOF_PERIOD = timedelta(minutes=5)
-"""So long the effect of an act is looked for; a machine that has not rebooted by then did not get the message."""
+"""The time allowed for an action's effect to appear. A machine that has not rebooted by then missed the request."""
 BOOT_TOLERANCE = timedelta(seconds=30)
-"""A boot that began so long before an act may still be its effect: the machine's clock is not ours."""
+"""The clock tolerance for confirming a reboot: a boot that began this long before the action may
+still be its effect.
+"""
 UNASKED = timedelta(minutes=5)
-"""Two rounds further apart: what a machine would have answered in between nobody knows."""
+"""The longest gap between two rounds of Talos queries across which a machine counts as continuously unreachable."""
 
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """One act that nothing forbids."""
+    """A remediation action that no rule forbids, with its target machine."""
 
     rung: Rung
     machine: Machine
     why: str
-    """The evidence, one line (S-16)."""
+    """A one-line summary of the evidence for the action (S-16)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """What to do about the machines of a scope at one look."""
+    """The remediation decision for one scope at one poll."""
 
     order: Order | None = None
     findings: tuple[Finding, ...] = ()
     exhausted: bool = False
-    """Nothing that this run may still do can help: it ends with the findings."""
+    """Whether no remaining action of this run can help, so that the run ends with the findings."""
 
 
 NOTHING = Advice()
 
 
 def suspects(snapshot: Snapshot, scope: Scope) -> tuple[Machine, ...]:
-    """Machines of the scope that are seen to be down and not on their way out: do they answer?"""
+    """Return the scope's machines that are confirmed not Ready and are neither deleting nor updating."""
     return tuple(m for m in snapshot.machines_of(scope) if _is_suspect(m))
 
 
@@ -61,7 +63,7 @@ def _is_suspect(machine: Machine) -> bool:
 
 
 def targets(look: Look, scope: Scope) -> tuple[Target, ...]:
-    """Everybody who has to be asked before an act in `scope`."""
+    """Return the machines whose Talos API must be queried before a remediation action in `scope`."""
     return tuple(
         Target(m.uid, m.name, m.node, m.addresses, m.scope is Scope.CONTROL_PLANE)
         for each in beside(look, scope)
@@ -70,7 +72,9 @@ def targets(look: Look, scope: Scope) -> tuple[Target, ...]:
 
 
 def note_answers(memory: Memory, answers: Round, watched: tuple[Machine, ...], now: datetime) -> Memory:
-    """`memory` after a round: since when each of the `watched` machines has been asked and not been reached."""
+    """Record in the run state since when each `watched` machine has been unreachable, after a round
+    of Talos queries.
+    """
     unbroken = memory.asked_at is not None and now - memory.asked_at <= UNASKED
     before = memory.silent_since if unbroken or memory.asked_at is None else {}
     silent = [m.uid for m in watched if _is_silent(m, answers)]
@@ -78,7 +82,10 @@ def note_answers(memory: Memory, answers: Round, watched: tuple[Machine, ...], n
 
 
 def _is_silent(machine: Machine, answers: Round) -> bool:
-    """Nobody hears it. Where its kubelet still reports, only the way from here to its Talos API is broken."""
+    """Return whether both the machine's kubelet and its Talos API are unresponsive, while most other machines respond.
+
+    If the kubelet still reports, only the route from this pod to the Talos API is broken.
+    """
     return (
         machine.kubelet_silent
         and is_unreachable(answers.machines.get(machine.uid))
@@ -87,15 +94,19 @@ def _is_silent(machine: Machine, answers: Round) -> bool:
 
 
 def _others_answer(machine: Machine, answers: Round) -> bool:
-    """Most of the others do. Where they are silent too, or nobody else was asked, it may be our own network."""
+    """Return whether most other machines respond.
+
+    If they do not, or none was queried, the pod's network may be at fault.
+    """
     others = [answer for uid, answer in answers.machines.items() if uid != machine.uid]
     return 2 * sum(isinstance(answer, Answer) for answer in others) > len(others)
 
 
 def stuck_since(machine: Machine, look: Look, ledger: Ledger) -> datetime:
-    """The latest instant at which something happened to a machine that is down: milestone, failure, act of ours.
+    """Return the time of a down machine's latest milestone, failure or remediation action.
 
-    Its failure by Cluster API too: it may have been well while nobody looked. Undated, it has just failed.
+    Cluster API's failure time counts too, because the machine may have been healthy between polls. A failure without a
+    timestamp counts as just now.
     """
     acts = [act.at for act in ledger.acts if act.uid == machine.uid and not act.given_back]
     failed = look.now - age(machine.ready_since or look.snapshot.server_time, look)
@@ -103,7 +114,7 @@ def stuck_since(machine: Machine, look: Look, ledger: Ledger) -> datetime:
 
 
 def candidate(look: Look, ledger: Ledger, scope: Scope) -> Machine | None:
-    """The first machine of the scope that has been down for stuckAfter without a milestone."""
+    """Return the scope's first machine that has been down for `stuckAfter` without a milestone, or None."""
     for machine in suspects(look.snapshot, scope):
         if look.now - stuck_since(machine, look, ledger) >= look.parameters.stuck_after:
             return machine
@@ -111,7 +122,7 @@ def candidate(look: Look, ledger: Ledger, scope: Scope) -> Machine | None:
 
 
 def proof_of(act: Act, look: Look, answers: Round) -> State:
-    """What is known of an open act at this look."""
+    """Return the state of an unconfirmed remediation action, according to this poll."""
     now = look.now
     machine = next((m for m in look.snapshot.machines if m.uid == act.uid), None)
     own = answers.machines.get(act.uid)
@@ -130,9 +141,10 @@ def proof_of(act: Act, look: Look, answers: Round) -> State:
 
 
 def _has_booted_since(act: Act, own: Answer, asked_at: datetime) -> bool:
-    """By its own clock *and* by how long its kernel runs: a clock that is set moves only the first.
+    """Return whether the machine has rebooted since the action, by both its boot time and its kernel uptime.
 
-    And the kernel is younger than it was at the act, whatever has been done to all clocks since.
+    Setting a clock shifts only the boot time. The uptime must also be lower than it was at the action, which holds
+    regardless of any clock change.
     """
     since, before = act.at - BOOT_TOLERANCE, datetime.fromtimestamp(act.boot_time, UTC)
     booted = datetime.fromtimestamp(own.boot_time, UTC)
@@ -140,7 +152,7 @@ def _has_booted_since(act: Act, own: Answer, asked_at: datetime) -> bool:
 
 
 def advise(look: Look, ledger: Ledger, scope: Scope, answers: Round) -> Advice:
-    """The judgement of one look and one round. Runs after both went into the memory."""
+    """Decide on remediation from one poll and one round of Talos queries. Both must already be in the run state."""
     pending = open_act(ledger)
     if pending is not None:
         return Advice(findings=(Finding("act", f"{pending}: waiting for confirmation"),))
@@ -165,7 +177,10 @@ def advise(look: Look, ledger: Ledger, scope: Scope, answers: Round) -> Advice:
 
 
 def _goes_on(look: Look, scope: Scope) -> bool:
-    """With a budget of two a roll goes on beside a machine that was down before it."""
+    """Return whether the scope progressed within `stuckAfter`.
+
+    With a budget of two, a rollout can continue alongside a machine that was down before it began.
+    """
     return look.now - look.memory.progress[scope].at < look.parameters.stuck_after
 
 
@@ -193,7 +208,10 @@ def _last(machine: Machine, memory: Memory) -> str:
 
 
 def evidence(case: Case) -> str:
-    """One line: object, UID, resourceVersion, for how long, what its neighbours said, and how old all this is."""
+    """Return the evidence for an action as one line.
+
+    It has the time stuck, the machine's and its peers' responses, its UID and resourceVersion, and the poll time.
+    """
     machine, own, memory, now = case.machine, case.own, case.look.memory, case.look.now
     since = format_duration(now - stuck_since(machine, case.look, case.ledger))
     talos = f"stage {own.stage}, booted at {_instant(own.boot_time)}" if isinstance(own, Answer) else "no answer"

@@ -1,4 +1,4 @@
-"""Whether a talosconfig may be used: os:operator, valid for a while yet."""
+"""Validate a talosconfig for remediation: it needs the os:operator role and must not be about to expire."""
 
 from datetime import datetime, timedelta
 
@@ -8,11 +8,11 @@ from guards.parameters import Parameters
 
 ADMIN, OPERATOR = "os:admin", "os:operator"
 VALID_FOR = timedelta(minutes=10)
-"""A credential that ends sooner is refused before it is needed, not in the middle of an act."""
+"""The minimum remaining validity of a credential, so that it is refused up front and cannot expire mid-action."""
 
 
 def unusable(credential: Credential, now: datetime, parameters: Parameters) -> str | None:
-    """Why it must not be used, and what to do; None = it may."""
+    """Return why the credential must not be used and how to fix that, or None if it is usable."""
     roles = ", ".join(credential.roles) or "no role"
     if ADMIN in credential.roles and not parameters.allow_talos_admin:
         return (

@@ -1,6 +1,7 @@
-"""Asserted right before every act, in production too. Each line is written apart from the code that decides.
+"""Safety invariants, asserted just before every remediation action, also in production.
 
-A violated invariant is a bug of this program: nothing is done, and the run ends with exit 1.
+They are implemented independently of the decision code. A violation is a bug in this program: no action is taken, and
+the run exits with code 1.
 """
 
 from collections.abc import Iterator
@@ -17,32 +18,36 @@ EVIDENCE_AGE = timedelta(seconds=10)
 
 
 class Violated(AssertionError):
-    """Names the invariants and what was about to happen."""
+    """Raised when an action would violate a safety invariant. The message names the invariants and the action."""
 
 
 def assert_before_act(order: Order, look: Look, answers: Round, ledger: Ledger) -> None:
-    """Raises Violated. `ledger`: as it is recorded, with the intent of this act in it."""
+    """Raise Violated if the action would break a safety invariant.
+
+    `ledger` is the stored Lease state, which must already contain this action's intent.
+    """
     broken = [*_invariants(order, look, answers, ledger)]
     if broken:
         raise Violated(f"{order.rung.action} of Machine {order.machine.name} would violate {'; '.join(broken)}")
 
 
 def too_old(snapshot: Snapshot, answers: Round, now: datetime, server_ahead: timedelta) -> bool:
-    """S-1: evidence this old does not count, whatever it says.
+    """Return whether the evidence is too old to act on (S-1).
 
-    By our clock, and by the server's where that has moved further: a computer that was frozen learns it from there.
+    The age is measured on the pod's clock and, if that advanced further, on the API server's, which reveals a host that
+    was frozen.
     """
     oldest = min(snapshot.taken_at, answers.begun_at)
     return max(now - oldest, now + server_ahead - oldest - snapshot.server_ahead) > EVIDENCE_AGE
 
 
 def _invariants(order: Order, look: Look, answers: Round, ledger: Ledger) -> Iterator[str]:
-    """From the raw facts, and from nothing that a rule has made of them."""
+    """Yield the violated invariants, computed only from raw facts and never from a rule's results."""
     machine, action = order.machine, order.rung.action
     snapshot, parameters = look.snapshot, look.parameters
     beside = [scope for scope in Scope if parameters.covers(scope)]
     if machine.scope is Scope.CONTROL_PLANE and parameters.budget_scope is BudgetScope.SCOPE:
-        beside = [machine.scope]  # workers wait for it, and not the other way round
+        beside = [machine.scope]  # workers depend on the control plane, but not the reverse
     others = [m for m in snapshot.machines if m.scope in beside and m.uid != machine.uid]
     slots = sum(pool.replicas for pool in snapshot.pools if pool.scope in beside)
     if not all(_is_well(m, answers) for m in others) or len(others) != slots - 1:
@@ -73,7 +78,7 @@ def _invariants(order: Order, look: Look, answers: Round, ledger: Ledger) -> Ite
 def _counted(
     machine: Machine, action: Action, ledger: Ledger, snapshot: Snapshot, parameters: Parameters
 ) -> Iterator[str]:
-    """What the record must say before the call leaves."""
+    """Yield the violated invariants about what the Lease must record before the call is sent (S-4, S-5, S-8)."""
     real = [act for act in ledger.acts if not (act.action is Action.REBOOT and act.state is State.REFUSED)]
     recent = [act for act in real if snapshot.taken_at - act.at < timedelta(hours=24)]
     if len(recent) > parameters.max_remediations:
@@ -94,7 +99,10 @@ def _is_well(machine: Machine, answers: Round) -> bool:
 
 
 def _keeps_quorum(target: Machine, others: list[Machine], answers: Round) -> bool:
-    """By counting votes: each member that etcd lists has one; alive are only those that answered."""
+    """Return whether etcd keeps its quorum without the target.
+
+    Every listed member has a vote, and only members that responded count as alive.
+    """
     views = [answers.etcd.get(m.uid) for m in others if m.scope is Scope.CONTROL_PLANE]
     alive = [view for view in views if isinstance(view, EtcdView)]
     if len(alive) < 2 or len(alive) != len(views):

@@ -1,4 +1,4 @@
-"""Which act would be next for a stuck machine: a reboot, then a delete; or why there is none left."""
+"""Remediation escalation: choose a stuck machine's next action (reboot, then delete), or report why none is left."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -15,17 +15,17 @@ from guards.parameters import Remediate, Scope
 
 @dataclass(frozen=True, slots=True)
 class Rung:
-    """The next act on the ladder."""
+    """The next remediation action in the escalation from reboot to delete."""
 
     action: Action
     reason: str
-    """Why the rung below is behind us; "" for a first reboot."""
+    """The reason for escalating beyond a reboot. Empty for a reboot."""
     boot_time: int = 0
-    """Unix seconds, before the reboot."""
+    """The machine's boot time before the reboot, in Unix seconds."""
 
 
 def rung(machine: Machine, look: Look, ledger: Ledger, answers: Round) -> Rung | Finding:
-    """The next act for a machine that is stuck. A Finding: there is none, now and later in this run."""
+    """Return the next action for a stuck machine, or a Finding if none is left for the rest of this run."""
     deleted, rebooted = (act_on(ledger, machine.uid, action) for action in (Action.DELETE, Action.REBOOT))
     if deleted is not None:
         return Finding("R-ladder", f"{deleted}: it is not repeated; check: {_describe(machine, look.snapshot)}")
@@ -37,7 +37,7 @@ def rung(machine: Machine, look: Look, ledger: Ledger, answers: Round) -> Rung |
 
 
 def _reboot(machine: Machine, look: Look, ledger: Ledger, answers: Round) -> Rung | Finding:
-    """The first rung. A machine that was asked all the time and never reached cannot be rebooted through Talos."""
+    """Return the first action, normally a reboot. Escalate to a delete if the Talos API has stayed unreachable."""
     refused = refusals(ledger, machine.uid)
     if len(refused) >= REFUSALS:
         reason_why = f"Talos has refused {len(refused)} reboots (the last at {refused[-1].at:%H:%M:%S} UTC)"
@@ -52,7 +52,10 @@ def _reboot(machine: Machine, look: Look, ledger: Ledger, answers: Round) -> Run
 
 
 def has_stayed_silent(machine: Machine, look: Look) -> bool:
-    """Round after round, for stuckAfter. A shorter silence may be a restart, or hide what would forbid an act."""
+    """Return whether the machine has been unreachable in every query round for `stuckAfter`.
+
+    A shorter period may be a restart, or may hide a state that forbids an action.
+    """
     since = look.memory.silent_since.get(machine.uid)
     return since is not None and look.now - since >= look.parameters.stuck_after
 
@@ -74,13 +77,13 @@ def _delete(machine: Machine, look: Look, answers: Round, reason: str) -> Rung |
 
 
 def _unknown(machine: Machine, snapshot: Snapshot) -> list[str]:
-    """Why it cannot be told whether it is up to date, which is no better than outdated."""
+    """Return why it is unknown whether the machine is up to date. Such a machine is treated as outdated."""
     pools = [pool for pool in snapshot.pools_of(machine.scope) if pool.name == machine.pool]
     return [why for pool in pools for why in pool.unknown] if pools else ["its pool is not known"]
 
 
 def left_etcd(machine: Machine, snapshot: Snapshot, answers: Round) -> bool:
-    """Proven: a control-plane machine that is no longer a member; it is of no use to anybody, whatever its version."""
+    """Return whether a control-plane machine is proven to have left etcd, which makes it useless at any version."""
     if machine.scope is not Scope.CONTROL_PLANE:
         return False
     others = [m for m in snapshot.machines_of(Scope.CONTROL_PLANE) if m.uid != machine.uid]
@@ -92,21 +95,27 @@ def _describe(machine: Machine, snapshot: Snapshot) -> str:
 
 
 def is_unreachable(answer: Answer | Unanswered | None) -> bool:
-    """It was asked, and nobody is there as far as the network tells.
+    """Return whether the machine was queried and could not be reached over the network.
 
-    A wrong certificate or a refusal is somebody; and a machine that was not asked, for want of an address or of a
-    credential, has told nothing at all.
+    A wrong certificate or a denied request means that a host responded. A machine that was not queried, for lack of an
+    address or a credential, does not count either.
     """
     return isinstance(answer, Unanswered) and answer.why is NoAnswer.UNREACHABLE
 
 
 def is_itself(machine: Machine, answer: Answer, everybody: Iterable[Machine]) -> bool:
-    """Whether this machine has answered: by the name of its Node; before it has one, by being no other's."""
+    """Return whether the response came from this machine.
+
+    The hostname must match its Node or, if it has no Node yet, must not match any other machine's.
+    """
     if machine.node:
         return same_host(machine.node, answer.hostname)
     return not any(same_host(other.node, answer.hostname) for other in everybody)
 
 
 def is_maintenance(answer: Answer | Unanswered | None) -> bool:
-    """Its certificate is not the cluster's: wiped and waiting for a configuration, or somebody else's machine."""
+    """Return whether the host's certificate is not from the cluster's CA.
+
+    The machine is then wiped and in maintenance mode, or the address belongs to an unrelated machine.
+    """
     return isinstance(answer, Unanswered) and answer.why is NoAnswer.UNKNOWN_AUTHORITY

@@ -1,8 +1,8 @@
-"""Which etcd member is whose: each belongs to exactly one Machine, and every Machine but the target has exactly one.
+"""Match etcd members to Machines: each member has exactly one Machine, and each Machine but the target has one member.
 
-A member outlives its machine where nobody removes it, and a re-installed host bears the old name: so a name alone
-proves nothing. A machine's own member is the one it tells of; its name must be the machine's, and where its peers reach
-it must be the machine's too.
+A name alone proves nothing, because a member outlives its machine unless it is removed, and a reinstalled host reuses
+the old name. A machine's member is the one that it reports as its own, and both the member's name and its peer URL must
+match the machine.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -17,14 +17,14 @@ from guards.core.model import Machine
 
 @dataclass(frozen=True, slots=True)
 class Matches:
-    """What `match` found."""
+    """The result of matching etcd members to Machines."""
 
     members: Mapping[str, Member]
-    """By Machine UID."""
+    """The matched etcd members, by Machine UID."""
     voters: int
-    """V: all that etcd lists."""
+    """The number of voting members that etcd lists."""
     doubts: tuple[str, ...]
-    """Why it is not certain whose member is whose; empty = it is."""
+    """The reasons why the matching is uncertain. Empty if it is certain."""
 
 
 def match(
@@ -34,7 +34,10 @@ def match(
     own: Mapping[str, int],
     answers: Mapping[str, Answer | Unanswered],
 ) -> Matches:
-    """`own`: the member that each of the `others` says it is. The target may have one or none."""
+    """Match the etcd members to the target and the other machines. The target may have one member or none.
+
+    `own` holds the member ID that each of the `others` reports as its own.
+    """
     machines = (target, *others)
     names = {m.uid: frozenset(_names(m, answers.get(m.uid))) for m in machines}
     by_id = {member.id: member for member in members}
@@ -55,7 +58,9 @@ def match(
 
 
 def _names(machine: Machine, answer: Answer | Unanswered | None) -> Iterator[str]:
-    """What the machine is called: by its Node, Cluster API's address of type Hostname, Talos itself."""
+    """Yield the machine's host names: its Node name, its addresses of type Hostname, and the name
+    that Talos reports.
+    """
     yield from filter(None, (machine.node, *machine.hostnames))
     if isinstance(answer, Answer):
         yield answer.hostname
@@ -85,14 +90,14 @@ def _contradictions(
 
 
 def _is_at(host: str, machine: Machine, names: frozenset[str]) -> bool:
-    """Whether this host of a peer URL is the machine."""
+    """Return whether the host of a peer URL refers to this machine."""
     if not is_ip(host):
         return any(same_host(name, host) for name in names)
     return any(ip_address(host) == ip_address(address) for address in machine.addresses if is_ip(address))
 
 
 def _hosts(member: Member) -> Iterator[str]:
-    """Where its peers reach it."""
+    """Yield the hosts in the member's peer URLs."""
     for url in member.peer_urls:
         with suppress(ValueError):
             if host := urlsplit(url).hostname:

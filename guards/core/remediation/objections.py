@@ -1,6 +1,7 @@
-"""Everything that forbids an act now. Each check yields findings; none of them = the act is allowed.
+"""The R rules, which forbid a remediation action. An action is allowed only if no rule yields a finding.
 
-Monotone: taking evidence away can only add findings (S-10). What a look does not see is not there.
+The rules are monotonic: removing evidence can only add findings (S-10). Anything that a poll cannot confirm counts as
+absent.
 """
 
 from collections.abc import Callable, Iterator
@@ -27,15 +28,18 @@ from guards.values import Deletion
 
 STEADY_LOOKS = 3
 STEADY_PERIOD = timedelta(seconds=60)
-"""The API servers must have been reachable for so many looks over so long: after an outage everything looks down."""
+"""The minimum polls and time for which the API servers must have been reachable.
+
+After an outage, all machines appear to be down.
+"""
 
 WORKING_STAGES = ("booting", "running")
-"""Talos stages in which a machine may be taken. In every other one it is busy with something that must not be cut."""
+"""The Talos stages in which a machine may be remediated. Any other stage is work that must not be interrupted."""
 
 
-@dataclass(frozen=True)  # without slots: a cached property
+@dataclass(frozen=True)  # no slots=True: it has a cached property
 class Case:
-    """One machine that is stuck, what would be done about it, and all that is known at that moment."""
+    """The input of a remediation rule: a stuck machine, the proposed action and the current evidence."""
 
     machine: Machine
     rung: Rung
@@ -49,19 +53,22 @@ class Case:
 
     @property
     def deletion(self) -> Deletion | None:
-        """How the provider's etcd hook would handle this act; None for a reboot, or without such a hook."""
+        """Return how the provider's etcd hook would handle this delete.
+
+        None for a reboot, or if there is no such hook.
+        """
         pools = self.look.snapshot.pools if self.rung.action is Action.DELETE else ()
         return next((each for pool in pools for each in pool.deletions if each.machine == self.machine.name), None)
 
     @cached_property
     def others(self) -> tuple[Machine, ...]:
-        """All other machines of these scopes, deleting ones included."""
+        """Return all other machines in the scopes that must be healthy for this action, including deleting ones."""
         machines = (m for scope in self._scopes for m in self.look.snapshot.machines_of(scope))
         return tuple(m for m in machines if m.uid != self.machine.uid)
 
     @property
     def slots(self) -> int:
-        """How many machines their pools want."""
+        """Return the total desired replicas of the scopes that must be healthy for this action."""
         return sum(pool.replicas for scope in self._scopes for pool in self.look.snapshot.pools_of(scope))
 
     @property
@@ -70,22 +77,22 @@ class Case:
 
 
 def beside(look: Look, scope: Scope) -> tuple[Scope, ...]:
-    """The scopes in which everybody must be well before an act in this one.
+    """Return the scopes whose other machines must all be healthy before a remediation action in `scope`.
 
-    For a worker the control plane too: nothing would be created in its place. Not the other way round, for a worker may
-    be missing because the control plane stands still; unless both have one budget.
+    For a worker this includes the control plane, without which no successor is created. The reverse applies only under
+    a shared budget, because a worker may be missing as a result of the stalled control plane.
     """
     return look.scopes if look.parameters.budget_scope is BudgetScope.CLUSTER else look.up_to(scope)
 
 
 def objections(case: Case) -> Iterator[Finding]:
-    """What forbids this act on this machine, in the order in which a person would look."""
+    """Yield every finding that forbids the action, in the order in which an operator would check them."""
     for rule in OBJECTIONS:
         yield from rule(case)
 
 
 def may_come_up(case: Case) -> bool:
-    """It has never had a Node, or installs or boots at this moment: slow metal takes its time."""
+    """Return whether the machine may still be starting: it never had a Node, or is installing or booting now."""
     return any(_stage(case, case.own)) if isinstance(case.own, Answer) else not case.machine.node
 
 
@@ -94,7 +101,7 @@ def _marks(case: Case) -> Iterator[Finding]:
     if machine.foreign:
         yield Finding("R-foreign", f"it {machine.foreign}")
     foreign = [m for m in case.look.snapshot.machines_of(Scope.CONTROL_PLANE) if m.foreign]
-    if foreign and Scope.CONTROL_PLANE in case.look.scopes:  # else its owner was not read
+    if foreign and Scope.CONTROL_PLANE in case.look.scopes:  # otherwise its owner was not read
         yield Finding(
             "R-foreign",
             f"{names(foreign)} carries the control plane's label and does not belong to it: the provider counts it",
@@ -112,7 +119,7 @@ def _marks(case: Case) -> Iterator[Finding]:
 
 
 def _memory(case: Case) -> Iterator[Finding]:
-    """What this run cannot know any more ends its acting, for good."""
+    """Forbid remediation for the rest of the run if its state is unreliable: after a restore or a failed persist."""
     if case.look.memory.restored:
         yield Finding("R-restored", f"{case.look.memory.restored}: this run's machine state may be out of date")
     if case.look.memory.forgetful:
@@ -120,7 +127,10 @@ def _memory(case: Case) -> Iterator[Finding]:
 
 
 def _own_node(case: Case) -> Iterator[Finding]:
-    """By every name that the machine has: Cluster API may miss the Node on which our pod runs (another providerID)."""
+    """Forbid remediating the machine on which this pod runs.
+
+    All of the machine's names are compared, because Cluster API may not find that Node if its providerID differs.
+    """
     ours, own = case.look.parameters.node_name, case.own
     itself = (own.hostname,) if isinstance(own, Answer) else ()
     called = (case.machine.node, *case.machine.hostnames, *itself)
@@ -129,7 +139,10 @@ def _own_node(case: Case) -> Iterator[Finding]:
 
 
 def _neighbours(case: Case) -> Iterator[Finding]:
-    """S-1: nothing else is away or changing, and nothing is missing. A neighbour that cannot be seen is away."""
+    """Forbid remediation if any other machine is unavailable, changing or missing (S-1).
+
+    Unknown counts as unavailable.
+    """
     everybody = (*case.others, case.machine)
     deleting = [m for m in everybody if m.deleting_since is not None]
     if deleting:
@@ -162,7 +175,9 @@ def _sight(case: Case) -> Iterator[Finding]:
 
 
 def _answers(case: Case) -> Iterator[Finding]:
-    """Every other machine says itself, in this very round, that it is there; under its own name."""
+    """Forbid remediation unless every other machine responded in this round, under its own name and
+    in a working stage.
+    """
     for machine in case.others:
         answer = case.answers.machines.get(machine.uid)
         if not isinstance(answer, Answer):
@@ -208,7 +223,7 @@ def _what_silence_counts(case: Case) -> str:
 
 
 def _refused(case: Case) -> Iterator[Finding]:
-    """Talos has said no: it is asked again, but not at once."""
+    """Forbid a reboot until the retry delay has passed since Talos last refused one."""
     refused = refusals(case.ledger, case.machine.uid)
     if case.rung.action is Action.REBOOT and refused:
         again = refused[-1].at + REFUSED_AGAIN_AFTER
@@ -248,7 +263,10 @@ def _etcd_hook(case: Case) -> Iterator[Finding]:
 
 
 def _data(case: Case) -> Iterator[Finding]:
-    """In enforce mode a delete must be as safe as a repair permit. A successor that was never Ready holds no data."""
+    """In enforce mode, forbid a delete that is less safe for data than a repair permit.
+
+    A successor that was never Ready holds no data.
+    """
     look, machine = case.look, case.machine
     pool = next((each for each in look.snapshot.pools_of(machine.scope) if each.name == machine.pool), None)
     if case.rung.action is not Action.DELETE or not look.parameters.enforce or pool is None:

@@ -1,8 +1,8 @@
-"""The Q-rules: whether etcd keeps its quorum when one control-plane machine is rebooted or deleted.
+"""The Q rules: check that etcd keeps its quorum when one control-plane machine is rebooted or deleted.
 
-Proven from etcd's own member list, asked through the machines other than the target: every member votes, whether a
-machine lives behind it or not. Cluster API's condition EtcdClusterHealthyCondition is False *because of* the stuck
-machine, for ever. Anything unknown is unsafe.
+The proof uses etcd's own member list, queried through the machines other than the target. Every member has a vote, even
+if its machine is gone. Cluster API's EtcdClusterHealthyCondition cannot be used, because the stuck machine itself keeps
+it False. Anything unknown is unsafe.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -19,15 +19,16 @@ NOBODY: Answers = {}
 
 
 def quorum(voters: int) -> int:
-    """How many of so many voting members must agree."""
+    """Return the quorum size for this number of voting members."""
     return voters // 2 + 1
 
 
 def why_not_lose(target: Machine, others: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> list[Finding]:
-    """Everything that forbids a reboot or a delete of `target`; empty = etcd keeps its quorum.
+    """Return the findings that forbid rebooting or deleting `target`. Empty if etcd keeps its quorum.
 
-    `others`: all other machines. `answers`: what the machines say about themselves, for their host names.
-    One rule for both acts: after a delete the provider removes the member, and a smaller etcd needs no larger quorum.
+    `others` are all other control-plane machines, and `answers` their Talos responses, used for host names. One rule
+    covers both actions: after a delete the provider removes the member, and a smaller etcd cluster never needs a larger
+    quorum.
     """
     if not others:
         return [Finding("Q-others", f"etcd: {target.name} is the only control-plane machine")]
@@ -36,14 +37,14 @@ def why_not_lose(target: Machine, others: Sequence[Machine], etcd: Views, answer
     found = _matches(target, others, etcd, answers)
     if found.doubts:
         return [Finding("Q-unmatched", f"etcd: {doubt}") for doubt in found.doubts]
-    voters, healthy = found.voters, found.voters - (target.uid in found.members)  # nobody else is unfit or in doubt
+    voters, healthy = found.voters, found.voters - (target.uid in found.members)  # all other members are healthy
     if voters < 2 or healthy < quorum(voters):
         return [Finding("Q-voters", f"etcd has {voters} voting members: without {target.name} there is no quorum")]
     return []
 
 
 def is_member(target: Machine, others: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> bool | None:
-    """Whether etcd lists the target; None when the members' lists do not prove it either way."""
+    """Return whether the target is an etcd member, or None if the member lists are inconclusive."""
     if not others or list(_unfit(others, etcd)):
         return None
     found = _matches(target, others, etcd, answers)
@@ -57,7 +58,7 @@ def _matches(target: Machine, others: Sequence[Machine], etcd: Views, answers: A
 
 
 def _unfit(others: Sequence[Machine], etcd: Views) -> Iterator[Finding]:
-    """Whoever is not a healthy voter among the others, and whatever they do not agree about."""
+    """Yield a finding for each other machine that is not a healthy voter, and for differing member lists or leaders."""
     for machine in others:
         yield from _unhealthy(machine, etcd.get(machine.uid))
     views = [view for m in others if isinstance(view := etcd.get(m.uid), EtcdView)]

@@ -6,4 +6,4 @@ from guards.core.look import Look
 from guards.core.verdict import Finding
 
 Rule = Callable[[Look], Iterator[Finding]]
-"""What every rule here is: it yields what speaks against the run, or is worth saying."""
+"""The type of a rollout rule: a function that yields blocking or informational findings for a poll."""

@@ -1,4 +1,4 @@
-"""The rounds of a step: which machines the Workflow names, what each waits for, and which hooks it is to run."""
+"""Plan a step's rounds: which machines the Workflow shows, what each waits for, and which hooks to run."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -24,12 +24,12 @@ from guards.stages import Stage
 from guards.text import printable
 
 KEPT = 100
-"""The most rounds that wait for their node. The Lease has no room for more."""
+"""The maximum number of stored rounds that await their Workflow node, limited by the size of the Lease."""
 SOON = timedelta(seconds=3)
 
 
 def with_rounds(look: Look, step: Scope) -> Look:
-    """Move each unfinished round on, and start one for each machine that needs it."""
+    """Advance each unfinished round, and start a round for each machine that needs one."""
     display = look.memory.workflow.display
     if not display.active:
         return look
@@ -58,7 +58,7 @@ def needs_current_preconditions(look: Look, step: Scope) -> bool:
 
 
 def without_rounds(look: Look, why: str) -> Look:
-    """End the rounds with their step."""
+    """End all unfinished rounds because their step is ending."""
     if not look.memory.workflow.display.active:
         return look
     still_open = {"", *(record.name for record in open_replacements(look))}
@@ -70,13 +70,16 @@ def without_rounds(look: Look, why: str) -> Look:
 
 
 def next_look(look: Look) -> timedelta:
-    """Return how soon to read the Workflow again. Nothing announces the end of a hook."""
+    """Return how soon to reread the Workflow. It must be polled, because no event signals the end of a hook."""
     running = (each.since for each in calling_rounds(look) if each.since)
     return min((max(age(since, look) / 4, SOON) for since in running), default=timedelta.max)
 
 
 def _of_records(look: Look, step: Scope) -> Iterator[Round]:
-    """A step that is about to end leaves a record to the next one. Its round would only turn red."""
+    """Yield the rounds needed for open replacements.
+
+    A step that is about to end starts none and leaves the record to the next step, since the round would only fail.
+    """
     ending = not (unfinished(look.snapshot, look.up_to(step)) or unclosed(look, step))
     for record in open_replacements(look):
         if record.departed_at is None or awaits_control_plane(look, record):
@@ -104,7 +107,10 @@ def _waits_for(look: Look, record: Replacement, machine: str) -> Stage:
 
 
 def _of_removals(look: Look, step: Scope) -> Iterator[Round]:
-    """One machine is prepared at a time, and only once the hooks that clean up after others have run."""
+    """Yield the rounds needed for pending removals.
+
+    Only one machine is prepared at a time, and only after all due `afterMachine` hooks have run.
+    """
     may_prepare = not any(is_due(look, record) for record in open_replacements(look))
     pending = ((turn, removal) for turn in plan(look) for removal in turn.removals)
     for turn, removal in sorted(pending, key=lambda each: not each[1].is_repair):
@@ -142,7 +148,7 @@ def _moved(look: Look, current: Round, wanted: Round | None) -> Round:
 
 
 def _record_of(look: Look, machine: str) -> str:
-    """Return the name of the replacement in which the machine has departed. It may close at this very poll."""
+    """Return the name of the replacement in which the machine departed, including one that closes at this poll."""
     for record in tracked(look).replacements:
         if record.departed_at and machine in (record.name, record.departed, record.in_place and record.successor):
             return record.name
@@ -150,7 +156,10 @@ def _record_of(look: Look, machine: str) -> str:
 
 
 def _make_way(rounds: list[Round], first: Round) -> list[Round]:
-    """The Workflow shows one round at a time. End those that would keep hooks waiting, or that will not come next."""
+    """End the rounds ahead of `first` that would delay its hooks, or whose machine is not next.
+
+    The Workflow shows only one round at a time.
+    """
     if first.stage is Stage.CHECK_BEFORE:
         return rounds
     ahead = [each for each in rounds if not each.finished]

@@ -1,4 +1,4 @@
-"""Waits that may never end without a person: since when there has been one, and when that is worth a page."""
+"""Track the waits that may need an operator: how long they have lasted, and when to page about them."""
 
 from collections.abc import Collection, Iterable
 from datetime import datetime, timedelta
@@ -14,16 +14,19 @@ from guards.naming import PATIENCE
 
 REMINDER = timedelta(days=1)
 JITTER = timedelta(seconds=5)
-"""The end of a wait moves by less than this with the estimate of the API server's clock."""
+"""The tolerance for a wait's end time, which varies with the estimate of the API server's clock."""
 
 
 def may_need_a_person(wait: Wait) -> bool:
-    """Return whether nothing guarantees that the wait ends by itself."""
+    """Return whether the wait might never end without an operator."""
     return is_failing(wait) or is_precondition(wait) or wait.rule in ("approval", "suspended", "cycle")
 
 
 def held_since(look: Look, waits: Iterable[Wait], *, moving: bool) -> datetime | None:
-    """Continue `Memory.held_since`. A check that passes too briefly, or a flapping machine, does not restart it."""
+    """Return the next value of `RunState.held_since`.
+
+    A briefly passing check or a flapping machine does not reset it.
+    """
     waits, since = tuple(waits), look.memory.held_since
     if any(_was_approved(look, each) for each in look.memory.waits):
         since = None
@@ -34,7 +37,7 @@ def held_since(look: Look, waits: Iterable[Wait], *, moving: bool) -> datetime |
 
 
 def stable_at(look: Look, waits: Collection[Wait], *, moving: bool) -> datetime | None:
-    """Continue `Memory.stable_at`, also through polls at which an unavailable machine hides the waits."""
+    """Return the next value of `RunState.stable_at`, keeping it while an unavailable machine hides the waits."""
     if moving or _without_checks(waits) or any(map(is_failing, waits)):
         return None
     ends = (each.until for each in waits if each.rule == "check" and each.until)
@@ -71,7 +74,7 @@ def held_for(look: Look) -> timedelta:
 
 
 def overdue(look: Look) -> list[Wait]:
-    """Return the waits that a person must look at now."""
+    """Return the waits that need an operator's attention now."""
     waits = look.memory.waits
     if (urgent := [each for each in waits if each.urgent]) or held_for(look) < PATIENCE:
         return urgent

@@ -1,4 +1,7 @@
-"""The brake: a breach cannot stop Cluster API's controllers, a person can. Commands ready to paste, never run by us."""
+"""Build the kubectl commands that pause a rollout in Cluster API.
+
+A budget violation cannot stop the controllers, so the run prints these commands for an operator. It never runs them.
+"""
 
 from collections.abc import Iterator
 
@@ -9,7 +12,7 @@ from guards.naming import PAUSE_CLUSTER, PAUSED_ANNOTATION
 from guards.parameters import Scope
 
 _KEPT_BY_FLUX = "--field-manager=flux-client-side-apply"
-"""Flux removes the fields of managers named kubectl*, but not those of this one."""
+"""A field manager flag whose changes survive a Flux sync. Flux removes the fields of managers named kubectl*."""
 _DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
 
 
@@ -19,7 +22,7 @@ def is_rolling(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def moving(snapshot: Snapshot) -> tuple[Pool, ...]:
-    """Pools whose controller is replacing machines, or will go on to: of both scopes, whatever the run's scope."""
+    """Return the unpaused pools with an unfinished rollout, in both scopes regardless of the run's scope."""
     return tuple(pool for pool in snapshot.pools if not pool.paused and is_rolling(snapshot, pool))
 
 
@@ -78,7 +81,10 @@ def _is_parked(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def _targets(pool: Pool) -> Iterator[str]:
-    """The pool first, so that it adds no MachineSet. The selector also matches sets created since this poll."""
+    """Yield the kubectl targets to pause: the pool first, so that it adds no MachineSet, then its MachineSets.
+
+    The label selector also matches sets that were created after this poll.
+    """
     if str(pool) not in pool.paused:
         yield f"{pool.kind.lower()} {pool.name}"
     if pool.scope is Scope.WORKERS:

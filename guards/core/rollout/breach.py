@@ -1,4 +1,7 @@
-"""G1, G2 and G5: more machines down than the budget allows. A breach ends the run at once, with the brake."""
+"""Budget violations (G1, G2, G5): more machines are down than the budget allows.
+
+A violation ends the run immediately, with the commands that pause the rollout.
+"""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -15,14 +18,17 @@ from guards.parameters import Scope
 
 
 def breaches(look: Look) -> Iterator[Finding]:
-    """What is over the budget, worst first."""
+    """Yield all budget violations that end the run, the most severe first."""
     for counts in budgets(look):
         yield from over_budget(counts, look)
     yield from control_plane_breaches(look)
 
 
 def control_plane_breaches(look: Look) -> Iterator[Finding]:
-    """Yield the control plane's violations in a workers run. They end it: etcd is at risk."""
+    """Yield the control plane's budget violations during a workers-only run.
+
+    They end the run, because etcd is at risk.
+    """
     if (counts := other_budget(look)) and counts.label == Scope.CONTROL_PLANE:
         yield from over_budget(counts, look)
 
@@ -37,7 +43,7 @@ def workers_breaches(look: Look) -> Iterator[Finding]:
 
 
 def over_budget(counts: Counts, look: Look) -> Iterator[Finding]:
-    """The same of one budget."""
+    """Yield the G1, G2 and G5 violations of one budget."""
     limit = counts.allowed
     if len(set(counts.deleting) - set(counts.scaling)) > limit:
         yield Finding("G1", f"{counts.label}: {_are(counts.deleting, 'deleting')}, {limit} allowed")
@@ -56,17 +62,17 @@ def over_budget(counts: Counts, look: Look) -> Iterator[Finding]:
 
 
 def _over_budget_in_slots(look: Look) -> Iterator[str]:
-    """More slots are missing than allowed, and neither G3 nor G4 explains each one too many."""
+    """Yield each budget with more missing replicas than allowed, not counting those that G3, G4 or scaling explain."""
     for counts in filter(None, (*budgets(look), other_budget(look))):
         if counts.unexplained_slots > counts.allowed:
             yield counts.label
 
 
 EMPTY_SLOTS = Sustained("G5", _over_budget_in_slots, looks=3, period=timedelta(seconds=30), in_every_step=True)
-"""Between "old is gone" and "new exists" a gap is normal for seconds."""
+"""The G5 condition. It must persist, because a gap of seconds between the old and the new machine is normal."""
 
 SUSTAINED_BREACHES = (EMPTY_SLOTS,)
-"""Only what is listed here gets a streak."""
+"""The budget violations that must persist over several polls. A streak is tracked only for those listed here."""
 
 
 def _are(machines: tuple[Machine, ...], what: str) -> str:

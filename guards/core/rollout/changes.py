@@ -14,14 +14,14 @@ from guards.core.rollout.sight import counts_as_ready, explained_by_outage
 
 @dataclass(frozen=True, slots=True)
 class Observed:
-    """One Machine as the history records it."""
+    """The state of one Machine at one poll, as recorded in the run's events."""
 
     state: State
     scope: str
     pool: str | None
     reason: str = ""
     created: datetime | None = None
-    """With `ready`: only for a new Machine that is Ready."""
+    """The creation time. Like `ready`, it is set only for a new Machine that is Ready."""
     ready: datetime | None = None
 
 
@@ -55,7 +55,10 @@ def _observed(machine: Machine, state: State, look: Look) -> Observed:
 
 
 def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[str, Observed]) -> Iterator[Event]:
-    """Yield removals before arrivals, so that a reader can pair them. `before` is None at the first poll."""
+    """Yield the machine events between two polls, removals before arrivals so that a reader can pair them.
+
+    `before` is None at the first poll.
+    """
     if before is None:
         yield Started(at)
         before = {}

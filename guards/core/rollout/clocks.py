@@ -1,6 +1,6 @@
-"""The API server's clock, and what it jumps. How old something is by its timestamps: `guards.core.look.age`.
+"""Detect jumps of the API server's clock. `guards.core.look.age` computes the ages of its timestamps.
 
-Durations between looks run on our own steady clock and do not come here.
+Durations between polls use the pod's monotonic clock and are unaffected.
 """
 
 from dataclasses import replace
@@ -10,15 +10,15 @@ from guards.core.look import Look
 from guards.core.memory import Memory, longer
 
 LARGEST_SKEW = timedelta(seconds=30)
-"""A server's clock that moves further against ours has been set, or it is another server's."""
+"""The largest change in clock offset that is not a jump. Beyond it, the clock was set or another server responded."""
 CALM_LOOKS = 3
 CALM_PERIOD = timedelta(seconds=60)
-"""It stops counting as jumping after so many looks over so long without a jump."""
+"""The number of polls and the time without a jump after which the clock counts as stable again."""
 JUMPING_LIMIT = timedelta(minutes=10)
 
 
 def note_clock(look: Look) -> Memory:
-    """What this look tells of the server's clock."""
+    """Update the run state with the API server's clock offset and any jump detected at this poll."""
     memory, ahead = look.memory, look.snapshot.server_ahead
     if memory.server_ahead is None:
         return replace(memory, server_ahead=ahead)

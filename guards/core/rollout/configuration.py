@@ -1,6 +1,6 @@
-"""Reasons not to begin: what is configured, marked or used up so that a roll without a spare machine is not safe.
+"""Preflight checks for settings, annotations and exhausted budgets that make a rollout without a spare machine unsafe.
 
-Each check yields findings that name the object, what was seen, what was expected, and what to do about it.
+Each check yields findings with the object, the observed value, the expected value and the fix.
 """
 
 from collections.abc import Iterator
@@ -29,7 +29,7 @@ EXEMPT = ", or list the pool under `exempt` in rollout.yaml"
 
 
 def strategy(look: Look) -> Iterator[Finding]:
-    """Only a strategy that deletes first, one by one, can finish without a spare machine."""
+    """Refuse a rolling pool whose strategy does not delete first, one machine at a time: it needs a spare machine."""
     for pool in look.pools:
         waits_its_turn = pool.wrong_strategy and pool in look.parked and not pool.pending
         by_hand = look.parameters.enforce and pool.scope is Scope.WORKERS and pool.strategy.type == "OnDelete"
@@ -40,20 +40,26 @@ def strategy(look: Look) -> Iterator[Finding]:
 
 
 def control_plane_size(look: Look) -> Iterator[Finding]:
-    """One machine can never be replaced in place, two have no quorum to spare."""
+    """Refuse to roll out a control plane that is too small.
+
+    A single machine needs a spare, and with two, etcd cannot tolerate a failure.
+    """
     for pool in look.pools:
         if pool.scope is Scope.CONTROL_PLANE and is_replacing(look, pool) and not pool.exempt:
             yield from size_of(pool, allow_two=look.parameters.allow_two_control_planes)
 
 
 def supported_versions(look: Look) -> Iterator[Finding]:
-    """Nothing holds a machine in watch mode, so the run fails and prints the commands that pause Cluster API."""
+    """In watch mode, refuse the precondition failures that need a new commit, such as an unsupported version change.
+
+    Nothing holds a machine in watch mode, so the run fails and prints the commands that pause Cluster API.
+    """
     if not look.parameters.enforce:
         yield from needing_a_commit(look)
 
 
 def provider_fits(look: Look) -> Iterator[Finding]:
-    """A run must be able to read the control plane, and an enforced one must not rely on a gate that misses it."""
+    """Refuse a run that cannot read the control plane, or an enforced run whose gate does not cover it."""
     snapshot, pools = look.snapshot, look.snapshot.pools_of(Scope.CONTROL_PLANE)
     if snapshot.wrong_provider and not pools and look.parameters.reads(Scope.CONTROL_PLANE):
         yield Finding("provider", snapshot.wrong_provider, f"Cluster {snapshot.cluster.name}")
@@ -63,7 +69,10 @@ def provider_fits(look: Look) -> Iterator[Finding]:
 
 
 def remediation_is_supported(look: Look) -> Iterator[Finding]:
-    """Under the wrong provider the value may be the site's default, which is no reason to refuse the workers."""
+    """Refuse `maxRemediations` above 0 for a cluster that does not support remediation.
+
+    With a mismatched provider the value may be the config file's default, which is no reason to refuse the workers.
+    """
     snapshot, asked = look.snapshot, look.parameters.max_remediations
     if asked and snapshot.no_remediation and not snapshot.wrong_provider:
         text = f"maxRemediations is {asked}, but {snapshot.no_remediation}; set it to 0 and use a MachineHealthCheck"
@@ -71,7 +80,7 @@ def remediation_is_supported(look: Look) -> Iterator[Finding]:
 
 
 def has_pools(look: Look) -> Iterator[Finding]:
-    """An empty scope never passes silently."""
+    """Refuse a run whose scope has no pool, so that it does not succeed silently."""
     cluster, snapshot, scope = look.snapshot.cluster, look.snapshot, look.parameters.scope
     if Scope.CONTROL_PLANE in look.scopes and not snapshot.pools_of(Scope.CONTROL_PLANE):
         named = cluster.control_plane_ref
@@ -85,13 +94,13 @@ def has_pools(look: Look) -> Iterator[Finding]:
 
 
 def not_paused(look: Look) -> Iterator[Finding]:
-    """What is paused is not reconciled: a roll would stop half way, a deleted machine would not be replaced."""
+    """Refuse a run while objects are paused: the rollout would stall, and a deleted machine would not be replaced."""
     for what in look.blocking_pauses:
         yield Finding("paused", f"{what} is paused; resume it ({PAUSED_ANNOTATION}- or spec.paused)")
 
 
 def not_held(look: Look) -> Iterator[Finding]:
-    """A person has asked for no rollouts."""
+    """Refuse a run while the Cluster has the hold annotation."""
     cluster = look.snapshot.cluster
     if cluster.hold is not None:
         yield Finding(
@@ -102,7 +111,10 @@ def not_held(look: Look) -> Iterator[Finding]:
 
 
 def one_deployment_at_a_time(look: Look) -> Iterator[Finding]:
-    """Each MachineDeployment has a budget of its own in Cluster API: several outdated ones roll in parallel."""
+    """In watch mode, refuse more outdated MachineDeployments than the budget allows.
+
+    Cluster API gives each its own budget, so they would roll out in parallel.
+    """
     limit = look.parameters.max_concurrent_unavailable
     rolling = [pool for pool in _rolling(look) if pool.scope is Scope.WORKERS]
     if len(rolling) > limit and not look.parameters.enforce:
@@ -110,7 +122,7 @@ def one_deployment_at_a_time(look: Look) -> Iterator[Finding]:
 
 
 def one_scope_at_a_time(look: Look) -> Iterator[Finding]:
-    """With one budget for the cluster, both scopes must not roll together: Cluster API does not wait."""
+    """In watch mode with a shared budget, refuse if both scopes are outdated: Cluster API rolls them out together."""
     rolling = {pool.scope for pool in _rolling(look)}
     if look.parameters.budget_scope is BudgetScope.CLUSTER and len(rolling) > 1 and not look.parameters.enforce:
         yield Finding(
@@ -121,7 +133,7 @@ def one_scope_at_a_time(look: Look) -> Iterator[Finding]:
 
 
 def _rolling(look: Look) -> list[Pool]:
-    """A pool that is paused or empty takes no machine down, and neither does one that was just added."""
+    """Return the outdated pools that can take a machine down, which excludes paused, empty and newly added ones."""
     snapshot, pinned = look.snapshot, look.memory.pinned
     active = (pool for pool in look.pools if not is_paused(pool) and is_outdated(snapshot, pool))
     return [
@@ -132,13 +144,16 @@ def _rolling(look: Look) -> list[Pool]:
 
 
 def health_checks(look: Look) -> Iterator[Finding]:
-    """Two remediators would fight, and a MachineHealthCheck that gives up during a slow boot deletes in a loop."""
+    """With remediation enabled, refuse a MachineHealthCheck whose node startup timeout is too short.
+
+    Two remediators would conflict, and a check that times out during a slow boot deletes machines in a loop.
+    """
     if look.parameters.max_remediations > 0:
         yield from startup_timeout_too_short(look)
 
 
 def startup_timeout_too_short(look: Look) -> Iterator[Finding]:
-    """MachineHealthChecks that remediate a starting machine of these scopes before it counts as stuck."""
+    """Yield the MachineHealthChecks that would remediate a starting machine before `stuckAfter` has passed."""
     stuck_after = look.parameters.stuck_after
     for check in look.snapshot.health_checks:
         timeout = check.startup_timeout
@@ -152,7 +167,7 @@ def startup_timeout_too_short(look: Look) -> Iterator[Finding]:
 
 
 def stuck_before_timeout(look: Look) -> Iterator[Finding]:
-    """A run that ends before a machine counts as stuck would never act."""
+    """Refuse a `stuckAfter` that is not shorter than the progress timeout, because remediation would never start."""
     stuck_after = look.parameters.stuck_after
     for scope in look.scopes:
         limit = look.progress_timeout(scope)
@@ -178,22 +193,26 @@ CONFIGURATION: tuple[Rule, ...] = (
     health_checks,
     stuck_before_timeout,
 )
-"""Checked before a run, at the begin of every step, and again at every change of a generation."""
+"""The configuration checks, evaluated before a run, at the start of each step and whenever a generation changes."""
 
 AT_EVERY_POLL: tuple[Rule, ...] = (provider_fits, strategy, one_deployment_at_a_time, one_scope_at_a_time)
-"""A pool can start to roll without a new generation: when it is resumed, or when its `rollout.after` passes."""
+"""The configuration checks that are repeated at every poll.
+
+A pool can start rolling out without a new generation: when it is resumed, or when its `rollout.after` passes.
+"""
 
 
 def configuration(look: Look) -> Iterator[Finding]:
-    """Everything that is configured or marked so that no run may begin or go on."""
+    """Yield the findings of all configuration checks. Any of them prevents a run from starting or continuing."""
     for rule in CONFIGURATION:
         yield from rule(look)
 
 
 def budget_left(look: Look) -> Iterator[Finding]:
-    """Machines that are down and that nobody is replacing already use the budget up.
+    """Refuse a run if machines that are down and not being replaced already use up the budget.
 
-    Only before a run: in mid-run the same sight is an old machine failing beside the roll, which G2 judges.
+    This applies only before a run. During a run, the same state is an old machine failing alongside the rollout, which
+    G2 evaluates.
     """
     if has_repairs(look):
         return
@@ -209,9 +228,9 @@ def budget_left(look: Look) -> Iterator[Finding]:
 
 
 def down_by_itself(machine: Machine, look: Look) -> bool:
-    """Not Ready, not deleting, not in an in-place update, and no fresh replacement that is still starting.
+    """Return whether the machine is down for a reason other than deletion, an in-place update or starting up.
 
-    A second commit may have outdated that one while it boots: it is the newest of its pool then.
+    A second commit may outdate a replacement while it boots. It is then recognized as the newest machine of its pool.
     """
     if machine.deleting_since is not None or not counts_as_down(machine, look):
         return False
@@ -222,7 +241,7 @@ def down_by_itself(machine: Machine, look: Look) -> bool:
 
 
 def may_come_back(machine: Machine, look: Look) -> bool:
-    """Return whether the closed gate makes it safe to wait for the machine: it failed recently, or nobody needs it."""
+    """Return whether the closed gate makes it safe to wait for the machine: it failed recently, or it is surplus."""
     recent = bool(machine.node) and unchanged_for(machine, look) < look.parameters.repair_after
     return look.parameters.enforce and (recent or machine.uid in spare(look))
 
@@ -233,11 +252,11 @@ def _may_be_rebooting(machine: Machine, look: Look) -> bool:
 
 
 def may_be_starting(machine: Machine, look: Look) -> bool:
-    """Up to date, and younger than a scope may take without progress."""
+    """Return whether the machine may still be starting: it is up to date and younger than the progress timeout."""
     return not machine.outdated and is_young(machine, look)
 
 
 def _newest(snapshot: Snapshot) -> dict[tuple[Scope, str], datetime]:
-    """When the newest living machine of each pool was created."""
+    """Return the creation time of each pool's newest machine that is not deleting."""
     living = sorted((m for m in snapshot.machines if m.deleting_since is None), key=lambda m: m.created_at)
     return {(m.scope, m.pool): m.created_at for m in living}

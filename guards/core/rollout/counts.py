@@ -1,4 +1,4 @@
-"""The two raw counts of the runbook, per budget, with the machines behind them."""
+"""Count the deleting and the not Ready machines of each unavailability budget."""
 
 from dataclasses import dataclass
 from datetime import timedelta
@@ -15,25 +15,28 @@ from guards.parameters import SCOPES, BudgetScope, Scope
 
 @dataclass(frozen=True, slots=True)
 class Counts:
-    """One budget at one look. `label` is a scope, or "cluster" when both scopes share the budget."""
+    """The machine counts of one budget at one poll.
+
+    `label` is a scope, or "cluster" if both scopes share the budget.
+    """
 
     label: str
     slots: int
     allowed: int
-    """How many of them may be down, and as many deleting."""
+    """The number of machines that may be down at once. The same limit applies to deleting machines."""
     living: int
-    """How many of the pools' own machines are not deleting."""
+    """The number of pool-owned machines that are not deleting."""
     available: tuple[Machine, ...]
     not_ready: tuple[Machine, ...]
-    """Ready is not True, deleting and foreign ones included."""
+    """The machines whose Ready condition is not True, including deleting and orphaned ones."""
     deleting: tuple[Machine, ...]
     handover: Machine | None
     """G3: the new control-plane machine that is still starting while the next one is already deleting."""
     explained_by_outage: tuple[Machine, ...]
-    """G4: not Ready only because they cannot be seen; were available when they were seen last."""
+    """The machines that were last seen available and are not Ready only because of a connectivity outage (G4)."""
 
     scaling: tuple[Machine, ...]
-    """Those that come or go because `replicas` has changed."""
+    """The machines that are being added or removed because `replicas` changed."""
     uncreated: int = 0
     """Replicas of a scale-up that have no machine yet. Cluster API holds them back during a control-plane upgrade."""
 
@@ -43,12 +46,15 @@ class Counts:
 
     @property
     def explained(self) -> int:
-        """How many of the not ready ones are not a breach: G3, G4 and scaling."""
+        """Return how many not Ready machines are excused by a handover (G3), an outage (G4) or scaling."""
         return len(self._excused())
 
     @property
     def unexplained_slots(self) -> int:
-        """The missing ones that are left then. A surplus machine that goes has none to explain."""
+        """Return the number of missing replicas that G3, G4 and scaling do not excuse.
+
+        A deleting surplus machine occupies no replica, so it excuses none.
+        """
         return self.missing - self.uncreated - sum(m.deleting_since is None for m in self._excused())
 
     def _excused(self) -> list[Machine]:
@@ -64,7 +70,7 @@ class Counts:
 
 
 def budgets(look: Look) -> tuple[Counts, ...]:
-    """One Counts per budget of this run."""
+    """Return the machine counts of each budget of this run."""
     return look.once(_budgets)
 
 
@@ -77,7 +83,10 @@ def _budgets(look: Look) -> tuple[Counts, ...]:
 
 
 def other_budget(look: Look) -> Counts | None:
-    """Count the scope that this run leaves out; None if its pools were not read. Its own run waits for our mutex."""
+    """Return the counts of the scope that this run does not cover, or None if its pools were not read.
+
+    No other run supervises that scope meanwhile, because this run holds the mutex.
+    """
     return look.once(_other_budget)
 
 
@@ -129,7 +138,7 @@ def _was_ready(machine: Machine, look: Look) -> bool:
 
 
 def _scaling(pool: Pool, look: Look) -> tuple[Machine, ...]:
-    """As many of its machines as `replicas` has changed by: deleting, or not Ready yet."""
+    """Return the pool's deleting or not yet Ready machines that a change of `replicas` accounts for."""
     machines, pin = look.snapshot.machines_in(pool), look.memory.pinned.get(pool.uid)
     size = 0 if pool.deleting else filled(pin) if pin else pool.replicas
     # An autoscaler may reverse a change before it is complete, so an idle pool can have both kinds at once.
@@ -151,7 +160,7 @@ def _uncreated(pool: Pool, look: Look) -> int:
 
 
 def handover_ends_in(counts: Counts, look: Look) -> timedelta | None:
-    """How long the hand-over of these counts may still last; None when there is none."""
+    """Return the time left for the control-plane handover (G3) in these counts, or None if there is none."""
     if counts.handover is None or look.memory.handover is None:
         return None
     return max(timedelta(0), ends_in(look.memory.handover, look))

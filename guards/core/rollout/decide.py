@@ -1,4 +1,4 @@
-"""The judgement of one look while a step supervises its scope. Pure: same facts and memory, same verdict."""
+"""Evaluate one poll of a supervising step. Pure: the same snapshot and run state give the same verdict."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -38,14 +38,14 @@ from guards.exits import Exit
 from guards.parameters import Scope
 
 OFTEN = timedelta(minutes=1)
-"""Whoever may act must know how the machines have been all the time."""
+"""The longest poll interval with remediation enabled, which needs a continuous history of the machines."""
 
 SUSTAINED = (*SUSTAINED_BREACHES, ROLLED)
-"""All that has a streak (fold.py). While one of them is awaited, looks come sooner."""
+"""All conditions for which a streak of polls is tracked. Polls are more frequent while one of them is pending."""
 
 
 def decide(look: Look, scope: Scope) -> Verdict:
-    """Judge a look for the step that waits for `scope`."""
+    """Return the verdict for one poll of the step that supervises `scope`: wait, succeed or fail."""
     return replace(_judge(look, scope), counts=tuple(counts.line() for counts in budgets(look)))
 
 
@@ -70,7 +70,7 @@ def _judge(look: Look, scope: Scope) -> Verdict:
         suspended = Verdict(Exit.DONE, f"suspended: {wait.finding}{queue}", findings, suspension=wait)
         return suspended if look.snapshot.whole else _look_at_everything(f"{scope}: suspending", findings)
     if not look.memory.workflow.suspended and not counted(look) and (wait := blocks_the_fleet(look, scope)):
-        # It cannot be suspended any more, and must not keep the slot.
+        # The run can no longer be suspended, and must not keep its place in the fleet's semaphore.
         text = f"{replace(wait, until=None).finding}; next: {cli(look, 'submit', '--acknowledge')}"
         return Verdict(Exit.TIMED_OUT, text, findings)
     still = unfinished(look.snapshot, look.up_to(scope))
@@ -81,7 +81,10 @@ def _judge(look: Look, scope: Scope) -> Verdict:
 
 
 def _may_be_scaling(look: Look) -> bool:
-    """Machines are listed at every poll, so they can show a change of replicas before the cached pool does."""
+    """Return whether a change of replicas may explain the machine counts.
+
+    Machines are listed at every poll, so they can show such a change before the cached pool does.
+    """
     idle = (pool for pool in look.snapshot.pools if not is_replacing(look, pool))
     shrinking = any(m.deleting_since is not None for pool in idle for m in look.snapshot.machines_in(pool))
     both = filter(None, (*budgets(look), other_budget(look)))
@@ -90,7 +93,7 @@ def _may_be_scaling(look: Look) -> bool:
 
 def _breach(findings: list[Finding], look: Look) -> Verdict:
     snapshot, (*others, last) = look.snapshot, findings
-    typed = () if snapshot.cluster.deleting else pause_commands(snapshot)  # a deleted cluster has nothing to protect
+    typed = () if snapshot.cluster.deleting else pause_commands(snapshot)  # a deleting cluster needs no pause
     if look.parameters.enforce and not typed:
         last = replace(last, text=f"{last.text}; no further permit is granted; next: {cli(look, 'explain')}")
     why = "; ".join(str(finding) for finding in (*others, last, *ways_out(look)))
@@ -98,7 +101,7 @@ def _breach(findings: list[Finding], look: Look) -> Verdict:
 
 
 def cannot_judge(look: Look) -> str | None:
-    """Why the run ends without a judgement; None = it goes on."""
+    """Return why the run must end because an outage or a jumping clock has lasted too long, or None if it continues."""
     cluster, since = look.snapshot.cluster, look.memory.outage_since
     if since is not None and look.now - since >= OUTAGE_LIMIT and is_unreachable(look.snapshot):
         upgrading = any(m.unread for m in look.snapshot.machines)
@@ -117,12 +120,12 @@ def cannot_judge(look: Look) -> str | None:
 
 
 def _look_at_everything(why: str, findings: tuple[Finding, ...] = ()) -> Verdict:
-    """At once, and with fresh lists of every kind: a watch that fell silent must not decide it."""
+    """Return a verdict that relists all kinds immediately, so that a stalled watch cannot decide the result."""
     return Verdict(None, why, findings, timedelta(0), relist=True)
 
 
 def _done(look: Look, scope: Scope, findings: tuple[Finding, ...]) -> Verdict:
-    """The last look before the last word lists everything."""
+    """Return the final verdict for a finished scope, but only after relisting all kinds."""
     snapshot = look.snapshot
     if not snapshot.whole:
         return _look_at_everything(_stays(look, scope), findings)
@@ -166,7 +169,7 @@ def _late(look: Look, scope: Scope, still: list[str]) -> str | None:
 
 
 def _pauses(look: Look) -> list[Finding]:
-    """Include the control plane that a workers run waits for."""
+    """Return a finding for the paused objects, including a control plane that a workers-only run waits for."""
     if Scope.WORKERS in look.scopes:
         look = replace(look, parameters=look.parameters.model_copy(update={"scope": Scope.ALL}))
     return [Finding("paused", f"the paused {few(look.paused)} to be resumed")] if look.paused else []
@@ -182,7 +185,7 @@ def _causes(look: Look, scopes: tuple[Scope, ...]) -> list[Finding | str]:
 
 
 def _look_within(look: Look, scope: Scope) -> timedelta:
-    """`pollInterval`, or less when a deadline of a guard falls before that."""
+    """Return the time until the next poll: `pollInterval`, or less if a rule has an earlier deadline."""
     candidates = [look.parameters.poll_interval, next_look(look), max(next_reminder(look), timedelta(seconds=1))]
     if look.parameters.max_remediations:
         candidates.append(OFTEN)

@@ -1,4 +1,4 @@
-"""What the deletion of a control-plane Machine waits for, where the provider leaves etcd in a pre-terminate hook."""
+"""Report what a control-plane Machine's deletion waits for, if a pre-terminate hook removes its etcd member."""
 
 from collections.abc import Iterator
 

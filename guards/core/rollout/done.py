@@ -1,4 +1,4 @@
-""" "Up to date" and "done", decided on Machines, MachineSets and TalosConfigs, never on status counters."""
+"""Decide whether pools are up to date and done, from Machines, MachineSets and TalosConfigs, never status counters."""
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
@@ -14,16 +14,16 @@ from guards.text import printable
 
 NAMED = 4
 REASONS_LIMIT = 640
-"""A list names at most NAMED machines, whose reasons share this many characters."""
+"""The number of characters shared by the reasons in a message, which lists at most NAMED machines."""
 
 
 def outdated(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
-    """Machines of the pool that the controller will replace and has not begun to delete."""
+    """Return the pool's outdated machines that are not deleting yet."""
     return tuple(m for m in snapshot.machines_in(pool) if m.outdated and m.deleting_since is None)
 
 
 def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
-    """There is something to roll, or to update in place; or it cannot be told: unknown is never up to date."""
+    """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
     changing = any(m.updating for m in snapshot.machines_in(pool))
     return bool(pool.unfinished or pool.unknown or changing or outdated(snapshot, pool))
 
@@ -35,9 +35,9 @@ def awaits_topology(snapshot: Snapshot, pool: Pool) -> str:
 
 
 def unfinished(snapshot: Snapshot, scopes: Iterable[Scope]) -> list[str]:
-    """Everything that keeps the scopes from being done, in words; empty = done at this look.
+    """Return the reasons why the scopes are not done. Empty if they are done at this poll.
 
-    A scope without pools is never done: nothing is not everything.
+    A scope without pools is never done.
     """
     reasons = []
     for scope in scopes:
@@ -52,17 +52,17 @@ def unfinished(snapshot: Snapshot, scopes: Iterable[Scope]) -> list[str]:
 
 
 def _rolled(look: Look) -> Iterator[str]:
-    """Scopes in which everything is seen to be up to date and available."""
+    """Yield the scopes whose machines are all confirmed up to date and available."""
     if not is_unreachable(look.snapshot):
         yield from (scope for scope in look.scopes if not unfinished(look.snapshot, (scope,)))
 
 
 ROLLED = Sustained("done", _rolled, looks=3, period=timedelta(seconds=30))
-"""Conditions flap, and controllers report before they are through."""
+"""The completion condition. It must persist, because conditions flap and controllers report before they finish."""
 
 
 def done_since(look: Look, scope: Scope) -> datetime | None:
-    """None = it is not, or has to stay so for longer."""
+    """Return since when the scope has been done, or None if it is not done or not yet for long enough."""
     if any(is_settling(machine, look) for machine in look.snapshot.machines_of(scope)):
         return None
     return ROLLED.since(look, scope, AFTER_UPDATE if scope in look.memory.updated else None)
@@ -91,13 +91,13 @@ def _pool(snapshot: Snapshot, pool: Pool) -> list[str]:
         reasons.append(f"{len(machines)} machines of {pool.replicas}")
     if old:
         reasons.append(_counted("outdated", [m.name for m in old]))
-    if not (deleting or down):  # else that is why it waits
+    if not (deleting or down):  # otherwise those machines already explain the wait
         reasons += pool.held_up
     if why := awaits_topology(snapshot, pool):
         reasons.append(why)
     if pool.unknown:
         reasons.append(f"cannot determine whether it is up to date ({few(pool.unknown)})")
-    return reasons or list(pool.unfinished)  # an older MachineSet is old news while its machines are told
+    return reasons or list(pool.unfinished)  # an old MachineSet is only reported if there is no other reason
 
 
 def blocker(snapshot: Snapshot, pool: Pool) -> str:
@@ -109,7 +109,7 @@ def blocker(snapshot: Snapshot, pool: Pool) -> str:
 
 
 def _counted(what: str, machines: list[str]) -> str:
-    """`5 outdated (a, b, c, d and 1 more)`."""
+    """Format a counted list of machines, such as `5 outdated (a, b, c, d and 1 more)`."""
     return f"{len(machines)} {what} ({few(machines, NAMED)})"
 
 
@@ -119,7 +119,7 @@ def _with_reasons(machines: list[Machine]) -> list[str]:
 
 
 def waits_for(machine: Machine) -> str:
-    """What a machine that is deleting, or not available, waits for, mostly in Cluster API's words; "" = not told."""
+    """Return what a deleting or unavailable machine waits for, mostly as Cluster API reports it. Empty if unknown."""
     if machine.deleting_since is not None:
         return machine.deletion
     if machine.updating:
@@ -143,7 +143,7 @@ def waits_for(machine: Machine) -> str:
 
 
 def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime | None:
-    """The latest instant at which a machine of the scopes was created or changed its Ready condition."""
+    """Return the latest time at which a machine of the scopes was created or its Ready condition changed."""
     instants = [
         instant
         for scope in scopes

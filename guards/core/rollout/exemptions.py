@@ -1,4 +1,4 @@
-"""Pools whose rollout is not this run's work: exempt ones, and in enforce mode those with another strategy."""
+"""Handle the pools that this run does not roll out: exempt ones, and in enforce mode those with another strategy."""
 
 from dataclasses import replace
 
@@ -9,7 +9,7 @@ from guards.parameters import Parameters, Scope
 
 
 def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
-    """Return the snapshot as the rules see it. Applying this twice changes nothing more."""
+    """Return the snapshot with exemptions and worker strategies applied, as the rules see it. Idempotent."""
     for pool in snapshot.pools:
         if pool_key(pool.scope, pool.name) in parameters.exempt:
             snapshot = _exempt(snapshot, pool)
@@ -19,7 +19,9 @@ def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
 
 
 def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
-    """Workers still wait for an exempt control plane. An exempt MachineDeployment is ignored with its machines."""
+    """Mark an exempt control plane, which workers still wait for, or drop an exempt
+    MachineDeployment and its machines.
+    """
     if pool.scope is Scope.CONTROL_PLANE:
         return _with_pool(snapshot, replace(pool, exempt=True, ungated=""))
     return replace(
@@ -31,7 +33,10 @@ def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
 
 
 def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
-    """A person replaces the machines of an OnDelete pool. They still use up the budget and open records."""
+    """Flag a worker pool's unsupported strategy, or treat an OnDelete pool's machines as up to date.
+
+    An operator replaces the machines of an OnDelete pool. They still use the budget and open replacement records.
+    """
     if pool.strategy.type != "OnDelete":
         wrong = "; ".join(each.text for each in strategy_of(pool))
         return snapshot if wrong == pool.wrong_strategy else _with_pool(snapshot, replace(pool, wrong_strategy=wrong))

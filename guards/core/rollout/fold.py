@@ -1,4 +1,6 @@
-"""One look folded into the memory: what it saw, what it did not see, and what has lasted since earlier looks."""
+"""Update the run state from one poll: what was observed, what is unknown, and what has persisted
+since earlier polls.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -27,11 +29,14 @@ from guards.core.rollout.updates import note_updates
 from guards.parameters import Parameters, Scope
 
 GAP = timedelta(minutes=2)
-"""Two looks further apart: one of the API servers was away in between."""
+"""The longest gap between two polls that counts as continuous.
+
+A longer one means that an API server was unreachable.
+"""
 
 
 def advance(memory: Memory, snapshot: Snapshot, parameters: Parameters) -> Look:
-    """The look, with what it has taught in its memory: what the rules go by."""
+    """Return the Poll that the rules evaluate, with its run state updated from the snapshot."""
     look = Look(with_exemptions(snapshot, parameters), memory, parameters)
     for note in NOTES:
         look = replace(look, memory=note(look))
@@ -39,7 +44,7 @@ def advance(memory: Memory, snapshot: Snapshot, parameters: Parameters) -> Look:
 
 
 def _note_down_before(look: Look) -> Memory:
-    """Until the run has had a first good look."""
+    """Record the machines that were already down at the run's first poll with connectivity."""
     if look.memory.good_at is not None or is_unreachable(look.snapshot):
         return look.memory
     others = (m for m in look.snapshot.machines if m.deleting_since is None and not is_ready(m))
@@ -78,18 +83,21 @@ NOTES: tuple[Callable[[Look], Memory], ...] = (
     note_replacements,
     note_updates,
 )
-"""Each adds what it has learnt from the look; the later ones go by what the earlier ones have noted."""
+"""The functions that update the run state from a poll. Order matters: later ones read the results of earlier ones."""
 
 
 def _with_workers_violation(look: Look) -> Look:
-    """Only fresh lists count: a cached MachineDeployment may not show a change of replicas yet."""
+    """Record the workers' first budget violation in a control-plane run.
+
+    Only fresh lists count, because a cached MachineDeployment may not show a change of replicas yet.
+    """
     if look.memory.workers_violation or not look.snapshot.whole:
         return look
     return look.remembering(workers_violation="; ".join(map(str, workers_breaches(look))))
 
 
 def _with_streaks(look: Look) -> Look:
-    """What held at earlier looks and holds at this one."""
+    """Extend the streaks of the conditions that hold at this poll, and drop the others."""
     now, memory = look.now, look.memory
     calm = not is_unreachable(look.snapshot) and memory.jumping_since is None
     unbroken = memory.looked_at is not None and now - memory.looked_at <= GAP

@@ -1,7 +1,7 @@
-"""G3, the hand-over: the real provider deletes the next control-plane machine once the new one has a node and etcd.
+"""The G3 handover: the provider deletes the next control-plane machine once the new one has a Node and an etcd member.
 
-It waits for no Ready. So one deleting and one starting machine are normal, as a pair and for a while: the pair is put
-on record at its first sight, and what is committed or reverted later changes nothing about it.
+The provider does not wait for Ready, so a pair of one deleting and one starting machine is normal for a limited time.
+The pair is recorded when it is first seen, and later commits or reverts do not affect it.
 """
 
 from dataclasses import replace
@@ -15,7 +15,7 @@ from guards.parameters import Scope
 
 
 def note_handover(look: Look) -> Memory:
-    """The pair of this look, where there is a new one. Runs after `note_seen`."""
+    """Record a new handover pair in the run state, and drop a finished one. Runs after `note_seen`."""
     if Scope.CONTROL_PLANE not in look.scopes and not look.snapshot.pools_of(Scope.CONTROL_PLANE):
         return look.memory
     look = replace(look, memory=_without_what_is_over(look))
@@ -34,7 +34,7 @@ def note_handover(look: Look) -> Memory:
 
 
 def _missed(look: Look) -> Handover | None:
-    """Infer a hand-over that no poll saw before the outage: the provider has moved on from a machine with a Node."""
+    """Infer a handover that no poll saw before the outage: the provider has moved on from a new machine with a Node."""
     machines, known = look.snapshot.machines_of(Scope.CONTROL_PLANE), look.memory.handover
     deleting = [m for m in machines if m.deleting_since is not None]
     joined = [m for m in machines if m not in deleting and _is_starting(m, look.memory) and _is_new(m, look)]
@@ -55,7 +55,7 @@ def _without_what_is_over(look: Look) -> Memory:
 
 
 def handed_over(look: Look) -> Machine | None:
-    """The starting machine that G3 explains at this look."""
+    """Return the starting machine that a handover (G3) excuses at this poll, or None."""
     pair, known = _pair(look), look.memory.handover
     if pair is None or known is None or (known.deleting, known.starting) != (pair[0].uid, pair[1].uid):
         return None
@@ -64,12 +64,15 @@ def handed_over(look: Look) -> Machine | None:
 
 
 def ends_in(handover: Handover, look: Look) -> timedelta:
-    """How long it may still last; not positive when it has lasted too long."""
+    """Return the time left of the handover's grace period. Zero or negative if it has expired."""
     return look.parameters.handover_grace - (look.now - handover.since)
 
 
 def _pair(look: Look) -> tuple[Machine, Machine] | None:
-    """(deleting, starting): exactly one of each. Who is down only for want of sight is neither (G4)."""
+    """Return the deleting and the starting control-plane machine if there is exactly one of each, otherwise None.
+
+    A machine that is down only because of a connectivity outage (G4) does not count.
+    """
     control_plane = look.snapshot.machines_of(Scope.CONTROL_PLANE)
     deleting = [m for m in control_plane if m.deleting_since is not None]
     down = [m for m in control_plane if m.deleting_since is None and counts_as_down(m, look)]
@@ -77,9 +80,10 @@ def _pair(look: Look) -> tuple[Machine, Machine] | None:
 
 
 def _may_begin(starting: Machine, look: Look) -> bool:
-    """At its first sight: up to date, or at least the newest one (a commit may have come between).
+    """Return whether a handover may be recorded for this starting machine.
 
-    And born in this run, however slowly it comes up, or young: an older one may have been Ready before.
+    The machine must be up to date or, since a commit may have outdated it, the newest one. It must also be young or
+    created during this run, however slowly it starts: an older machine may have been Ready before.
     """
     living = (m for m in look.snapshot.machines_of(Scope.CONTROL_PLANE) if m.deleting_since is None)
     fits = not starting.outdated or starting.created_at == max(m.created_at for m in living)
@@ -92,12 +96,12 @@ def _is_new(machine: Machine, look: Look) -> bool:
 
 
 def _is_starting(machine: Machine, memory: Memory) -> bool:
-    """A machine that was Ready in this run and is not any more is not starting, it has failed."""
+    """Return whether the machine has a Node but has not been Ready in this run. One that has been Ready has failed."""
     if machine.updating or machine.update_changed_at:
         return False
     return bool(machine.node) and not machine.foreign and machine.uid not in memory.was_ready
 
 
 def _lasts(handover: Handover, memory: Memory, machines: tuple[Machine, ...]) -> bool:
-    """Until the deleting machine is gone; what happens out of sight ends nothing."""
+    """Return whether the handover continues: its deleting machine still exists, or an outage hides the state."""
     return memory.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)

@@ -1,4 +1,4 @@
-"""What hooks mean for a step: it has work while one is due, and fails when one has failed or cannot run."""
+"""The effect of hooks on a step: it has work while a hook is due, and fails if a hook fails or cannot run."""
 
 from collections.abc import Iterator
 
@@ -14,7 +14,7 @@ from guards.parameters import Scope
 
 
 def due_hooks(look: Look, step: Scope) -> Iterator[str]:
-    """Yield each machine for which nothing but hooks is awaited."""
+    """Yield each machine that is waiting only for its hooks."""
     yield from (each.machine for record in open_replacements(look) if is_due(look, record) for each in record.pending)
     for turn in plan(look):
         for removal in turn.removals:
@@ -30,7 +30,7 @@ def has_failed_hook(look: Look) -> bool:
 
 
 def hook_failure(look: Look, step: Scope) -> Finding | None:
-    """Return why the step cannot go on. The next run starts the hooks again."""
+    """Return the hook problem that stops the step, or None. The next run starts the hooks again."""
     if not look.parameters.hooks or not look.parameters.workflow_uid:
         return None
     submit, display = commands.cli(look, "submit"), look.memory.workflow.display
@@ -63,13 +63,19 @@ def hook_failure(look: Look, step: Scope) -> Finding | None:
 
 
 def _added_since_the_start(look: Look) -> Iterator[str]:
-    """A large site's settings come from a live ConfigMap, but the Workflow keeps the templates that it started with."""
+    """Yield the configured hooks for which this Workflow has no template.
+
+    Large configurations are read from a live ConfigMap, but a Workflow keeps the templates that it started with.
+    """
     templates = look.memory.workflow.display.templates
     for pool in parse_hooks(look.parameters.hooks).values() if templates else ():
         yield from (name for phase, names in pool.items() for name in names if phase.template_of(name) not in templates)
 
 
 def _unknown_pools(look: Look) -> Iterator[str]:
-    """With a misspelled name, the pool that was meant would lose its machines without their hooks."""
+    """Yield the pools that have hooks but do not exist.
+
+    With a misspelled name, the intended pool's machines would be removed without their hooks.
+    """
     known = {"", Scope.CONTROL_PLANE, *map(key_of, look.snapshot.pools), *(r.pool for r in open_replacements(look))}
     yield from (pool_name(key) for key in parse_hooks(look.parameters.hooks) if key not in known)

@@ -1,4 +1,4 @@
-"""What must not change under a run. A new spec is followed, but a rolling pool keeps its replicas and strategy."""
+"""Detect the changes that end a run. A new spec is followed, but a rolling pool must keep its replicas and strategy."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -19,7 +19,7 @@ from guards.parameters import Scope
 
 
 def changed(look: Look) -> Iterator[Finding]:
-    """Everything that ends a run because it is not the one any more that began."""
+    """Yield the changes to the Cluster, its pools or their configuration that end the run."""
     cluster, pinned = look.snapshot.cluster, look.memory.pinned
     if cluster.uid != look.memory.cluster_uid:
         yield Finding("identity", f"Cluster {cluster.name} was recreated during the run")
@@ -39,9 +39,10 @@ def changed(look: Look) -> Iterator[Finding]:
 
 
 def supervised(look: Look) -> dict[str, int]:
-    """Pool UID -> the generation that this run has followed last. None, when it ends only because that is over.
+    """Return the last generation that this run supervised, by pool UID.
 
-    So the next run may begin, unless too much was down.
+    Empty if the run ends only because of a mid-run change, a hold that waiting cannot lift or a failed hook. The next
+    run may then start without `--acknowledge`, unless the budget was violated.
     """
     final = dead_end(look) or hook_failure(look, Scope.WORKERS) or has_failed_hook(look)
     is_another = look.memory.pinned and (any(changed(look)) or final) and not any(breaches(look))
@@ -49,7 +50,10 @@ def supervised(look: Look) -> dict[str, int]:
 
 
 def _ends_a_run(refusal: Finding, look: Look) -> bool:
-    """All but a person's brake, which is waited for: it may be a change of the spec itself, or come after one."""
+    """Return whether a configuration finding ends the run.
+
+    A pause does not, and is waited for: it may itself be the spec change, or follow one.
+    """
     if look.parameters.enforce and refusal.rule == "hold":
         return False  # it ends the run only after the current machine
     # The workers of a commit can arrive one sync wave before its control plane.
@@ -66,10 +70,13 @@ def _of_pool(pool: Pool, pin: Pin) -> Iterator[Finding]:
 
 
 def refusal(findings: list[Finding], snapshot: Snapshot) -> Verdict:
-    """Return the verdict for a mid-run change. Scaling alone needs no pause, only another run."""
+    """Return the verdict for a mid-run change.
+
+    If only the replicas changed, it suggests a new run instead of a pause.
+    """
     cluster, why = snapshot.cluster, "; ".join(str(finding) for finding in findings)
     if cluster.deleting:
-        return Verdict(Exit.REFUSED, f"{why}.")  # nothing to spare in a cluster that goes away
+        return Verdict(Exit.REFUSED, f"{why}.")  # a deleting cluster needs no pause
     if all(finding.rule == "replicas" for finding in findings):
         return Verdict(
             Exit.REFUSED,

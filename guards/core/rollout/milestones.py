@@ -1,4 +1,4 @@
-"""Milestones: how far each machine has come, and when a scope has moved last."""
+"""Track each machine's lifecycle milestones, and when each scope last made progress."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -14,7 +14,7 @@ from guards.parameters import SCOPES, Scope
 
 
 def rank(machine: Machine) -> Rank:
-    """The last milestone that this machine has reached."""
+    """Return the lifecycle stage that the machine is in."""
     if machine.deleting_since is not None:
         return Rank.DELETING
     if machine.ready is Ready.TRUE:
@@ -25,7 +25,7 @@ def rank(machine: Machine) -> Rank:
 
 
 def note_milestones(look: Look) -> Memory:
-    """How far each machine has come by now, and when each scope has moved last."""
+    """Update each machine's milestone and each scope's latest progress in the run state."""
     memory, machines = look.memory, look.snapshot.machines
     known, now = memory.milestones, look.now
     milestones = {m.uid: _milestone(known.get(m.uid), m, now) for m in machines}
@@ -46,7 +46,10 @@ def _milestone(before: Milestone | None, machine: Machine, now: datetime) -> Mil
 
 
 def _is_progress(look: Look, scope: Scope) -> Callable[[Milestone], bool]:
-    """Neither a replacement loop nor an autoscaled pool may keep a stalled rollout from timing out."""
+    """Return a predicate for the milestones that count as progress.
+
+    Neither a replacement loop nor an autoscaled pool may keep a stalled rollout from timing out.
+    """
     pools = look.snapshot.pools_of(scope)
     losses = {pool.name: lost(look, pool) for pool in pools}
     rolling = [pool for pool in pools if is_replacing(look, pool)]
@@ -55,9 +58,10 @@ def _is_progress(look: Look, scope: Scope) -> Callable[[Milestone], bool]:
 
 
 def _reached(look: Look, after: Mapping[str, Milestone], scope: Scope) -> str:
-    """The milestones between two looks, in words; "" when there was none. Flapping is none: ranks only rise.
+    """Describe the milestones reached since the previous poll. Empty if there are none.
 
-    A Ready machine that a resumed memory does not know was Ready before: only the others are kept (`lasting_part`).
+    Flapping does not count, because ranks only rise. A Ready machine that is missing from a restored run state was
+    already Ready, because `lasting_part` stores only the others.
     """
     before, resumed = look.memory.milestones, look.memory.looked_at is None
     if after == before:

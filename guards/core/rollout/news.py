@@ -1,4 +1,4 @@
-"""What is told to people who do not look: that machines are replaced, that a run waits for somebody, how it ended."""
+"""Build the notifications of a run: machines are being replaced, the run needs an operator, or it has ended."""
 
 import hashlib
 from collections.abc import Iterable, Iterator
@@ -43,21 +43,21 @@ TITLES = {
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """One of them, for any receiver. Its texts are plain, and nothing in them is escaped."""
+    """One notification, independent of the receiver. All text is plain and unescaped."""
 
     id: str
-    """The same whenever the same is told again."""
+    """A deduplication ID that stays the same when the notification is repeated."""
     event: Event
     cluster: str
-    """`namespace/name`, as is `run`."""
+    """The Cluster as `namespace/name`. `run` has the same format."""
     run: str
     title: str
     text: str
     commands: tuple[str, ...]
-    """What to type, ready to paste."""
+    """The shell commands for the operator, ready to paste."""
     at: datetime
     repeat: bool = False
-    """It was sent before, and nobody knows whether it arrived."""
+    """Whether the notification was sent before without a delivery confirmation."""
 
     @property
     def urgent(self) -> bool:
@@ -65,7 +65,7 @@ class Message:
 
 
 def news(look: Look, verdict: Verdict, scope: Scope, acts: Iterable[Act]) -> Iterator[Message]:
-    """Everything that is worth telling at a look which does not end the run, whether it was told before or not."""
+    """Yield all notifications that apply at a poll which does not end the run, including those already sent."""
     parameters, now = look.parameters, look.now
     if pools := moving(look.snapshot):
         warnings = "".join(f" Warning: {each}" for each in verdict.findings if each.rule == "credential")
@@ -79,7 +79,7 @@ def news(look: Look, verdict: Verdict, scope: Scope, acts: Iterable[Act]) -> Ite
 
 
 def _held(look: Look, verdict: Verdict) -> Iterator[Message]:
-    """Once for each deliberate wait. A person is asked to resume the run only when it is suspended."""
+    """Yield one notification per deliberate wait. An approval is only requested once the run is suspended."""
     for wait in look.memory.waits:
         manual = wait.suspends and wait.until is None
         if wait.urgent or (manual and wait != verdict.suspension):
@@ -91,7 +91,10 @@ def _held(look: Look, verdict: Verdict) -> Iterator[Message]:
 
 
 def waiting(look: Look, verdict: Verdict, scope: Scope) -> Iterator[Message]:
-    """Once for each milestone after which nothing moves."""
+    """Yield urgent notifications for a workers' budget violation, overdue waits, a pause or a stall.
+
+    A pause or stall is notified once per milestone after which progress stopped.
+    """
     last, namespace = look.memory.progress[scope], look.parameters.cluster_namespace
     if violation := look.memory.workers_violation:
         text = f"Outside this run's scope: {violation}. The run keeps supervising the control plane."
@@ -111,7 +114,7 @@ def waiting(look: Look, verdict: Verdict, scope: Scope) -> Iterator[Message]:
 
 
 def _overdue(look: Look) -> Iterator[Message]:
-    """Once a day for each wait that needs a person."""
+    """Yield a daily notification for each wait that needs an operator."""
     since, days = look.memory.held_since, held_for(look) // REMINDER
     for wait in overdue(look):
         text = f"Held since {since:%Y-%m-%d %H:%M} UTC. {replace(wait, command='').finding}"
@@ -135,7 +138,7 @@ def urgent_message(look: Look, key: str, text: str, *commands: str) -> Message:
 
 
 def last_message(parameters: Parameters, result: Result, now: datetime) -> Message:
-    """How the run ended. The step that ended it and the report at its end give this message the same id."""
+    """Return the notification of the run's result. The last step and `report` give it the same ID."""
     if result.exit is Exit.DONE:
         return _message(parameters, now, Event.FINISHED, "", result.sentence)
     commands = result.commands
@@ -146,7 +149,7 @@ def last_message(parameters: Parameters, result: Result, now: datetime) -> Messa
 
 
 def _message(parameters: Parameters, now: datetime, event: Event, key: str, text: str, *commands: str) -> Message:
-    """`key`: what makes it another one than others of this event in the same run."""
+    """Build a notification. `key` distinguishes it from others of the same event in the same run."""
     cluster = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
     return Message(
         id=hashlib.sha256(f"{parameters.workflow_uid} {event} {key}".encode()).hexdigest()[:16],

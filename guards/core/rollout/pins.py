@@ -10,7 +10,7 @@ from guards.parameters import Scope
 
 
 def pin(pool: Pool) -> Pin:
-    """Return a pin that treats the pool as complete and rolling."""
+    """Return a pin (the pool's fixed properties for this run) that treats the pool as fully scaled and rolling."""
     return Pin(pool.kind, pool.name, pool.scope, pool.generation, pool.replicas, pool.strategy)
 
 
@@ -21,7 +21,10 @@ def is_replacing(look: Look, pool: Pool) -> bool:
 
 
 def is_bystander(look: Look, known: Pin) -> bool:
-    """Return whether the pool may change freely. An idle control plane may only while another pool rolls."""
+    """Return whether the pool is idle and may therefore change during the run.
+
+    An idle control plane may change only while another pool rolls out.
+    """
     return known.idle and (known.scope is Scope.WORKERS or not all(p.idle for p in look.memory.pinned.values()))
 
 
@@ -31,7 +34,7 @@ def filled(known: Pin) -> int:
 
 
 def note_pins(look: Look) -> Memory:
-    """Pin new pools and update the others. Runs after `note_milestones`."""
+    """Record the fixed properties (pins) of new pools, and update the others. Runs after `note_milestones`."""
     known = look.memory.pinned
     rolling = any(is_replacing(look, pool) for pool in look.snapshot.pools)
     pins = {
@@ -45,7 +48,11 @@ def note_pins(look: Look) -> Memory:
 
 
 def _first(look: Look, pool: Pool, *, rolling: bool) -> Pin:
-    """A single poll cannot tell a scale-up from replacements. Assume one only if the run is about another pool."""
+    """Return the pin for a pool that this run sees for the first time.
+
+    A single poll cannot distinguish a scale-up from replacements, so a scale-up is assumed only if the run concerns
+    another pool.
+    """
     first_poll, idle = not look.memory.pinned, not is_replacing(look, pool)
     new = replace(pin(pool), idle=idle, template=pool.template if first_poll and look.parameters.enforce else "")
     machines = look.snapshot.machines_in(pool)

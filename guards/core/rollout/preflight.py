@@ -1,4 +1,4 @@
-"""Preflight: may this run begin? First match wins, in the order of docs/reference.md."""
+"""Preflight: decide whether a run may start. The first matching case wins, in the order of docs/reference.md."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -42,12 +42,15 @@ from guards.parameters import Scope, required_of
 from guards.text import printable
 
 SETTLED = timedelta(seconds=30)
-"""A cluster that changed more recently is watched until it is stable, not called converged."""
+"""The time for which a cluster must be unchanged to count as converged. Otherwise it is watched until it is stable."""
 
 
 def preflight(look: Look, ledger: Ledger, newer_run: str | None, holder: str | None) -> Result:
-    """`newer_run`: name of the existing Workflow for the live generation, when this run is for an older one.
-    `holder`: why another run must end first, None when none holds the Lease."""
+    """Return the preflight result: start the rollout, refuse it, or end because there is nothing to do.
+
+    `newer_run` is the name of the Workflow for the live generation, if this run is for an older one. `holder` is the
+    message that another run must end first, or None if no run holds the Lease.
+    """
     look = replace(look, memory=with_history(look.memory, ledger))
     cluster = look.snapshot.cluster
     where = f"Cluster {cluster.namespace}/{cluster.name}"
@@ -69,13 +72,18 @@ def preflight(look: Look, ledger: Ledger, newer_run: str | None, holder: str | N
 
 
 def _is_within_budget(look: Look) -> bool:
-    """An overtaken run leaves only such a cluster to its successor. It checks any other one itself."""
+    """Return whether no machine has failed and every budget is kept.
+
+    Only then does a superseded run leave the cluster to the newer run. Otherwise it checks the cluster itself.
+    """
     failed = any(_has_failed(machine, look) for machine in look.machines)
     return not failed and not any(breaches(look)) and all(map(_is_on_the_way, budgets(look)))
 
 
 def _bootstrapping(look: Look, sentence: str) -> Result:
-    """Succeed, unless the first control-plane machines have used up their time."""
+    """Return the result for an uninitialized control plane: success, unless its first machines
+    failed to start in time.
+    """
     stuck = [m for m in look.snapshot.machines_of(Scope.CONTROL_PLANE) if down_by_itself(m, look)]
     if not stuck:
         return _end(Decision.BOOTSTRAPPING, sentence)
@@ -86,20 +94,26 @@ def _bootstrapping(look: Look, sentence: str) -> Result:
 
 
 def refusals(look: Look, ledger: Ledger, holder: str | None) -> list[Finding]:
-    """Why a run must not begin although there is something to roll."""
+    """Return the reasons why a run must not start although there is something to roll out."""
     refused = [Finding("fence", holder)] if holder else []
     refused += [*configuration(look), *last_run(look, ledger)]
     return refused or [*budget_left(look)] or [*breaches(look)] or _dead_ends(look)
 
 
 def _dead_ends(look: Look) -> list[Finding]:
-    """List all failed preconditions at once, so that one commit can correct them."""
+    """Return the hold that waiting cannot lift, if any.
+
+    If it needs a commit, return all such failed preconditions, so that one commit can fix them.
+    """
     end = dead_end(look)
     return [] if end is None else (end.rule in NEEDS_COMMIT and reasons_not_to_start(look)) or [end]
 
 
 def step_may_begin(look: Look, ledger: Ledger) -> Result | None:
-    """The same question for a step that may be the entrypoint, or a second start in mid-roll; None = yes."""
+    """Return the result that ends a step before it starts, or None if it may start.
+
+    The step repeats these preflight checks because it may be the entrypoint, or be restarted mid-rollout.
+    """
     if not look.snapshot.cluster.control_plane_initialized:
         name = look.snapshot.cluster.name
         return _bootstrapping(look, f"Cluster {name}: control plane is not initialised yet")
@@ -108,7 +122,7 @@ def step_may_begin(look: Look, ledger: Ledger) -> Result | None:
 
 
 def last_run(look: Look, ledger: Ledger) -> Iterator[Finding]:
-    """What ended badly for these generations is not tried again until a person has seen it."""
+    """Refuse a run if an earlier run failed for the same generations, until an operator passes `--acknowledge`."""
     last = ledger.outcome
     if last is not None and not look.parameters.acknowledge:
         for ended in filter(None, (last, last.earlier)):
@@ -118,12 +132,12 @@ def last_run(look: Look, ledger: Ledger) -> Iterator[Finding]:
 def _bad_end(ended: LastRun, look: Look, ledger: Ledger) -> Iterator[Finding]:
     if ended.run == look.parameters.workflow_uid or ended.exit == Exit.DONE:
         return
-    supervised = [pool for pool in look.pools if pool.uid in ended.generations]  # it may have had a smaller scope
+    supervised = [pool for pool in look.pools if pool.uid in ended.generations]  # its scope may have been smaller
     changed = (pool for pool in supervised if ended.generations[pool.uid] != pool.generation)
     if not supervised or not all(_has_only_scaled(pool, look, ledger) for pool in changed):
         return
     if not unfinished(look.snapshot, {pool.scope for pool in supervised}):
-        return  # whatever it was, it is over
+        return  # the failed rollout has since completed
     acts = [str(act) for act in ledger.acts if act.run == ended.run]
     if ended.exit not in (Exit.REFUSED, Exit.TIMED_OUT) and not acts:
         return
@@ -136,14 +150,17 @@ def _bad_end(ended: LastRun, look: Look, ledger: Ledger) -> Iterator[Finding]:
 
 
 def _has_only_scaled(pool: Pool, look: Look, ledger: Ledger) -> bool:
-    """An autoscaler that resizes an idle pool has not fixed the rollout of another one."""
+    """Return whether an idle worker pool was merely resized, which does not fix another pool's failed rollout."""
     pins = ledger.progress.pinned if ledger.progress else {}
     idle = pool.uid in pins and pins[pool.uid].idle and not is_replacing(look, pool)
     return idle and pool.scope is Scope.WORKERS and not all(each.idle for each in pins.values())
 
 
 def refused_too_soon(look: Look, ledger: Ledger) -> str | None:
-    """What a run that is refused now may wait for; None = nothing. Nothing but machines speaks against it then."""
+    """Return a transient reason for which a refused run may wait instead of failing, or None.
+
+    Waiting applies only if the state of the machines is the sole reason for the refusal.
+    """
     at_rest = look.snapshot.cluster.control_plane_initialized and _is_at_rest(look)
     if any(provider_fits(look)) or any(remediation_is_supported(look)):
         return None
@@ -167,7 +184,10 @@ def refused_too_soon(look: Look, ledger: Ledger) -> str | None:
 
 
 def _may_recover(counts: Counts, look: Look) -> bool:
-    """No permit is outstanding, etcd is within its budget, and the machines over the budget may be rebooting."""
+    """Return whether the machines over the budget may just be rebooting.
+
+    This also requires that no permit is outstanding and that etcd is within its budget.
+    """
     lasting = [m for m in counts.not_ready if m.deleting_since is not None or not may_come_back(m, look)]
     members = [m for m in look.snapshot.machines_of(Scope.CONTROL_PLANE) if counts_as_down(m, look)]
     closed = look.parameters.enforce and not counted(look) and not any(is_open(look.snapshot, p) for p in look.pools)
@@ -175,7 +195,7 @@ def _may_recover(counts: Counts, look: Look) -> bool:
 
 
 def _is_growing(counts: Counts, look: Look, ledger: Ledger) -> bool:
-    """No more are over the budget than replicas have grown by since the last run, which has ended with that."""
+    """Return whether the machines over the budget are explained by replicas added since the last run."""
     pinned = ledger.progress.pinned if ledger.progress else {}
     asked = sum(max(0, pool.replicas - pinned[pool.uid].replicas) for pool in look.pools if pool.uid in pinned)
     starting = sum(may_be_starting(machine, look) for machine in counts.not_ready if machine.deleting_since is None)
@@ -185,7 +205,7 @@ def _is_growing(counts: Counts, look: Look, ledger: Ledger) -> bool:
 
 
 def _is_at_rest(look: Look) -> bool:
-    """The run has its pools, nothing in them is outdated, and the control plane is within its budget."""
+    """Return whether the run has its pools, nothing in them is outdated, and the control plane is within its budget."""
     scopes = look.scopes_with_pools
     if not scopes or (Scope.CONTROL_PLANE in look.scopes and Scope.CONTROL_PLANE not in scopes):
         return False
@@ -194,7 +214,10 @@ def _is_at_rest(look: Look) -> bool:
 
 
 def _at_rest(look: Look, where: str, ledger: Ledger) -> Result | None:
-    """Nothing is outdated: converged, scaling or unhealthy; None when there is something to roll or to wait for."""
+    """Return the result for a cluster with nothing outdated: converged, scaling or unhealthy.
+
+    None if there is something to roll out or to wait for.
+    """
     snapshot, scopes = look.snapshot, look.scopes_with_pools
     if not _is_at_rest(look):
         return None
@@ -206,7 +229,7 @@ def _at_rest(look: Look, where: str, ledger: Ledger) -> Result | None:
         return None  # an earlier run has left a replacement open
     newest = newest_transition(snapshot, scopes)
     if newest is None or age(newest, look) < SETTLED or is_unreachable(snapshot):
-        return None  # Cluster API keeps a Machine's last word for minutes after it has lost sight
+        return None  # Cluster API keeps a Machine's last status for minutes after losing connectivity
     if left := left_to_delete(replace(snapshot, pools=look.pools)):
         return _end(Decision.CONVERGED, f"{where}: nothing to do; {'; '.join(left)}")
     total = sum(pool.replicas for pool in look.pools)
@@ -217,12 +240,15 @@ def _at_rest(look: Look, where: str, ledger: Ledger) -> Result | None:
 
 
 def _down_at_rest(look: Look, seen: str, ledger: Ledger) -> Result | None:
-    """Machines are down or missing, and nothing is outdated: failed ones are nobody's work, others Cluster API's."""
+    """Return the result if machines are down or missing but nothing is outdated, or None to supervise them.
+
+    Failed machines fail the run, because nothing replaces them. Cluster API handles the others.
+    """
     if any(_has_failed(machine, look) for machine in look.machines):
         return _end(Decision.UNHEALTHY, f"{seen}; {_repair(look)}", Exit.REFUSED)
     sizes = [len(look.snapshot.machines_in(pool)) - pool.replicas for pool in look.pools]
     if max(sizes) <= 0 and all(_is_on_the_way(counts) for counts in budgets(look)):
-        return None  # the last machine of a roll or of a scaling: watched until it is stable
+        return None  # the last machine of a rollout or scale change: watch it until it is stable
     if any(is_guarded(look, each.pool) for each in unclosed(look, look.scopes_with_pools[-1])):
         return None
     if is_scaling(look, ledger):
@@ -239,19 +265,19 @@ def _repair(look: Look) -> str:
 
 
 def _has_failed(machine: Machine, look: Look) -> bool:
-    """A foreign machine is nobody's replacement, however young it is."""
+    """Return whether the machine is down on its own. An orphaned machine never counts as a starting replacement."""
     if machine.foreign:
         return machine.deleting_since is None and counts_as_down(machine, look)
     return down_by_itself(machine, look)
 
 
 def _is_on_the_way(counts: Counts) -> bool:
-    """No more machines are deleting, gone or starting than a roll may have."""
+    """Return whether no more machines are deleting, missing or starting than the budget allows."""
     return len(counts.deleting) <= counts.allowed and counts.unexplained_slots <= counts.allowed
 
 
 def _plan(look: Look) -> str:
-    """How many machines of which pool are to be replaced, and why."""
+    """Describe how many machines of each pool will be replaced, and why."""
     parts = []
     for pool in look.pools:
         old = [m for m in look.snapshot.machines_in(pool) if m.outdated]
@@ -271,7 +297,7 @@ def _plan(look: Look) -> str:
 
 
 def _ungated(look: Look) -> list[str]:
-    """Cluster API goes on as soon as a Node is Ready: that says nothing of the storage on it."""
+    """Return a warning for worker pools that do not wait for storage: Cluster API continues once a Node is Ready."""
     checked = {check.pool for check in decode(look.parameters.checks)}
     workers = (pool for pool in look.pools if pool.scope is Scope.WORKERS and not pool.gated)
     open_pools = [pool.name for pool in workers if checked.isdisjoint(("", pool_key(pool.scope, pool.name)))]
@@ -281,13 +307,15 @@ def _ungated(look: Look) -> list[str]:
 
 
 def _no_workers(look: Look) -> list[str]:
-    """An empty scope never passes silently."""
+    """Return a remark if the run covers all scopes but there are no MachineDeployments, so that
+    this is not overlooked.
+    """
     empty = look.parameters.scope is Scope.ALL and not look.snapshot.pools_of(Scope.WORKERS)
     return ["no MachineDeployments"] if empty else []
 
 
 def without_gate(look: Look, why: str) -> Result:
-    """Refuse an enforced run whose gate is not live. Nothing holds the controllers then."""
+    """Refuse an enforced run whose gate is not active, because nothing would hold the controllers."""
     ungated = replace(look, snapshot=replace(look.snapshot, gate=None))
     return _refuse(ungated, [Finding("gate", f"{why}; check it: {commands.DOCTOR}")])
 

@@ -1,4 +1,6 @@
-"""What is worth saying while a run waits: why something is not a breach, and what a person should know of."""
+"""Informational findings while a run waits: why something is not a budget violation, and what an
+operator should know.
+"""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -23,13 +25,13 @@ from guards.windows import openings, parse_windows
 
 
 def remarks(look: Look) -> Iterator[Finding]:
-    """Everything worth saying at this look."""
+    """Yield all informational findings for this poll."""
     for rule in REMARKS:
         yield from rule(look)
 
 
 def _explained(look: Look) -> Iterator[Finding]:
-    """Why machines that are down are not a breach."""
+    """Yield why machines that are down do not violate the budget: a handover (G3) or an outage (G4)."""
     for counts in budgets(look):
         if counts.handover is not None:
             yield _handover(counts.handover, counts, look)
@@ -85,7 +87,7 @@ def _paused(look: Look) -> Iterator[Finding]:
 
 
 def _foreign(look: Look) -> Iterator[Finding]:
-    """G6: machines with the Cluster's labels that no pool owns, and machines beyond a pool's replicas."""
+    """Yield G6 findings: machines with the Cluster's labels that no pool owns, and pools with surplus machines."""
     for scope in look.scopes:
         for machine in look.snapshot.machines_of(scope):
             if machine.foreign:
@@ -99,7 +101,10 @@ def _foreign(look: Look) -> Iterator[Finding]:
 
 
 def _required_conditions(look: Look) -> Iterator[Finding]:
-    """Covers every scope that the run reads: in enforce mode, the control plane also holds a run of the workers."""
+    """Yield the machines that are Ready but lack a required condition, in every scope that the run reads.
+
+    In enforce mode, the control plane also holds a workers-only run.
+    """
     for scope in filter(look.parameters.reads, SCOPES):
         unavailable = [m for m in look.snapshot.machines_of(scope) if unmet_conditions(m)]
         if unavailable:
@@ -108,7 +113,7 @@ def _required_conditions(look: Look) -> Iterator[Finding]:
 
 
 def _health_checks(look: Look) -> Iterator[Finding]:
-    if look.parameters.max_remediations == 0:  # else it was refused before the run
+    if look.parameters.max_remediations == 0:  # otherwise preflight has already refused the run
         yield from startup_timeout_too_short(look)
 
 
@@ -118,7 +123,7 @@ def _notes(look: Look) -> Iterator[Finding]:
 
 
 def _window(look: Look) -> Iterator[Finding]:
-    """In watch mode a run can only report it."""
+    """In watch mode, report a rollout outside the maintenance windows. The run cannot stop it."""
     windows, now = parse_windows(look.parameters.windows), look.snapshot.server_time
     if not windows or look.parameters.enforce or not any(is_outdated(look.snapshot, pool) for pool in look.pools):
         return

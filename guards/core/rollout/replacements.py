@@ -9,7 +9,7 @@ from guards.core.rollout.configuration import may_be_starting
 
 
 def note_replacements(look: Look) -> Memory:
-    """Record the baseline at the first poll, and update the counter. It never decreases."""
+    """Update the count of replaced machines, which never decreases. The first poll records the baseline."""
     if not look.memory.sizes:
         starting = (m for m in look.machines if m.ready is not Ready.TRUE and _is_starting(m, look))
         sizes = {pool.uid: pool.replicas for pool in look.pools}
@@ -24,12 +24,15 @@ def is_new(machine: Machine, look: Look) -> bool:
 
 
 def _is_starting(machine: Machine, look: Look) -> bool:
-    """A stale machine that has a Node may have been Ready for long."""
+    """Return whether the machine is still starting. A stale one with a Node is not: it may have long been Ready."""
     return may_be_starting(machine, look) and not (machine.node and machine.stale)
 
 
 def _replaced(pool: Pool, look: Look) -> int:
-    """New Ready machines beyond the pool's initial size are a scale-up, not replacements."""
+    """Count the pool's replaced machines.
+
+    New Ready machines beyond its initial size are a scale-up and do not count.
+    """
     living = [m for m in look.snapshot.machines_in(pool) if m.deleting_since is None]
     new = [m for m in living if is_new(m, look)]
     vacated = look.memory.sizes.get(pool.uid, 0) - (len(living) - len(new))

@@ -1,4 +1,4 @@
-"""From a look to lines of text. Prints nothing."""
+"""Turn a poll into log lines and progress figures, without printing anything."""
 
 from guards.core.look import Look
 from guards.core.model import Ready
@@ -6,17 +6,22 @@ from guards.core.verdict import Finding, Verdict
 from guards.hooks import parse_hooks
 
 MOST_PODS = 10
-"""More than a machine needs without hooks, even with a wait before it, so that progress is never overstated."""
+"""An upper bound for the pods that one machine needs without hooks, even after a wait, so progress
+is never overstated.
+"""
 
 
 def lines(verdict: Verdict) -> list[str | Finding]:
-    """What is seen and why it waits. Equal looks give equal lines."""
-    waiting = [f"  {verdict.sentence}"] if verdict.exit is None else []  # the last word has a line of its own
+    """Return a verdict's log lines: the counts, the findings and what it waits for. Equal polls give equal lines."""
+    waiting = [f"  {verdict.sentence}"] if verdict.exit is None else []  # the final status has its own line
     return [*verdict.counts, *verdict.findings, *waiting]
 
 
 def progress(look: Look) -> tuple[int, int]:
-    """Return the step's share of the Workflow's progress. Beside rounds, it stands for the pods yet to come."""
+    """Return the step's contribution to the Workflow's progress, as (done, total).
+
+    With rounds, it represents the pods that are yet to run.
+    """
     through, total = _machines(look)
     if not (look.memory.workflow.display.active or look.memory.rounds_ended):
         return through, total
@@ -26,7 +31,7 @@ def progress(look: Look) -> tuple[int, int]:
 
 
 def _machines(look: Look) -> tuple[int, int]:
-    """Machines that are up to date and Ready, and all slots, of the scopes of this run."""
+    """Return the number of up-to-date Ready machines and the total replicas in the run's scopes."""
     total = sum(pool.replicas for pool in look.pools)
     through = sum(
         not (machine.outdated or machine.updating) and machine.deleting_since is None and machine.ready is Ready.TRUE

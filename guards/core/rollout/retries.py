@@ -1,4 +1,4 @@
-"""Tell a pool that advances from one that replaces the same replica again and again."""
+"""Distinguish a pool that makes progress from one that replaces the same replica in a loop."""
 
 from dataclasses import replace
 
@@ -7,11 +7,13 @@ from guards.core.memory import Attempts, Memory, Milestone, Rank
 from guards.core.model import Machine, Pool, Ready
 
 RETRIES = 1
-"""So many replacements in a row may be lost, for example to a manual delete, before milestones stop counting."""
+"""The number of consecutive replacements that may be lost, such as to a manual delete, before
+milestones stop counting.
+"""
 
 
 def note_attempts(look: Look) -> Memory:
-    """Update each pool's attempts. Runs before `note_milestones`, which makes new machines known."""
+    """Update each pool's replacement attempts. Runs before `note_milestones`, which records new machines."""
     return replace(look.memory, attempts={pool.uid: _attempts(look, pool) for pool in look.snapshot.pools})
 
 

@@ -1,6 +1,7 @@
-"""Preflight with nothing outdated: are the missing machines a scale-up, or what is left of a failed rollout?
+"""Preflight with nothing outdated: decide whether missing machines are a scale-up or the result of a failed rollout.
 
-One poll often cannot tell. Only evidence of scaling succeeds at once; without it, preflight waits for the machines.
+One poll is often inconclusive. Preflight succeeds immediately only with evidence of scaling, and otherwise waits for
+the machines.
 """
 
 from guards.core.ledger import Ledger
@@ -56,7 +57,10 @@ def _cannot_have_grown(look: Look, pool: Pool, ledger: Ledger) -> bool:
 
 
 def _has_yet_to_start(look: Look, pool: Pool) -> bool:
-    """The pool is whole at a smaller size, and its controller has not acted on `replicas`: `plan` sees this."""
+    """Return whether the pool is healthy at a smaller size and its controller has not yet acted on `replicas`.
+
+    The `plan` command sees this state.
+    """
     machines = _machines(look, pool)
     if pool.paused or not all(map(is_available, machines)):
         return False

@@ -1,8 +1,8 @@
-"""What is seen of a machine, and what is only remembered of it.
+"""Handle stale machine status and connectivity outages by falling back on the last known state.
 
-Done, converged, an act: they go by what a look sees (`is_ready`, `is_available`). Only the guards G2 and G5, which
-would end a run, give the benefit of the doubt: to a machine that is stale for a minute (`counts_as_ready`), and while
-the workload API is unreachable to each one that was available when it was seen last (`explained_by_outage`).
+Completion, convergence and remediation use only the current poll (`is_ready`, `is_available`). Only G2 and G5, which
+would end a run, accept the last known state: for a machine that has been stale for up to a minute (`counts_as_ready`),
+and during a workload API outage for each machine that was last seen available (`explained_by_outage`).
 """
 
 from collections.abc import Iterable, Iterator
@@ -14,17 +14,18 @@ from guards.core.memory import Memory, longer
 from guards.core.model import Machine, Ready, Snapshot
 
 KEPT_LIMIT = timedelta(seconds=60)
-"""A machine that turns stale keeps its last known value for so long, then it counts as not Ready."""
+"""The time for which a stale machine keeps its last known Ready value. Afterwards it counts as not Ready."""
 SIGHT_PERIOD = timedelta(seconds=60)
-"""An outage is over after so long of unbroken sight: Cluster API reports one machine after the other."""
+"""The time of continuous connectivity after which an outage is over: Cluster API updates Machines one by one."""
 OUTAGE_LIMIT = timedelta(minutes=10)
-"""G4: longest outage of the workload API that is waited for."""
+"""The longest outage of the workload API that a run waits for (G4)."""
 
 
 def counts_as_ready(machine: Machine, look: Look) -> bool:
-    """Ready, or stale for at most KEPT_LIMIT and Ready when it was seen last. For G2 and G5 only.
+    """Return whether the machine is Ready, or was last seen Ready and has been stale for at most KEPT_LIMIT.
 
-    An in-place update counts from its first annotation, which precedes the change of Ready.
+    For G2 and G5 only. An in-place update counts as not Ready from its first annotation, which precedes the change of
+    Ready.
     """
     if machine.updating:
         return False
@@ -36,20 +37,24 @@ def counts_as_ready(machine: Machine, look: Look) -> bool:
 
 
 def _at_a_first_look(machine: Machine, memory: Memory) -> bool:
-    """What the stale report says, or what an earlier pod saw last. In an outage G4 goes by the latter itself."""
+    """Return the assumed Ready value of a machine that is stale at a pod's first poll.
+
+    Use the stale status, or what an earlier pod last saw. During an outage, G4 evaluates the latter itself.
+    """
     remembered = memory.outage_since is None and memory.good_at is not None and _was_available(machine, memory)
     return machine.ready is Ready.TRUE or remembered
 
 
 def counts_as_available(machine: Machine, look: Look) -> bool:
-    """The same of availability. For G5 only."""
+    """Return whether the machine is available, using its last known state while it is stale. For G5 only."""
     return counts_as_ready(machine, look) and may_serve(machine)
 
 
 def explained_by_outage(machine: Machine, memory: Memory) -> bool:
-    """G4: it is not Ready only because it cannot be seen now. For G2 and G5 only.
+    """Return whether the machine is not Ready only because of a connectivity outage (G4). For G2 and G5 only.
 
-    Any report of it that is not stale ends that, and a machine that is new since the last good look gets none.
+    Any non-stale status ends the exception, and a machine created since the last poll with connectivity does not get
+    it.
     """
     if memory.outage_since is None or not may_serve(machine):
         return False
@@ -61,7 +66,9 @@ def explained_by_outage(machine: Machine, memory: Memory) -> bool:
 
 
 def _was_handed_over(machine: Machine, memory: Memory) -> bool:
-    """G3 excused it when it was seen last, and its report is as old as that: what became of it is not seen."""
+    """Return whether a handover (G3) excused the machine before the outage, and its status has not
+    been updated since.
+    """
     if memory.handover is None or memory.handover.starting != machine.uid:
         return False
     if memory.handover.inferred:
@@ -71,21 +78,27 @@ def _was_handed_over(machine: Machine, memory: Memory) -> bool:
 
 
 def counts_as_down(machine: Machine, look: Look) -> bool:
-    """Not Ready, and not only for want of sight. For what would end or refuse a run."""
+    """Return whether the machine is not Ready for a reason other than an outage.
+
+    Used by rules that end or refuse a run.
+    """
     return not counts_as_ready(machine, look) and not explained_by_outage(machine, look.memory)
 
 
 def _was_available(machine: Machine, memory: Memory) -> bool:
-    """When it was seen last, by this pod or one before it. A run that begins in an outage waits for the first sight."""
+    """Return whether the machine was available when this or an earlier pod last saw it.
+
+    A run that starts during an outage assumes that it was, and waits for connectivity.
+    """
     if machine.uid in memory.seen or memory.good_at is None:
         return memory.seen.get(machine.uid, not memory.forgetful)
     return machine.created_at <= memory.good_at and machine.uid not in memory.unavailable
 
 
 def _was_starting(machine: Machine, memory: Memory) -> bool:
-    """While sight comes back: it was on its way at the last good look, and what became of it is to be told next.
+    """Return whether the machine was starting before an outage that is now ending, and awaits a fresh status.
 
-    Cluster API may have replaced the next machine because this one is Ready, before this one is reported again.
+    Cluster API may already be replacing the next machine because this one is Ready, before its status is updated.
     """
     way = memory.milestones.get(machine.uid)
     known = memory.good_at is not None and machine.created_at <= memory.good_at
@@ -93,7 +106,7 @@ def _was_starting(machine: Machine, memory: Memory) -> bool:
 
 
 def is_unreachable(snapshot: Snapshot) -> bool:
-    """G4: what is said about Nodes is not known: Cluster API does not reach them, or is being upgraded."""
+    """Return whether Node status is unknown, because Cluster API cannot reach the Nodes or is being upgraded (G4)."""
     return snapshot.once(_is_unreachable)
 
 
@@ -105,13 +118,16 @@ def _is_unreachable(snapshot: Snapshot) -> bool:
 
 
 def note_stale(look: Look) -> Memory:
-    """Since when each machine has been stale."""
+    """Record since when each machine's status has been stale."""
     known, stale = look.memory.stale_since, (m for m in others(look.snapshot) if m.stale)
     return replace(look.memory, stale_since={m.uid: known.get(m.uid, look.now) for m in stale})
 
 
 def note_outage(look: Look) -> Memory:
-    """One window for each outage: it ends with SIGHT_PERIOD of unbroken sight, however often sight came and went."""
+    """Track the current outage.
+
+    It ends only after SIGHT_PERIOD of continuous connectivity, however often that flapped.
+    """
     memory, now = look.memory, look.now
     if is_unreachable(look.snapshot):
         return replace(memory, outage_since=memory.outage_since or now, sight=None)
@@ -123,7 +139,7 @@ def note_outage(look: Look) -> Memory:
 
 
 def note_seen(look: Look) -> Memory:
-    """What this look sees of each machine, and what it does not see any more. Runs after `note_outage`."""
+    """Record each machine's last known readiness and availability. Runs after `note_outage`."""
     memory, rest = look.memory, others(look.snapshot)
     ours = [m for m in rest if look.parameters.covers(m.scope) or look.snapshot.pools_of(m.scope)]
     return replace(
@@ -135,7 +151,10 @@ def note_seen(look: Look) -> Memory:
 
 
 def _seen(machines: Iterable[Machine], look: Look) -> Iterator[tuple[str, bool]]:
-    """Outside of an outage a machine that stays stale has failed: the next outage does not make it well."""
+    """Yield each machine's UID and last known Ready value.
+
+    A machine that stays stale outside an outage has failed, and a later outage does not excuse it.
+    """
     memory = look.memory
     for machine in machines:
         if not is_hidden(machine):
@@ -149,7 +168,9 @@ def _seen(machines: Iterable[Machine], look: Look) -> Iterator[tuple[str, bool]]
 
 
 def _may_have_come_up(machine: Machine, look: Look) -> bool:
-    """At a pod's first poll: a new machine with a Node may have become Ready while no pod was polling."""
+    """Return whether, at a pod's first poll, a new machine with a Node may have become Ready while
+    no pod was polling.
+    """
     memory, way = look.memory, look.memory.milestones.get(machine.uid)
     starting = bool(machine.node) and is_young(machine, look) and not (way and way.was_ready)
     return starting and memory.looked_at is None and not memory.forgetful

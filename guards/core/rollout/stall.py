@@ -1,4 +1,4 @@
-"""Whether a rollout has stalled, as opposed to waiting for something that ends by itself."""
+"""Decide whether a rollout has stalled, as opposed to waiting for something that ends by itself."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -33,7 +33,7 @@ def timeout(look: Look, scope: Scope) -> tuple[Progress, timedelta]:
 
 
 def _time_to_repair(look: Look) -> timedelta:
-    """The run must not time out before an outdated machine that has just failed can get its permit."""
+    """Return the extra timeout that lets an outdated machine which has just failed get its repair permit."""
     limit = look.parameters.repair_after
     failed = (m for m in look.machines if m.outdated and m.node and m.node_ready is not Ready.TRUE)
     soon = look.parameters.enforce and any(unchanged_for(m, look) < limit + DOWN_AFTER for m in living(failed))

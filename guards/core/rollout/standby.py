@@ -35,17 +35,17 @@ from guards.parameters import Scope
 POLL = timedelta(seconds=45)
 """The time between polls without a watch event. `pollInterval` does not apply, because a wait can last for days."""
 TRIGGER_TIME = timedelta(seconds=30)
-"""After a change of the spec, the time for the trigger to start its run and for the next sync wave to be applied."""
+"""The time allowed after a spec change for the trigger to start its run and for the next sync wave to be applied."""
 
 
 @dataclass(frozen=True, slots=True)
 class Standby:
-    """What the `wait` step knows besides the poll."""
+    """The input of the `wait` step's decision, in addition to the poll."""
 
     step: Scope
-    """The step that waits."""
+    """The scope of the step that is waiting."""
     approval: Approval | None
-    """None if the run asks for none."""
+    """The approval that the run has requested, or None."""
     spec_since: datetime
     """When this pod first saw the current specs."""
     newer_run: str = ""
@@ -53,7 +53,10 @@ class Standby:
 
 
 def note_suspend(memory: Memory, approval: Approval | None, *, suspended: bool) -> Memory:
-    """Remember Argo's Suspend while the approval is pending: the Resume that lifts it also completes the node."""
+    """Record whether Argo's Suspend is set while an approval is pending.
+
+    The Resume that lifts the Suspend also completes the approval node.
+    """
     if approval is None or not approval.pending:
         return memory
     return replace(memory, suspended_approval=approval.id if suspended else "")
@@ -67,7 +70,10 @@ def checked(approval: Approval | None, memory: Memory) -> Approval | None:
 
 
 def while_waiting(look: Look, step: Scope) -> Look:
-    """Record the current waits. All time in this step is waiting time, and any other hold may need a person."""
+    """Record the current waits.
+
+    All time in the `wait` step is waiting time, and any other hold may need an operator.
+    """
     before, after = look.memory, with_waits(look, step)
     held_since = after.memory.held_since
     if not after.memory.waits and (_is_blocked(after) or not wanted(after, step)):
@@ -100,7 +106,10 @@ def _approval_has_ended(_look: Look, standby: Standby) -> Iterator[str]:
 
 
 def _other_approval_is_needed(look: Look, standby: Standby) -> Iterator[str]:
-    """A flapping machine changes which pool is next, and must not restart the step each time."""
+    """Yield a reason to continue if the pending approval is no longer needed, or a different one is.
+
+    Yield nothing while a machine flaps: that changes which pool is next, and must not restart the step each time.
+    """
     found, asked = only_waits(look, standby.step), standby.approval.key if standby.approval else ""
     needed = next((each for each in found if each.rule == "approval"), None)
     recent = (m for m in look.snapshot.machines if unchanged_for(m, look) < look.parameters.repair_after)
@@ -124,11 +133,14 @@ REASONS_TO_ROLL: tuple[Callable[[Look, Standby], Iterator[str]], ...] = (
     _other_approval_is_needed,
     _nothing_is_left,
 )
-"""Why the step has work again. It must not suspend for the same wait while one of these holds, or the run spins."""
+"""The functions that yield reasons to continue the rollout.
+
+While one applies, the step must not suspend for the same wait, or the run would loop.
+"""
 
 
 def decide(look: Look, standby: Standby) -> tuple[Verdict, Decision | None]:
-    """Judge one poll. The step ends only on fresh lists of every kind."""
+    """Return the `wait` step's verdict for one poll. The step ends only after relisting all kinds."""
     findings, counts = (*breaches(look), *remarks(look)), tuple(each.line() for each in budgets(look))
     if (end := _end(look, standby)) and look.snapshot.whole:
         return replace(end[0], findings=findings, counts=counts), end[1]
@@ -163,7 +175,7 @@ def _end(look: Look, standby: Standby) -> tuple[Verdict, Decision | None] | None
 
 
 def _is_blocked(look: Look) -> bool:
-    """Return whether the preflight after the wait would fail the run for something that may pass."""
+    """Return whether the preflight after the wait would fail the run for a possibly transient reason."""
     return any(breaches(look)) or any(budget_left(look)) or bool(look.blocking_pauses) or is_unreachable(look.snapshot)
 
 
@@ -190,7 +202,10 @@ def _look_within(look: Look, standby: Standby) -> timedelta:
 
 
 def alarms(look: Look) -> Iterator[Message]:
-    """Yield what would fail or time out a step. Behind the closed gate it is only reported."""
+    """Yield notifications for states that would fail or time out a step.
+
+    Behind the closed gate they are only reported.
+    """
     check = commands.kubectl(look, "get machines")
     down = [m for m in living(look.snapshot.machines) if is_down(m, look) and _should_serve(m, look)]
     for machine in down:
@@ -211,5 +226,5 @@ def _should_serve(machine: Machine, look: Look) -> bool:
 
 
 def _failed_on(machine: Machine) -> str:
-    """Only the day, so that a flapping machine is reported once a day."""
+    """Return the date of the machine's failure without the time, so that a flapping machine is reported once a day."""
     return f"{machine.ready_since or machine.created_at:%F}"

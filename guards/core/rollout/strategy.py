@@ -14,7 +14,10 @@ MAX_SURGE, MAX_UNAVAILABLE = ("rollingUpdate", "maxSurge"), ("rollingUpdate", "m
 
 
 def resolve(value: int | str | None, replicas: int, default: int, *, up: bool) -> int | None:
-    """maxSurge or maxUnavailable as Cluster API resolves it against replicas; None = not a number or percentage."""
+    """Resolve maxSurge or maxUnavailable against replicas as Cluster API does.
+
+    None if it is no number or percentage.
+    """
     if value is None:
         return default
     if isinstance(value, int):
@@ -34,7 +37,7 @@ def _resolved(machines: int | None, pool: Pool) -> str:
 
 
 def strategy_of(pool: Pool) -> Iterator[Finding]:
-    """Only a strategy that deletes first, one by one, can finish without a spare machine."""
+    """Yield findings unless the pool's strategy deletes first, one machine at a time, which needs no spare machine."""
     if pool.scope is Scope.WORKERS and pool.replicas == 0:
         return  # it creates no machine
     if pool.strategy.type != "RollingUpdate":
@@ -52,7 +55,7 @@ def strategy_of(pool: Pool) -> Iterator[Finding]:
 
 def _control_plane_strategy(pool: Pool) -> Iterator[Finding]:
     surge = pool.strategy.max_surge
-    if pool.replicas > 1 and (surge not in (0, "0") or isinstance(surge, bool)):  # one machine: no value would do
+    if pool.replicas > 1 and (surge not in (0, "0") or isinstance(surge, bool)):  # no value suits a single machine
         yield Finding(
             "max-surge",
             f"maxSurge is {_seen(surge, 1)}, must be 0 (there is no spare machine); set it to 0 in git",
@@ -65,7 +68,7 @@ def _workers_strategy(pool: Pool) -> Iterator[Finding]:
     surge = resolve(pool.strategy.max_surge, pool.replicas, 1, up=True)
     unavailable = resolve(pool.strategy.max_unavailable, pool.replicas, 0, up=False)
     if surge == 0 and unavailable == 0:
-        unavailable = 1  # as Cluster API does: both zero would never move
+        unavailable = 1  # as Cluster API does: with both at zero, the rollout could not progress
     if surge != 0:
         yield Finding(
             "max-surge",
@@ -85,7 +88,7 @@ def _workers_strategy(pool: Pool) -> Iterator[Finding]:
 
 
 def size_of(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
-    """Of a control plane: one machine can never be replaced in place, two have no quorum to spare."""
+    """Yield a finding if a control plane is too small: one machine needs a spare, and two tolerate no etcd failure."""
     what = f"replicas is {pool.replicas}"
     if pool.replicas < 2:
         never = (

@@ -1,4 +1,7 @@
-"""What has to be seen look after look before it counts: one look may fall between two states of a healthy roll."""
+"""Conditions that count only after several consecutive polls.
+
+A single poll may catch a transient state of a healthy rollout.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -10,23 +13,28 @@ from guards.parameters import Scope
 
 @dataclass(frozen=True, slots=True)
 class Sustained:
-    """An observation that counts after so many looks in a row over so long."""
+    """A condition that counts only once it has held for a minimum number of consecutive polls and a minimum time."""
 
     name: str
-    """Its streaks have it in the memory."""
+    """The name under which the condition's streaks are stored in the run state."""
     seen: Callable[[Look], Iterator[str]]
-    """Of which budgets or scopes it is true at one look."""
+    """A function that yields the budgets or scopes for which the condition holds at one poll."""
     looks: int
     period: timedelta
     in_every_step: bool = False
-    """Every step looks sooner while it is awaited, not only the one that waits for that scope."""
+    """Whether every step polls sooner while the condition is pending, not only the step for that scope."""
 
     def since(self, look: Look, of: str, period: timedelta | None = None) -> datetime | None:
-        """When it began to be true of this budget or scope; None = it does not count yet. `period`: not its own."""
+        """Return since when the condition has held for this budget or scope, or None if it has not held long enough.
+
+        `period` overrides the condition's own minimum time.
+        """
         streak = look.memory.sustained.get((self.name, of))
         return streak.since if streak and streak.lasted(look.now, self.looks, period or self.period) else None
 
     def is_awaited(self, look: Look, scope: Scope) -> bool:
-        """It has begun to be true of something that the step for this scope goes by, and does not count yet."""
+        """Return whether the condition holds for something relevant to this scope's step, but not
+        yet for long enough.
+        """
         begun = [of for name, of in look.memory.sustained if name == self.name and (self.in_every_step or of == scope)]
         return any(self.since(look, of) is None for of in begun)

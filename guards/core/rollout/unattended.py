@@ -1,8 +1,8 @@
-"""Which control planes have a live generation that never got its run: what the backstop goes by.
+"""Decide which control planes have a live generation that never got a run, for the `backstop` resync.
 
-A run stands for RUN_KEPT after its end. So a generation that is younger and has no Workflow never had one: its event
-got lost. Of an older one nobody can tell, and a run of it now could be one that a commit of workers alone has started:
-it is left to a person.
+A finished run is kept for RUN_KEPT, so a younger generation without a Workflow never had one: its event was lost. An
+older generation is left to an operator, because that cannot be determined for it, and a run now might pick up a commit
+that changed only workers.
 """
 
 from dataclasses import dataclass
@@ -16,29 +16,29 @@ class Need(StrEnum):
     START = "start"
     NOTHING = "nothing to do"
     UNKNOWN = "unknown"
-    """Whether it needs a run cannot be told: a person has to look."""
+    """It cannot be determined whether the control plane needs a run, so an operator must check."""
 
 
 @dataclass(frozen=True, slots=True)
 class ControlPlaneGeneration:
-    """One control plane, as far as the trigger goes by it."""
+    """The fields of one control plane that determine whether a run is triggered for it."""
 
     namespace: str
     name: str
     uid: str
     generation: int
     cluster: str
-    """The name of its Cluster; empty if it names none."""
+    """The name of the control plane's Cluster. Empty if it names none."""
     deleting: bool
     changed_at: datetime | None
-    """Its spec has not changed since then. None where the API server does not tell."""
+    """The time since which the spec has not changed. None if the API server does not record it."""
     kind: str = "TalosControlPlane"
     labelled: bool = True
-    """Its kind names the Cluster by a label, not by an owner reference."""
+    """Whether this kind identifies its Cluster by a label instead of an owner reference."""
 
     @property
     def run(self) -> str:
-        """Name of the Workflow of the live generation."""
+        """Return the name of the Workflow for the live generation."""
         return triggered_workflow(self.name, self.uid, self.generation)
 
     def __str__(self) -> str:
@@ -52,7 +52,7 @@ class StartDecision:
 
 
 def judge(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:
-    """What to do about one control plane. The Sensor leaves out the same ones."""
+    """Decide whether to start a run for one control plane. The Sensor skips the same control planes."""
     if generation.deleting:
         return StartDecision(Need.NOTHING, "is being deleted")
     if not generation.cluster:

@@ -16,7 +16,7 @@ from guards.durations import format_duration
 from guards.parameters import Scope
 
 TRANSITIONS = 4
-"""So many starts and ends count as progress while the backlog of their pool does not shrink: two whole updates."""
+"""The number of update starts and ends (two full updates) that count as progress without a smaller backlog."""
 
 
 def note_updates(look: Look) -> Memory:
@@ -68,7 +68,7 @@ def _failure(machine: Machine, look: Look) -> Finding:
 
 
 def update_warnings(look: Look) -> Iterator[Finding]:
-    """Yield where in-place updates are not safe. Preflight reports the same."""
+    """Yield warnings about unsafe in-place updates. Preflight reports the same ones."""
     for pool in look.pools:
         if _updates_in_place(pool, look):
             yield from _not_gated(pool, look)
@@ -78,7 +78,10 @@ def update_warnings(look: Look) -> Iterator[Finding]:
 
 
 def _updates_in_place(pool: Pool, look: Look) -> bool:
-    """A MachineDeployment announces it. A control plane shows it only with its first update."""
+    """Return whether the pool updates its machines in place.
+
+    A MachineDeployment shows this in advance, a control plane only once its first update starts.
+    """
     if pool.scope is Scope.CONTROL_PLANE:
         return pool.scope in look.memory.updated
     return any(each.moves for each in pool.sets) or any(m.updating for m in look.snapshot.machines_in(pool))
@@ -97,7 +100,7 @@ def _not_gated(pool: Pool, look: Look) -> Iterator[Finding]:
 
 
 def _health_checks(pool: Pool, look: Look) -> Iterator[Finding]:
-    """Cluster API remediates a Machine in the middle of its update."""
+    """Yield the MachineHealthChecks that could remediate a Machine in the middle of its in-place update."""
     limit, machines = look.parameters.stuck_after, {m.name for m in look.snapshot.machines_in(pool)}
     for check in look.snapshot.health_checks:
         timeout = check.unhealthy_timeout

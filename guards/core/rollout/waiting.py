@@ -1,4 +1,4 @@
-"""What deliberate waits mean for a step: its timeouts rest, it may end later, and it may suspend the run."""
+"""The effect of deliberate waits on a step: they pause its timeouts, may delay its end, and may suspend the run."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -27,11 +27,17 @@ from guards.naming import PATIENCE
 from guards.parameters import SCOPES, Scope
 
 SHORTEST_SUSPENSION = timedelta(minutes=1)
-"""A shorter wait is not worth new pods."""
+"""The shortest wait for which the run is suspended. A shorter one is not worth starting new pods."""
 MOST_SUSPENSIONS = 50
-"""After so many, timed waits keep their pod: Argo fails a Workflow whose templates are nested 100 deep."""
+"""The maximum number of suspensions, after which timed waits keep their pod.
+
+Argo fails a Workflow whose templates are nested 100 deep.
+"""
 LONGEST_RECHECK = timedelta(hours=12)
-"""A run that has given up its slot evaluates its checks again after a quarter of the time waited, or after this."""
+"""The longest delay before a run that gave up its place in the fleet's semaphore evaluates its checks again.
+
+The usual delay is a quarter of the time waited so far.
+"""
 
 
 def unclosed(look: Look, step: Scope) -> list[Replacement]:
@@ -66,14 +72,20 @@ def _first_in_line(look: Look, step: Scope) -> Turn | None:
 
 
 def _is_at_rest(look: Look, pool: Pool, held: set[str]) -> bool:
-    """`held`: the UIDs of unavailable machines whose own removal is what waits."""
+    """Return whether the pool is complete and stable, apart from blocked, surplus and `held` machines.
+
+    `held` contains the UIDs of the unavailable machines whose own removal is waiting.
+    """
     down = {m.uid for m in look.snapshot.machines_in(pool) if not is_stable(m, look)}
     complete = remaining(look, pool) + blocked_replicas(look, pool) + len(down & held) >= pool.replicas
     return complete and down <= held | spare(look)
 
 
 def suspension(look: Look, step: Scope) -> Wait | None:
-    """Return the wait for which the run gives up its pod now. No permit may be usable while nobody watches."""
+    """Return the wait for which the run should be suspended now, or None.
+
+    A run is never suspended while a permit is usable, because no pod would supervise the removal.
+    """
     found, memory = only_waits(look, step), look.memory
     if not found or counted(look) or not (look.parameters.workflow_uid and memory.workflow.can_suspend):
         return None
@@ -86,7 +98,7 @@ def suspension(look: Look, step: Scope) -> Wait | None:
             return manual
         found = ()
     if memory.held_since and held_for(look) < PATIENCE and any(each.rule == "check" for each in found):
-        return None  # only a pod can see whether the check recovers or needs a person
+        return None  # only a running pod can see whether the check recovers or needs an operator
     soon = look.snapshot.server_time + SHORTEST_SUSPENSION
     in_a_round = any(each.record and not each.finished for each in memory.rounds)  # its soak time or checks come first
     timed = (each for each in found if each.suspends and each.until and each.until >= soon and not in_a_round)
@@ -94,7 +106,10 @@ def suspension(look: Look, step: Scope) -> Wait | None:
 
 
 def blocks_the_fleet(look: Look, step: Scope) -> Wait | None:
-    """Return a wait that has failed or restarted for long, as one that gives the run's slot to another cluster."""
+    """Return a suspending wait that frees the run's place in the fleet's semaphore, or None.
+
+    This applies once a check or precondition has been failing, or a wait restarting, for a long time.
+    """
     found = only_waits(look, step)
     failing = next(iter([*filter(is_precondition, found), *filter(is_failing, found), *restarted(look, found)]), None)
     if failing is None or not look.memory.workflow.has_slot or held_for(look) < PATIENCE:
@@ -107,7 +122,7 @@ def blocks_the_fleet(look: Look, step: Scope) -> Wait | None:
 
 
 def with_waits(look: Look, step: Scope) -> Look:
-    """Record the current waits. When the step stops waiting on purpose, its timeouts start again."""
+    """Record the current deliberate waits. When they end, the step's timeouts restart."""
     if not look.parameters.enforce:
         return look
     memory, since = look.memory, look.memory.waiting_since

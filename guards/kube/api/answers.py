@@ -1,4 +1,4 @@
-"""What an answer of the API server means. Only a document of exactly the expected kind is a success."""
+"""Interpret the API server's responses. Only a document of exactly the expected kind is a success."""
 
 from typing import Any
 
@@ -18,29 +18,29 @@ from guards.kube.ports import Object
 from guards.text import printable
 
 TRANSIENT = frozenset({429, 500, 502, 503, 504})
-"""Statuses after which a read is tried again."""
+"""The HTTP statuses after which a read is retried."""
 
 _ERRORS: dict[int, type[KubeError]] = {400: Invalid, 401: Unauthenticated, 403: Forbidden, 404: NotFound, 409: Conflict}
 _ERRORS |= {422: Invalid}
 
 TEXT_LIMIT = 600
-"""Characters of the API server's own words that an error keeps."""
+"""The maximum number of characters of the API server's message that an error keeps."""
 
 
 def success(answer: Response, what: str) -> Response:
-    """The answer, if its status is a 2xx; else its error is raised."""
+    """Return the response if its status is 2xx, otherwise raise the matching error."""
     if not 200 <= answer.status < 300:
         raise failure(answer, what)
     return answer
 
 
 def document(answer: Response, what: str, api_version: str, kind: str) -> Object:
-    """The body of a success as an object of this kind. Unreachable for anything else that came with a 2xx."""
+    """Return a 2xx response's body as an object of this kind. Raise Unreachable if it is anything else."""
     return _of_kind(_mapping(answer, what, kind), what, api_version, kind)
 
 
 def deleted(answer: Response, what: str, api_version: str, kind: str, uid: str) -> None:
-    """What a done deletion answers: a Status, or the object of this UID, which its finalizers still hold."""
+    """Verify the response to a delete: a success Status, or the object with this UID if finalizers still hold it."""
     body = _mapping(answer, what, kind)
     if (body.get("apiVersion"), body.get("kind"), body.get("status")) == ("v1", "Status", "Success"):
         return
@@ -69,7 +69,7 @@ def _of_kind(body: Object, what: str, api_version: str, kind: str) -> Object:
 
 
 def resource(answer: Response, what: str, kind: str) -> str:
-    """The resource of a kind by an APIResourceList; "" when the kind is not in it."""
+    """Return a kind's resource name from an APIResourceList. Empty if the kind is not listed."""
     listed = document(answer, what, "v1", "APIResourceList").get("resources")
     if not isinstance(listed, list) or not all(isinstance(each, dict) for each in listed):
         raise Unreachable(f"{what}: resources is {_plain(repr(listed))}, expected a list of objects")
@@ -78,7 +78,7 @@ def resource(answer: Response, what: str, kind: str) -> str:
 
 
 def failure(answer: Response, what: str) -> KubeError:
-    """The error for a status outside 2xx. Its message keeps the API server's own words."""
+    """Return the error for a non-2xx status, including the API server's message."""
     error = _ERRORS.get(answer.status, Unreachable)
     message = _message(answer.body) or "no message"
     if error is Unauthenticated:
@@ -87,7 +87,7 @@ def failure(answer: Response, what: str) -> KubeError:
 
 
 def refusal(answer: Response, what: str, doubt: str) -> KubeError:
-    """The error for a write that was not answered with a 2xx: a plain no, not yet, or `doubt`."""
+    """Return the error for a write with a non-2xx status: rejected, throttled, or of unknown outcome (`doubt`)."""
     error = failure(answer, what)
     if answer.status == 429:
         return Unreachable(f"{error}; not applied: repeat the safety checks")
@@ -97,7 +97,7 @@ def refusal(answer: Response, what: str, doubt: str) -> KubeError:
 
 
 def missing_name(answer: Response) -> str | None:
-    """Which object a 404 says is missing; None when nothing is served at this path."""
+    """Return the name of the object that a 404 reports as missing, or None if the path itself is not served."""
     try:
         status = parse(answer.body)
     except ValueError:
@@ -108,7 +108,7 @@ def missing_name(answer: Response) -> str | None:
 
 
 def metadata(item: Any, what: str, namespace: str) -> dict[str, Any]:
-    """The metadata of one object. Unreachable when there is none, or it belongs to another namespace."""
+    """Return an object's metadata. Raise Unreachable if it has none or belongs to another namespace."""
     found = item.get("metadata") if isinstance(item, dict) else None
     if not isinstance(found, dict) or not isinstance(found.get("name"), str):
         raise Unreachable(f"{what}: an object has no metadata.name")

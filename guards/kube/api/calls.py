@@ -1,8 +1,8 @@
-"""One call to the API server: as whom, within what time, and how often.
+"""Send calls to the API server, with credentials, time limits and retries.
 
-A read is tried again within the call's time; none begins while the server wants to be left alone. A write is sent
-exactly once, whatever comes of it: by nothing here, and by nothing below. Every answer that is not a plain yes or no
-leaves its outcome unknown, and the error says so.
+A read is retried within the call's time limit, and none starts during the server's Retry-After period. A write is sent
+exactly once and is never retried at this or any lower layer. Any response other than a clear success or rejection
+leaves its outcome unknown, which the error states.
 """
 
 import threading
@@ -23,13 +23,19 @@ from guards.kube.ports import Object
 T = TypeVar("T")
 
 SHORTEST_SECRET = 8
-"""Bytes: what is shorter is not a credential of any cluster, and stands in every other word."""
+"""The minimum length in bytes of a credential to redact.
+
+A shorter string is no real one, and would match ordinary text.
+"""
 
 _USER_AGENT = "capi-rollout"
 
 
 class Calls:
-    """Calls may come from several threads; each has its own connection. `stop`: once set, nothing more is sent."""
+    """Sends requests to one API server.
+
+    Each calling thread has its own connection. Once `stop` is set, nothing is sent.
+    """
 
     def __init__(
         self,
@@ -44,7 +50,7 @@ class Calls:
         self._own = threading.local()
         self._transports: set[Transport] = set()
         self._away_until = float("-inf")
-        """The latest instant (`clock.monotonic`) before which the server does not want to be asked: Retry-After."""
+        """The time (`clock.monotonic`) until which the server has asked clients to back off with Retry-After."""
 
     def budget(self) -> Budget:
         return Budget(self._limits.total, self.clock.monotonic)
@@ -58,9 +64,9 @@ class Calls:
         budget: Budget | None = None,
         passes: frozenset[int] = frozenset(),
     ) -> Response:
-        """A repeatable request until it is answered with a 2xx or one of `passes`, or its time or tries are over.
+        """Send an idempotent request, retrying until it returns 2xx or a status in `passes`, or time or tries run out.
 
-        With a `body` it is a POST that stores nothing, like a review of rights.
+        With a `body`, the request is a POST that stores nothing, such as an access review.
         """
         method, budget = "GET" if body is None else "POST", budget or self.budget()
         renewed = False
@@ -90,7 +96,10 @@ class Calls:
         raise error
 
     def write(self, method: str, path: str, body: Object, what: str, stored: Callable[[Response, str], T]) -> T:
-        """Send this once. `stored` reads a 2xx, and raises Unreachable when it is not what a done write answers."""
+        """Send a write exactly once.
+
+        `stored` parses a 2xx response, and raises Unreachable if it is not the expected one.
+        """
         doubt = f"{what}: whether it was done is unknown"
         try:
             answer = self._exchange(method, path, body, self.budget())
@@ -104,7 +113,7 @@ class Calls:
 
     @contextmanager
     def stream(self, path: str, *, seconds: float) -> "Iterator[tuple[Response, Iterator[bytes]]]":
-        """One GET whose body arrives in pieces for at most `seconds`."""
+        """Send a GET and yield its response and body chunks, for at most `seconds`."""
         self._stay_away(path, seconds)
         with self._transport().stream(self._url(path), self._headers(), seconds=seconds) as (answer, pieces):
             self._heed(answer)
@@ -113,13 +122,16 @@ class Calls:
             yield answer, pieces
 
     def close(self) -> None:
-        """End all calls, also under the hands of the threads that wait for an answer."""
+        """Abort all calls, including those that other threads are waiting for."""
         self.stop.set()
         for transport in tuple(self._transports):
             transport.close()
 
     def _stay_away(self, what: str, longest: float) -> None:
-        """Wait as long as the server has asked for, in answer to whichever call. Unreachable when that is too long."""
+        """Sleep until the Retry-After period from any earlier response ends.
+
+        Raise Unreachable if that exceeds `longest`.
+        """
         left = self._away_until - self.clock.monotonic()
         if left <= 0:
             return
@@ -134,15 +146,18 @@ class Calls:
             self._away_until = max(self._away_until, self.clock.monotonic() + wish)
 
     def _timed(self, method: str, path: str, body: Object | None, budget: Budget) -> Response:
-        """One exchange, whose answer also tells the time. Not for writes: what was done does not depend on a clock."""
+        """Send one request and update the server clock from the response.
+
+        Writes skip this: their outcome needs no clock.
+        """
         sent = self.clock.monotonic()
         answer = self._exchange(method, path, body, budget)
-        if answer.status < 500:  # those may come from something in between, with a clock of its own
+        if answer.status < 500:  # a 5xx may come from a proxy, which has its own clock
             self.clock.observe(answer.headers.get("Date"), sent)
         return answer
 
     def _exchange(self, method: str, path: str, body: Object | None, budget: Budget) -> Response:
-        transport, headers = self._transport(), self._headers()  # a credential plugin takes its time
+        transport, headers = self._transport(), self._headers()  # a credential plugin can be slow
         if self.stop.is_set():
             raise Unreachable("this client is closed")
         left = budget.left()
@@ -156,7 +171,10 @@ class Calls:
         return replace(answer, body=answer.body.replace(secret, b"(credential)")) if known else answer
 
     def _transport(self) -> Transport:
-        """This thread's connection; a new one when the endpoint was loaded again: its certificates may be others."""
+        """Return this thread's connection.
+
+        Replace it if the endpoint was reloaded, since its certificates may differ.
+        """
         found: Transport | None = getattr(self._own, "transport", None)
         if found is not None and found.endpoint is self.connection.endpoint:
             return found

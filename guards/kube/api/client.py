@@ -1,7 +1,7 @@
-"""The management cluster over HTTP: `guards.kube.ports.ManagementCluster` and `Clock` for a real API server.
+"""The HTTP implementation of `guards.kube.ports.ManagementCluster` and `Clock` for a real API server.
 
-This file says what is asked and what the answer must be; how one call is made, bounded and repeated is
-`guards.kube.api.calls`.
+This module defines the requests and their expected responses. `guards.kube.api.calls` sends, limits and retries each
+call.
 """
 
 import builtins
@@ -31,13 +31,13 @@ T = TypeVar("T")
 _STRICT = {"fieldValidation": "Strict"}
 _DRY_RUN = {"dryRun": "All"}
 _GRACE = 10
-"""Seconds that a watch may last longer than the API server was asked for: it ends one, and not we."""
+"""The seconds that a watch may outlast its requested timeout, so that the API server ends it and not the client."""
 _segment = partial(quote, safe="")
-"""A name as one segment of a path, whatever it holds."""
+"""A function that escapes any name as a single URL path segment."""
 
 
 class Client:
-    """One management cluster. Calls may come from several threads. `stop`: once set, nothing more is sent."""
+    """A thread-safe client for one management cluster. Once `stop` is set, it sends no further request."""
 
     def __init__(
         self,
@@ -106,7 +106,7 @@ class Client:
         try:
             return ask(version)
         except NotServed:
-            # An upgrade may have ended this version meanwhile: look once which one is served now.
+            # An upgrade may have removed this version: rediscover the served version and retry once.
             if (now := self.served_version(kind)) == version:
                 raise
             return ask(now)
@@ -141,11 +141,11 @@ class Client:
         return Reviews(self._calls).allowed(verb, group, resource, namespace, name)
 
     def reviews_of(self, account: str) -> Reviews:
-        """The same question for a ServiceAccount (`namespace:name`)."""
+        """Return a client for access reviews of a ServiceAccount, given as `namespace:name`."""
         return Reviews(self._calls, account)
 
     def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
-        self.reads.forgive()  # what was read before the first watch was no answer to an event
+        self.reads.forgive()  # reads before the first watch were not caused by events
         new = [kind for kind in kinds if (kind, namespace, labels) not in self._watched]
         self._watched.update((kind, namespace, labels) for kind in new)
         start(self._watcher(kind, namespace, labels) for kind in new)
@@ -153,7 +153,7 @@ class Client:
     # -- writes
 
     def create(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
-        """Create one object, unknown fields refused; the stored object."""
+        """Create an object with strict field validation, and return the stored object."""
         what = f"create {kind.resource} in {namespace}"
         version = self.served_version(kind)
         query = _STRICT | (_DRY_RUN if dry_run else {})
@@ -167,10 +167,10 @@ class Client:
         )
 
     def update(self, kind: Kind, namespace: str, body: Object) -> Object:
-        """Replace one object, unknown fields refused; the stored object.
+        """Replace an object with strict field validation, and return the stored object.
 
-        ValueError when `body` does not name its resourceVersion and its UID: without the first it would overwrite
-        whatever is there, without the second the API server would create a Lease that somebody has deleted.
+        Raise ValueError if `body` lacks its resourceVersion or UID. Without the resourceVersion the write would
+        overwrite any state, and without the UID the API server would recreate a deleted Lease.
         """
         return self._put(kind, namespace, body, "", _STRICT)
 
@@ -193,7 +193,7 @@ class Client:
         )
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
-        """Delete exactly this object in exactly this state; there is no way to delete by name alone (ValueError)."""
+        """Delete an object with UID and resourceVersion preconditions. Raise ValueError if either is missing."""
         what = f"delete {kind.resource} {namespace}/{name} (UID {uid}, resourceVersion {resource_version})"
         _certain(what, uid, resource_version)
         version = self.served_version(kind)
@@ -220,7 +220,10 @@ class Client:
         return self._clock.server_ahead()
 
     def wait(self, seconds: float) -> frozenset[Kind]:
-        """No event wakes before the reads up to now are made up for."""
+        """Wait up to `seconds` for a watch event, and return the changed kinds.
+
+        Events do not cut the rate-limit delay short.
+        """
         still = min(self.reads.owed(), seconds)
         if still > 0:
             self._sleep(still)
@@ -255,10 +258,13 @@ class Client:
         try:
             return answers.resource(self._calls.read(f"/apis/{group}/{version}", what), what, name)
         except NotFound:
-            return ""  # this version went between two questions
+            return ""  # this version was removed between two requests
 
     def _not_served(self, kind: Kind, what: str) -> NoReturn:
-        """404 without a missing object is never "none": the kind is gone, or moved to another version."""
+        """Raise NotServed for a 404 that names no object.
+
+        It means that the kind was removed or moved, never an empty result.
+        """
         self._served.pop(kind.group, None)
         raise NotServed(f"{what}: this kind is not served (HTTP 404): is its controller installed?")
 
@@ -282,7 +288,7 @@ class Client:
 
 
 def _path(kind: Kind, version: str, namespace: str, name: str = "") -> str:
-    """Without a namespace: of a kind that has none, or of all of them."""
+    """Return the API path of a collection or object. An empty namespace means cluster-scoped, or all namespaces."""
     root = f"/apis/{kind.group}/{version}" if kind.group else f"/api/{version}"
     collection = f"{root}/namespaces/{_segment(namespace)}/{kind.plural}" if namespace else f"{root}/{kind.plural}"
     return f"{collection}/{_segment(name)}" if name else collection
@@ -297,7 +303,7 @@ def _present(**values: str | None) -> dict[str, str]:
 
 
 def _the_one(kind: Kind, version: str, namespace: str, name: str) -> Callable[[Response, str], Object]:
-    """Reads the object of a success, which must be the one that is meant; any name when `name` is ""."""
+    """Return a parser for a success response that verifies the object's kind, namespace and, unless empty, name."""
 
     def read(answer: Response, what: str) -> Object:
         found = answers.document(answer, what, _api_version(kind, version), kind.name)
@@ -310,7 +316,7 @@ def _the_one(kind: Kind, version: str, namespace: str, name: str) -> Callable[[R
 
 
 def _certain(what: str, uid: object, resource_version: object) -> None:
-    """A write that is to hit one state of one object names both; a bug of ours must not widen it."""
+    """Raise ValueError unless a write has both a UID and a resourceVersion, so that a bug cannot hit another object."""
     for label, value in (("UID", uid), ("resourceVersion", resource_version)):
         if not isinstance(value, str) or value in ("", "0"):
             raise ValueError(f"{what}: without a {label} ({value!r}) this could hit another object or state")

@@ -1,7 +1,7 @@
-"""The present instant, by our own steady clock; and how far the API server's clock is from it.
+"""The current time on a monotonic clock, and the offset of the API server's clock from it.
 
-Durations between looks run on the steady clock alone: nobody who sets a clock, ours or the server's, can lengthen one.
-The wall clock is read once, for the time before the first answer.
+Durations between polls use only the monotonic clock, so setting the local or the server's clock cannot change them. The
+wall clock is read once, for the time before the first response.
 """
 
 import threading
@@ -14,15 +14,15 @@ _STEADY = getattr(time, "CLOCK_BOOTTIME", None)
 
 
 def steady() -> float:
-    """Monotonic seconds; where the system offers it (Linux) they also pass while the machine is suspended."""
+    """Return monotonic seconds. On Linux they include the time during which the host is suspended."""
     return time.monotonic() if _STEADY is None else time.clock_gettime(_STEADY)
 
 
 class ServerClock:
-    """UTC that begins with the API server's first answer and is carried on by our steady clock, whatever comes later.
+    """A UTC clock that is set by the API server's first response and then advances monotonically.
 
-    The server's own time is `now() + server_ahead()`. It drifts, is set, and behind one address there may be several
-    servers with several clocks: what a jump means is for those to judge who compare timestamps with it.
+    The server's own time is `now() + server_ahead()`. It can drift or be set, and several servers with different clocks
+    may share one address. Code that compares timestamps with it must handle jumps.
     """
 
     def __init__(self, monotonic: Callable[[], float] = steady, wall: Callable[[], float] = time.time) -> None:
@@ -37,15 +37,15 @@ class ServerClock:
             return self._at(self.monotonic())
 
     def server_ahead(self) -> timedelta:
-        """By the latest answer; negative when the server's clock is behind."""
+        """Return the server clock's offset at the latest response. Negative if the server is behind."""
         with self._lock:
             return self._ahead
 
     def observe(self, date: str | None, sent: float) -> None:
-        """Take over the server's time from the `Date` header of an answer that has just arrived.
+        """Update the server's time from the `Date` header of a response that has just arrived.
 
-        `sent`: `monotonic()` before the request; the server wrote the header after that, in whole seconds. Within what
-        this leaves open nothing changes. A missing or odd header is ignored.
+        `sent` is `monotonic()` before the request. The server wrote the header after that, in whole seconds, and the
+        offset changes only if it lies outside the resulting interval. A missing or invalid header is ignored.
         """
         server = http_date(date)
         if server is None:
@@ -65,7 +65,7 @@ class ServerClock:
 
 
 def http_date(text: str | None) -> datetime | None:
-    """An HTTP date as UTC, None when it is none (or one that no clock shows)."""
+    """Parse an HTTP date as UTC. Return None if it is invalid or implausible."""
     try:
         parsed = parsedate_to_datetime(text) if text else None
         found = parsed.astimezone(UTC) if parsed and parsed.tzinfo else None

@@ -1,9 +1,9 @@
-"""Which API server, as whom: in the pod its service account, elsewhere the kubeconfig, read as kubectl reads it.
+"""Select the API server and credentials: a pod's ServiceAccount, or else the kubeconfig, read as kubectl reads it.
 
-in a pod, nothing asked for          the service account
---kubeconfig FILE                    that file
-$KUBECONFIG = A:B                    merged; the first file that sets current-context wins
-otherwise                            ~/.kube/config
+in a pod, without flags     the ServiceAccount
+--kubeconfig FILE           that file
+$KUBECONFIG = A:B           merged; the first file that sets current-context wins
+otherwise                   ~/.kube/config
 """
 
 import os
@@ -24,17 +24,24 @@ def connect(
     service_account: Path = SERVICE_ACCOUNT,
     monotonic: Callable[[], float] = steady,
 ) -> Connection:
-    """Choose the cluster. Raises NotConfigured; contacts no API server (an exec plugin of the kubeconfig may)."""
+    """Return the connection for the pod's ServiceAccount or a kubeconfig. Raise NotConfigured if there is none.
+
+    This contacts no API server, although a kubeconfig's exec plugin may.
+    """
     asked = kubeconfig or context or environ.get("KUBECONFIG")
     if not asked and _in_pod(environ, service_account):
         return in_cluster(environ, service_account, monotonic)
-    from guards.kube.api.kubeconfig import from_kubeconfig  # what it needs is not in the step image
+    from guards.kube.api.kubeconfig import from_kubeconfig  # its dependencies are not in the step image
 
     return from_kubeconfig(kubeconfig, context, environ)
 
 
 def _in_pod(environ: Mapping[str, str], account: Path) -> bool:
-    """Also without a token, when there is nothing else: what the pod lacks is the better error then."""
+    """Return whether to use the in-cluster configuration.
+
+    This includes a pod without a token if there is no kubeconfig either, because the missing token is the more useful
+    error.
+    """
     if (account / "token").exists():
         return True
     return "KUBERNETES_SERVICE_HOST" in environ and not Path("~/.kube/config").expanduser().exists()

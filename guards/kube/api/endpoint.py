@@ -1,4 +1,4 @@
-"""One API server: where it is, how it proves who it is, and as whom it is asked."""
+"""The connection settings of one API server: its URL, its TLS trust and the client's credentials."""
 
 import re
 from collections.abc import Callable
@@ -9,33 +9,36 @@ from guards.kube.errors import NotConfigured
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """Paths name PEM files, which each new connection reads afresh."""
+    """The URL, TLS settings and credentials of a server.
+
+    The paths name PEM files, which each new connection rereads.
+    """
 
     url: str
     authorization: Callable[[], str | None] = lambda: None
-    """Value of the Authorization header for a request that is sent now; None where nothing or a certificate does it."""
+    """A function that returns the current Authorization header, or None for certificate or anonymous authentication."""
     ca: str | None = None
-    """The authorities that may vouch for the server; None = the system's."""
+    """The path of the CA bundle that verifies the server. None for the system's CAs."""
     certificate: str | None = None
     key: str | None = None
     verify: bool = True
     server_name: str | None = None
-    """What the server's certificate must be valid for; None = the host of `url`."""
+    """The name that the server's certificate must be valid for. None for the host of `url`."""
     proxy: str | None = field(default=None, repr=False)
-    """URL of an HTTP proxy, which may hold a login; None = directly, whatever the environment says."""
+    """The URL of an HTTP proxy, which may include credentials. None to connect directly, ignoring the environment."""
     headers: tuple[tuple[str, str], ...] = ()
-    """Sent with every request. A name may occur more than once."""
+    """Extra headers for every request. A name may occur more than once."""
 
 
 class Connection:
-    """The endpoint that was chosen, and how it is loaded afresh when its credentials are not accepted any more."""
+    """The selected endpoint, which can be reloaded when its credentials are rejected."""
 
     def __init__(
         self, context: str, namespace: str, load: Callable[[], Endpoint], overruled: tuple[str, ...] = ()
     ) -> None:
         self.context, self.namespace, self._load = context, namespace, load
         self.overruled = overruled
-        """Current contexts of further kubeconfig files, which other programs may go by."""
+        """The differing current contexts of later kubeconfig files, which other programs may use instead."""
         self.endpoint = load()
 
     @property
@@ -50,7 +53,9 @@ class Connection:
 
 
 def sendable(value: str, source: str) -> str:
-    """This header as it is, when it can be sent: the HTTP library would quote any other one in its error."""
+    """Return the header value, or raise NotConfigured if it is invalid: the HTTP library's error
+    would quote the token.
+    """
     if not re.fullmatch("[!-~]+ [!-~]+", value):
         raise NotConfigured(f"{source}: the token contains invalid characters. Next: check where it comes from")
     return value

@@ -10,7 +10,10 @@ _NEXT = "Next: kubectl config view --minify"
 
 
 def impersonation_headers(user: Mapping[str, Any], source: str) -> tuple[tuple[str, str], ...]:
-    """Raises NotConfigured for a field that cannot be sent: dropping it would act with the real user's permissions."""
+    """Return the impersonation headers for a kubeconfig user.
+
+    Raise NotConfigured for a field that cannot be sent, because dropping it would act with the real user's permissions.
+    """
     extra = user.get("as-user-extra") or {}
     if not isinstance(extra, dict):
         raise NotConfigured(f"{source}: as-user-extra of its user is not a mapping. {_NEXT}")

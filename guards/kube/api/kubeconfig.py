@@ -1,8 +1,8 @@
-"""The cluster of a kubeconfig: chosen here as kubectl chooses it, read by the official client, plugins included.
+"""Load a kubeconfig: select the context as kubectl does, and read it with the official client, including plugins.
 
-The official client takes current-context from the *last* file: with two files it may talk to another cluster than
-kubectl does. So the context is chosen here and handed to it by name. Nothing else imports that client, and no pod has
-it: with all it brings it is six times the size of everything that a step needs.
+The official client takes current-context from the *last* file, so with two files it may use a different cluster than
+kubectl. The context is therefore selected here and passed by name. No other module imports that client, and the step
+image omits it: with its dependencies it is six times the size of everything that a step needs.
 """
 
 import difflib
@@ -27,11 +27,14 @@ if TYPE_CHECKING:
     from kubernetes.client import Configuration
 
 EXPIRY_MARGIN = 5.0
-"""Seconds before its expiry at which a plugin's token is replaced: a write that gets a 401 is not repeated."""
+"""The seconds before expiry at which a plugin's token is renewed, because a write that gets a 401 is not retried."""
 
 
 def from_kubeconfig(kubeconfig: str | None, context: str | None, environ: Mapping[str, str]) -> Connection:
-    """The named or the current context of the named or the usual files. Raises NotConfigured."""
+    """Return the connection for the given or current context of the given or default files.
+
+    Raise NotConfigured if invalid.
+    """
     files = _files(kubeconfig, environ)
     documents = [_yaml(path) for path in files]
     contexts = _contexts(documents)
@@ -58,7 +61,7 @@ def from_kubeconfig(kubeconfig: str | None, context: str | None, environ: Mappin
 
 
 def _files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path]:
-    """The kubeconfig files to read, existing ones only. An explicit file must exist, as with kubectl."""
+    """Return the existing kubeconfig files to read. An explicitly named file must exist, as with kubectl."""
     if kubeconfig:
         if not Path(kubeconfig).expanduser().is_file():
             raise NotConfigured(f"--kubeconfig {kubeconfig}: no such file. Next: ls -l {kubeconfig}")
@@ -78,7 +81,7 @@ def _yaml(path: Path) -> dict[str, Any]:
     except OSError as error:
         raise NotConfigured(f"{path}: {error.strerror}. Next: ls -l {path}") from error
     except (ValueError, yaml.YAMLError) as error:
-        # Without the parser's own words, and not as the cause: it quotes the line, which may hold a token.
+        # Omit the parser's message and do not chain the error: it quotes the line, which may hold a token.
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1})" if mark else ""
         raise NotConfigured(f"{path}: is not YAML{where}, expected a kubeconfig. Next: kubectl config view") from None
@@ -88,7 +91,7 @@ def _yaml(path: Path) -> dict[str, Any]:
 
 
 def _contexts(documents: list[dict[str, Any]]) -> dict[str, str]:
-    """Name -> namespace of every context; of two with one name the first file's counts."""
+    """Return the namespace of each context by name. For duplicate names, the first file wins."""
     found: dict[str, str] = {}
     for document in documents:
         for entry in document.get("contexts") or []:
@@ -98,7 +101,7 @@ def _contexts(documents: list[dict[str, Any]]) -> dict[str, str]:
 
 
 def _entry(documents: list[dict[str, Any]], kind: str, name: object) -> Mapping[str, Any]:
-    """The user or context of this name, from the first file that has it; empty if there is none."""
+    """Return the user or context of this name from the first file that has it. Empty if there is none."""
     for document in documents:
         entries = document.get(f"{kind}s")
         for entry in entries if isinstance(entries, list) else ():
@@ -129,7 +132,10 @@ def _load(source: str, context: str) -> "Configuration":
     configuration, lock = authenticate(), threading.Lock()
 
     def refresh(_: "Configuration") -> None:
-        """The official hook runs the plugin for every request in the last five minutes of a token."""
+        """Renew the token just before it expires.
+
+        The official hook would run the plugin for every request in a token's last five minutes.
+        """
         with lock:
             expiry = getattr(loader, "expiry", None)
             if configuration.api_key and expiry and expiry.timestamp() - time.time() <= EXPIRY_MARGIN:
@@ -141,7 +147,7 @@ def _load(source: str, context: str) -> "Configuration":
 
 @contextmanager
 def _loading(source: str, context: str) -> Iterator[None]:
-    """Turns what the official loader raises or logs into NotConfigured."""
+    """Convert the errors that the official loader raises or logs into NotConfigured."""
     from kubernetes.config import ConfigException
 
     with _Complaints() as complaints:
@@ -156,7 +162,10 @@ def _loading(source: str, context: str) -> Iterator[None]:
 
 
 def _proxy(endpoint: Endpoint, environ: Mapping[str, str], source: str) -> str | None:
-    """The cluster's proxy-url, else the environment's proxy. Errors omit its URL, which may hold a password."""
+    """Return the cluster's proxy-url, or else the environment's proxy.
+
+    Errors omit the URL, which may hold a password.
+    """
     if endpoint.proxy:
         origin, proxy, fix = "its proxy-url", str(endpoint.proxy), "kubectl config view --minify"
     else:
@@ -191,7 +200,7 @@ def _endpoint(loaded: "Configuration", source: str) -> Endpoint:
 
 
 class _Complaints(logging.Handler):
-    """Collects what is logged as an error on the root logger meanwhile, instead of printing it."""
+    """A context manager that collects the errors logged to the root logger instead of printing them."""
 
     def __init__(self) -> None:
         super().__init__(logging.ERROR)

@@ -1,4 +1,4 @@
-"""A list in pages: whole and consistent, or an error. The union of two partial lists is never a list."""
+"""Read paginated lists: the result is complete and consistent, or an error. Partial lists are never merged."""
 
 import threading
 from collections import defaultdict
@@ -15,13 +15,13 @@ T = TypeVar("T")
 PAGE = 500
 MOST_PAGES = 400
 RESTARTS = 3
-"""How often a list whose continue token expired is started over."""
+"""The maximum number of attempts at a list whose continue token expires."""
 LONGEST_LAG = 300.0
-"""Seconds of nothing but stale lists of a collection, after which the API server is not merely behind."""
+"""The seconds for which a collection may return only stale lists before a restore is assumed instead of lag."""
 
 
 class Expired(Exception):
-    """410 on a continue token: what was read so far is void."""
+    """Raised when a continue token has expired (HTTP 410), which invalidates the pages read so far."""
 
 
 class Pager:
@@ -51,16 +51,16 @@ class Pager:
             del answer  # free it before the next one is read
 
     def _resize(self, page_bytes: int, seen: int) -> None:
-        """Aim at half of `page_bytes`. Grow by doubling, because a large object may be just ahead."""
+        """Adjust the page size toward half of `page_bytes`. At most double it, because a large object may be next."""
         fitting = self._count * page_bytes // (2 * max(seen, 1))
         self._count = max(1, min(fitting, 2 * self._count, self._most))
 
 
 class Versions:
-    """The highest resourceVersion seen per collection: a lower one later on is an older state of the world.
+    """Tracks the highest resourceVersion of each collection, to detect responses with an older state.
 
-    A lagging API server catches up; one that stays behind was restored from a backup, and what this run knows of its
-    objects is no longer true.
+    A lagging API server catches up. One that stays behind was restored from a backup, which invalidates the run's
+    knowledge of its objects.
     """
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
@@ -68,20 +68,23 @@ class Versions:
         self._newest: defaultdict[str, int] = defaultdict(int)
         self._behind_since: dict[str, float] = {}
         self._objects: defaultdict[str, int] = defaultdict(int)
-        """UID -> the highest resourceVersion of this object."""
+        """The highest resourceVersion seen of each object, by UID."""
         self._went_back = ""
         self._lock = threading.Lock()
 
     @property
     def went_back(self) -> str:
-        """The first thing that was older than what had been seen before; it stays said. "" = nothing was."""
+        """Return a description of the first resourceVersion regression seen, which is never cleared.
+
+        Empty if there was none.
+        """
         with self._lock:
             return self._went_back
 
     def saw(self, uid: object, version: object, what: str) -> None:
-        """Remember one object's resourceVersion, as `what` found it."""
+        """Record an object's resourceVersion, and note a regression. `what` describes the request."""
         if not isinstance(uid, str) or not isinstance(version, str) or not version.isdecimal():
-            return  # no object of an API server; whoever reads it says so
+            return  # not a valid API object, which its parser will report
         with self._lock:
             newest = self._objects[uid]
             self._objects[uid] = max(newest, int(version))
@@ -96,7 +99,10 @@ class Versions:
             return self._newest.get(collection)
 
     def accept(self, collection: str, version: int, what: str) -> None:
-        """Remember this version. Unreachable (stale) when a higher one was seen; WentBack after LONGEST_LAG of that."""
+        """Record a list's resourceVersion.
+
+        Raise Unreachable if it is stale, or WentBack once that has lasted LONGEST_LAG.
+        """
         with self._lock:
             newest = self._newest[collection]
             if version >= newest:
@@ -122,7 +128,10 @@ def read_pages(
     what: str,
     namespace: str,
 ) -> list[T]:
-    """All pages through `read`. `fetch(token)` gets one page (token "" = the first) or raises Expired."""
+    """Return the items of all pages, each parsed by `read`.
+
+    `fetch(token)` returns one page, the first for an empty token, or raises Expired.
+    """
     for _ in range(RESTARTS):
         try:
             return _one_pass(fetch, accept, read, what, namespace)
@@ -163,7 +172,10 @@ def _one_pass(
 
 
 def _one_page(page: Object, version: int | None, take: Callable[[Object], None], what: str) -> tuple[int, str]:
-    """Its resourceVersion and continue token. The raw page is gone before the next one is fetched."""
+    """Process one page and return its resourceVersion and continue token.
+
+    The page is freed before the next is fetched.
+    """
     version = _same_version(page, version, what)
     for item in _items(page, what):
         take(item)

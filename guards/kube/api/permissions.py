@@ -1,4 +1,4 @@
-"""What the caller may not do although it must: asked before the first wait, not met hours later."""
+"""Find the RBAC permissions that the caller lacks, so that a run fails at its start instead of hours later."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -25,7 +25,7 @@ from guards.parameters import Parameters, Scope
 
 
 class Reviewer(Protocol):
-    """Who tells what somebody may do: of the caller `ManagementCluster`."""
+    """The interface for access reviews. `ManagementCluster` implements it for the caller's own permissions."""
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool: ...
 
@@ -33,7 +33,7 @@ class Reviewer(Protocol):
 def used_kinds(
     parameters: Parameters, provider: tuple[Kind, ...] = (TALOS_CONTROL_PLANE, TALOS_CONFIG)
 ) -> tuple[Kind, ...]:
-    """The kinds a run of this scope reads, but for the infrastructure machines, whose kind the cluster tells."""
+    """Return the kinds that a run of this scope reads, except infrastructure machines, whose kind is discovered."""
     control_plane = provider if parameters.reads(Scope.CONTROL_PLANE) else ()
     workers = (MACHINE_DEPLOYMENT, MACHINE_SET) if parameters.reads(Scope.WORKERS) else ()
     return (CLUSTER, MACHINE, MACHINE_HEALTH_CHECK, *control_plane, *workers)
@@ -42,9 +42,9 @@ def used_kinds(
 def missing_permissions(
     cluster: Reviewer, kinds: Iterable[Kind], namespace: str, verbs: Iterable[str] = READ, name: str = ""
 ) -> list[str]:
-    """`list machines.cluster.x-k8s.io in default`, one per denied verb and resource; empty = all is there.
+    """Return one entry per denied verb and resource, such as `list machines.cluster.x-k8s.io in default`.
 
-    `name`: of the one object that is meant, where a Role may be bound to names.
+    `name` restricts the check to one object, for Roles that are bound to names.
     """
     asked = [(verb, kind) for kind in kinds for verb in verbs]
     return [
@@ -74,7 +74,7 @@ def is_unlisted(cluster: Reviewer, parameters: Parameters) -> bool:
 
 
 def missing_on_lease(cluster: ManagementCluster, parameters: Parameters, verbs: Iterable[str]) -> list[str]:
-    """The same for the Cluster's Lease."""
+    """Return the permissions on the Cluster's Lease that the caller lacks, among `verbs`."""
     name, wanted = lease_name(parameters.cluster_name), set(verbs)
     return [
         missing

@@ -9,7 +9,10 @@ _DEFAULT_PORTS = {"http": 80, "https": 443}
 
 
 def from_environment(url: str, environ: Mapping[str, str]) -> tuple[str, str] | None:
-    """The variable that selects a proxy for `url`, and the proxy's URL. Loopback is never proxied."""
+    """Return the environment variable that selects a proxy for `url` and its value, or None.
+
+    Loopback is never proxied.
+    """
     target = urlsplit(url)
     variable = f"{target.scheme.upper()}_PROXY"
     proxy = _value(environ, variable)
@@ -25,7 +28,7 @@ def from_environment(url: str, environ: Mapping[str, str]) -> tuple[str, str] | 
 
 
 def is_supported(proxy: str) -> bool:
-    """Whether this is a well-formed http:// or https:// URL."""
+    """Return whether the proxy is a well-formed http:// or https:// URL."""
     try:
         parts = urlsplit(proxy)
         return parts.scheme in _DEFAULT_PORTS and bool(parts.hostname) and parts.port != 0
@@ -38,7 +41,7 @@ def _value(environ: Mapping[str, str], variable: str) -> str:
 
 
 def _matches(entry: str, host: str, port: int) -> bool:
-    """One entry of NO_PROXY: `*`, a CIDR, or an address or domain with an optional port."""
+    """Return whether a NO_PROXY entry matches: `*`, a CIDR, or an address or domain with an optional port."""
     if entry == "*":
         return True
     if entry.count(":") == 1 or entry.startswith("["):

@@ -1,4 +1,4 @@
-"""When a read is tried again, and when its time is over."""
+"""Retry delays and time limits for API reads."""
 
 import random
 from collections.abc import Callable, Mapping
@@ -6,13 +6,16 @@ from collections.abc import Callable, Mapping
 from guards.kube.api.clock import http_date
 
 LONGEST_PAUSE = 60.0
-"""Seconds a server may ask us to stay away (Retry-After); a longer wish is cut to this."""
+"""The maximum Retry-After delay in seconds. A longer one is capped at this."""
 _DOUBLINGS = 30
-"""Of a pause, at most: it is cut long before, and the power of a large number has no end."""
+"""The maximum number of times that a retry delay doubles.
+
+The delay is capped far earlier, so this only avoids overflow.
+"""
 
 
 class Budget:
-    """The time of one call, over all its attempts and pages. Seconds."""
+    """The time limit in seconds of one call, across all its attempts and pages."""
 
     def __init__(self, total: float, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
@@ -23,12 +26,14 @@ class Budget:
 
 
 def pause(attempt: int, first: float = 0.2, cap: float = 5.0) -> float:
-    """Seconds before attempt number `attempt + 1` (0 = after the first): doubling, jittered by half."""
+    """Return the seconds to wait after attempt number `attempt` (from 0): exponential back-off with
+    up to 50% jitter.
+    """
     return min(cap, first * 2.0 ** min(attempt, _DOUBLINGS)) * random.uniform(0.5, 1.0)  # noqa: S311
 
 
 def retry_after(headers: Mapping[str, str]) -> float | None:
-    """Seconds from a Retry-After header (a number or a date), None when there is none that makes sense."""
+    """Return the seconds from a Retry-After header, given as a number or a date. None if it is missing or invalid."""
     wish = headers.get("Retry-After")
     if wish is None:
         return None

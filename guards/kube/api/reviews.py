@@ -1,4 +1,4 @@
-"""Access reviews: the API server says what somebody may do (authorization.k8s.io/v1)."""
+"""Check permissions with the API server's access reviews (authorization.k8s.io/v1)."""
 
 from dataclasses import dataclass
 
@@ -12,7 +12,10 @@ GROUP = "authorization.k8s.io/v1"
 
 @dataclass(frozen=True, slots=True)
 class Reviews:
-    """Of the caller, or of a ServiceAccount (`namespace:name`), which people alone may ask for."""
+    """Access reviews for the caller or for a ServiceAccount (`namespace:name`).
+
+    Only operators may request the latter.
+    """
 
     calls: Calls
     account: str = ""

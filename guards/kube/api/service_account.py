@@ -1,4 +1,4 @@
-"""As whom a pod asks: the service account whose token, authority and namespace kubelet keeps in a folder of it."""
+"""In-cluster authentication with the ServiceAccount token, CA and namespace that kubelet mounts into the pod."""
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -11,7 +11,10 @@ TOKEN_AGE = 60.0
 
 
 def in_cluster(environ: Mapping[str, str], account: Path, monotonic: Callable[[], float]) -> Connection:
-    """The cluster that this pod runs in. NotConfigured when something of the account is missing."""
+    """Return the connection to the cluster that this pod runs in.
+
+    Raise NotConfigured if the ServiceAccount is incomplete.
+    """
     host, port = environ.get("KUBERNETES_SERVICE_HOST"), environ.get("KUBERNETES_SERVICE_PORT", "443")
     if not host:
         raise NotConfigured(
@@ -25,12 +28,12 @@ def in_cluster(environ: Mapping[str, str], account: Path, monotonic: Callable[[]
         return Endpoint(server, Token(account / "token", monotonic), ca=str(authority))
 
     connection = Connection("in-cluster", namespace.read_text().strip() if namespace.exists() else "", load)
-    connection.authorization()  # a token that is missing is said now, and not by the first request
+    connection.authorization()  # report a missing token now instead of at the first request
     return connection
 
 
 class Token:
-    """The Authorization header of a token in a file, which is read again whenever its copy is too old."""
+    """A callable that returns the Authorization header for a token file, and rereads the file after TOKEN_AGE."""
 
     def __init__(self, path: Path, monotonic: Callable[[], float]) -> None:
         self._path, self._monotonic = path, monotonic

@@ -1,4 +1,4 @@
-"""The HTTP library, set up for one endpoint: whom it believes, by which way, and that it tells of its sockets."""
+"""Configure urllib3 for one endpoint: TLS trust, the proxy, TCP keep-alive and a callback for each new socket."""
 
 import socket
 import ssl
@@ -14,22 +14,24 @@ from guards.kube.api.endpoint import Endpoint
 from guards.text import split_login
 
 _PROBES = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 9}
-"""client-go's: seconds of silence before the first probe (by its two names), seconds between two, and how many."""
+"""client-go's TCP keep-alive settings: idle seconds (under both option names), the probe interval
+and the probe count.
+"""
 _KEEP_ALIVE = [
     *HTTPConnection.default_socket_options,
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
     *((socket.IPPROTO_TCP, getattr(socket, name), value) for name, value in _PROBES.items() if hasattr(socket, name)),
 ]
-"""A watch is silent for minutes: without probes nothing tells that its server has gone."""
+"""The socket options that enable TCP keep-alive. A watch is idle for minutes, so only probes detect a dead server."""
 
 Dial = Callable[[Callable[[], socket.socket]], socket.socket]
-"""Runs the function that resolves the host name and connects."""
+"""A wrapper that runs the function which resolves the host name and connects."""
 
 
 def pools(
     endpoint: Endpoint, opened: Callable[[socket.socket], None], dial: Dial = lambda connect: connect()
 ) -> PoolManager:
-    """One connection to this endpoint, opened when it is needed. `opened` is given each new socket."""
+    """Return a pool with one lazily opened connection to the endpoint. `opened` is called with each new socket."""
     settings: dict[str, Any] = {
         "socket_options": _KEEP_ALIVE,
         "cert_reqs": ssl.CERT_REQUIRED if endpoint.verify else ssl.CERT_NONE,
@@ -48,10 +50,10 @@ def pools(
 
 
 def _tls(endpoint: Endpoint, cert_reqs: int | str | None) -> ssl.SSLContext:
-    """Validates a chain as kubectl does, on every version of Python.
+    """Return a TLS context that validates certificate chains as kubectl does, on every Python version.
 
-    From 3.13 the default is strict X.509, which rejects a CA without keyUsage (MicroK8s, old EKS). Before 3.13 it
-    rejects an intermediate CA as the trust anchor.
+    From 3.13, Python's default is strict X.509, which rejects a CA without keyUsage (MicroK8s, old EKS). Before 3.13,
+    it rejects an intermediate CA as the trust anchor.
     """
     context = create_urllib3_context(cert_reqs=resolve_cert_reqs(cert_reqs), verify_flags=ssl.VERIFY_X509_PARTIAL_CHAIN)
     if endpoint.ca:

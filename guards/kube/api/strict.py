@@ -1,15 +1,15 @@
-"""JSON as the API server must send it: anything ambiguous is an error, never a guess."""
+"""Strict JSON parsing for API responses: anything ambiguous is an error."""
 
 import json
 import math
 from typing import Any, NoReturn
 
 DEPTH = 64
-"""Objects and lists inside each other; no API object comes near it, and what is deeper exhausts whoever walks it."""
+"""The maximum nesting depth of objects and lists. No API object comes close, and more could exhaust the stack."""
 
 
 def parse(data: bytes) -> Any:
-    """Read one JSON document in UTF-8. ValueError for duplicate keys, numbers beyond all bounds and deep nesting."""
+    """Parse one UTF-8 JSON document. Raise ValueError for duplicate keys, non-finite numbers or deep nesting."""
     try:
         document = json.loads(
             data.decode(), object_pairs_hook=_unique, parse_constant=_no_constant, parse_float=_finite
@@ -42,7 +42,7 @@ def _finite(text: str) -> float:
 
 
 def _deeper_than(levels: int, document: Any) -> bool:
-    """Level by level, not by recursion: the depth is what is in doubt."""
+    """Return whether the document is nested deeper than `levels`. Iterative, because the depth is untrusted."""
     level = [document]
     for _ in range(levels):
         inner = (item.values() if type(item) is dict else item for item in level if type(item) in (dict, list))

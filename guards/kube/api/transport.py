@@ -1,7 +1,7 @@
-"""One HTTP exchange with the API server, bounded in every direction.
+"""One HTTP exchange with the API server, limited in time and size.
 
-Nothing is repeated here: no retries, no redirects. Read timeouts do not bound a server that sends one byte at a time,
-so a timer shuts the socket down when the call's time is over. A name lookup cannot be interrupted, so it is abandoned.
+There are no retries or redirects here. Read timeouts do not limit a server that sends one byte at a time, so a timer
+shuts the socket down at the deadline. A DNS lookup cannot be interrupted, so it is abandoned.
 """
 
 import json
@@ -24,11 +24,11 @@ from guards.kube.errors import Unreachable
 from guards.text import split_login
 
 _PIECE = 65536
-"""Bytes of a body that are read at once."""
+"""The chunk size in bytes for reading a response body."""
 
 
 class ConnectionFailed(Unreachable):
-    """The exchange broke: no connection, a reset, a truncated body, or out of time. A read may be tried again."""
+    """The HTTP exchange failed: no connection, a reset, a truncated body or a timeout. A read may be retried."""
 
 
 class TooLarge(Unreachable):
@@ -37,16 +37,16 @@ class TooLarge(Unreachable):
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What one call may cost. Times in seconds, sizes in bytes."""
+    """The time and size limits of one call, in seconds and bytes."""
 
     connect: float = 5
     read: float = 15
     total: float = 30
     body: int = 64 * 1024 * 1024
     tries: int = 5
-    """Attempts of one read, as far as `total` allows."""
+    """The maximum number of attempts of one read, within the `total` time limit."""
     page: int | None = None
-    """Objects in one page of a list; None = the default."""
+    """The number of objects per list page. None for the default."""
     page_bytes: int | None = None
     """If set, a larger page is requested again with fewer objects. Only `body` limits a page of one object."""
 
@@ -72,7 +72,7 @@ class Transport:
         self._late = False
 
     def send(self, method: str, url: str, headers: dict[str, str], body: Any = None, *, seconds: float) -> Response:
-        """One request and its whole answer, whatever the status, within `seconds`."""
+        """Send one request and return its complete response within `seconds`, regardless of the status."""
         read = min(self._limits.read, seconds)
         with self._exchange(partial(self._request, method, url, headers, body), read=read, total=seconds) as response:
             return Response(response.status, response.headers, b"" if method == "HEAD" else self._read(response))
@@ -81,12 +81,14 @@ class Transport:
     def stream(
         self, url: str, headers: dict[str, str], *, seconds: float
     ) -> "Iterator[tuple[Response, Iterator[bytes]]]":
-        """One GET whose body arrives in pieces for at most `seconds`; the answer's own body is empty."""
+        """Send a GET and yield its response, with an empty body, and an iterator of body chunks,
+        for at most `seconds`.
+        """
         with self._exchange(partial(self._request, "GET", url, headers, None), read=seconds, total=seconds) as response:
             yield Response(response.status, response.headers, b""), iter(lambda: response.read1(_PIECE), b"")
 
     def close(self) -> None:
-        """Shut everything down, also under the hands of the thread that is waiting for an answer."""
+        """Close all connections, aborting a request that another thread is waiting for."""
         self._stop()
         self._pools.clear()
         if self._brake is not None:
@@ -119,12 +121,12 @@ class Transport:
             raise ConnectionFailed(f"no complete response within {total:.0f}s{self._route()}")
 
     def _route(self) -> str:
-        """For errors: a proxy from the environment is easily overlooked."""
+        """Return an error suffix that names the proxy, if any. A proxy from the environment is easily overlooked."""
         return f", through proxy {split_login(self.endpoint.proxy)[0]}" if self.endpoint.proxy else ""
 
     def _request(self, method: str, url: str, headers: dict[str, str], body: Any, timeout: Timeout) -> BaseHTTPResponse:
         text = None if body is None else json.dumps(body)
-        once = {"retries": False, "preload_content": False}  # without retries a redirect is an answer, too
+        once = {"retries": False, "preload_content": False}  # without retries, redirects are not followed
         return self._pools.urlopen(method, url, body=text, headers=headers, timeout=timeout, **once)
 
     def _read(self, response: Any) -> bytes:
@@ -151,7 +153,7 @@ class Transport:
             raise TimeoutError from None
 
     def _opened(self, connection: socket.socket) -> None:
-        """Keep a second handle: TLS takes the first one over, but a shutdown reaches both."""
+        """Keep a duplicate handle of a new socket. TLS takes over the original, but a shutdown affects both."""
         if self._brake is not None:
             self._brake.close()
         self._brake = connection.dup()
@@ -164,13 +166,16 @@ class Transport:
         self._hang_up()
 
     def _let_go(self) -> None:
-        """While this handle is open, a server that sends without end fills our buffer and never learns that we left."""
+        """Close the duplicate socket handle.
+
+        While it is open, a server that keeps sending fills the buffer and never notices the disconnect.
+        """
         brake, self._brake = self._brake, None
         if brake is not None:
             brake.close()
 
     def _hang_up(self) -> None:
-        """Closing the other handle is not enough: the server would not notice while this one is open."""
+        """Shut the socket down. Closing the original handle would not disconnect it while the duplicate is open."""
         if self._brake is not None:
             with suppress(OSError):  # closed already
                 self._brake.shutdown(socket.SHUT_RDWR)
@@ -190,7 +195,7 @@ def _connect(connect: Callable[[], socket.socket], dialing: Future[socket.socket
 
 
 def _cause(error: BaseException) -> str:
-    """The innermost sentence of a chain like ProtocolError('Connection broken', ConnectionResetError(104, …))."""
+    """Return the innermost message of an exception chain such as ProtocolError('…', ConnectionResetError(104, …))."""
     while (inner := error.__cause__ or error.__context__) is not None:
         error = inner
     if isinstance(error, ssl.SSLCertVerificationError):  # its reason is only that verification failed

@@ -1,7 +1,7 @@
-"""Watches that only wake: an event says "look again at this kind", a list then decides.
+"""Watches that only trigger polls: an event marks its kind as changed, and a fresh list provides the data.
 
-One daemon thread per watched kind. Contents of events are dropped unread; of bookmarks only the resourceVersion is
-kept, so that the next watch begins where the last one ended.
+Each watched kind has one daemon thread. Event contents are discarded unread. Only a bookmark's resourceVersion is kept,
+so that the next watch resumes where the last one ended.
 """
 
 import random
@@ -18,17 +18,20 @@ from guards.kube.api.transport import Response
 from guards.kube.errors import KubeError
 
 COALESCE = 0.2
-"""Seconds after the first event in which further ones join it."""
+"""The seconds after a first watch event during which further events are batched with it."""
 LONGEST_BACKOFF = 30.0
 SECONDS = (300, 600)
-"""Of one watch, by chance: not all of them begin anew at once."""
+"""The range in seconds of a watch's random timeout, so that the watches do not all restart at once."""
 SHORTEST_WATCH = 5.0
-"""Seconds; a watch that ends sooner counts as failed, or a server that hangs up at once would be asked in a loop."""
+"""The seconds that a watch must last to count as successful.
+
+This avoids a tight loop if the server disconnects at once.
+"""
 HEAD = 4096
-"""Bytes kept of one line: a bookmark is shorter, everything longer is an event."""
+"""The bytes kept of each line of a watch stream. A bookmark is shorter, so any longer line is an event."""
 
 Open = Callable[[int | None, int], AbstractContextManager[tuple[Response, Iterator[bytes]]]]
-"""Begin a watch from this resourceVersion (None: any) for this many seconds."""
+"""A function that starts a watch from a resourceVersion (None for any) for a number of seconds."""
 
 
 class Alarm:
@@ -58,18 +61,18 @@ class Alarm:
 
 @dataclass(frozen=True, slots=True)
 class Collection:
-    """The objects of one kind, as far as they are watched."""
+    """The watched objects of one kind, with the functions to start a watch and to get their latest list version."""
 
     kind: Kind
     begin: Open
     listed: Callable[[], int | None]
-    """The resourceVersion of their newest list; None = there was none."""
+    """A function that returns the resourceVersion of the latest list, or None if there was none."""
 
 
 class Watcher:
-    """Watches one kind for the life of the process; every failure is survived, and a gap counts as a change.
+    """Watches one kind for the life of the process. It restarts after any failure, and treats a gap as a change.
 
-    `turn` returns when the next watch may begin.
+    `turn` blocks until the next watch may start.
     """
 
     def __init__(
@@ -84,7 +87,10 @@ class Watcher:
         self._monotonic, self._stop = monotonic, stop
         self._bookmark = 0
         self._refused = 0
-        """Events since this version are lost: the kind is listed again, and watched from anywhere newer."""
+        """The resourceVersion that the server rejected as expired.
+
+        The kind is relisted, and watched from any newer version.
+        """
         self._lost = False
 
     def run(self) -> None:
@@ -96,7 +102,7 @@ class Watcher:
                 self._once()
                 failed = self._monotonic() - started < SHORTEST_WATCH
             except Exception:
-                # Also our own mistakes: a dead thread would silently cost every early wake.
+                # Catch bugs too: a dead thread would silently disable all early wake-ups.
                 failed, self._lost = True, True
             failures = failures + 1 if failed else 0
             if failed:
@@ -125,11 +131,11 @@ class Watcher:
         self._mark(self._of.kind)
         if line.startswith(b'{"type":"ERROR"'):
             self._refused = max(begun_at, self._bookmark)
-            raise KubeError  # as after every other failure, `run` begins anew
+            raise KubeError  # `run` restarts the watch, as after any other failure
 
 
 def lines(pieces: Iterable[bytes]) -> Iterator[bytes]:
-    """The lines of a stream, each cut to its first HEAD bytes however long it is."""
+    """Yield the lines of a stream, each truncated to its first HEAD bytes."""
     head = b""
     for piece in pieces:
         *ended, rest = piece.split(b"\n")
@@ -142,7 +148,7 @@ def lines(pieces: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def bookmark(line: bytes) -> int:
-    """The resourceVersion of a bookmark; 0 for everything else."""
+    """Return the resourceVersion of a bookmark line, or 0 for any other line."""
     if not line.startswith(b'{"type":"BOOKMARK"'):
         return 0
     try:

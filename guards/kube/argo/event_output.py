@@ -31,7 +31,7 @@ def events_of(node: Object) -> list[Event]:
 
 
 def end_of(node: Object) -> Ended | None:
-    """Return the last event, without the cost of decoding the others."""
+    """Return the node's `end` event, or None, without decoding the other events."""
     return next((event for event in _decoded(_rows(node)[-1:]) if isinstance(event, Ended)), None)
 
 

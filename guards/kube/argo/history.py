@@ -17,11 +17,11 @@ NO_EVENTS = "an attempt left no readable events: its pod was killed, or it ran a
 class History:
     events: tuple[Event, ...]
     missing: tuple[str, ...]
-    """Which parts are lost, and why."""
+    """Descriptions of the parts of the history that are lost, and why."""
 
 
 def history(workflow: Object) -> History:
-    """Raises Malformed."""
+    """Return the events of a finished Workflow and the gaps in them. Raise Malformed if it cannot be parsed."""
     if not _ends(workflow):
         gaps = (f"{step}: {text}" for at, step, text in log_of(workflow) if at is None)
         return History(tuple(_from_timeline(workflow)[0]), tuple(gaps))
@@ -36,10 +36,10 @@ def history(workflow: Object) -> History:
 
 
 def replaced(workflow: Object) -> int | None:
-    """Return how many machines a finished run replaced; None if nothing recorded it.
+    """Return how many machines a finished run replaced, or None if that was not recorded.
 
-    The `end` events and the exit hook's output are readings of one counter that only rises, and any of them may be
-    lost. The counter of earlier releases missed machines, so their timeline is counted too.
+    The `end` events and the exit hook's output all report one increasing counter, and any of them may be lost. The
+    counter of earlier releases missed machines, so their timeline is counted too.
     """
     readings = [int(value) for node in nodes_of(workflow) if (value := output(node, "replaced")).isdecimal()]
     if ends := _ends(workflow):
@@ -56,7 +56,7 @@ def updated(workflow: Object) -> int:
 
 
 def _ends(workflow: Object) -> list[Ended]:
-    """Empty if the image or the WorkflowTemplate is of an earlier release."""
+    """Return the `end` events of all pods. Empty if the image or the WorkflowTemplate is from an earlier release."""
     return [end for _, pod in pods_of(workflow) if (end := end_of(pod))]
 
 

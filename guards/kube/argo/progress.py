@@ -12,7 +12,7 @@ TRIES = 3
 
 
 def count_as_one(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
-    """Reduce a finished step to 1/1. Argo would count all the pods that it still expected as done.
+    """Set a finished step's progress to 1/1. Otherwise Argo would count all the pods that it still expected as done.
 
     Argo's sidecar reports the progress file only once a minute, and not at the end.
     """

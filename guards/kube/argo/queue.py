@@ -1,4 +1,4 @@
-"""The time that a run spends waiting for a slot of `maxConcurrentClusters`, read from its nodes."""
+"""The time that a run waits for the `maxConcurrentClusters` semaphore, read from its Workflow nodes."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -11,14 +11,17 @@ from guards.kube.ports import Object
 from guards.semaphore import LIMIT
 
 NOTICEABLE = timedelta(seconds=3)
-"""Argo may need a moment between two nodes even if a slot is free."""
+"""The shortest delay that counts as queueing.
+
+Argo may need a moment between two nodes even if the semaphore is free.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Queued:
     since: datetime
     until: datetime | None
-    """None while the run waits."""
+    """The time at which the run left the queue. None while it is still waiting."""
 
     def __str__(self) -> str:
         waited = f"waited {format_duration(self.until - self.since)}" if self.until else "is waiting"
@@ -26,7 +29,7 @@ class Queued:
 
 
 def stays(workflow: Object) -> Iterator[Queued]:
-    """Yield each stay in the queue, oldest first; a run queues again after a suspension. Raises Malformed."""
+    """Yield each period spent in the queue, oldest first. A run queues again after a suspension. Raises Malformed."""
     nodes = nodes_of(workflow)
     for node in oldest_first(queue_nodes(nodes)):
         since = instant(node, "startedAt")

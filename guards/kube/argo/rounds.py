@@ -1,4 +1,4 @@
-"""The nodes of rounds and hooks in the run's own Workflow."""
+"""Read the state of rounds and hooks from the nodes of the run's own Workflow."""
 
 import json
 import re
@@ -13,24 +13,27 @@ from guards.parameters import SCOPES
 from guards.stages import MACHINE, NEXT, NUMBER, POOL, REFERENCED, ROUNDS
 
 FULL = 900_000
-"""Bytes of a Workflow whose nodes are compressed. Argo fails one of 1 MiB, and the last steps need room too."""
+"""The size in bytes at which a Workflow with compressed nodes is full.
+
+Argo fails at 1 MiB, and the last steps need room.
+"""
 PHASES = {phase.template: phase for phase in Phase}
 _BAD = ("Failed", "Error")
 _IN_REFERENCE = re.compile(rf"\]\.{REFERENCED}[\[.(]")
 
 
 def is_referenced(node: Object) -> bool:
-    """Return whether the node is inside a `templateRef` hook, whose templates can have the names of ours."""
+    """Return whether the node is inside a `templateRef` hook, whose template names may collide with this project's."""
     return bool(_IN_REFERENCE.search(text(node, "name")))
 
 
 def template_of(node: Object) -> str:
-    """Return the name of the node's template, if that is one of our WorkflowTemplate."""
+    """Return the node's template name. Empty if the node is inside a `templateRef` hook."""
     return "" if is_referenced(node) else text(node, "templateName")
 
 
 def display_of(workflow: Object, nodes: Object) -> Display:
-    """Return what the Workflow shows of the rounds. `nodes` are its nodes by id. Raises Malformed."""
+    """Return the state of the Workflow's rounds and hooks. `nodes` are its nodes by ID. Raises Malformed."""
     running = {template_of(node) for node in nodes.values() if text(node, "phase") in ("Pending", "Running")}
     stored = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
     # Argo creates the rounds together with the step, whose pod can start before either node is stored.
@@ -46,7 +49,7 @@ def display_of(workflow: Object, nodes: Object) -> Display:
 
 
 def shown(nodes: Object) -> int:
-    """Return the highest number of a round that the Workflow has taken up."""
+    """Return the highest round number that the Workflow has started."""
     chosen = (node for node in nodes.values() if (template_of(node), text(node, "phase")) == (NEXT, "Succeeded"))
     return max((_number(output(node, NUMBER)) for node in chosen), default=0)
 
@@ -64,7 +67,7 @@ def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
 
 
 def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
-    """Yield the phases that have finished. With `run`, only those that were called for that Workflow."""
+    """Yield a HookRun for each finished hook phase. With `run`, yield only those called for that Workflow."""
     for node_id, node in nodes.items():
         phase = PHASES.get(template_of(node))
         if phase is None or text(node, "type") != "Steps" or text(node, "phase") not in ("Succeeded", *_BAD):
@@ -83,7 +86,10 @@ def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
 
 
 def _failure(nodes: Object, node_id: str, phase: Phase) -> str:
-    """The steps of `afterRollout` continue after a failure, so its own node does not tell."""
+    """Return a description of the phase's failed hook. Empty if all succeeded.
+
+    The `afterRollout` steps continue after a failure, so that phase's own node does not show it.
+    """
     node = nodes[node_id]
     if text(node, "phase") not in _BAD and phase is not Phase.AFTER_ROLLOUT:
         return ""

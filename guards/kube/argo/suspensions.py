@@ -1,4 +1,4 @@
-"""The waits of a Workflow: what it waits for now, and what people have approved by resuming it."""
+"""Read a Workflow's suspensions: what it is waiting for, and which stops operators have approved by resuming it."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -20,7 +20,7 @@ class Suspension:
     key: str
     since: datetime | None
     watched: bool = False
-    """The `wait` step runs meanwhile. Templates of earlier releases have none."""
+    """Whether the `wait` step runs during the suspension. Templates of earlier releases have no such step."""
 
     @property
     def needs_approval(self) -> bool:
@@ -28,17 +28,17 @@ class Suspension:
 
     @property
     def spec(self) -> str:
-        """The id of the spec that resuming approves."""
+        """Return the ID of the spec that resuming this suspension approves."""
         return self.key.partition(":")[0]
 
 
 def is_active(node: Object) -> bool:
-    """Return whether the node is one of our Suspend nodes and has not ended."""
+    """Return whether the node is a running approval or window Suspend node."""
     return _is_wait(node) and text(node, "phase") == "Running"
 
 
 def active(workflow: Object) -> Suspension | None:
-    """Return what the run is suspended for, unless it is being stopped. Raises Malformed."""
+    """Return the run's current suspension, or None if it has none or is being stopped. Raises Malformed."""
     if text(workflow, "spec", "shutdown"):
         return None
     nodes, released = nodes_of(workflow), _released(workflow)
@@ -55,7 +55,7 @@ def _suspension(step: str, node: Object, *, watched: bool) -> Suspension:
 
 
 def approved(workflow: Object, without: str = "") -> frozenset[str]:
-    """Return the stops that a person has resumed. `without`: the id of one more node that approves nothing."""
+    """Return the stops that an operator has approved. `without` is the ID of an additional approval node to ignore."""
     void = _released(workflow).union(filter(None, [without]))
     asked = (node for node in nodes_of(workflow) if _is_approval(node) and not _is_copy(node, workflow))
     resumed = (node for node in asked if text(node, "phase") == "Succeeded" and input_of(node, "id") not in void)
@@ -80,19 +80,25 @@ def requested(workflow: Object) -> Approval | None:
 
 
 def can_suspend(workflow: Object) -> bool:
-    """Return False if the WorkflowTemplate cannot wait: it would take a suspended step for a finished one."""
+    """Return whether the WorkflowTemplate supports waits.
+
+    One that does not would treat a suspended step as finished.
+    """
     names = {text(each, "name") for each in items(workflow, "status", "storedWorkflowTemplateSpec", "templates")}
     return not names or WINDOW in names or names >= {WAIT, WAITING}
 
 
 def _released(workflow: Object) -> set[str]:
-    """The global output keeps the latest id when `argo retry` deletes the attempt that wrote it."""
+    """Return the IDs of the approval nodes that the `wait` step has released.
+
+    The global output keeps the latest ID even if `argo retry` deletes the attempt that wrote it.
+    """
     attempts = (node for node in nodes_of(workflow) if text(node, "templateName") == WAIT)
     return {output(each, RELEASED) for each in (*attempts, mapping(workflow, "status"))} - {""}
 
 
 def _is_copy(node: Object, workflow: Object) -> bool:
-    """Nodes that `argo resubmit --memoized` has copied name another run."""
+    """Return whether `argo resubmit --memoized` copied the node from another run."""
     return input_of(node, "run") != text(workflow, "metadata", "uid")
 
 

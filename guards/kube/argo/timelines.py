@@ -1,4 +1,4 @@
-"""What the steps of a Workflow have said, read from the outputs of its nodes: each attempt is a node of its own."""
+"""Read the log lines of a Workflow's steps from their node outputs. Each attempt has its own node."""
 
 import re
 from collections.abc import Iterator
@@ -17,7 +17,10 @@ NOTHING = "(no timeline: Argo collects no outputs of a pod that was killed; its 
 
 
 def lines(workflow: Object, uid: str) -> Iterator[str]:
-    """Step by step, attempt by attempt, oldest first: a heading, then what the attempt said. None of another `uid`."""
+    """Yield a heading and the log lines for each attempt of each step, oldest first.
+
+    Yield nothing if the UID differs.
+    """
     for step, attempts in executions(workflow) if text(workflow, "metadata", "uid") == uid else ():
         pods = oldest_first(node for node in attempts if text(node, "type") == "Pod")
         for number, node in enumerate(pods, 1):
@@ -35,12 +38,12 @@ def _heading(what: str, node: Object) -> str:
 
 
 def said_by(node: Object) -> list[str]:
-    """What one attempt said, or why nobody knows."""
+    """Return one attempt's log lines, or a note that explains why they are missing."""
     return output(node, OUTPUT).splitlines() or [NOTHING]
 
 
 def log_of(workflow: Object) -> Iterator[tuple[datetime | None, str, str]]:
-    """Yield time, step and text of each line. A line without a time stands for missing lines. Raises Malformed."""
+    """Yield the time, step and text of each log line. A line without a time marks missing lines. Raises Malformed."""
     began = created(workflow)
     for step, pod in pods_of(workflow):
         for row in said_by(pod):

@@ -1,4 +1,4 @@
-"""How our own Workflow ended, read from its nodes: the exit hook's view of the steps."""
+"""Determine the result of the run's own Workflow from its nodes, as the exit hook sees them."""
 
 import base64
 import gzip
@@ -26,23 +26,23 @@ from guards.suspension import SUSPEND, WAIT
 
 STEPS = ("preflight", "control-plane", "workers", WAIT)
 SETTLE = timedelta(seconds=30)
-"""The controller writes the nodes it has just finished within this time, else the outcome is unknown."""
+"""The time allowed for Argo's controller to store the nodes that just finished. After that the outcome is unknown."""
 
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _INDEX = re.compile(r"\[(\d+)\]")
 _OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
-"""The paths of the nodes in a round, whose failure the step beside it judges, and in the exit handler."""
+"""The pattern of node paths inside the exit handler or a round. The supervising step evaluates a round's failure."""
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _BAD = ("Failed", "Error")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
-"""Types of the nodes that fail by themselves. A group only repeats the failure of a member."""
+"""The node types that can fail on their own. A group node only repeats the failure of a member."""
 _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGED, Decision.SCALING)
-"""What preflight may decide for the run to end well at once. Anything else, also no decision at all, may not."""
+"""The preflight decisions with which a run succeeds immediately. Any other decision, or none, does not qualify."""
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """The last word of one step: its phase, and message and outputs of its last attempt."""
+    """The result of one step: its phase, and the message and outputs of its last attempt."""
 
     name: str
     phase: str
@@ -50,12 +50,12 @@ class Step:
     summary: str
     decision: str
     node: Object = field(default_factory=dict, compare=False, repr=False)
-    """The last attempt."""
+    """The Workflow node of the step's last attempt."""
     pods: int = field(default=0, compare=False)
 
 
 def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Result:
-    """The run's exit code and sentence; non-zero also when the outcome cannot be established."""
+    """Return the run's exit code and status message. The code is also non-zero if the outcome cannot be determined."""
     where = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
     if not parameters.workflow_name or not parameters.workflow_namespace or not parameters.workflow_uid:
         return Result(Exit.USAGE, "report needs --workflow-name, --workflow-namespace and --workflow-uid")
@@ -79,7 +79,7 @@ def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Paramete
 
 
 def judge(workflow: Object, parameters: Parameters) -> Result | None:
-    """The result that the nodes tell; None while a step has not ended. The first step that failed decides."""
+    """Return the run's result from its nodes, or None while a step is unfinished. The first failed step decides."""
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
         return Result(Exit.BUG, f"Workflow {parameters.workflow_name} was recreated with another UID")
     result = without_slot(workflow) or _of_steps(workflow, parameters)
@@ -89,7 +89,7 @@ def judge(workflow: Object, parameters: Parameters) -> Result | None:
 
 
 def _with_after_rollout(workflow: Object, result: Result) -> Result:
-    """Add the failure of an `afterRollout` hook, or of the step that starts them."""
+    """Return the result extended with any failure of an `afterRollout` hook, or of the step that starts them."""
     nodes = nodes_by_id(workflow)
     failures = [each.failure for each in hook_runs(nodes) if each.phase is Phase.AFTER_ROLLOUT and each.failure]
     ended = ((template_of(node), text(node, "type"), text(node, "phase")) for node in nodes.values())
@@ -128,7 +128,7 @@ def _added_step_failure(workflow: Object) -> Result | None:
 
 
 def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
-    """Return the nodes that ask for a slot of the semaphore. A run in watch mode skips them."""
+    """Return the nodes that wait for the fleet's semaphore. A run in watch mode skips them."""
     return [node for node in nodes if text(node, "templateName") in QUEUES and text(node, "type") == "Steps"]
 
 
@@ -160,7 +160,10 @@ def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
 
 
 def _of_finished(steps: list[Step]) -> Result | None:
-    """A preflight can also follow the control plane. If it finds the workers converged, the rollout is complete."""
+    """Return the result of a run whose steps all succeeded, or None if more steps must follow.
+
+    A preflight can also follow the control plane. If it finds the workers converged, the rollout is complete.
+    """
     for index, step in enumerate(steps):
         if step.name == "preflight" and step.decision in _NOTHING_TO_DO:
             if index and step.decision == Decision.CONVERGED:
@@ -178,9 +181,9 @@ def _stopped_while_waiting(parameters: Parameters) -> Result:
 
 
 def read_steps(workflow: Object) -> list[Step]:
-    """Return the executions that still count, oldest first.
+    """Return the step executions that are not superseded, oldest first.
 
-    A preflight starts the run again. Inside the workers' scope it starts only that scope again.
+    A preflight restarts the run. Inside the workers' scope, it restarts only that scope.
     """
     found: list[Step] = []
     for name, nodes in executions(workflow):
@@ -199,7 +202,7 @@ def _is_of_workers(step: Step) -> bool:
 
 
 def attempts(workflow: Object, steps: Iterable[str]) -> int:
-    """Pods that were started for these steps so far, our own included."""
+    """Count the pods started for these steps so far, including the current one."""
     return sum(text(node, "type") == "Pod" and text(node, "templateName") in steps for node in nodes_of(workflow))
 
 
@@ -236,9 +239,10 @@ def nodes_of(workflow: Object) -> list[Object]:
 
 
 def nodes_by_id(workflow: Object) -> Object:
-    """All nodes. Argo packs them (gzip, base64) when the Workflow would be larger than 1 MiB otherwise.
+    """Return all of the Workflow's nodes by ID, unpacking them if necessary.
 
-    Raises Malformed where they cannot be unpacked, or are in Argo's database: none to be seen is not none.
+    Argo compresses them (gzip, base64) if the Workflow would exceed 1 MiB. Raise Malformed if they cannot be unpacked
+    or are offloaded to Argo's database: unreadable nodes must not be mistaken for none.
     """
     packed = text(workflow, "status", "compressedNodes")
     found = mapping(workflow, "status", "nodes") or (_unpacked(packed) if packed else {})
@@ -266,7 +270,7 @@ def _unpacked(packed: str) -> Object:
 
 
 def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str | None:
-    """Why a step that still runs may not act any more: a zombie of a finished step, or a Workflow that is stopped."""
+    """Return why this pod may no longer act, such as a finished step or a stopped Workflow, or None if it may."""
     where = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
         return f"{where} was recreated with another UID"
@@ -282,12 +286,12 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
 
 
 def is_suspended(workflow: Object) -> bool:
-    """Return whether somebody has used Argo's Suspend, which leaves running pods alone. Raises Malformed."""
+    """Return whether the Workflow has Argo's Suspend set, which does not affect running pods. Raises Malformed."""
     return flag(workflow, "spec", "suspend")
 
 
 def _step(name: str, nodes: list[Object]) -> Step:
-    """With a retryStrategy a step is a node of type Retry above one node for each attempt."""
+    """Build a Step from its nodes. With a retryStrategy, a step is one Retry node plus one node per attempt."""
     over = next((node for node in nodes if text(node, "type") == "Retry"), None)
     attempts = oldest_first(node for node in nodes if node is not over)
     last = attempts[-1] if attempts else over
@@ -314,9 +318,10 @@ def _failure(step: Step) -> Result:
 
 
 def of_message(message: str, node: Object | None = None) -> Result | None:
-    """Return the result of a failed pod; None unless `message` (`main: Error (exit code 3): …`) has one of our codes.
+    """Return a failed pod's result, or None unless `message` (`main: Error (exit code 3): …`) has a known exit code.
 
-    The exit code is always Argo's. The reason and the commands come from the node's `end` event, if it has that code.
+    The exit code always comes from Argo. The reason and the commands come from the node's `end` event, if it has the
+    same code.
     """
     match = _CODE.search(message)
     if match is None or int(match[1]) not in set(Exit) or int(match[1]) == Exit.DONE:

@@ -1,4 +1,4 @@
-"""Rows -> Snapshot: owner chains verified by UID, each machine compared with what its pool wants. Pure."""
+"""Join parsed rows into a Snapshot: verify owner chains by UID, and compare each machine with its pool's spec. Pure."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, fields, replace
@@ -18,12 +18,15 @@ from guards.kube.capi.templates import Fingerprints, template_fingerprint
 from guards.parameters import Role, Scope
 
 UNSEEN = Sight()
-"""A Machine without conditions."""
+"""The health status of a Machine that has no conditions."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """All rows of one look. `control_plane` None: the Cluster has no supported one, or it is out of scope."""
+    """The parsed objects of one poll.
+
+    `control_plane` is None if the Cluster has no supported one, or it is out of scope.
+    """
 
     cluster: ClusterFacts
     control_plane: PoolRow | None
@@ -34,23 +37,23 @@ class Rows:
     infrastructure: Mapping[Reference, Reference | None]
     health_checks: tuple[HealthCheckRow, ...] = ()
     unknown: tuple[str, ...] = ()
-    """Why it cannot be told what some control-plane machines were made from."""
+    """The reasons why the templates of some control-plane machines cannot be determined."""
     events: Mapping[str, MachineEvent] | None = None
-    """As in the adapter's ControlPlane."""
+    """The provider's explanatory event for each Machine, by name. None if events cannot be read."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Owners:
-    """Who may own a Machine of this Cluster, by UID."""
+    """The possible owners of this Cluster's Machines, indexed by UID."""
 
     deployments: Mapping[str, PoolRow]
     sets: Mapping[str, PoolRow]
     sets_of: Mapping[str, list[PoolRow]]
     """UID of a MachineDeployment -> its MachineSets."""
     why: machine_sets.Reasons
-    """UID of a MachineSet -> why its machines are replaced."""
+    """The reasons why each MachineSet's machines are outdated, by MachineSet UID."""
     assessment: Assessment
-    """Of the control plane."""
+    """The adapter's assessment of the control plane."""
 
 
 def assemble(rows: Rows, taken_at: datetime, server_ahead: timedelta = timedelta(0)) -> Snapshot:
@@ -218,7 +221,7 @@ def _machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> 
 
 
 def _belongs(row: MachineRow, rows: Rows, owners: _Owners) -> tuple[str, str, tuple[str, ...]]:
-    """(pool, why it is foreign, why it is outdated)."""
+    """Return the machine's pool name, the reason why it is orphaned, and the reasons why it is outdated."""
     if row.cluster != rows.cluster.name:
         return "", f"belongs to Cluster {row.cluster or '(none)'} by spec.clusterName", ()
     if rows.control_plane and _is_of(row, rows.control_plane):

@@ -10,9 +10,12 @@ from guards.text import printable
 from guards.values import Ready
 
 LONGEST_REASON = 200
-"""Characters of a condition's own words that a fact keeps."""
+"""The maximum number of characters kept from a condition's message."""
 LONGEST_CAUSE = 320
-"""Characters. The longest preflight message of a MachineSet, on version skew, has about 230."""
+"""The maximum length of a cause in characters.
+
+The longest MachineSet preflight message (version skew) has about 230.
+"""
 
 _BOOTSTRAP = ("BootstrapConfigReady", "BootstrapReady")
 _UNINFORMATIVE_REASONS = {"NotReady", "NoReasonReported", "WaitingForDataSecret", "WaitingForInfrastructure"}
@@ -84,7 +87,7 @@ def infrastructure_cause(item: Object, version: str) -> str:
 
 
 def missing_node_cause(item: Object, version: str, limit: int) -> str:
-    """Return which Node Cluster API waits for."""
+    """Return Cluster API's message about the Node that it is waiting for."""
     own = condition(item, NEW[version], "NodeHealthy").message
     return one_line(own or _summary(condition(item, NEW[version], "Ready").message).get("NodeHealthy", ""), limit)
 

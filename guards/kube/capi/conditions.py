@@ -1,4 +1,4 @@
-"""Conditions of both API versions as one thing. A missing one reads as Unknown; of duplicates the worst counts."""
+"""Read conditions uniformly from both API versions. A missing one is Unknown, and the worst of duplicates wins."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -12,7 +12,7 @@ _BADNESS = {Ready.TRUE: 0, Ready.UNKNOWN: 1, Ready.FALSE: 2}
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """`found` is False when the object does not carry the condition at all."""
+    """One status condition. `found` is False if the object does not have the condition."""
 
     status: Ready = Ready.UNKNOWN
     reason: str = ""
@@ -20,26 +20,26 @@ class Condition:
     since: datetime | None = None
     found: bool = False
     generation: int | None = None
-    """Its observedGeneration."""
+    """The condition's observedGeneration."""
 
 
 MISSING = Condition()
 
 
 NEW = {"v1beta2": ("status", "conditions"), "v1beta1": ("status", "v1beta2", "conditions")}
-"""Where the v1beta2-style conditions of a Cluster API object are, by the version it is read at."""
+"""The path of a Cluster API object's v1beta2-style conditions, by API version."""
 OLD = {"v1beta2": ("status", "deprecated", "v1beta1", "conditions"), "v1beta1": ("status", "conditions")}
-"""Where the older ones are, which know neither the Node nor a deletion."""
+"""The path of the older v1beta1-style conditions, by API version. Their Ready ignores the Node and deletion."""
 
 
 def condition(item: Object, where: tuple[str, ...], kind: str) -> Condition:
-    """The condition of this type."""
+    """Return the condition of this type: the worst one if there are duplicates, or MISSING if there is none."""
     found = [_read(entry) for entry in items(item, *where) if entry.get("type") == kind]
     return max(found, key=lambda one: _BADNESS[one.status], default=MISSING)
 
 
 def by_type(item: Object, where: tuple[str, ...]) -> dict[str, Condition]:
-    """Return all conditions of one list."""
+    """Return all conditions in the list at `where`, by type."""
     return {kind: condition(item, where, kind) for kind in (text(entry, "type") for entry in items(item, *where))}
 
 

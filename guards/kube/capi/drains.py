@@ -1,4 +1,4 @@
-"""How long Cluster API drains a machine before it goes on without."""
+"""Read the timeout after which Cluster API stops draining a machine and continues its deletion."""
 
 from datetime import timedelta
 
@@ -10,7 +10,10 @@ PER_MACHINE = ("spec", "template", "spec")
 
 
 def drain_timeout(item: Object, version: str, spec: tuple[str, ...] = PER_MACHINE) -> timedelta | None:
-    """Of the Machine spec at `spec`, by default a MachineDeployment's; None if absent or 0. Raises Malformed."""
+    """Return the drain timeout of the Machine spec at `spec`, by default a MachineDeployment's template.
+
+    None if it is absent or 0. Raises Malformed.
+    """
     if version == "v1beta2":
         return seconds(item, *spec, "deletion", "nodeDrainTimeoutSeconds") or None
     path = (*spec, "nodeDrainTimeout")

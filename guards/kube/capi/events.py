@@ -1,6 +1,6 @@
-"""Events on the Machine and on the Cluster: seen by `kubectl describe`, kept by whoever collects them.
+"""Record Kubernetes Events on the Machine and the Cluster, for `kubectl describe` and event collectors.
 
-One that cannot be created changes nothing: the Lease and the Workflow are the record.
+A failure to create one is ignored, because the Lease and the Workflow are the authoritative record.
 """
 
 from dataclasses import dataclass
@@ -19,14 +19,14 @@ from guards.parameters import Parameters
 from guards.text import cut, printable
 
 NOTE_LIMIT = 1_024
-"""Bytes; the API server takes no more."""
+"""The maximum size in bytes of an Event's note that the API server accepts."""
 REPORTER = "capi-rollout"
 
 
 @dataclass(frozen=True, slots=True)
 class _News:
     key: str
-    """Part of the Event's name: the same news twice is AlreadyExists."""
+    """A part of the Event's name, so that creating the same Event twice fails with AlreadyExists."""
     action: str
     reason: str
     note: str
@@ -34,7 +34,7 @@ class _News:
 
 
 def announce(cluster: ManagementCluster, clock: Clock, parameters: Parameters, snapshot: Snapshot, act: Act) -> None:
-    """An act, on both objects."""
+    """Record a remediation action as an Event on both the Machine and the Cluster."""
     about = ((MACHINE, act.machine, act.uid), (CLUSTER, snapshot.cluster.name, snapshot.cluster.uid))
     for kind, name, uid in about:
         key = f"{act.action}-{act.uid[:8]}-{kind.name.lower()}"
@@ -45,7 +45,7 @@ def announce(cluster: ManagementCluster, clock: Clock, parameters: Parameters, s
 
 
 def announce_wait(cluster: ManagementCluster, clock: Clock, look: Look, message: Message) -> None:
-    """That a run stands still, and why, on the Cluster. Only a Workflow tells: on a laptop nothing is written."""
+    """Record an Event on the Cluster with the reason why the run is waiting. Do nothing outside a Workflow."""
     about = (CLUSTER, look.snapshot.cluster.name, look.snapshot.cluster.uid)
     if look.parameters.workflow_uid:
         _tell(
@@ -54,7 +54,7 @@ def announce_wait(cluster: ManagementCluster, clock: Clock, look: Look, message:
 
 
 def announce_end(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> None:
-    """How a run ended, on the Cluster, in the words of its log."""
+    """Record the run's result as an Event on the Cluster, with the same message as the log."""
     good = result.exit is Exit.DONE
     reason = "RolloutDone" if good else "RolloutEnded"
     note = result.text if good else f"exit {int(result.exit)}: {result.text}"

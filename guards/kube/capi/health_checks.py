@@ -1,4 +1,4 @@
-"""MachineHealthChecks: what else may delete a Machine of this Cluster, and after how long without a node."""
+"""Read the MachineHealthChecks that may delete this Cluster's Machines, and their timeouts."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ from guards.kube.ports import Object
 from guards.labels import Selector
 
 DEFAULT_STARTUP = timedelta(minutes=10)
-"""Cluster API's own, where the field is absent."""
+"""Cluster API's default node startup timeout, which applies if the field is absent."""
 _LOST_IN_A_REBOOT = ("Ready", "NodeReady", "NodeHealthy")
 
 
@@ -36,7 +36,7 @@ def health_check_row(item: Object, version: str) -> HealthCheckRow:
 
 
 def _unhealthy_timeouts(item: Object, version: str) -> Iterator[timedelta]:
-    """Yield the timeout of each Node or Machine condition that a reboot fulfils."""
+    """Yield the timeout of each unhealthy Node or Machine condition that a reboot would trigger."""
     checks = ("spec", "checks") if version == "v1beta2" else ("spec",)
     of_node = "unhealthyNodeConditions" if version == "v1beta2" else "unhealthyConditions"
     for row in (*items(item, *checks, of_node), *items(item, *checks, "unhealthyMachineConditions")):
@@ -47,7 +47,7 @@ def _unhealthy_timeouts(item: Object, version: str) -> Iterator[timedelta]:
 
 
 def _startup(item: Object, version: str) -> timedelta | None:
-    """0 disables it."""
+    """Return the check's node startup timeout, or None if it is disabled with 0."""
     if version == "v1beta2":
         given = seconds(item, "spec", "checks", "nodeStartupTimeoutSeconds")
         period = DEFAULT_STARTUP if given is None else given
@@ -58,7 +58,7 @@ def _startup(item: Object, version: str) -> timedelta | None:
 
 
 def go_duration(item: Object, written: str, path: tuple[str, ...]) -> timedelta:
-    """What v1beta1 says in text below `path`."""
+    """Parse a v1beta1 duration string that was read at `path`. Raise Malformed if it is invalid."""
     try:
         return timedelta(seconds=min(go_seconds(written), MAX_SECONDS))
     except ValueError:
@@ -67,14 +67,14 @@ def go_duration(item: Object, written: str, path: tuple[str, ...]) -> timedelta:
 
 
 def selects(check: HealthCheckRow, labels: Mapping[str, str]) -> bool:
-    """Whether the check's label selector matches a Machine with these labels. An unheard-of operator matches."""
+    """Return whether the check's label selector matches a Machine with these labels. An unknown operator matches."""
     return check.selector.matches(labels)
 
 
 def health_checks(
     rows: Iterable[HealthCheckRow], cluster: str, machines: Iterable[tuple[str, Mapping[str, str]]]
 ) -> tuple[HealthCheck, ...]:
-    """The checks of this Cluster, each with the names of the Machines it selects. `machines`: (name, labels)."""
+    """Return this Cluster's checks, each with the Machines that it selects. `machines` holds (name, labels) pairs."""
     known = list(machines)
     return tuple(
         HealthCheck(

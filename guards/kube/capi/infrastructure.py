@@ -1,6 +1,6 @@
-"""Infrastructure machines of whatever kinds the control plane's Machines name: which template each was cloned from.
+"""Find the template that each control-plane infrastructure machine was cloned from, for any provider's kind.
 
-A kind that cannot be read is a reason why nobody can tell, never an error and never "equal".
+A kind that cannot be read makes the result unknown. It is never an error, and never counts as up to date.
 """
 
 from collections.abc import Iterable, Mapping
@@ -13,28 +13,33 @@ from guards.kube.capi.rows import infrastructure_row
 from guards.kube.errors import Forbidden, NotServed
 
 Origins = dict[Reference, Reference | None]
-"""Infrastructure machine -> the template it was cloned from; None where it does not say."""
+"""The template that each infrastructure machine was cloned from, or None if the machine does not record it."""
 
 
 class _CannotTell(Exception):
-    """Why the infrastructure machines of one kind cannot be read."""
+    """Raised with the reason why the infrastructure machines of one kind cannot be read."""
 
 
 @dataclass
 class Infrastructure:
-    """One run's view of them. Raises guards.kube.errors for what is not a property of a kind (an outage)."""
+    """Reads infrastructure machines for one run.
+
+    Raises guards.kube.errors only for general failures, such as an outage.
+    """
 
     listings: Listings
     _granted: set[Kind] = field(default_factory=set)
     _denied: dict[Kind, str] = field(default_factory=dict)
 
     def ask_again(self) -> None:
-        """Somebody may have extended the Role meanwhile."""
+        """Forget the denied permissions, because the Role may have been extended since."""
         self._denied.clear()
 
     def origins(self, named: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
-        """Where the named machines come from, and why that cannot be told of some. A name may be empty: only its kind
-        is meant."""
+        """Return the templates of the named machines, and the reasons why some cannot be determined.
+
+        A reference with an empty name stands for its kind only.
+        """
         found: Origins = {}
         reasons = []
         for sample, needed in _by_kind(named).values():
@@ -50,7 +55,7 @@ class Infrastructure:
         try:
             return self._listed(kind, needed)
         except NotServed:
-            kind = self._served(sample)  # that version has gone; now discovery knows the next one
+            kind = self._served(sample)  # that version was removed, so discover the next one
         try:
             return self._listed(kind, needed)
         except NotServed as error:
@@ -73,7 +78,10 @@ class Infrastructure:
             raise _CannotTell(_not_served(kind, error)) from error
 
     def _check_permissions(self, kind: Kind) -> None:
-        """Asked once when they are there, and every time everything is listed when they are not."""
+        """Raise _CannotTell unless the kind may be read.
+
+        A grant is cached, and a denial is rechecked at each full relist.
+        """
         if kind in self._granted:
             return
         if kind not in self._denied:
@@ -87,7 +95,7 @@ class Infrastructure:
 
 
 def _by_kind(named: Iterable[Reference]) -> Mapping[tuple[str, str], tuple[Reference, dict[str, Reference]]]:
-    """(group, kind) -> (one of its references, name -> reference)."""
+    """Group references by (group, kind), each as one sample reference and the named references by name."""
     found: dict[tuple[str, str], tuple[Reference, dict[str, Reference]]] = {}
     for one in named:
         _, needed = found.setdefault((one.group, one.kind), (one, {}))
@@ -107,6 +115,6 @@ def _not_granted(kind: Kind, why: str) -> str:
 
 
 def _line(kind: Kind) -> str:
-    """What to write into the site file."""
+    """Return the instruction for adding this infrastructure kind to the config file."""
     entry = f"{{group: {kind.group}, version: {kind.versions[0]}, machines: {kind}, templates: {kind}Template}}"
     return f"add to clusters[].infrastructure of rollout.yaml: - {entry}, then capi-rollout export, and sync"

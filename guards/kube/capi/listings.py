@@ -1,4 +1,4 @@
-"""What was listed, kept until something says that it has changed; objects that have not moved are not read again."""
+"""A cache of parsed lists, kept until a kind is marked as changed. Unchanged objects are not parsed again."""
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -12,11 +12,14 @@ from guards.kube.ports import ManagementCluster, Object
 
 T = TypeVar("T")
 Read = Callable[[Object, str], T]
-"""One object and the API version it was served at -> a row."""
+"""A function that parses an object, given the API version at which it was served, into a row."""
 
 
 class Listings:
-    """Rows of one namespace's objects. `pace` counts the lists. Not thread-safe; raises guards.kube.errors."""
+    """A cache of one namespace's parsed objects.
+
+    `pace` counts the lists. Not thread-safe; raises guards.kube.errors.
+    """
 
     def __init__(self, cluster: ManagementCluster, namespace: str, labels: str, pace: Pace) -> None:
         self.cluster, self.namespace, self._labels, self._pace = cluster, namespace, labels, pace
@@ -25,7 +28,7 @@ class Listings:
 
     @property
     def kinds(self) -> frozenset[Kind]:
-        """What is kept."""
+        """Return the kinds that are cached."""
         return frozenset(self._seen)
 
     def forget(self, kinds: Iterable[Kind]) -> None:
@@ -33,23 +36,26 @@ class Listings:
             self._seen.pop(kind, None)
 
     def once(self, kind: Kind, read: Callable[[], T]) -> T:
-        """What `read` gave the last time, or gives now."""
+        """Return the cached value for the kind, calling `read` if there is none."""
         if kind not in self._seen:
             self._seen[kind] = read()
         value: T = self._seen[kind]
         return value
 
     def one(self, kind: Kind, name: str, read: Read[T]) -> T:
-        """One object by name, asked afresh. NotFound."""
+        """Get and parse one object by name, bypassing the cache. Raise NotFound if it does not exist."""
         item = self.cluster.get(kind, self.namespace, name)
         return read(item, served_at(item, kind))
 
     def all(self, kind: Kind, read: Read[T], labels: str | None = None) -> list[T]:
-        """`labels` None: those of the Cluster."""
+        """Return the kind's cached rows, listing them if needed.
+
+        If `labels` is None, use the Cluster's label selector.
+        """
         return self.once(kind, lambda: self._fresh(kind, read, self._labels if labels is None else labels))
 
     def complete(self, kind: Kind, read: Read[T], key: Callable[[T], str], needed: set[str]) -> list[T]:
-        """All rows; listed once more when one that another row refers to is newer than the last list."""
+        """Return all rows, relisting once if the cached list lacks one of the `needed` keys."""
         fresh = kind not in self._seen
         found = self.all(kind, read)
         if not fresh and not needed <= {key(row) for row in found}:
@@ -58,9 +64,10 @@ class Listings:
         return found
 
     def named(self, kind: Kind, read: Read[tuple[T, Any]], needed: dict[str, T]) -> dict[T, Any]:
-        """Rows by their key, and those of the `needed` names for certain: name -> key.
+        """Return the rows by key, getting each object in `needed` (name -> key) individually if the list lacks it.
 
-        A list goes by a label that an object may lack or lose; that it is not in there does not prove that it is gone.
+        The list uses a label that an object may lack or lose, so absence from it does not prove that the object is
+        gone.
         """
         rows = self.all(kind, read)
         known = {key for key, _ in rows}
@@ -70,7 +77,7 @@ class Listings:
         return dict(rows)
 
     def _fresh(self, kind: Kind, read: Read[T], labels: str) -> list[T]:
-        """List again; an object whose resourceVersion has not moved keeps the row it gave the last time."""
+        """List the kind again, reusing the parsed row of each object whose resourceVersion is unchanged."""
         before, after = self._read.get(kind, {}), {}
 
         def row(item: Object) -> T:
@@ -87,7 +94,7 @@ class Listings:
 
 
 def served_at(item: Object, kind: Kind) -> str:
-    """The API version of an object as it came: an upgrade may change it between two requests."""
+    """Return the API version at which an object was served. An upgrade may change it between two requests."""
     version = required(item, "apiVersion").rpartition("/")[2]
     if version not in kind.versions:
         raise Malformed(f"{describe(item)}: apiVersion is {item['apiVersion']}, expected {' or '.join(kind.versions)}")

@@ -1,7 +1,8 @@
-"""Which of a MachineDeployment's MachineSets Cluster API takes as the current one. The machines of all others go.
+"""Determine a MachineDeployment's current MachineSet. The machines of all other sets are outdated.
 
-Its own rule (`FindNewAndOldMachineSets`): of the sets whose template equals the deployment's and that are not older
-than a `rollout.after` that has passed, the one with the most replicas, then the oldest, then by name.
+This follows Cluster API's `FindNewAndOldMachineSets`. The candidates are the sets whose template equals the
+deployment's and that are not older than a past `rollout.after`. The one with the most replicas wins, then the oldest,
+then by name.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -13,11 +14,11 @@ from guards.kube.capi.templates import template_differences
 _INSTANT = "%Y-%m-%dT%H:%M:%SZ"
 
 Reasons = Mapping[str, tuple[str, ...]]
-"""UID of a MachineSet -> why its machines are replaced; () for the current one."""
+"""The reasons why each MachineSet's machines are replaced, by MachineSet UID. Empty for the current set."""
 
 
 def reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: datetime) -> Reasons:
-    """`now`: by the API server's clock, which is the controllers'."""
+    """Return why each MachineSet is outdated. `now` is on the API server's clock, which the controllers share."""
     after = deployment.rollout_after
     found: dict[str, tuple[str, ...]] = {}
     current: PoolRow | None = None
@@ -37,7 +38,7 @@ def reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: datetime) -> Reas
 
 
 def unfinished(deployment: PoolRow, sets: Collection[PoolRow], why: Reasons) -> tuple[str, ...]:
-    """Why the MachineDeployment is not rolled, whatever its machines look like."""
+    """Return why the MachineDeployment's rollout is unfinished, regardless of the state of its machines."""
     old = [one for one in sets if why[one.uid] and _left(one)]
     found = [f"{_what(one, deployment, why[one.uid])} still has {_left(one)} replicas" for one in old]
     if all(why[one.uid] for one in sets):

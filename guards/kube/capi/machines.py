@@ -1,4 +1,4 @@
-"""One Machine -> one row, from either API version."""
+"""Parse a Machine object of either API version into a row."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -40,15 +40,18 @@ from guards.naming import (
 from guards.parameters import Scope, required_of
 
 UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
-"""Reasons of NodeHealthy=Unknown that say "Cluster API cannot see", not "the Node is unwell"."""
+"""The reasons of NodeHealthy=Unknown which mean that Cluster API cannot inspect the Node, not that it is unhealthy."""
 
 _DELETION_HEALTH = ("NodeHealthy", "HealthCheckSucceeded")
 
 FIRST_RECONCILE = timedelta(minutes=1)
-"""A condition that changed later than this after the Machine's creation may have had another value before."""
+"""The time allowed for a Machine's first reconcile.
+
+A condition that changed later may have had another value before.
+"""
 
 LONGEST_DELETION = 600
-"""Characters of a deletion's message that a fact keeps: the message of a drain lists pods and budgets."""
+"""The maximum number of characters kept from a deletion's message. A drain's message lists pods and budgets."""
 
 _HOST_NAME = re.compile(
     r"(?=.{1,253}\Z)[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?)*"
@@ -57,7 +60,7 @@ _HOST_NAME = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Sight:
-    """What one style of conditions says of a Machine's health."""
+    """A Machine's health according to one style of conditions, either v1beta2 or the older one."""
 
     ready: Condition = MISSING
     available: Ready = Ready.UNKNOWN
@@ -67,27 +70,27 @@ class Sight:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MachineRow(MachineFacts):
-    """With what `assemble` needs to find its pool and its health."""
+    """A parsed Machine, with the fields that `assemble` needs to determine its pool and its health."""
 
     cluster: str
     control_plane: bool
     owner: Owner
-    """(kind, uid) of the controller; ("", "") when there is none."""
+    """The kind and UID of the Machine's controller. Both are empty if it has none."""
     sight: Sight | None
-    """By its v1beta2-style conditions; None where it has none at all."""
+    """The health according to the Machine's v1beta2-style conditions. None if it has none."""
     stand_in: Sight | None
-    """By its older conditions, where it has those alone and they may be all that Cluster API writes: not at v1beta2."""
+    """The fallback health from the older conditions, set only if the Machine was read at v1beta1 and has no others."""
     only_old_conditions: bool
     bootstrap: str
-    """Name of its bootstrap configuration."""
+    """The name of the Machine's bootstrap configuration."""
     infrastructure: Reference
     labels: Mapping[str, str]
     member: Member | None = field(default=None, compare=False, repr=False)
-    """A control-plane Machine as its adapter sees it."""
+    """The Machine as input for the control-plane adapter. None for a worker."""
 
 
 def machine_row(item: Object, version: str, required_conditions: tuple[str, ...] = ()) -> MachineRow:
-    """`required_conditions`: the run's parameter of that name, with the entries of both scopes."""
+    """Parse a Machine. `required_conditions` is the run parameter of that name, with the entries for both scopes."""
     where = NEW[version]
     new, old = bool(items(item, *where)), bool(items(item, *OLD[version]))
     deleting_since, node = instant(item, "metadata", "deletionTimestamp"), text(item, "status", "nodeRef", "name")
@@ -158,13 +161,13 @@ def _member(item: Object, version: str) -> Member:
 
 
 def _infrastructure_broke(item: Object, version: str) -> bool:
-    """Once provisioned it stays "provisioned" for Cluster API: only the condition tells what became of it."""
+    """Return whether InfrastructureReady is False. Cluster API never resets the provisioned flag after a failure."""
     places = (NEW[version], OLD[version])
     return any(condition(item, where, "InfrastructureReady").status is Ready.FALSE for where in places)
 
 
 def _cause(item: Object, version: str, *, bootstrap: bool, infrastructure: bool) -> str:
-    """The flags name the provisioning stages that the Machine still waits for."""
+    """Return why the Machine is not Ready. The flags indicate the provisioning stages that it still waits for."""
     if bootstrap:
         return causes.bootstrap_cause(item, version)
     return causes.infrastructure_cause(item, version) if infrastructure else causes.not_ready_cause(item, version)
@@ -178,9 +181,10 @@ def _sight(item: Object, where: tuple[str, ...]) -> Sight:
 
 
 def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
-    """One failed connection to etcd makes KubeadmControlPlane report a readiness gate of every Machine as Unknown.
+    """Return whether a control-plane Machine's readiness gates are all True, or Unknown only for lack of connectivity.
 
-    Another controller derives Ready from the gates, so it stays Unknown for a moment after they have recovered.
+    One failed etcd connection makes KubeadmControlPlane report a gate of every Machine as Unknown. Another controller
+    derives Ready from the gates, so Ready stays Unknown briefly after they recover.
     """
     gates = [condition(item, where, text(each, "conditionType")) for each in items(item, "spec", "readinessGates")]
     unmet = (each for each in gates if each.status is not Ready.TRUE)
@@ -189,7 +193,7 @@ def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
 
 
 def _stand_in(item: Object) -> Sight:
-    """v1beta1's own Ready ignores the Node, so before Cluster API 1.9 NodeHealthy is the best there is."""
+    """Return the Machine's health from NodeHealthy, for Cluster API before 1.9, whose Ready ignores the Node."""
     healthy = condition(item, OLD["v1beta1"], "NodeHealthy")
     return _judged(item, healthy, healthy, healthy.status)
 
@@ -197,7 +201,7 @@ def _stand_in(item: Object) -> Sight:
 def _judged(item: Object, ready: Condition, healthy: Condition, available: Ready) -> Sight:
     unseen = {ready.reason, healthy.reason} & UNSEEN_REASONS if ready.status is Ready.UNKNOWN else set()
     if not text(item, "status", "nodeRef", "name"):
-        unseen.discard("InspectionFailed")  # there is none to inspect: it has not come up yet
+        unseen.discard("InspectionFailed")  # there is no Node to inspect yet
     return Sight(
         ready=ready,
         available=available,
@@ -207,12 +211,12 @@ def _judged(item: Object, ready: Condition, healthy: Condition, available: Ready
 
 
 def _deletion(deleting: Condition) -> str:
-    """`DrainingNode: …` once the controller has begun; the object is marked a moment before."""
+    """Return the deletion's state, such as `DrainingNode: …`. Empty until the controller has started the deletion."""
     return causes.described("Deleting", deleting, LONGEST_DELETION) if deleting.status is Ready.TRUE else ""
 
 
 def _unmet(item: Object, where: tuple[str, ...], kinds: tuple[str, ...]) -> Iterator[str]:
-    """What is not told counts as not so: the site asked for proof."""
+    """Yield the required conditions that are not True. A missing condition counts as unmet."""
     for kind in kinds:
         found = condition(item, where, kind)
         if not found.found:
@@ -223,7 +227,10 @@ def _unmet(item: Object, where: tuple[str, ...], kinds: tuple[str, ...]) -> Iter
 
 
 def _addresses(item: Object) -> Iterator[str]:
-    """IP addresses, internal ones first. What is none is left out: it could not be asked anyway."""
+    """Return the Machine's IP addresses, internal ones first.
+
+    Entries that are not IPs are omitted, as they are never queried.
+    """
     return filter(is_ip, (*_of_type(item, "InternalIP"), *_of_type(item, "ExternalIP")))
 
 
@@ -232,7 +239,7 @@ def _of_type(item: Object, kind: str) -> list[str]:
 
 
 def _node_ready(item: Object, version: str) -> Condition:
-    """What the Node itself says; before Cluster API 1.9 only together with its pressures."""
+    """Return the Node's own Ready condition. Before Cluster API 1.9, return NodeHealthy, which includes pressure."""
     where = NEW[version]
     return condition(item, where, "NodeReady") if items(item, *where) else condition(item, OLD[version], "NodeHealthy")
 
@@ -243,19 +250,20 @@ def _was_paused(item: Object, where: tuple[str, ...]) -> bool:
 
 
 def _is_silent(node: Condition) -> bool:
-    """A kubelet that lives says True or False. A condition that is missing tells nothing."""
+    """Return whether the kubelet has stopped reporting or the Node was deleted. A missing condition is inconclusive."""
     return node.found and (node.status is Ready.UNKNOWN or node.reason == "NodeDeleted")
 
 
 def _remediation_blockers(item: Object, version: str) -> Iterator[str]:
-    """Marks by which people and MachineHealthChecks claim a Machine; and a Node that is Ready: its disk may be
-    full, or a gate wait for storage.
+    """Yield the reasons not to remediate the Machine: marks by operators or MachineHealthChecks, or a Ready Node.
+
+    With a Ready Node, the cause may be a full disk or a readiness gate that waits for storage.
     """
     where = NEW[version]
     for key in (SKIP_REMEDIATION, REMEDIATE_MACHINE, DELETE_MACHINE):
         if annotation(item, key) is not None:
             yield f"it carries the annotation {key}"
-    owner_acts = owner(item).kind == "MachineSet"  # a TalosControlPlane does nothing about such a mark
+    owner_acts = owner(item).kind == "MachineSet"  # a TalosControlPlane ignores these conditions
     for kind in (*(("OwnerRemediated", "HealthCheckSucceeded") if owner_acts else ()), "ExternallyRemediated"):
         if condition(item, where, kind).status is Ready.FALSE:
             yield f"its condition {kind} is False: a MachineHealthCheck is remediating it"

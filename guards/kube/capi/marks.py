@@ -1,4 +1,4 @@
-"""The last look before an act, at what people mark and change: a pause, a hold, the machine itself."""
+"""The final check before a remediation action, for a new pause, a new hold or a change to the Machine."""
 
 from guards.core.model import Machine, Pool
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT
@@ -19,7 +19,10 @@ def get_pool(cluster: ManagementCluster, namespace: str, pool: Pool) -> Object:
 
 
 def why_not_now(cluster: ManagementCluster, parameters: Parameters, machine: Machine, pool: Pool) -> str | None:
-    """What has changed about this machine since it was looked at; None = nothing. KubeError, also NotFound."""
+    """Return what has changed since the poll that forbids remediating this machine, or None.
+
+    Raises KubeError, including NotFound.
+    """
     namespace = parameters.cluster_namespace
     found = cluster.get(CLUSTER, namespace, parameters.cluster_name)
     facts = rows.cluster_row(found, cluster.served_version(CLUSTER))

@@ -1,7 +1,7 @@
-"""One look: list what may have changed, keep the rest, join it into a Snapshot.
+"""Poll a Cluster: relist the kinds that may have changed, reuse the rest, and join them into a Snapshot.
 
-A watch event only names the kinds to list again. Machines are listed at every poll, everything every five minutes:
-a watch that fell silent costs minutes of reaction, never the truth.
+A watch event only marks a kind for relisting. Machines are listed at every poll and all kinds every five minutes, so a
+stalled watch only delays the reaction by minutes.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -40,33 +40,36 @@ from guards.parameters import SCOPES, Parameters, Scope
 RELIST_ALL = timedelta(minutes=5)
 
 EVERY_LOOK = (CLUSTER, *(each.kind for each in registry.ADAPTERS), MACHINE)
-"""Read afresh at each look: the watch goes by a label that a Cluster and its control plane may lack."""
+"""The kinds that are reread at every poll. Watches use a label that a Cluster and its control plane may lack."""
 
 
 @dataclass
 class Observer:
-    """Looks at one Cluster for one run. Not thread-safe; raises guards.kube.errors."""
+    """Polls one Cluster for one run. Not thread-safe; raises guards.kube.errors."""
 
     cluster: ManagementCluster
     clock: Clock
     parameters: Parameters
     readings: Callable[[], Mapping[Check, Reading]] = dict
     pace: Pace = field(init=False)
-    """How soon an event may call for the next look. A milestone is worth a new beginning."""
+    """The rate limiter for polls triggered by watch events. It is reset at each milestone."""
     _whole_at: datetime | None = None
     _watching: frozenset[Kind] = frozenset()
     _moving: frozenset[Scope] = frozenset()
-    """Scopes in which a machine has been deleting or not Ready. Their pools are read, whatever the run's scope."""
+    """The scopes in which a machine has been deleting or not Ready.
+
+    Their pools are read regardless of the run's scope.
+    """
     _workers: frozenset[str] = frozenset()
     """UIDs of the workers that were not being deleted at the last poll."""
     _denied: str = ""
     """Why the pools outside the run's scope cannot be read."""
     _adapter: Adapter | None = None
-    """The one that read the control plane last. It is tried first, until everything is listed again."""
+    """The adapter that last read the control plane. It is tried first until the next full relist."""
     _generation: int | None = None
-    """Of the control plane, at the last look."""
+    """The control plane's generation at the last poll."""
     _unfinished: bool = False
-    """The latest poll has raised an error."""
+    """Whether the latest poll raised an error."""
     _listings: Listings = field(init=False)
     _infrastructure: Infrastructure = field(init=False)
 
@@ -76,7 +79,7 @@ class Observer:
         self._infrastructure = Infrastructure(self._listings)
 
     def look(self, changed: Iterable[Kind] = ()) -> Snapshot:
-        """The Cluster now. `changed`: the kinds that a watch has announced since the last look."""
+        """Return a current Snapshot of the Cluster. `changed` holds the kinds with watch events since the last poll."""
         now = self.clock.now()
         after_failure, self._unfinished = self._unfinished, True
         if self._whole_at is None or now - self._whole_at >= RELIST_ALL:
@@ -87,7 +90,7 @@ class Observer:
         whole = not self.kinds
         if whole:
             self._adapter = None
-        # First, so that the lists show the effect of every permit that is no longer in it.
+        # Read the gate first, so that the lists show the effect of every permit that it no longer contains.
         namespace, name = self.parameters.cluster_namespace, self.parameters.cluster_name
         gate = read_gate(self.cluster, namespace, name) if self.parameters.enforce else None
         snapshot = with_provider(assemble(self._rows(), now, self.clock.server_ahead()), self.parameters)
@@ -101,11 +104,14 @@ class Observer:
 
     @property
     def kinds(self) -> frozenset[Kind]:
-        """The kinds that the last look has read: `look(kinds)` reads all of them again."""
+        """Return the kinds that the last poll read. Passing them to `poll` rereads all of them."""
         return self._listings.kinds
 
     def _rows(self) -> Rows:
-        """Also read the other scope once its machines move: its own run may be queued behind this one."""
+        """Read the rows of the run's scopes, and of the other scope once one of its machines is deleting or not Ready.
+
+        The other scope's own run may be queued behind this one.
+        """
         ours = [scope for scope in SCOPES if self.parameters.reads(scope)]
         found = self._rows_of(ours)
         self._moving |= {
@@ -164,7 +170,10 @@ class Observer:
         return row
 
     def _may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[rows.MachineRow]) -> bool:
-        """An older API version hides new fields. Only the generation shows their change, or another provider's hook."""
+        """Return whether the control plane may now be served at the preferred provider's newer API version.
+
+        The older version hides new fields, so only a changed generation or the other provider's hook reveals that.
+        """
         preferred, current = registry.of_kind(control_plane.kind)[0], self._adapter
         if current is None or current.provider == preferred.provider:
             return False
@@ -176,18 +185,21 @@ class Observer:
         try:
             item = self.cluster.get(adapter.kind, self.parameters.cluster_namespace, name)
         except NotFound:
-            return None  # has_pools refuses it, and a run that began with it ends
+            return None  # `has_pools` refuses a new run, and a running one ends
         except Forbidden as error:
             if isinstance(error, Unauthenticated) or is_configured(adapter.kind.name, self.parameters):
                 raise
-            return None  # the Role was exported for another provider, which the snapshot says
+            return None  # the Role was exported for another provider, which the snapshot reports
         return rows.control_plane_row(item, served_at(item, registry.KINDS[adapter.kind.name]))
 
     def _machine(self, item: Object, version: str) -> rows.MachineRow:
         return rows.machine_row(item, version, self.parameters.required_conditions)
 
     def _with_origins(self, seen: Rows, control_plane: rows.PoolRow, adapter: Adapter) -> Rows:
-        """What the control plane's machines were made from; those that are being deleted are compared with nothing."""
+        """Add the templates and configs that the control-plane machines were created from.
+
+        Deleting machines are skipped.
+        """
         if not adapter.compares_origins:
             return seen
         living = [row for row in seen.machines if row.control_plane and row.deleting_since is None]
@@ -221,7 +233,7 @@ class Observer:
         return f"{CLUSTER_LABEL}={self.parameters.cluster_name}"
 
     def watch(self) -> None:
-        """From now on let the clock's wait return early when a kind that was read changes."""
+        """Watch the kinds that were read, so that the clock's `wait` returns early when one of them changes."""
         new = self.kinds - self._watching - {CLUSTER, MACHINE_HEALTH_CHECK}
         if new:
             self.cluster.watch(new, self.parameters.cluster_namespace, self._labels)

@@ -13,7 +13,7 @@ def is_configured(kind: str, parameters: Parameters) -> bool:
 
 
 def with_provider(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
-    """Add what the control plane's kind means for this run."""
+    """Return the snapshot, noting if the control plane is unsupported, mismatched, ungated or not remediable."""
     named = snapshot.cluster.control_plane_ref
     if named is None:
         return snapshot

@@ -1,4 +1,4 @@
-"""References between objects, the same from every API version: group, kind and name are what Cluster API compares."""
+"""Read object references uniformly from every API version. Cluster API compares their group, kind and name."""
 
 from guards.kube.fields import text
 from guards.kube.ports import Object
@@ -6,7 +6,7 @@ from guards.values import Reference as Reference
 
 
 def reference(item: Object, *path: str) -> Reference:
-    """A ContractVersionedObjectReference (`apiGroup`) or an ObjectReference (`apiVersion`)."""
+    """Parse a ContractVersionedObjectReference (`apiGroup`) or an ObjectReference (`apiVersion`)."""
     group, _, version = text(item, *path, "apiVersion").rpartition("/")
     return Reference(
         group=text(item, *path, "apiGroup") or group,
@@ -17,7 +17,10 @@ def reference(item: Object, *path: str) -> Reference:
 
 
 def unlike(have: Reference, want: Reference) -> str:
-    """`MetalMachineTemplate metal-1, wanted MetalMachineTemplate metal-2`; with groups where only those differ."""
+    """Describe a mismatch, as in `MetalMachineTemplate a, wanted MetalMachineTemplate b`.
+
+    Add groups if only they differ.
+    """
     if (have.kind, have.name) != (want.kind, want.name):
         return f"{have}, wanted {want}"
     return f"{have.kind_and_group} {have.name}, wanted {want.kind_and_group} {want.name}"

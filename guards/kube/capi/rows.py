@@ -1,7 +1,7 @@
-"""One API object -> one row: the fields that matter, by the API version it was read at. The only place with paths.
+"""Parse API objects into rows with the relevant fields. The field paths of each API version are defined here.
 
-Rows are still one object each; `assemble` joins them into a Snapshot. All functions raise Malformed. Machines have a
-file of their own.
+Each row represents one object, and `assemble` joins them into a Snapshot. All functions raise Malformed. Machines are
+parsed in a separate module.
 """
 
 from dataclasses import dataclass, replace
@@ -60,31 +60,31 @@ class PoolRow:
     created_at: datetime
     status_replicas: int
     template: Template = NO_TEMPLATE
-    """MachineDeployment and MachineSet."""
+    """MachineDeployment and MachineSet: the machine template."""
     move_sources: tuple[str, ...] = ()
-    """MachineSet: the sets that it knows to give up Machines for an in-place update."""
+    """MachineSet: the sets that its annotations name as giving up Machines for an in-place update."""
     ready: int | None = None
-    """MachineSet: its Ready machines, as the admission policy reads them."""
+    """MachineSet: its number of Ready machines, as the admission policy reads it."""
     rollout_after: datetime | None = None
     min_ready: timedelta = timedelta(0)
-    """MachineDeployment: minReadySeconds."""
+    """MachineDeployment: its `minReadySeconds`."""
     gates: bool = False
-    """MachineDeployment: its machines have readiness gates."""
+    """MachineDeployment: whether its machines have readiness gates."""
     deletion_order: str = ""
     skipped_checks: tuple[str, ...] = ()
-    """MachineDeployment, as in guards.core.model.Pool."""
+    """MachineDeployment: the preflight checks that Cluster API skips before creating a machine."""
     blocked: str = ""
-    """As in guards.core.model.Pool."""
+    """The controller's reported reason for being unable to create or remove the next Machine."""
     topology_name: str = ""
     """MachineDeployment: its name in the Cluster's topology."""
     state: State = NO_STATE
-    """Control plane: what its adapter has read."""
+    """Control plane: the state that its adapter parsed."""
     api_version: str = ""
-    """Control plane: with `kind` it names the adapter."""
+    """Control plane: the API version, which together with `kind` identifies the adapter."""
 
 
 def cluster_row(item: Object, version: str) -> ClusterFacts:
-    """The Cluster as facts; it needs no join."""
+    """Parse a Cluster into its facts, which need no other object."""
     remote = condition(item, NEW[version], "RemoteConnectionProbe")
     # v1beta1 may carry it in the older list only.
     initialized = any(
@@ -177,7 +177,7 @@ def control_plane_row(item: Object, version: str) -> PoolRow:
 
 
 def _pool_row(item: Object, strategy: Strategy) -> PoolRow:
-    """What a control plane, a MachineDeployment and a MachineSet have in common."""
+    """Parse the fields that a control plane, a MachineDeployment and a MachineSet have in common."""
     return PoolRow(
         kind=required(item, "kind"),
         name=required(item, "metadata", "name"),
@@ -195,19 +195,19 @@ def _pool_row(item: Object, strategy: Strategy) -> PoolRow:
 
 
 def talos_config_row(item: Object, version: str) -> tuple[str, Fingerprints]:
-    """(name, fingerprints of the spec). Status and data never leave the edge."""
+    """Return a TalosConfig's name and the fingerprints of its spec. Its status and secret data are not kept."""
     return required(item, "metadata", "name"), talos_fingerprints(mapping(item, "spec"))
 
 
 def infrastructure_row(item: Object, version: str) -> tuple[Reference, Reference | None]:
-    """(itself, the template it was cloned from)."""
+    """Return a reference to an infrastructure machine, and to the template that it was cloned from."""
     group = required(item, "apiVersion").rpartition("/")[0]
     itself = Reference(group, required(item, "kind"), required(item, "metadata", "name"))
     return itself, cloned_from(item)
 
 
 def strategy(item: Object, *root: str) -> Strategy:
-    """A rollout strategy as it is written below `root`."""
+    """Parse the rollout strategy at the path `root`."""
     rolling = (*root, "rollingUpdate")
     return Strategy(
         type=text(item, *root, "type") or "RollingUpdate",

@@ -1,7 +1,7 @@
-"""What a machine was made from: the fields whose difference makes Cluster API or the Talos provider replace it.
+"""Compare the template fields whose difference makes Cluster API or the Talos provider replace a machine.
 
-Compared as they compare (`MachineTemplateUpToDate` of Cluster API, `reflect.DeepEqual` of the provider). TalosConfigs
-hold secrets: of each field only a fingerprint leaves this module.
+The comparison follows Cluster API's `MachineTemplateUpToDate` and the provider's `reflect.DeepEqual`. TalosConfigs
+contain secrets, so only a fingerprint of each field leaves this module.
 """
 
 import hashlib
@@ -19,17 +19,19 @@ CLONED_FROM_NAME = "cluster.x-k8s.io/cloned-from-name"
 CLONED_FROM_KIND = "cluster.x-k8s.io/cloned-from-groupkind"
 
 SHOWN = 8
-"""Characters of a fingerprint that a message shows."""
+"""The number of characters of a fingerprint that a message shows."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fingerprints:
-    """A TalosConfigSpec: what is equal for Go is equal here, but for `empty`."""
+    """The field hashes of a TalosConfigSpec. Equality matches Go's comparison, except for the fields in `empty`."""
 
     values: Mapping[str, str]
-    """Field -> hash of its value. A typed field that is absent, null or empty has none."""
+    """The hash of each field's value. A typed field that is absent, null or empty has none."""
     empty: frozenset[str] = field(default=frozenset(), compare=False)
-    """Fields that are written and empty although Go tells that from absent: lists, and objects behind a pointer."""
+    """The fields that are present but empty, which Go distinguishes from absent: lists, and objects
+    behind a pointer.
+    """
 
 
 def talos_fingerprints(spec: Mapping[str, Any]) -> Fingerprints:
@@ -53,7 +55,10 @@ def _is_empty(value: Any) -> bool:
 
 
 def _typed(value: Any) -> Any:
-    """Without empty fields: typed as they are, Go reads them as absent. Elements of a list keep their places."""
+    """Return the value without empty fields, which Go's typed structs treat as absent.
+
+    List elements keep their places.
+    """
     if isinstance(value, dict):
         fields = {key: _typed(entry) for key, entry in value.items()}
         return {key: entry for key, entry in fields.items() if not _is_empty(entry)}
@@ -61,7 +66,10 @@ def _typed(value: Any) -> Any:
 
 
 def _patches(value: Any) -> Any:
-    """JSON patches: `op` and `path` are typed; `value` is raw JSON, where "", [] and {} are values like any other."""
+    """Normalize JSON patches.
+
+    `op` and `path` are typed, but `value` is raw JSON, in which "", [] and {} are significant.
+    """
     return [_patch(entry) for entry in value] if isinstance(value, list) else value
 
 
@@ -80,7 +88,7 @@ def _written_empty(value: Any, path: str) -> Iterator[str]:
 
 
 def talos_differences(have: Fingerprints, want: Fingerprints) -> list[str]:
-    """`controlPlaneConfig.configPatches 1a2b3c4d, wanted 5e6f7a8b`, one per field."""
+    """Return one entry per differing field, such as `controlPlaneConfig.configPatches 1a2b3c4d, wanted 5e6f7a8b`."""
     return [
         f"controlPlaneConfig.{name} {_shown(have, name)}, wanted {_shown(want, name)}"
         for name in sorted({*have.values, *want.values})
@@ -93,7 +101,10 @@ def _shown(fingerprints: Fingerprints, name: str) -> str:
 
 
 def only_empty_in_one(have: Fingerprints, want: Fingerprints) -> set[str]:
-    """Fields that are equal here and not for the provider: written and empty on one side, absent on the other."""
+    """Return the fields that are empty on one side and absent on the other.
+
+    Only the provider treats them as different.
+    """
     apart = have.empty ^ want.empty
     return {path for path in apart if _value(have, path) == _value(want, path)}
 
@@ -103,7 +114,7 @@ def _value(fingerprints: Fingerprints, path: str) -> str | None:
 
 
 def cloned_from(item: Object) -> Reference | None:
-    """The template an infrastructure machine was cloned from; None where it does not say."""
+    """Return the template that an infrastructure machine was cloned from, or None if its annotations are missing."""
     name, kind_and_group = annotation(item, CLONED_FROM_NAME), annotation(item, CLONED_FROM_KIND)
     if name is None or kind_and_group is None:
         return None
@@ -113,7 +124,7 @@ def cloned_from(item: Object) -> Reference | None:
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """The fields of a MachineDeployment's or MachineSet's machine template that make a rollout when they change.
+    """The fields of a MachineDeployment's or MachineSet's machine template whose change triggers a rollout.
 
     All others (labels, drain timeouts, minReadySeconds, readinessGates, taints …) are updated in place.
     """
@@ -121,7 +132,10 @@ class Template:
     version: str
     bootstrap: Reference
     data_secret: str | None
-    """bootstrap.dataSecretName; "" is a value, as a pointer to it is in Go."""
+    """The `bootstrap.dataSecretName`, or None if absent.
+
+    An empty string differs from absent, as in Go's pointer field.
+    """
     infrastructure: Reference
     failure_domain: str
 
@@ -160,7 +174,7 @@ def template_fingerprint(template: Template, rollout_after: datetime | None) -> 
 
 
 def template_differences(have: Template, want: Template) -> tuple[str, ...]:
-    """`version v1.35.0, wanted v1.35.1`, one per field."""
+    """Return one entry per differing template field, such as `version v1.35.0, wanted v1.35.1`."""
     return tuple(_template_differences(have, want))
 
 

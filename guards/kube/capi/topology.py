@@ -56,14 +56,20 @@ def topology_name(deployment: Object) -> str:
 
 
 def pending_for_control_plane(topology: Topology | None, version: str) -> str:
-    """Between two steps of a chained upgrade nothing is pending: the workers may have to follow first."""
+    """Return a message if the topology controller has yet to upgrade the control plane. Otherwise empty.
+
+    Nothing is pending between two steps of a chained upgrade, because the workers may have to follow first.
+    """
     if topology is None or version in (topology.version, topology.step):
         return ""
     return _pending(topology.step or topology.version)
 
 
 def pending_for_workers(topology: Topology | None, name: str, version: str) -> str:
-    """A deferred MachineDeployment has nothing pending."""
+    """Return a message if the topology controller has yet to upgrade this MachineDeployment.
+
+    Empty if not, or if deferred.
+    """
     if topology is None or name not in topology.following or version == topology.version:
         return ""
     return _pending(topology.version)

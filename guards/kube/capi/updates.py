@@ -16,13 +16,13 @@ _MOVES_TO = f"{IN_PLACE_PREFIX}move-machines-to-machineset"
 _RECEIVES_FROM = f"{IN_PLACE_PREFIX}receive-machines-from-machinesets"
 _FAILED = "InPlaceUpdateFailed"
 _NO_ANSWER = "In-place update in progress"
-"""The whole message of Updating until the extension has sent one."""
+"""The placeholder message of the Updating condition until the update extension has sent its own."""
 _SAME_RECONCILE = timedelta(seconds=1)
 
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """See the fields `updating`, `update_failed` and `update_changed_at` of a Machine."""
+    """The state of an in-place update, for a Machine's fields `updating`, `update_failed` and `update_changed_at`."""
 
     state: str
     failed: bool
@@ -30,7 +30,10 @@ class Update:
 
 
 def read_update(item: Object, where: tuple[str, ...]) -> Update:
-    """Read a Machine whose v1beta2 conditions are at `where`. The annotations precede the condition."""
+    """Return the in-place update state of a Machine whose v1beta2 conditions are at `where`.
+
+    The annotations are set before the condition changes.
+    """
     updating = condition(item, where, "Updating")
     if updating.status is Ready.TRUE:
         return Update(_progress(item, updating), updating.reason == _FAILED, updating.since)

@@ -1,4 +1,7 @@
-"""The Lease behind the alert CapiRolloutNeedsAttention. kube-state-metrics exports Leases without configuration."""
+"""Maintain the Lease that triggers the CapiRolloutNeedsAttention alert.
+
+A Lease is used because kube-state-metrics exports Leases without configuration.
+"""
 
 from datetime import datetime
 

@@ -1,7 +1,7 @@
-"""The fence: a Lease beside the Cluster, held by one Workflow at a time, with the ledger in its annotations.
+"""The Lease lock: a Lease in the Cluster's namespace that one Workflow holds at a time, with state in its annotations.
 
-The Argo mutex is the visible queue; it lives in a controller's memory and a zombie pod runs outside it. Every write
-here is a compare-and-swap on the resourceVersion, so an act that is recorded is recorded by the only holder.
+The Argo mutex provides the visible queue, but it exists only in a controller's memory and does not stop a zombie pod.
+Every write here is a compare-and-swap on the resourceVersion, so only the sole holder can record a remediation action.
 """
 
 from dataclasses import dataclass, replace
@@ -23,18 +23,21 @@ FINISHED = ("Succeeded", "Failed", "Error")
 
 
 class Lost(Exception):
-    """The Lease was ours and is not any more, or may not be. Nothing may be done for the rest of the run."""
+    """Raised when the run has lost the Lease, or may have. It must take no further action."""
 
 
 class Unreadable(Exception):
-    """The Lease holds something that no run of ours has written: nobody knows what was done before."""
+    """Raised when the Lease contains data that no run wrote, so that the earlier actions are unknown."""
 
     exit = Exit.REFUSED
 
 
 @dataclass(frozen=True, slots=True)
 class Holder:
-    """Who holds the Lease: one Workflow. Its namespace names the installation: the template lives there."""
+    """The Workflow that holds the Lease.
+
+    Its namespace, which contains the WorkflowTemplate, identifies the installation.
+    """
 
     namespace: str
     workflow: str
@@ -45,26 +48,26 @@ class Holder:
 
     @classmethod
     def parse(cls, identity: str) -> "Holder | None":
-        """None: not one of ours."""
+        """Parse a holderIdentity, or return None if it is not in the `namespace/workflow/uid` format."""
         parts = identity.split("/")
         return cls(*parts) if len(parts) == 3 and all(parts) else None
 
 
 class Fence:
-    """This run's relation to the Lease. Raises guards.kube.errors; Lost at most once, and `lost` from then on."""
+    """This run's lock on the Cluster's Lease. Raises guards.kube.errors, or Lost, after which `lost` stays set."""
 
     def __init__(self, cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
         self._cluster, self._clock = cluster, clock
         self._namespace, self._name = parameters.cluster_namespace, lease_name(parameters.cluster_name)
         self.me = Holder(parameters.workflow_namespace, parameters.workflow_name, parameters.workflow_uid)
         self.lost: str | None = None
-        """Why this run lost the Lease; None = it did not."""
+        """The reason why this run lost the Lease, or None if it has not."""
         self._lease: Object | None = None
-        """As stored, while it is ours."""
+        """The stored Lease object, while this run holds it."""
         self._ledger = Ledger()
         self._renewed_at: datetime | None = None
         self._still: tuple[str, datetime] = ("", datetime.min)
-        """(resourceVersion of a foreign Lease, since when it has not moved)."""
+        """The resourceVersion of a Lease held by another run, and the time since which it has been unchanged."""
 
     @property
     def held(self) -> bool:
@@ -72,19 +75,20 @@ class Fence:
 
     @property
     def ledger(self) -> Ledger:
-        """As last read or written."""
+        """Return the state in the Lease, as last read or written."""
         return self._ledger
 
     @property
     def renewed_at(self) -> datetime | None:
-        """When the Lease was written last before this process took it up."""
+        """Return the Lease's last renewal time from before this process took it over, or None."""
         return self._renewed_at
 
     def acquire(self, *, first_pod: bool) -> str | None:
-        """Try to become the holder; None = it is ours, else why not. `first_pod`: no pod of this run came before.
+        """Try to acquire the Lease. Return None on success, otherwise the reason for the failure.
 
-        A Lease that this run never held is waited for. One that it held, and that is gone or somebody else's now, is
-        lost: what was done in between nobody knows, and an empty one in its place would wipe the budget.
+        `first_pod` means that no earlier pod of this run existed. A Lease that this run never held is waited for. One
+        that it held and that is now deleted or held by another run is lost: the actions in between are unknown, and an
+        empty Lease would reset the remediation budget.
         """
         if self.held or self.lost:
             return self.lost
@@ -113,7 +117,7 @@ class Fence:
         return reason
 
     def _was_ours(self, ledger: Ledger) -> bool:
-        """Whether some pod of this run has written it."""
+        """Return whether any pod of this run has written this Lease state."""
         runs = {ledger.progress_run, *(act.run for act in ledger.acts)}
         return self.me.uid in runs | ({ledger.outcome.run} if ledger.outcome else set())
 
@@ -122,7 +126,11 @@ class Fence:
         return self.lost
 
     def write(self, ledger: Ledger) -> None:
-        """Renew, and store `ledger`. Conflict when another process of this run wrote meanwhile: `ledger` is its now."""
+        """Renew the Lease and store `ledger` in it.
+
+        Raise Conflict if another process of this run wrote meanwhile. The `ledger` property then returns that process's
+        state.
+        """
         if self._lease is None or self.lost:
             raise Lost(self.lost or f"Lease {self._name} is not held")
         body = self._stamped(self._lease)
@@ -139,7 +147,7 @@ class Fence:
         self._ledger = ledger
 
     def confirm(self) -> bool:
-        """Read the Lease afresh: True when it is ours and says what we know. Raises Lost."""
+        """Reread the Lease and return whether it is unchanged. Raise Lost if this run no longer holds it."""
         before = text(self._lease or {}, "metadata", "resourceVersion")
         self._look_again()
         return bool(before) and text(self._lease or {}, "metadata", "resourceVersion") == before
@@ -149,9 +157,10 @@ class Fence:
         return text(self._read() or {}, "spec", "holderIdentity") == str(self.me)
 
     def release(self, outcome: LastRun | None = None) -> None:
-        """End of the run: the next one need not wait. Nothing happens when the Lease is not ours.
+        """Release the Lease at the end of the run, so that the next run need not wait.
 
-        `outcome`: stored where the run's own steps could not say how they ended.
+        Do nothing if this run is not the holder. `outcome` is stored if the run's steps could not record their own
+        result.
         """
         lease = self._read()
         if lease is None or text(lease, "spec", "holderIdentity") != str(self.me):
@@ -165,7 +174,7 @@ class Fence:
         self._cluster.update(LEASE, self._namespace, body)
 
     def peek(self) -> tuple[Ledger, str | None]:
-        """(the ledger, why another run must end first or None), without a write. Raises Unreadable."""
+        """Return the Lease state and, if another run must end first, the reason, without writing. Raises Unreadable."""
         lease = self._read()
         if lease is None:
             return Ledger(), None
@@ -176,10 +185,10 @@ class Fence:
         except Malformed as error:
             raise Unreadable(str(error)) from error
 
-    # -- who holds it
+    # -- the current holder
 
     def _standing(self, lease: Object, holder: str) -> str | None:
-        """Why a Lease of somebody else may not be taken over; None = it may."""
+        """Return why another holder's Lease may not be taken over, or None if it may."""
         reason = self._alive(holder)
         if reason:
             return reason
@@ -209,7 +218,7 @@ class Fence:
             return None
         return f"Lease {self._name} is held by Workflow {who.namespace}/{who.workflow}, which is running"
 
-    # -- the object
+    # -- the Lease object
 
     def _read(self) -> Object | None:
         try:
@@ -221,7 +230,7 @@ class Fence:
         self._lease, self._ledger = lease, ledger_of(lease)
 
     def _look_again(self) -> None:
-        """After a conflict, and before an act."""
+        """Reread the Lease after a conflict or before an action. Raise Lost if this run no longer holds it."""
         lease = self._read()
         holder = text(lease or {}, "spec", "holderIdentity")
         if lease is None or holder != str(self.me):
@@ -243,7 +252,7 @@ class Fence:
         return self._stamped(body)
 
     def _taken(self, lease: Object) -> Object:
-        ledger_of(lease)  # what cannot be read is not taken over: Malformed
+        ledger_of(lease)  # raises Malformed: never take over an unreadable Lease
         body = self._stamped(lease)
         body["spec"]["acquireTime"] = self._now()
         body["spec"]["leaseTransitions"] = (whole(lease, "spec", "leaseTransitions") or 0) + 1
@@ -251,7 +260,7 @@ class Fence:
 
     def _stamped(self, lease: Object) -> Object:
         spec = {
-            **mapping(lease, "spec"),  # none where somebody else has created it
+            **mapping(lease, "spec"),  # absent if another client created the Lease
             "holderIdentity": str(self.me),
             "leaseDurationSeconds": int(DURATION.total_seconds()),
             "renewTime": self._now(),
@@ -263,7 +272,10 @@ class Fence:
 
 
 def _says_anything(lease: Object) -> bool:
-    """Every run that held it has left its name or its outcome. One without either was made anew."""
+    """Return whether the Lease has a holder or stored state.
+
+    Every run leaves one, so a Lease with neither was recreated.
+    """
     return bool(text(lease, "spec", "holderIdentity")) or ledger_of(lease) != Ledger()
 
 

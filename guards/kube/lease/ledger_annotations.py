@@ -1,4 +1,7 @@
-"""The Ledger as annotations of the Lease, and back. What cannot be read back is Malformed, never an empty ledger."""
+"""Serialize the LeaseState to Lease annotations and back.
+
+Unreadable data raises Malformed, and never counts as empty.
+"""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -23,11 +26,17 @@ BUDGET, INTENT, OUTCOME, PROGRESS, PACE = (
 )
 
 LIMIT = 64 * 1024
-"""Bytes of all of them together. The API server refuses an object with more than 256 KiB of annotations."""
+"""The size limit in bytes of all state annotations together.
+
+The API server rejects more than 256 KiB of annotations.
+"""
 WHY_KEPT = 10
-"""Acts that keep their evidence on record; of older ones the act itself is enough."""
+"""The number of most recent remediation actions that are stored with their evidence.
+
+Older ones are stored without it.
+"""
 TOLD_KEPT = 100
-"""Messages that are remembered when there is no room for all: an older one may be told again."""
+"""The number of notification IDs kept when the state is too large. An older notification may then be sent again."""
 
 
 @cache
@@ -36,23 +45,32 @@ def _adapter(what: Any) -> TypeAdapter[Any]:
 
 
 def annotations(ledger: Ledger) -> dict[str, str | None]:
-    """Values of all of them, within LIMIT whatever the size of the cluster; None = no such annotation."""
+    """Return the annotation values for the state, within LIMIT for any cluster size.
+
+    None means to remove the annotation.
+    """
     found = _annotations(ledger)
     if _size(found) > LIMIT and ledger.progress is not None:
         found = _annotations(replace(ledger, progress=without_details(ledger.progress)))
     paces = {PACE: _dump(dict[str, Pace], ledger.paces) if ledger.paces else None}
     return found | (
         paces if _size(found | paces) <= LIMIT else {PACE: None}
-    )  # an estimate costs nothing else its place
+    )  # the estimates are dropped first, so they never displace other state
 
 
 def fits(ledger: Ledger) -> bool:
-    """Whether all of it can be stored; else the progress is stored without what is said of single machines."""
+    """Return whether the complete state fits within LIMIT.
+
+    If not, the progress is stored without per-machine details.
+    """
     return _size(_annotations(ledger)) <= LIMIT
 
 
 def without_details(memory: Memory) -> Memory:
-    """What is left of a Memory that is too long. Whoever takes it up knows too little to act, or to excuse anything."""
+    """Return an oversized run state without its per-machine details.
+
+    A pod that restores it cannot remediate or excuse unavailable machines.
+    """
     return replace(
         memory,
         forgetful=True,
@@ -96,7 +114,7 @@ def _dump(what: Any, value: Any) -> str:
 
 
 def ledger_of(lease: Object) -> Ledger:
-    """Malformed names the annotation that somebody has edited, and what may be done about it."""
+    """Parse the state from a Lease's annotations. Raise Malformed with the invalid annotation and how to fix it."""
     intents: tuple[Act, ...] = _acts(lease, INTENT)
     acts = (*_acts(lease, BUDGET), *intents)
     _once_each(lease, INTENT, intents)
@@ -113,7 +131,7 @@ def ledger_of(lease: Object) -> Ledger:
 
 
 def _paces(lease: Object) -> dict[str, Pace]:
-    """None where they cannot be read: an estimate less is no reason to refuse a run."""
+    """Return the stored replacement durations. Empty if they are unreadable: a lost estimate must not fail a run."""
     try:
         return _load(lease, PACE, dict[str, Pace]) or {}
     except Malformed:
@@ -132,7 +150,7 @@ def _outcome(lease: Object) -> LastRun | None:
 
 
 def _once_each(lease: Object, key: str, acts: tuple[Act, ...]) -> None:
-    """S-5 holds for what is on record too."""
+    """Raise Malformed if the same action is stored twice for one Machine, which violates S-5."""
     counted = [(act.uid, act.action) for act in acts if not act.given_back]
     for act in acts:
         if counted.count((act.uid, act.action)) > 1:
@@ -169,7 +187,7 @@ def _read(lease: Object, key: str, what: Any, text: str) -> Any:
 
 
 def _odd_instants(value: Any, raw: Any) -> Iterator[str]:
-    """What was read as an instant and is none that we write. `raw`: the JSON it was read from."""
+    """Yield an error for each parsed timestamp in a format or range that no run writes. `raw` is the source JSON."""
     if isinstance(value, datetime):
         if value.tzinfo is None or "T" not in str(raw) or not 2000 <= value.year < 3000:
             yield f"{raw!r:.60} is not a timestamp like 2026-01-31T12:00:00Z"

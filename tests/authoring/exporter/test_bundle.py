@@ -18,7 +18,9 @@ def bundled(repository: Path) -> Site:
     return load(repository / "rollout.yaml").model_copy(update={"bundle": True})
 
 
-def test_it_holds_the_two_folders_with_permits_before_bindings(bundled: Site, kustomize: str, tmp_path: Path) -> None:
+def test_bundle_contains_both_folders_with_permits_before_bindings(
+    bundled: Site, kustomize: str, tmp_path: Path
+) -> None:
     export(bundled, tmp_path)
     built = build(kustomize, tmp_path / "overlay/install")
     parts = [build(kustomize, tmp_path / "overlay/management" / name) for name in ("argo-workflows", "capi-rollout")]
@@ -27,14 +29,14 @@ def test_it_holds_the_two_folders_with_permits_before_bindings(bundled: Site, ku
     assert kinds.index("RolloutPermit") < kinds.index("ValidatingAdmissionPolicyBinding") < kinds.index("Sensor")
 
 
-def test_it_adds_no_finding_to_verify(bundled: Site, tmp_path: Path) -> None:
+def test_bundle_adds_no_verify_finding(bundled: Site, tmp_path: Path) -> None:
     export(bundled.model_copy(update={"bundle": False}), tmp_path)
     before = report(tmp_path).findings
     export(bundled, tmp_path)
     assert report(tmp_path).findings == before
 
 
-def test_it_is_deleted_when_the_key_is(bundled: Site, tmp_path: Path) -> None:
+def test_bundle_kustomization_is_deleted_when_bundle_is_disabled(bundled: Site, tmp_path: Path) -> None:
     export(bundled, tmp_path)
     export(bundled.model_copy(update={"bundle": False}), tmp_path)
     assert not (tmp_path / "overlay/install/kustomization.yaml").exists()

@@ -1,4 +1,4 @@
-"""Export into a GitOps repository that exists: beside the user's files, and what it leaves to the user is exact."""
+"""Export into an existing GitOps repository: user files stay untouched, and the required manual edits are exact."""
 
 import os
 import re
@@ -25,7 +25,7 @@ MINE = {
 
 @pytest.fixture
 def gitops(tmp_path: Path) -> Path:
-    """A repository of somebody who has had Argo Workflows and the cluster in it for years."""
+    """Return an existing GitOps repository that already has Argo Workflows and the cluster."""
     for name, text in MINE.items():
         path = tmp_path / MANAGEMENT / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -34,7 +34,7 @@ def gitops(tmp_path: Path) -> Path:
 
 
 def edited(root: Path, path: Any, add: dict[str, Any], remove: dict[str, Any]) -> None:
-    """Do in the user's kustomization what export said."""
+    """Apply the edits that export requested to the user's kustomization."""
     content = yaml.safe_load((root / path).read_text())
     for key, entries in add.items():
         content[key] = [*content.get(key, []), *entries]
@@ -44,7 +44,7 @@ def edited(root: Path, path: Any, add: dict[str, Any], remove: dict[str, Any]) -
 
 
 @pytest.mark.thorough
-def test_it_writes_beside_the_users_files_and_touches_none(site: Site, gitops: Path) -> None:
+def test_export_adds_its_files_without_changing_user_files(site: Site, gitops: Path) -> None:
     exported = export(site, gitops)
 
     assert {name: (gitops / MANAGEMENT / name).read_text() for name in MINE} == MINE
@@ -54,7 +54,7 @@ def test_it_writes_beside_the_users_files_and_touches_none(site: Site, gitops: P
     assert all(path.read_text().startswith(HEADER) for path in others)
 
 
-def test_it_says_exactly_what_to_add(site: Site, gitops: Path) -> None:
+def test_export_lists_entries_missing_from_user_kustomizations(site: Site, gitops: Path) -> None:
     todos = {str(todo.path.relative_to(MANAGEMENT)): todo for todo in export(site, gitops).todos}
 
     assert set(todos) == {"argo-workflows/kustomization.yaml", "homelab/kustomization.yaml"}
@@ -69,14 +69,16 @@ def test_it_says_exactly_what_to_add(site: Site, gitops: Path) -> None:
     )
 
 
-def test_the_page_shows_it_as_it_is_said(site: Site, gitops: Path, repository: Path) -> None:
+def test_gitops_docs_quote_the_missing_entries_message_exactly(site: Site, gitops: Path, repository: Path) -> None:
     (todo,) = [todo for todo in export(site, gitops).todos if todo.path.parent.name == "argo-workflows"]
 
     assert f"```\n{todo.text()}```\n" in (repository / "docs/gitops.md").read_text()
 
 
 @pytest.mark.thorough
-def test_with_these_lines_it_is_complete_and_builds(site: Site, gitops: Path, kustomize: str) -> None:
+def test_overlay_is_complete_and_builds_after_adding_suggested_entries(
+    site: Site, gitops: Path, kustomize: str
+) -> None:
     for todo in export(site, gitops).todos:
         edited(gitops, todo.path, todo.add, todo.remove)
 
@@ -88,8 +90,8 @@ def test_with_these_lines_it_is_complete_and_builds(site: Site, gitops: Path, ku
 
 
 @pytest.mark.thorough
-def test_it_says_what_names_a_file_that_is_gone(watch_site: Site, gitops: Path) -> None:
-    """kustomize would fail on it at the next sync."""
+def test_export_reports_kustomization_entries_for_deleted_files(watch_site: Site, gitops: Path) -> None:
+    """kustomize would fail on such an entry at the next sync."""
     mine = gitops / MANAGEMENT / "capi-rollout/kustomization.yaml"
     names = ["README.md", "rbac.yaml", "./sensor-capi-rollout.yaml", "event-source-capi-rollout.yaml"]
     export(watch_site, gitops)
@@ -103,8 +105,8 @@ def test_it_says_what_names_a_file_that_is_gone(watch_site: Site, gitops: Path) 
 
 
 @pytest.mark.parametrize("name", ["kustomization.yml", "Kustomization"])
-def test_a_kustomization_under_another_name_is_the_users_too(name: str, site: Site, gitops: Path) -> None:
-    """kustomize refuses a folder that has two."""
+def test_user_kustomization_with_alternative_file_name_is_recognized(name: str, site: Site, gitops: Path) -> None:
+    """kustomize rejects a folder with two kustomization files."""
     folder = gitops / MANAGEMENT / "argo-workflows"
     (folder / "kustomization.yaml").rename(folder / name)
 
@@ -116,7 +118,7 @@ def test_a_kustomization_under_another_name_is_the_users_too(name: str, site: Si
 
 @pytest.mark.parametrize(("text", "reason"), [("resources: [", "not YAML"), ("- a\n", "seen list"), ("", "NoneType")])
 def test_a_kustomization_that_cannot_be_read_stops_the_export(text: str, reason: str, site: Site, gitops: Path) -> None:
-    """Nobody knows what it lacks."""
+    """Export cannot determine which entries an unparsable kustomization lacks."""
     mine = gitops / MANAGEMENT / "homelab/kustomization.yaml"
     mine.write_text(text)
     before = sorted(gitops.rglob("*"))
@@ -127,8 +129,8 @@ def test_a_kustomization_that_cannot_be_read_stops_the_export(text: str, reason:
     assert sorted(gitops.rglob("*")) == before
 
 
-def test_a_kustomization_of_ours_follows_the_site(watch_site: Site, tmp_path: Path) -> None:
-    """The folders nobody else has a reason to edit: no line is left to the user there."""
+def test_generated_kustomization_is_updated_when_config_changes(watch_site: Site, tmp_path: Path) -> None:
+    """Export owns these folders completely, so it leaves no manual edits to the user."""
     export(watch_site, tmp_path)
     silent = watch_site.model_copy(update={"events": watch_site.events.model_copy(update={"enabled": False})})
 
@@ -140,7 +142,7 @@ def test_a_kustomization_of_ours_follows_the_site(watch_site: Site, tmp_path: Pa
 
 
 def git(root: Path, *arguments: str, stdin: str | None = None) -> str:
-    """git, without anybody's configuration."""
+    """Run git without the global or system configuration, and return its stdout."""
     environment = {**os.environ, "GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_NOSYSTEM": "1"}
     done = subprocess.run(
         ["git", *arguments], cwd=root, input=stdin, env=environment, capture_output=True, text=True, check=False
@@ -150,8 +152,10 @@ def git(root: Path, *arguments: str, stdin: str | None = None) -> str:
 
 
 @pytest.mark.thorough
-def test_the_diff_is_a_patch(rich_site: Site, site: Site, tmp_path: Path, gitops: Path) -> None:
-    """Files that are created, changed, deleted, and one without a newline at its end: `git apply` does the export."""
+def test_applying_export_diff_with_git_equals_running_export(
+    rich_site: Site, site: Site, tmp_path: Path, gitops: Path
+) -> None:
+    """The diff covers created, changed and deleted files, and one without a final newline."""
     export(rich_site, gitops)
     changed = gitops / MANAGEMENT / "capi-rollout/rbac.yaml"
     changed.write_text(changed.read_text().replace("- get\n", "- got\n").rstrip("\n"))
@@ -170,7 +174,7 @@ def test_the_diff_is_a_patch(rich_site: Site, site: Site, tmp_path: Path, gitops
 
 
 @pytest.mark.thorough
-def test_the_command_prints_that_patch(site: Site, gitops: Path, repository: Path) -> None:
+def test_export_diff_flag_prints_patch_that_git_can_apply(site: Site, gitops: Path, repository: Path) -> None:
     import sys
 
     (gitops / "rollout.yaml").write_text((repository / "rollout.yaml").read_text())
@@ -194,7 +198,7 @@ images:  # Renovate bumps it
 
 
 @pytest.mark.thorough
-def test_another_image_than_the_sites_is_an_error_until_one_of_them_is_changed(site: Site, gitops: Path) -> None:
+def test_image_pin_differing_from_config_fails_export_until_updated(site: Site, gitops: Path) -> None:
     mine = gitops / MANAGEMENT / "argo-workflows/kustomization.yaml"
     mine.write_text(PINNED)
     before = sorted(gitops.rglob("*"))
@@ -209,7 +213,7 @@ def test_another_image_than_the_sites_is_an_error_until_one_of_them_is_changed(s
 
 
 @pytest.mark.thorough
-def test_a_pin_in_two_fields_is_told_and_mended(site: Site, gitops: Path) -> None:
+def test_image_pin_with_separate_tag_and_digest_is_reported_and_fixed(site: Site, gitops: Path) -> None:
     mine = gitops / MANAGEMENT / "argo-workflows/kustomization.yaml"
     digest = "sha256:" + "a" * 64
     mine.write_text(f"images:\n- name: {site.image.name}\n  newTag: 0.2.0\n  digest: {digest}\n")
@@ -224,8 +228,8 @@ def test_a_pin_in_two_fields_is_told_and_mended(site: Site, gitops: Path) -> Non
 
 
 @pytest.mark.thorough
-def test_the_folder_of_a_cluster_that_is_no_longer_there_is_told(site: Site, gitops: Path) -> None:
-    """Renamed, or the cluster left the site. Nothing in it is touched: a tool that prunes would delete machines."""
+def test_orphaned_cluster_folder_is_reported_but_not_deleted(site: Site, gitops: Path) -> None:
+    """After a cluster is renamed or removed, export leaves its old folder alone: pruning it would delete machines."""
     export(site, gitops)
     (cluster,) = site.clusters
     renamed = site.model_copy(update={"clusters": (cluster.model_copy(update={"overlay": "basement"}),)})
@@ -244,7 +248,7 @@ def test_the_folder_of_a_cluster_that_is_no_longer_there_is_told(site: Site, git
 
 
 @pytest.mark.thorough
-def test_secrets_that_come_later_are_a_line_to_add(site: Site, rich_site: Site, tmp_path: Path) -> None:
+def test_adding_secrets_later_asks_user_to_add_generator_entry(site: Site, rich_site: Site, tmp_path: Path) -> None:
     export(site, tmp_path)
 
     (todo,) = export(site.model_copy(update={"secrets": rich_site.secrets}), tmp_path).todos

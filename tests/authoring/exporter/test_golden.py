@@ -1,4 +1,4 @@
-"""The committed overlay is what the site file says, byte for byte, and nobody's own files are touched."""
+"""The committed overlay equals the export of the config file byte for byte, and user files are not touched."""
 
 import os
 import subprocess
@@ -27,10 +27,10 @@ YOURS = (
     "homelab/machine-templates.yaml",
     "homelab/server-classes.yaml",
 )
-"""What a user writes: export leaves these alone."""
+"""Files that the user writes and that export does not touch."""
 
 
-def test_the_committed_overlay_is_the_export(site: Site, repository: Path) -> None:
+def test_committed_overlay_matches_a_fresh_export(site: Site, repository: Path) -> None:
     exported = export(site, repository, check=True)
 
     assert [change.diff() for change in exported.changes] == [], "stale: run `python -m workflows export`"
@@ -39,12 +39,12 @@ def test_the_committed_overlay_is_the_export(site: Site, repository: Path) -> No
     assert committed - {Path(path) for path in exported.files} == {Path("overlay/management") / name for name in YOURS}
 
 
-def test_the_runbook_finds_its_files(site: Site) -> None:
+def test_export_produces_every_file_named_in_the_runbook(site: Site) -> None:
     assert {f"overlay/management/{name}" for name in RUNBOOK_FILES} <= {str(path) for path in rendered(site)}
 
 
 @pytest.mark.parametrize("name", reference.PAGES)
-def test_the_tables_of_the_documentation_are_current(repository: Path, name: str) -> None:
+def test_generated_documentation_tables_are_up_to_date(repository: Path, name: str) -> None:
     committed = (repository / name).read_text()
 
     assert committed == reference.PAGES[name](committed), "stale: run `python -m workflows.reference`"
@@ -90,7 +90,9 @@ def test_a_hand_written_file_stops_the_export_before_anything_is_written(
 
 
 @pytest.mark.thorough
-def test_our_files_of_yesterday_go_and_other_files_stay(site: Site, rich_site: Site, tmp_path: Path) -> None:
+def test_export_deletes_obsolete_generated_files_and_keeps_user_files(
+    site: Site, rich_site: Site, tmp_path: Path
+) -> None:
     export(rich_site, tmp_path)
     mine = tmp_path / "overlay/management/argo-workflows/talos.sops.yaml"
     mine.write_text("kind: Secret\n")
@@ -108,7 +110,7 @@ def test_our_files_of_yesterday_go_and_other_files_stay(site: Site, rich_site: S
 
 
 @pytest.mark.thorough
-def test_the_bytes_do_not_depend_on_the_hash_seed(repository: Path) -> None:
+def test_export_output_does_not_depend_on_python_hash_seed(repository: Path) -> None:
     program = (
         "import sys; from pathlib import Path; from workflows import site; from workflows.exporter import overlay; "
         "sys.stdout.write(repr(overlay.rendered(site.load(Path('rollout.yaml')))))"

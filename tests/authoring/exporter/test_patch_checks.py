@@ -25,7 +25,7 @@ clusters:
     strategicPatches:
 """
 FIRST = SITE.count("\n") + 1
-"""Line of the first patch; each takes one."""
+"""The line number of the first patch in the config file. Each patch takes one line."""
 OPERATIONS = "[{op: add, path: /machine/install/disk, value: /dev/vda}]"
 DISK = "machine: {install: {disk: /dev/vda}}"
 HOSTNAME = "machine: {network: {hostname: a}}"
@@ -48,7 +48,7 @@ KNOWN = {
     "stable hostname": ("v1.12", [STABLE], 0),
     "no stable hostname": ("v1.12", [STABLE.replace("true", "false")], None),
 }
-"""Case -> talosVersion, patches, and which of them Talos refuses."""
+"""Test cases by name: (talosVersion, patches, index of the patch that Talos rejects or None)."""
 
 
 def site_with(folder: Path, patches: list[str], talos: str = "v1.12") -> Site:
@@ -62,7 +62,7 @@ def checked(site: Site) -> tuple[list[str], str]:
 
 
 def refused(site: Site) -> list[int]:
-    """Indexes of the patches at fault."""
+    """Return the indexes of the patches that export rejects."""
     try:
         checked(site)
     except BadPatches as error:
@@ -91,13 +91,13 @@ def test_talosctl_agrees_with_the_built_in_checks(tmp_path: Path) -> None:
             assert (rejection and rejection.patch) == culprit, (case, rejection)
 
 
-def test_talos_1_14_has_no_generic_installer(tmp_path: Path) -> None:
+def test_generic_installer_image_is_rejected_for_talos_1_14(tmp_path: Path) -> None:
     image = "machine: {install: {image: 'ghcr.io/siderolabs/installer:v1.%d.0'}}"
     assert refused(site_with(tmp_path, [image % 14])) == [0]
     assert refused(site_with(tmp_path, [image % 14, image % 13])) == []
 
 
-def test_a_conflict_that_depends_on_the_provider_is_a_warning(tmp_path: Path) -> None:
+def test_conflict_only_under_newer_bootstrap_provider_is_a_warning(tmp_path: Path) -> None:
     kubelet = "machine: {kubelet: {clusterDNS: [10.0.0.10]}}"
     (warning,), _ = checked(site_with(tmp_path, [kubelet], "v1.14"))
     assert "KubeletConfig" in warning
@@ -116,13 +116,15 @@ def test_a_conflict_that_depends_on_the_provider_is_a_warning(tmp_path: Path) ->
         "[{op: add, path: /machine/sysctls/port, value: %s}]",
     ],
 )
-def test_a_value_is_never_respelled_silently(patch: str, typed: str, tmp_path: Path) -> None:
+def test_ambiguous_unquoted_scalar_in_patch_is_rejected_and_quoted_one_is_kept(
+    patch: str, typed: str, tmp_path: Path
+) -> None:
     assert refused(site_with(tmp_path, [patch % typed], "v1.11")) == [0]
     (text,) = site_with(tmp_path, [patch % f"'{typed}'"], "v1.11").clusters[0].workers[0].strategic_patches
     assert f'"{typed}"' in text
 
 
-def test_a_value_behind_an_alias_is_found(tmp_path: Path) -> None:
+def test_ambiguous_scalar_is_detected_through_yaml_alias(tmp_path: Path) -> None:
     patches = ["machine: {install: {wipe: &no off}}", "machine: {sysfs: {a: *no}}"]
     assert refused(site_with(tmp_path, patches)) == [1]
 
@@ -135,7 +137,7 @@ def test_the_size_of_a_pools_patches_is_limited(kib: int, warnings: int, errors:
     assert errors or len(checked(site)[0]) == warnings
 
 
-def test_a_site_built_in_python_is_checked(tmp_path: Path) -> None:
+def test_patches_of_config_built_in_python_are_also_validated(tmp_path: Path) -> None:
     document = site_with(tmp_path, [OPERATIONS]).model_dump(by_alias=True)
     with pytest.raises(BadPatches, match=r"lab-workers\.strategicPatches\[0\]"):
         export(Site.model_validate(document), tmp_path)
@@ -151,7 +153,7 @@ def test_only_exported_pools_are_checked(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("program", [None, "#!/bin/sh\nexit 1\n", "no program"])
-def test_a_missing_or_broken_talosctl_is_stated(
+def test_export_reports_skipped_validation_if_talosctl_is_missing_or_broken(
     program: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv(talosctl.SWITCH)
@@ -176,7 +178,7 @@ def test_a_missing_or_broken_talosctl_is_stated(
         "cluster: {etcd: {advertisedSubnets: [10.0.0.0/24]}}",
     ],
 )
-def test_talosctl_finds_the_rest(patch: str, tmp_path: Path) -> None:
+def test_talosctl_rejects_invalid_patches_that_built_in_checks_miss(patch: str, tmp_path: Path) -> None:
     assert refused(site_with(tmp_path, [DISK, patch, WATCHDOG])) == [1]
 
 
@@ -190,7 +192,7 @@ def test_an_older_talosctl_only_warns_of_keys_it_does_not_know(tmp_path: Path) -
 
 @pytest.mark.thorough
 @pytest.mark.usefixtures("real")
-def test_talos_accepts_the_example_with_its_server_classes(site: Site, repository: Path) -> None:
+def test_talosctl_accepts_example_patches_combined_with_server_class_patches(site: Site, repository: Path) -> None:
     warnings, validation = checked(site)
     assert (warnings, "validated with talosctl" in validation) == ([], True)
     (cluster,) = site.clusters

@@ -19,7 +19,9 @@ POOLS = ("homelab-control-plane", "homelab-workers", "more")
 
 
 def with_version(site: Site, version: str) -> Site:
-    """The site with a second pool of workers, all of this version of Kubernetes and of a configuration that has it."""
+    """Return the config with a second worker pool, and with this Kubernetes version and a matching
+    patch in all pools.
+    """
     (cluster,) = site.clusters
     (workers,) = cluster.workers
     own = {"version": version, "strategic_patches": (f"machine: {{nodeLabels: {{v: {version}}}}}\n",)}
@@ -31,7 +33,7 @@ def with_version(site: Site, version: str) -> Site:
 
 
 def versions(root: Path) -> dict[str, Any]:
-    """Pool -> version of Kubernetes in git."""
+    """Return the Kubernetes version of each pool in the exported files."""
     (control_plane,) = yaml.safe_load_all((root / FOLDER / "talos-control-plane.yaml").read_text())
     deployments = yaml.safe_load_all((root / FOLDER / "machine-deployment.yaml").read_text())
     workers = {each["metadata"]["name"]: each["spec"]["template"]["spec"]["version"] for each in deployments}
@@ -40,7 +42,7 @@ def versions(root: Path) -> dict[str, Any]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("order", [POOLS, POOLS[::-1]])
-def test_nothing_but_the_pool_changes_and_all_of_them_are_the_whole(
+def test_only_flag_changes_one_pool_and_all_pools_together_equal_full_export(
     order: tuple[str, ...], site: Site, tmp_path: Path
 ) -> None:
     export(with_version(site, "v1.35.0"), tmp_path)
@@ -53,7 +55,7 @@ def test_nothing_but_the_pool_changes_and_all_of_them_are_the_whole(
     assert export(new, tmp_path, check=True).changes == ()
 
 
-def test_a_pool_that_the_site_has_not_is_refused(repository: Path) -> None:
+def test_only_flag_rejects_pool_missing_from_config(repository: Path) -> None:
     result = CliRunner().invoke(app, ["export", "--site", str(repository / "rollout.yaml"), "--check", "--only", "cp"])
 
     assert result.exit_code == 2
@@ -83,7 +85,7 @@ TEMPLATES = [HEADER + manifest(f"a-{hash}", hash, "TalosConfigTemplate") for has
     ],
     ids=["one of three", "first", "last", "template", "named like one", "absent", "same", "nothing", "deleted"],
 )
-def test_a_file_gets_the_new_document_of_the_pool_only(
+def test_pool_filter_updates_only_that_pools_document_in_a_file(
     old: str | None, new: str | None, pool: str, expected: str | None
 ) -> None:
     path = PurePosixPath("overlay/management/homelab/machine-deployment.yaml")
@@ -94,5 +96,5 @@ def test_a_file_gets_the_new_document_of_the_pool_only(
 
 
 def test_only_exported_pools_can_be_chosen(site: Site, rich_site: Site) -> None:
-    """The second cluster of the richer site has no folder: its files are somebody else's."""
+    """The second cluster of `rich_site` has no overlay folder, so its pools are not exported."""
     assert pools(rich_site) == pools(site) == ["homelab-control-plane", "homelab-workers"]

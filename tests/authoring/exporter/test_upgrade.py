@@ -51,7 +51,7 @@ def edit(path: Path, old: str, new: str) -> None:
 
 @pytest.mark.parametrize("empty", [False, True], ids=["in place", "empty folder"])
 @pytest.mark.parametrize("case", ["text", "harmless"])
-def test_the_same_file_exports_the_same_objects(case: str, empty: bool, tmp_path: Path) -> None:
+def test_unchanged_config_exports_same_objects_as_earlier_release(case: str, empty: bool, tmp_path: Path) -> None:
     before = restored(tmp_path, case)
     if empty:
         shutil.rmtree(tmp_path / "overlay")
@@ -61,7 +61,7 @@ def test_the_same_file_exports_the_same_objects(case: str, empty: bool, tmp_path
 
 @pytest.mark.parametrize("flags", [(), ("--check",), ("--only", "lab-cp"), ("--only", "lab-workers")])
 @pytest.mark.parametrize(("case", "named"), [("values", "machine.nodeLabels.rack"), ("bom", "keepBom")])
-def test_export_stops_where_a_fix_would_change_a_pool(
+def test_export_fails_if_newer_parsing_would_change_an_existing_pool(
     case: str, named: str, flags: tuple[str, ...], tmp_path: Path
 ) -> None:
     restored(tmp_path, case)
@@ -73,7 +73,7 @@ def test_export_stops_where_a_fix_would_change_a_pool(
 
 
 @pytest.mark.parametrize("case", ["values", "bom"])
-def test_the_file_still_loads_and_the_python_api_stops_too(case: str, tmp_path: Path) -> None:
+def test_affected_old_config_still_loads_but_python_export_raises(case: str, tmp_path: Path) -> None:
     restored(tmp_path, case)
     before, site = everything(tmp_path), Site.load(tmp_path / "rollout.yaml")
     for each in (site, site.model_copy(update={"monitoring": True})):
@@ -90,7 +90,7 @@ def test_ambiguous_values_stop_an_export_into_an_empty_folder(tmp_path: Path) ->
     assert not (tmp_path / "overlay").exists()
 
 
-def test_the_advice_for_values_keeps_the_objects(tmp_path: Path) -> None:
+def test_following_advice_for_ambiguous_values_keeps_objects_unchanged(tmp_path: Path) -> None:
     before = restored(tmp_path, "values")
     message = run(tmp_path)[1]
     for typed, kept in (("off", "false"), ("007", "7"), ("2.20", "2.2")):
@@ -110,7 +110,7 @@ def test_quoted_values_reach_talos_as_typed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("resaved", [False, True])
-def test_keep_bom_keeps_the_objects_however_the_file_is_saved(resaved: bool, tmp_path: Path) -> None:
+def test_keep_bom_option_keeps_objects_unchanged_with_or_without_bom_in_file(resaved: bool, tmp_path: Path) -> None:
     before = restored(tmp_path, "bom")
     edit(tmp_path / "rollout.yaml", "file: time.yaml", "{file: time.yaml, keepBom: true}")
     if resaved:
@@ -119,7 +119,7 @@ def test_keep_bom_keeps_the_objects_however_the_file_is_saved(resaved: bool, tmp
     assert objects(tmp_path) == before
 
 
-def test_removing_the_bom_takes_the_change_and_adding_one_changes_nothing(tmp_path: Path) -> None:
+def test_removing_bom_changes_export_and_adding_it_back_does_not(tmp_path: Path) -> None:
     before = restored(tmp_path, "bom")
     edit(tmp_path / "time.yaml", "\ufeff", "")
     assert run(tmp_path)[0] == 0
@@ -128,7 +128,7 @@ def test_removing_the_bom_takes_the_change_and_adding_one_changes_nothing(tmp_pa
     assert run(tmp_path, "--check")[0] == 0
 
 
-def test_a_bom_is_pointed_out_when_the_earlier_export_is_not_there(tmp_path: Path) -> None:
+def test_bom_is_reported_once_if_no_earlier_export_exists(tmp_path: Path) -> None:
     restored(tmp_path, "bom")
     shutil.rmtree(tmp_path / "overlay")
     code, message = run(tmp_path)

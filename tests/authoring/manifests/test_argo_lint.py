@@ -26,7 +26,7 @@ def lint(tool: Callable[[str], str], tmp_path: Path) -> Lint:
 
 
 def workflows(files: Any) -> str:
-    """The WorkflowTemplates, the CronWorkflow, and the Workflow that the Sensor creates."""
+    """Return the YAML of the WorkflowTemplates, the CronWorkflow, and the Workflow that the Sensor creates."""
     documents = [document for file in files.values() for document in file]
     found = [each for each in documents if each.get("kind") in ("WorkflowTemplate", "CronWorkflow")]
     (sensor,) = files["capi-rollout/sensor-capi-rollout.yaml"]
@@ -48,7 +48,7 @@ def test_the_exported_workflows_are_valid(which: str, request: pytest.FixtureReq
         ("concurrencyPolicy:", "concurrency:"),
     ],
 )
-def test_a_typo_is_found(right: str, wrong: str, rich_files: Any, lint: Lint) -> None:
+def test_argo_lint_fails_on_a_typo_in_exported_workflows(right: str, wrong: str, rich_files: Any, lint: Lint) -> None:
     assert lint(workflows(rich_files).replace(right, wrong)).returncode != 0
 
 

@@ -1,4 +1,6 @@
-"""The backstop as it is exported: off by default, an own account, one round at a time, and only by reference."""
+"""The exported backstop CronWorkflow: off by default, with its own ServiceAccount, no overlap, and a template
+reference.
+"""
 
 from typing import Any
 
@@ -18,19 +20,19 @@ def backstop(rich_files: Any) -> dict[str, Any]:
     return rich_files[TEMPLATE][0]
 
 
-def test_it_is_off_unless_the_site_asks_for_it(files: Any) -> None:
+def test_backstop_is_not_exported_by_default(files: Any) -> None:
     assert not [name for name in files if "backstop" in name or "cron" in name]
     assert "backstop" not in repr(files)
 
 
-def test_kustomize_lists_its_files(rich_site: Site) -> None:
+def test_backstop_files_are_listed_in_kustomizations(rich_site: Site) -> None:
     contents = {path.parent.name: content for path, content in kustomizations(rich_site).items()}
     for file in (TEMPLATE, CRON):
         folder, name = file.split("/")
         assert name in contents[folder]["resources"]
 
 
-def test_one_round_at_a_time_by_reference_alone(rich_files: Any) -> None:
+def test_cron_workflow_forbids_concurrency_and_only_references_its_template(rich_files: Any) -> None:
     """Where Argo accepts references only, a CronWorkflow with templates of its own would never run."""
     (cron,) = rich_files[CRON]
 
@@ -40,12 +42,12 @@ def test_one_round_at_a_time_by_reference_alone(rich_files: Any) -> None:
     assert cron["metadata"]["namespace"] == rich_files[TEMPLATE][0]["metadata"]["namespace"] == "argo"
 
 
-def test_it_runs_under_its_own_account(backstop: dict[str, Any]) -> None:
+def test_backstop_uses_its_own_service_account(backstop: dict[str, Any]) -> None:
     assert backstop["spec"]["serviceAccountName"] == "capi-rollout-backstop"
     assert part(backstop, "backstop")["serviceAccountName"] == "capi-rollout-backstop"
 
 
-def test_it_looks_at_every_namespace_of_the_site(backstop: dict[str, Any]) -> None:
+def test_backstop_covers_every_configured_namespace(backstop: dict[str, Any]) -> None:
     inputs = {row["name"]: row["value"] for row in part(backstop, "backstop")["inputs"]["parameters"]}
 
     assert inputs == {
@@ -56,8 +58,8 @@ def test_it_looks_at_every_namespace_of_the_site(backstop: dict[str, Any]) -> No
     assert {*inputs, "instanceId", "controlPlanes"} == {knob.name for knob in BACKSTOP_KNOBS}
 
 
-def test_its_pod_is_the_one_of_a_step(backstop: dict[str, Any], rich_files: Any) -> None:
-    """Same restrictions, image, resources: it differs in the verb only."""
+def test_backstop_pod_spec_matches_rollout_step_pod(backstop: dict[str, Any], rich_files: Any) -> None:
+    """Security settings, image and resources are the same; only the subcommand differs."""
     (template,) = rich_files["argo-workflows/capi-rollout-workflowtemplate.yaml"]
     script, report = part(backstop, "backstop")["script"], part(template, "report")["script"]
 
@@ -68,6 +70,6 @@ def test_its_pod_is_the_one_of_a_step(backstop: dict[str, Any], rich_files: Any)
     assert "strategy" not in backstop["spec"]["podGC"], "a round's log stays as long as the round"
 
 
-def test_its_rounds_end_and_go(backstop: dict[str, Any]) -> None:
+def test_backstop_workflows_have_deadline_and_ttl(backstop: dict[str, Any]) -> None:
     assert backstop["spec"]["activeDeadlineSeconds"] == 600
     assert set(backstop["spec"]["ttlStrategy"].values()) == {86_400}

@@ -1,4 +1,4 @@
-"""What `controlPlaneProvider` changes in the export."""
+"""The effect of `controlPlaneProvider` on the exported manifests."""
 
 import json
 from typing import Any
@@ -22,7 +22,7 @@ OWNER = [{"kind": "ClusterClass", "name": "x"}, {"kind": "Cluster", "name": "a"}
 
 
 def site(*clusters: dict[str, Any], **keys: Any) -> Site:
-    """Clusters a, b and so on."""
+    """Return a config with clusters named a, b and so on, each with the given keys."""
     listed = [{"name": "abc"[i], "infrastructure": METAL3} | each for i, each in enumerate(clusters or [{}])]
     return Site.model_validate({"image": {"tag": "1"}, "clusters": listed} | keys)
 
@@ -44,7 +44,7 @@ def operations(site: Site) -> set[str]:
     return {each for rule in policy(site)["matchConstraints"]["resourceRules"] for each in rule["operations"]}
 
 
-def test_a_kubeadm_site_is_granted_no_talos_kind() -> None:
+def test_kubeadm_config_grants_no_rbac_on_talos_resources() -> None:
     roles = ("capi-rollout-runner", "capi-rollout-event-source", "capi-rollout-backstop")
     assert provider_grants(site(backstop=True, **KUBEADM)) == {role: {"kubeadmcontrolplanes"} for role in roles}
 
@@ -55,7 +55,7 @@ def test_an_unsupported_control_plane_has_no_grant_and_no_trigger() -> None:
     assert "capi-rollout-sensor" not in {name for name, *_ in rbac.grants(other)}
 
 
-def test_each_kind_of_a_namespace_has_its_event() -> None:
+def test_each_control_plane_kind_in_a_namespace_has_its_own_event() -> None:
     sensor, source = (each["spec"] for each in trigger(site({}, KUBEADM, KUBEADM)))
     watched = {name: (each["resource"], each["version"]) for name, each in source["resource"].items()}
     assert watched == {
@@ -65,7 +65,7 @@ def test_each_kind_of_a_namespace_has_its_event() -> None:
     assert [each["template"]["conditions"] for each in sensor["triggers"]] == list(watched)
 
 
-def test_a_kubeadm_control_plane_triggers_by_its_owner() -> None:
+def test_kubeadm_trigger_identifies_cluster_by_owner_reference() -> None:
     spec = trigger(site(**KUBEADM))[0]["spec"]
     script = spec["dependencies"][0]["filters"]["script"]
     orphan, owned = control_plane(labels=None), control_plane(labels=None, ownerReferences=OWNER)
@@ -77,7 +77,7 @@ def test_a_kubeadm_control_plane_triggers_by_its_owner() -> None:
     )
 
 
-def test_the_backstop_is_told_the_kinds_unless_all_are_talos() -> None:
+def test_backstop_gets_control_plane_kinds_unless_all_are_talos() -> None:
     def told(site: Site) -> str | None:
         (step,) = backstop.workflow_template(site)["spec"]["templates"]
         return {each["name"]: each["value"] for each in step["inputs"]["parameters"]}.get("controlPlanes")
@@ -86,21 +86,21 @@ def test_the_backstop_is_told_the_kinds_unless_all_are_talos() -> None:
     assert told(site({}, KUBEADM | {"namespace": "lab"})) == "default/TalosControlPlane,lab/KubeadmControlPlane"
 
 
-def test_a_delete_is_gated_only_where_the_provider_leaves_etcd_afterwards() -> None:
+def test_policy_matches_delete_only_for_enforced_kubeadm_clusters() -> None:
     assert operations(site(enforce=True)) == {"CREATE", "UPDATE"}
     assert operations(site(enforce=True, controlPlaneProvider="other")) == {"CREATE", "UPDATE"}
     assert operations(site({"enforce": True}, KUBEADM)) == {"CREATE", "UPDATE"}
     assert operations(site(enforce=True, **KUBEADM)) == {"CREATE", "UPDATE", "DELETE"}
 
 
-def test_the_service_account_of_the_cluster_precedes_that_of_the_site() -> None:
+def test_cluster_level_control_plane_service_account_overrides_top_level_one() -> None:
     own = KUBEADM | {"controlPlaneServiceAccount": "own/kcp"}
     found = site(KUBEADM, own, {}, enforce=True, controlPlaneServiceAccount="shared/kcp")
     assert [found.service_account_of(each) for each in found.clusters] == ["shared/kcp", "own/kcp", None]
     assert all(f"'system:serviceaccount:{each}:kcp'" in json.dumps(policy(found)) for each in ("shared", "own"))
 
 
-def test_runs_know_the_provider_and_remediate_only_talos() -> None:
+def test_run_parameters_carry_provider_and_enable_remediation_only_for_talos() -> None:
     values = site_values(site({}, KUBEADM, remediation={"enabled": True}))
     runs = [read_parameters({"clusterName": name, "maxRemediations": "", "siteValues": values}) for name in "ab"]
     assert [(run.control_plane_provider, run.max_remediations) for run in runs] == [("talos", 2), ("kubeadm", 0)]
@@ -123,7 +123,9 @@ POOL = {"name": "p", "replicas": 3, "version": "v1.36.1", "talosVersion": "v1.12
         ({"controlPlaneProvider": "other"}, {"backstop": True}, "backstop"),
     ],
 )
-def test_keys_that_cannot_work_are_errors(cluster: dict[str, Any], keys: dict[str, Any], named: str) -> None:
+def test_invalid_or_provider_incompatible_config_keys_are_rejected(
+    cluster: dict[str, Any], keys: dict[str, Any], named: str
+) -> None:
     with pytest.raises(ValidationError) as error:
         site(cluster, **keys)
     assert any(named in f"{each['loc']} {each['msg']}" for each in error.value.errors())

@@ -36,7 +36,7 @@ DEFAULTS: Spec = {
 
 
 def merged(defaults: Any, own: Any) -> Any:
-    """Merge as Argo does: mappings key by key, and an own value replaces the default."""
+    """Merge as Argo does: mappings key by key, with the template's value replacing the default."""
     if isinstance(defaults, dict) and isinstance(own, dict):
         return defaults | {key: merged(defaults.get(key), value) for key, value in own.items()}
     return own
@@ -52,7 +52,7 @@ def with_argo(site: Site, **argo: object) -> Site:
     return Site.model_validate(site.model_dump(by_alias=True) | {"argo": argo})
 
 
-def test_the_report_decides_the_outcome_exactly_once(site: Site) -> None:
+def test_report_exit_handler_runs_once_despite_workflow_defaults(site: Site) -> None:
     spec, steps = effective(template.build(site))
     retry = steps[spec["onExit"]]["retryStrategy"]
     assert (spec["onExit"], retry["limit"]) == ("report", "0")
@@ -61,20 +61,24 @@ def test_the_report_decides_the_outcome_exactly_once(site: Site) -> None:
 
 
 @pytest.mark.parametrize(("build", "kept"), [(template.build, 7 * DAY), (backstop.workflow_template, DAY)])
-def test_retention_is_not_shortened(rich_site: Site, build: Callable[[Site], Spec], kept: int) -> None:
+def test_workflow_defaults_do_not_shorten_workflow_or_pod_retention(
+    rich_site: Site, build: Callable[[Site], Spec], kept: int
+) -> None:
     spec, steps = effective(build(rich_site))
     assert spec["ttlStrategy"] == dict.fromkeys(DEFAULTS["ttlStrategy"], kept)
     (selected,) = spec["podGC"]["labelSelector"]["matchLabels"]
     assert selected not in repr((steps, spec.get("podMetadata")))
 
 
-def test_a_stored_report_is_not_collected(site: Site) -> None:
+def test_report_artifact_is_not_garbage_collected_by_workflow_defaults(site: Site) -> None:
     spec, _ = effective(template.build(with_argo(site, artifacts=True)))
     assert spec["artifactGC"] == {"strategy": "Never"}
 
 
 @pytest.mark.parametrize("build", [template.build, backstop.workflow_template])
-def test_a_step_keeps_its_account_and_lasts_until_the_deadline(rich_site: Site, build: Callable[[Site], Spec]) -> None:
+def test_workflow_defaults_do_not_override_step_service_account_or_timeouts(
+    rich_site: Site, build: Callable[[Site], Spec]
+) -> None:
     spec, steps = effective(build(with_argo(rich_site, deadline="8760h")))
     pods = [step for step in steps.values() if "script" in step]
     assert pods
@@ -94,7 +98,7 @@ def test_the_deadline_is_configurable(site: Site, argo: Spec, seconds: int) -> N
 @pytest.mark.parametrize(
     "argo", [{"deadline": "0s"}, {"deadline": "8761h"}, {"deadline": "48"}, {"instanceID": ""}, {"instanceID": "{{a}}"}]
 )
-def test_unusable_values_are_refused(site: Site, argo: Spec) -> None:
+def test_invalid_argo_deadline_or_instance_id_is_rejected(site: Site, argo: Spec) -> None:
     with pytest.raises(ValidationError, match=next(iter(argo))):
         with_argo(site, **argo)
 
@@ -110,6 +114,6 @@ def test_everything_that_starts_a_run_has_the_instance_id(rich_site: Site, parse
     assert {"name": "instanceId", "value": "platform"} in resync["spec"]["templates"][0]["inputs"]["parameters"]
 
 
-def test_without_an_instance_id_nothing_has_the_label(rich_files: Documents) -> None:
+def test_instance_id_label_is_absent_when_not_configured(rich_files: Documents) -> None:
     """A controller without an instance ID ignores every object with the label, even an empty one."""
     assert LABEL not in repr(rich_files)

@@ -1,4 +1,4 @@
-"""What `enforce` and `workerOrder` export. The policy's behaviour is tested in tests/cluster/test_gate_policy.py."""
+"""The manifests exported for `enforce` and `workerOrder`. tests/cluster/test_gate_policy.py tests the policy itself."""
 
 from pathlib import Path
 from typing import Any
@@ -43,7 +43,9 @@ def run_parameters(site: Site, cluster: str) -> Any:
     ("of_site", "of_cluster", "enforced"),
     [(False, None, False), (False, True, True), (True, None, True), (True, False, False)],
 )
-def test_gate_run_and_rbac_agree_on_the_mode(site: Site, of_site: bool, of_cluster: bool, enforced: bool) -> None:
+def test_gate_manifests_run_parameters_and_rbac_agree_on_enforce_mode(
+    site: Site, of_site: bool, of_cluster: bool, enforced: bool
+) -> None:
     site = with_clusters(site, {"enforce": of_cluster}, enforce=of_site)
     assert bool(objects.files(site)) is enforced
     assert run_parameters(site, "homelab").enforce is enforced
@@ -51,7 +53,7 @@ def test_gate_run_and_rbac_agree_on_the_mode(site: Site, of_site: bool, of_clust
     assert run_parameters(site, "unlisted").enforce is False
 
 
-def test_a_file_without_the_key_exports_nothing_of_the_gate(watch_site: Site) -> None:
+def test_config_without_enforce_exports_no_gate_objects(watch_site: Site) -> None:
     assert [path for path, text in rendered(watch_site).items() if "permit" in text.lower()] == []
 
 
@@ -76,7 +78,7 @@ def test_each_policy_selects_only_the_enforced_clusters_of_its_namespace(site: S
     }
 
 
-def test_a_binding_is_installed_after_what_it_needs_and_before_the_cluster(files: Any) -> None:
+def test_policy_binding_sync_wave_is_after_its_dependencies_and_before_cluster_objects(files: Any) -> None:
     order = ("CustomResourceDefinition", "RolloutPermit", POLICY, BINDING, "TalosConfigTemplate")
     by_kind = {each.get("kind"): each for documents in files.values() for each in documents}
     waves = [int(by_kind[kind]["metadata"]["annotations"]["argocd.argoproj.io/sync-wave"]) for kind in order]
@@ -91,7 +93,7 @@ def test_worker_order_defaults_to_the_order_of_workers(site: Site, given: list[s
 
 
 @pytest.mark.parametrize("bad", [{"workerOrder": ["a", "a"]}, {"workerOrder": ["a,b"]}, {"enforce": "false"}])
-def test_ambiguous_values_are_rejected(site: Site, bad: dict[str, Any]) -> None:
+def test_invalid_worker_order_or_enforce_value_is_rejected(site: Site, bad: dict[str, Any]) -> None:
     with pytest.raises(ValidationError, match=next(iter(bad))):
         with_clusters(site, bad)
 
@@ -108,7 +110,7 @@ def test_a_misspelt_name_in_worker_order_is_reported(site: Site, tmp_path: Path)
 
 
 @pytest.mark.thorough
-def test_switching_modes_names_the_manual_steps_and_leaves_no_file(
+def test_switching_modes_prints_manual_steps_and_removes_gate_files(
     site: Site, watch_site: Site, tmp_path: Path
 ) -> None:
     (enabled,) = export(site, tmp_path).notes
@@ -135,7 +137,7 @@ def test_the_argo_ui_describes_the_modes_in_use(site: Site, modes: tuple[bool, b
 def test_verify_accepts_a_change_of_all_pools_behind_an_installed_gate(
     site: Site, before: bool, after: bool, errors: int, tmp_path: Path
 ) -> None:
-    """The gates of a neighbour and of a namesake in another namespace do not count."""
+    """Gates of another cluster, or of a cluster with the same name in another namespace, do not count."""
 
     def tree(enforce: bool, version: str) -> dict[str, str]:
         cluster = site.clusters[0].model_dump(by_alias=True)

@@ -1,4 +1,4 @@
-"""The Sensor's Lua filter, run by a real Lua 5.1: only a new generation of a labelled, living object passes."""
+"""The Sensor's Lua filter, run in Lua 5.1: only a new generation of a labelled object that is not deleting passes."""
 
 import json
 from typing import Any
@@ -15,7 +15,7 @@ def control_plane(generation: int = 7, labels: Any = LABEL, **more: Any) -> dict
 
 
 def passes(script: str, body: dict[str, Any], old: dict[str, Any] | None) -> object:
-    """As Argo Events does it: the event is a global, what the script returns decides; only `true` is true."""
+    """Run the filter as Argo Events does, with the event as a global, and return its result. Only `true` passes."""
     lua = LuaRuntime()
     event = json.loads(json.dumps({"body": body, "oldBody": old}))  # lupa empties the second copy of a shared dict
     lua.globals()["event"] = lua.table_from(event, recursive=True)
@@ -45,7 +45,7 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any] | None, bool]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_the_filter(case: str, script: str) -> None:
+def test_sensor_filter_passes_only_new_generation_of_labelled_undeleted_control_plane(case: str, script: str) -> None:
     body, old, expected = CASES[case]
 
     assert passes(script, body, old) is expected

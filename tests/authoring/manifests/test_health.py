@@ -19,19 +19,19 @@ KEY = "resource.customizations.health."
 
 
 def at(moment: str, path: str) -> Object:
-    """The only object of a kind at one moment of the recorded roll, a copy."""
+    """Return a copy of the only object of a kind at one moment of the recorded rollout."""
     (key,) = RECORDED["moments"][moment]["seen"][path]
     return json.loads(json.dumps(RECORDED["objects"][path][key]))
 
 
 @pytest.fixture(scope="session")
 def ours(files: Any) -> dict[str, str]:
-    """Kind -> our Lua."""
+    """Return the exported Lua health check of each kind."""
     (patch,) = files["argo-cd/argocd-cm-health.yaml"]
     return {key.removeprefix(KEY).rsplit("_")[-1]: lua for key, lua in patch["data"].items()}
 
 
-def test_the_keys_name_group_and_kind(files: Any) -> None:
+def test_health_check_config_keys_contain_group_and_kind(files: Any) -> None:
     (patch,) = files["argo-cd/argocd-cm-health.yaml"]
     assert list(patch["data"]) == [
         f"{KEY}cluster.x-k8s.io_MachineDeployment",
@@ -40,7 +40,7 @@ def test_the_keys_name_group_and_kind(files: Any) -> None:
     ]
 
 
-def test_the_interpreter_has_only_what_argo_cd_opens() -> None:
+def test_lua_test_interpreter_lacks_string_library_like_argo_cd() -> None:
     """No string library: a check that uses one fails in Argo CD, and must fail here."""
     with pytest.raises(LuaError):
         health('return {status = ("x"):upper(), message = ""}', {})
@@ -53,7 +53,9 @@ MOMENTS = ("created", "workers-gone", "control-plane-deleting", "control-plane-n
 
 
 @pytest.mark.parametrize("moment", MOMENTS)
-def test_a_machine_deployment_never_holds_the_next_wave_back(moment: str, ours: dict[str, str]) -> None:
+def test_machine_deployment_is_healthy_throughout_rollout_so_next_wave_proceeds(
+    moment: str, ours: dict[str, str]
+) -> None:
     deployment = at(moment, DEPLOYMENTS)
     status, message = health(ours["MachineDeployment"], deployment)
     assert status == "Healthy"
@@ -61,8 +63,8 @@ def test_a_machine_deployment_never_holds_the_next_wave_back(moment: str, ours: 
 
 
 @pytest.mark.parametrize("change", [{"spec": {"paused": True}}, {"status": None}, {"status": {"phase": "Failed"}}])
-def test_nor_when_it_is_paused_new_or_failed(change: Object, ours: dict[str, str]) -> None:
-    """Argo CD's own check waits for ever, or fails the sync: the control plane's commit would never be applied."""
+def test_paused_new_or_failed_machine_deployment_is_reported_healthy(change: Object, ours: dict[str, str]) -> None:
+    """Argo CD's built-in check would wait forever or fail the sync, so the control plane would never be applied."""
     deployment = at("created", DEPLOYMENTS) | change
     if change.get("status", {}) is None:
         del deployment["status"]
@@ -70,7 +72,7 @@ def test_nor_when_it_is_paused_new_or_failed(change: Object, ours: dict[str, str
 
 
 @pytest.mark.parametrize("value", ["true", ""])
-def test_the_message_shows_the_brake(value: str, ours: dict[str, str]) -> None:
+def test_machine_deployment_health_message_shows_paused_annotation(value: str, ours: dict[str, str]) -> None:
     deployment = at("created", DEPLOYMENTS)
     assert "paused" not in health(ours["MachineDeployment"], deployment)[1]
     deployment["metadata"]["annotations"] = {"cluster.x-k8s.io/paused": value}
@@ -79,7 +81,9 @@ def test_the_message_shows_the_brake(value: str, ours: dict[str, str]) -> None:
 
 
 def test_a_new_minor_version_does_not_deadlock(ours: dict[str, str]) -> None:
-    """Recorded while both pools' new minor version was applied as far as the MachineDeployment: the deadlock."""
+    """The recording shows the deadlock: a new minor version applied to the MachineDeployment but
+    not the control plane.
+    """
     recorded = json.loads(Path(__file__).parents[1].joinpath("recorded", "minor-version.json").read_text())
     deployment = recorded["machineDeployment"]
     assert deployment["status"]["phase"] == "ScalingUp"
@@ -97,7 +101,7 @@ CONTROL_PLANE = {
 
 
 @pytest.mark.parametrize("moment", MOMENTS)
-def test_the_health_of_a_control_plane(moment: str, ours: dict[str, str]) -> None:
+def test_talos_control_plane_health_matches_each_recorded_rollout_moment(moment: str, ours: dict[str, str]) -> None:
     status, message = health(ours["TalosControlPlane"], at(moment, CONTROL_PLANES))
     expected, beginning = CONTROL_PLANE[moment]
     assert (status, message.startswith(beginning)) == (expected, True), message
@@ -116,7 +120,7 @@ def test_the_health_of_a_control_plane(moment: str, ours: dict[str, str]) -> Non
         (lambda o: o["metadata"].update(annotations={"cluster.x-k8s.io/paused": "true"}), "Suspended"),
     ],
 )
-def test_what_is_not_known_of_a_control_plane_is_not_healthy(
+def test_stale_unknown_failed_or_paused_control_plane_is_not_healthy(
     change: Callable[[Object], Any], expected: str, ours: dict[str, str]
 ) -> None:
     control_plane = at("workers-gone", CONTROL_PLANES)
@@ -136,7 +140,7 @@ def test_what_is_not_known_of_a_control_plane_is_not_healthy(
         ("TalosControlPlane", "workers-gone", CONTROL_PLANES, None),
     ],
 )
-def test_only_a_pending_rollout_of_an_enforced_cluster_is_called_held(
+def test_health_message_says_held_only_for_pending_rollout_of_enforced_cluster(
     kind: str, moment: str, path: str, scope: str | None, ours: dict[str, str]
 ) -> None:
     pool = at(moment, path)
@@ -155,7 +159,7 @@ def test_only_a_pending_rollout_of_an_enforced_cluster_is_called_held(
 
 @pytest.mark.parametrize("listed", [0, hints.LISTED])
 @pytest.mark.parametrize("exempt", ["MachineDeployment", "TalosControlPlane"])
-def test_an_exempt_pool_is_not_called_held(
+def test_health_message_does_not_report_exempt_pool_as_held(
     site: Site, exempt: str, listed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(hints, "LISTED", listed)

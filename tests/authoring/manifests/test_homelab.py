@@ -1,4 +1,4 @@
-"""The example cluster as `kustomize build` gives it to Argo CD: exported files and the user's own, together."""
+"""Tests of the example cluster's overlay as Argo CD gets it: the exported files together with the user's own."""
 
 from pathlib import Path
 from typing import Any
@@ -15,7 +15,7 @@ BY_NAME = {(document["kind"], document["metadata"]["name"]): document for docume
 
 
 def references(node: Any) -> list[tuple[str, str]]:
-    """(kind, name) of every object reference below."""
+    """Return the (kind, name) of every object reference nested in the node."""
     if isinstance(node, list):
         return [each for value in node for each in references(value)]
     if not isinstance(node, dict):
@@ -28,7 +28,7 @@ def wave(document: Object) -> int:
     return int(document["metadata"]["annotations"][WAVE])
 
 
-def test_it_is_a_whole_cluster() -> None:
+def test_example_overlay_contains_all_objects_of_a_cluster() -> None:
     kinds = [kind for kind, _ in BY_NAME]
     assert {kind: kinds.count(kind) for kind in kinds} == {
         "ServerClass": 2,
@@ -43,19 +43,19 @@ def test_it_is_a_whole_cluster() -> None:
     assert BY_NAME["MachineDeployment", "homelab-workers"]["spec"]["replicas"] > 1
 
 
-def test_every_file_of_the_folder_is_listed() -> None:
+def test_kustomization_lists_every_file_in_the_folder() -> None:
     assert sorted(LISTED) == sorted(path.name for path in FOLDER.glob("*.yaml") if path.name != "kustomization.yaml")
 
 
 @pytest.mark.parametrize("name", BY_NAME, ids=lambda name: "/".join(name))
-def test_its_references_lead_somewhere_and_never_to_a_later_wave(name: tuple[str, str]) -> None:
+def test_object_references_resolve_and_never_point_to_a_later_sync_wave(name: tuple[str, str]) -> None:
     document = BY_NAME[name]
     for reference in references(document["spec"]):
         assert reference in BY_NAME, f"{name} refers to {reference}, which the overlay does not hold"
         assert wave(BY_NAME[reference]) <= wave(document)
 
 
-def test_references_are_found_at_all() -> None:
+def test_reference_helper_finds_cluster_and_machine_deployment_references() -> None:
     assert references(BY_NAME["Cluster", "homelab"]["spec"]) == [
         ("MetalCluster", "homelab"),
         ("TalosControlPlane", "homelab-control-plane"),
@@ -63,8 +63,8 @@ def test_references_are_found_at_all() -> None:
     assert len(references(BY_NAME["MachineDeployment", "homelab-workers"]["spec"])) == 2
 
 
-def test_what_argo_cd_could_call_degraded_comes_last() -> None:
-    """Degraded in an earlier wave fails the sync: see tests/gitops/test_health.py for the Cluster."""
+def test_objects_that_argo_cd_may_mark_degraded_are_in_last_sync_wave() -> None:
+    """A Degraded object in an earlier wave fails the sync. See tests/gitops/test_health.py for the Cluster."""
     waves = {kind: wave(document) for (kind, _), document in BY_NAME.items()}
     assert waves == {
         "ServerClass": -2,
@@ -77,14 +77,14 @@ def test_what_argo_cd_could_call_degraded_comes_last() -> None:
     }
 
 
-def test_no_prune_takes_the_machines_with_it() -> None:
+def test_cluster_objects_are_protected_from_argo_cd_prune_and_delete() -> None:
     for kind in ("Cluster", "MetalCluster"):
         options = BY_NAME[kind, "homelab"]["metadata"]["annotations"]["argocd.argoproj.io/sync-options"]
         assert set(options.split(",")) == {"Prune=false", "Delete=false"}
 
 
-def test_the_patches_are_machine_configuration() -> None:
-    """A patch that is not YAML, or empty, would only show on a machine that has been wiped already."""
+def test_example_talos_patches_parse_and_set_the_installer_image() -> None:
+    """An invalid or empty patch would otherwise surface only after a machine has been wiped."""
     (config,) = (document for document in OBJECTS if document["kind"] == "TalosConfigTemplate")
     control_plane = BY_NAME["TalosControlPlane", "homelab-control-plane"]["spec"]["controlPlaneConfig"]["controlplane"]
     for spec in (config["spec"]["template"]["spec"], control_plane):

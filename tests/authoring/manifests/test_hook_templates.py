@@ -32,7 +32,7 @@ def mine(folder: Path, code: str, **more: Any) -> Any:
 
 
 def run(template: Any, **values: str) -> subprocess.CompletedProcess[str]:
-    """Run the source without site-packages, and so without Hera."""
+    """Run the template's script without site-packages, and therefore without Hera."""
     source = template["script"]["source"]
     assert not re.search(r"\{\{|\$\$", source)
     encoded = base64.b64encode(json.dumps(dict.fromkeys(VALUES, "") | values).encode()).decode()
@@ -42,7 +42,7 @@ def run(template: Any, **values: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("text", AWKWARD)
-def test_values_and_constants_stay_text(text: str, tmp_path: Path) -> None:
+def test_script_hook_receives_values_and_constants_as_unmodified_strings(text: str, tmp_path: Path) -> None:
     code = """
         from typing import Annotated
         @script(
@@ -57,7 +57,7 @@ def test_values_and_constants_stay_text(text: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_doubled_braces_and_dollars_keep_their_meaning(tmp_path: Path) -> None:
+def test_doubled_braces_and_dollar_signs_in_hook_source_are_preserved(tmp_path: Path) -> None:
     expression = r"""[f"{{{node}}}", "{{{a}}", r"{{\d$$", rf"{{\d{node}", rb'{{'.decode(), len({{1: 2}[1]}), "$$$"]"""
     template = mine(tmp_path, f"@script()\ndef hook(node):\n    # {{{{ comment\n    return {expression}\n")
     assert json.loads(run(template, node="n").stdout) == eval(expression, {"node": "n"})
@@ -68,13 +68,13 @@ def test_doubled_braces_and_dollars_keep_their_meaning(tmp_path: Path) -> None:
     ("body", "code", "result"),
     [("print(values['pool'])", 0, "p\n"), ("return values['a-b']", 0, "1.10\n"), ("raise OSError", 1, "")],
 )
-def test_the_result_is_the_return_value_or_else_stdout(body: str, code: int, result: str, tmp_path: Path) -> None:
+def test_script_hook_result_is_return_value_or_else_stdout(body: str, code: int, result: str, tmp_path: Path) -> None:
     done = run(mine(tmp_path, f"@script()\ndef hook(**values): {body}", **{"with": {"a-b": "1.10"}}), pool="p")
     assert (done.returncode, done.stdout) == (code, result)
 
 
 @pytest.mark.thorough
-def test_a_nested_function_keeps_its_strings(site: Site) -> None:
+def test_multiline_strings_in_nested_hook_function_keep_their_indentation(site: Site) -> None:
     @script()
     def take_notes(machine):
         return f"""{machine}
@@ -86,7 +86,7 @@ def test_a_nested_function_keeps_its_strings(site: Site) -> None:
     assert (template["script"]["image"], len(other.templates)) == (site.image.reference, 1)
 
 
-def test_objects_can_be_passed_in_python(site: Site) -> None:
+def test_with_hooks_accepts_script_functions_containers_and_hook_objects(site: Site) -> None:
     @script(image="python:3.10")
     def explicit():
         pass
@@ -97,7 +97,7 @@ def test_objects_can_be_passed_in_python(site: Site) -> None:
     assert found["hook-before-rollout-again"]["script"]["image"] == "python:3.10"
 
 
-def test_the_settings_of_the_decorator_apply(tmp_path: Path) -> None:
+def test_script_decorator_and_hook_settings_reach_the_template(tmp_path: Path) -> None:
     code = """
         @script(image="python:3.10", env=[Env(name="A", value="b")], volumes=EmptyDirVolume(name="v", mount_path="/v"))
         def hook(): pass
@@ -110,14 +110,16 @@ def test_the_settings_of_the_decorator_apply(tmp_path: Path) -> None:
     assert template["inputs"]["parameters"][0] == {"name": "machine"}
 
 
-def test_the_limits_of_a_template_stay_unless_the_hook_sets_them(tmp_path: Path) -> None:
+def test_template_deadline_and_retries_are_kept_unless_hook_overrides_them(tmp_path: Path) -> None:
     code = "@script(active_deadline_seconds=77, retry_strategy=RetryStrategy(limit=7))\ndef hook(): pass"
     own, overridden = mine(tmp_path, code), mine(tmp_path, code, timeout="10m", retries=2)
     assert (int(own["activeDeadlineSeconds"]), int(own["retryStrategy"]["limit"])) == (77, 7)
     assert (overridden["activeDeadlineSeconds"], overridden["retryStrategy"]["limit"]) == (600, "2")
 
 
-def test_global_config_leaks_neither_in_nor_out(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hera_global_config_is_isolated_between_caller_and_hook_file(
+    site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     expected = mine(tmp_path, PLAIN)
     monkeypatch.setattr(global_config, "_image", "callers:1")
     monkeypatch.setattr(global_config, "script_command", ["ruby"])
@@ -125,7 +127,9 @@ def test_global_config_leaks_neither_in_nor_out(site: Site, tmp_path: Path, monk
     assert (global_config.image, expected["script"]["image"]) == ("callers:1", site.image.reference)
 
 
-def test_a_file_can_import_its_siblings(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_hook_file_can_import_sibling_modules_without_side_effects(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (tmp_path / "sibling.py").write_text("IMAGE = 'shared:1'\nprint('noise')")
     template = mine(tmp_path, "from sibling import IMAGE\n@script(image=IMAGE)\ndef hook(): pass")
     assert (template["script"]["image"], capsys.readouterr().out) == ("shared:1", "")
@@ -178,17 +182,19 @@ def test_an_error_names_the_hook_the_cause_and_the_next_step(code: str, more: An
         ("beforeRollout", DRAIN | {"inputs": ["successor_node"]}, "", "successor_node"),
     ],
 )
-def test_a_value_of_another_phase_is_rejected(phase: str, hook: Any, code: str, value: str, tmp_path: Path) -> None:
+def test_hook_requiring_a_value_unavailable_in_its_phase_is_rejected(
+    phase: str, hook: Any, code: str, value: str, tmp_path: Path
+) -> None:
     with pytest.raises(SiteError, match=f"{phase} hook .* requires {value}, which is always empty in {phase}.*Next: "):
         by_name(written(tmp_path, {phase: [hook]}, code))
 
 
-def test_text_annotations_and_distinct_names_are_accepted(tmp_path: Path) -> None:
+def test_hook_parameters_with_str_annotations_or_own_defaults_are_accepted(tmp_path: Path) -> None:
     code = "@script()\ndef hook(node: 'str', pool: str | None = None, rook_namespace='', mode: int = 1): pass"
     assert mine(tmp_path, code)
 
 
-def test_a_value_with_a_default_may_be_empty(tmp_path: Path) -> None:
+def test_hook_parameter_with_default_is_allowed_in_every_phase(tmp_path: Path) -> None:
     code = "@script()\ndef hook(prepared='', outcome=None, **values): pass"
     assert by_name(written(tmp_path, {phase.value: [MINE] for phase in Phase}, code))
 
@@ -203,7 +209,9 @@ def test_a_value_with_a_default_may_be_empty(tmp_path: Path) -> None:
         (["a"], ["mine"], ""),
     ],
 )
-def test_every_pool_must_supply_prepared(top: list[str], pool: list[str], error: str, tmp_path: Path) -> None:
+def test_hook_using_prepared_value_needs_a_before_machine_source_in_every_pool(
+    top: list[str], pool: list[str], error: str, tmp_path: Path
+) -> None:
     given = {BEFORE: named(*top), "afterMachine": [MINE]}
     path = written(tmp_path, given, "@script()\ndef hook(prepared): pass", pool={BEFORE: named(*pool)})
     with pytest.raises(SiteError, match=f"requires prepared, but {error}.*Next: ") if error else nullcontext():
@@ -221,7 +229,7 @@ def test_a_phase_calls_its_hooks_in_order(tmp_path: Path) -> None:
     assert "steps['notify'].outputs.result" in json.dumps(found["before-machine"])  # or Argo captures no stdout
 
 
-def test_a_container_gets_every_value(tmp_path: Path) -> None:
+def test_container_hook_gets_every_value_as_environment_variable(tmp_path: Path) -> None:
     found = by_name(written(tmp_path, {BEFORE: [NOTIFY | {"with": {"channel": "ops"}}]}))
     env = {each["name"] for each in found["hook-before-machine-notify"]["container"]["env"]}
     assert env == {f"ROLLOUT_{name.upper()}" for name in (*VALUES, "channel", "values")}
@@ -240,7 +248,7 @@ def test_a_referenced_template_inherits_the_hook_account_and_the_longest_timeout
 
 
 @pytest.mark.thorough
-def test_argo_accepts_every_kind_of_hook(tool: Callable[[str], str], tmp_path: Path) -> None:
+def test_argo_lint_accepts_every_kind_of_hook(tool: Callable[[str], str], tmp_path: Path) -> None:
     code = """
         @script()
         def hook(machine, prepared=""):
@@ -267,6 +275,6 @@ def test_argo_accepts_every_kind_of_hook(tool: Callable[[str], str], tmp_path: P
     assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
 
 
-def test_the_hera_object_has_the_same_content(tmp_path: Path) -> None:
+def test_hera_workflow_template_with_hooks_equals_built_manifest(tmp_path: Path) -> None:
     site = Site.load(written(tmp_path, {BEFORE: [MINE, NOTIFY, DRAIN]}, PLAIN))
     assert hera_workflow_template(site).to_dict() == build(site)

@@ -1,4 +1,4 @@
-"""Large sites: every object stays within the limits of Kubernetes and Linux, and no cluster is left out."""
+"""Large config files: every exported object stays within Kubernetes and Linux limits, and no cluster is omitted."""
 
 import base64
 import json
@@ -37,7 +37,7 @@ def by_kind(site: Site) -> dict[str, list[Any]]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("spread", [False, True])
-def test_a_thousand_clusters_with_the_longest_names(spread: bool) -> None:
+def test_export_of_1000_clusters_with_longest_names_stays_within_size_limits(spread: bool) -> None:
     site = Site.model_validate(fleet(1000, spread=spread, width=63) | {"maxConcurrentClusters": 3})
     found = by_kind(site)
     everything = [each for objects in found.values() for each in objects if "metadata" in each]
@@ -94,7 +94,7 @@ def test_argo_cd_shows_the_submit_command_without_a_list_of_clusters() -> None:
     assert site.clusters[0].name not in script
 
 
-def test_an_object_that_is_too_large_is_refused_by_name(tmp_path: Path) -> None:
+def test_export_rejects_oversized_object_and_names_it(tmp_path: Path) -> None:
     config = fleet(2, spread=False)
     config["clusters"][1]["workerOrder"] = [f"pool-{number:050}" for number in range(700)]
     site = Site.model_validate(config)
@@ -104,7 +104,7 @@ def test_an_object_that_is_too_large_is_refused_by_name(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_growing_keeps_the_objects_and_shrinking_leaves_no_file(tmp_path: Path) -> None:
+def test_adding_clusters_keeps_existing_objects_and_removing_them_leaves_no_files(tmp_path: Path) -> None:
     def stored(count: int) -> set[tuple[str, str]]:
         export(Site.model_validate(fleet(count, spread=True)), tmp_path)
         folder = tmp_path / "overlay/management/capi-rollout"

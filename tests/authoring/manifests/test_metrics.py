@@ -12,20 +12,20 @@ def metrics(template: Any, verb: str) -> list[Any]:
     return found
 
 
-def test_only_the_report_counts_for_it_is_never_started_again(template: Any) -> None:
+def test_only_the_never_retried_report_step_emits_metrics(template: Any) -> None:
     counted = {verb: len(metrics(template, verb)) for verb in VERBS}
     assert counted == {"preflight": 0, "control-plane": 0, "workers": 0, "report": 5}
     assert part(template, "report")["retryStrategy"]["limit"] == "0"
 
 
-def test_the_figures_are_those_that_the_report_writes(template: Any) -> None:
+def test_metric_outputs_match_report_figures_and_default_to_zero(template: Any) -> None:
     outputs = {row["name"]: row["valueFrom"]["default"] for row in part(template, "report")["outputs"]["parameters"]}
     assert tuple(figures(Ledger(), "")) == FIGURES
     assert [outputs[name] for name in FIGURES] == ["0", "0", "0"], "Argo refuses a metric that is not a number"
 
 
-def test_no_label_has_a_value_for_each_run_or_machine(template: Any) -> None:
-    """Prometheus would keep a series for each."""
+def test_metric_labels_have_no_per_run_or_per_machine_values(template: Any) -> None:
+    """Prometheus would keep a separate series for each run or machine."""
     labels = {label["value"] for metric in metrics(template, "report") for label in metric["labels"]}
     assert labels == {
         "{{workflow.parameters.clusterName}}",

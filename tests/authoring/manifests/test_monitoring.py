@@ -1,4 +1,4 @@
-"""Alerts and dashboard: Prometheus' own promtool reads them, and plays the situations in which they are to speak."""
+"""Test the exported alerts and dashboard with promtool, including the scenarios in which each alert must fire."""
 
 import json
 import re
@@ -29,7 +29,7 @@ REJECTED = (
 )
 FORBIDDEN = 'apiserver_request_total{code="403",group="cluster.x-k8s.io",resource="machinesets",verb="APPLY"}'
 BACK_OFF = "14 15 16x2 17x5 18x10 " + " ".join(f"{count}x16" for count in range(19, 29))
-"""A controller's retries: the interval doubles up to 17 minutes."""
+"""The counter values of a controller's retries, one per minute. The retry interval doubles up to 17 minutes."""
 RETRIES = {REJECTED % "homelab": BACK_OFF, FORBIDDEN: BACK_OFF}
 
 SITUATIONS: dict[str, tuple[dict[str, str], dict[str, list[str]]]] = {
@@ -73,7 +73,7 @@ SITUATIONS: dict[str, tuple[dict[str, str], dict[str, list[str]]]] = {
     "a wait does not count as a run": ({DELETING: "1x180", HELD_SINCE: "0+60x180"}, {"11m": [UNWATCHED]}),
     "a run went well": ({RUNS % 0: "_x10 1x170"}, {"12m": []}),
 }
-"""Series, a value a minute -> the alerts that fire at a time."""
+"""Alert scenarios by name: the input series (one value per minute), and the alerts expected at given times."""
 
 
 @pytest.fixture(scope="module")
@@ -87,12 +87,12 @@ def promtool(debian_program: Callable[[str, str], str]) -> str:
 
 
 @pytest.mark.thorough
-def test_they_are_exported_where_the_site_asks_for_them(files: Any, monitored: Any) -> None:
+def test_alerts_and_dashboard_are_exported_only_when_monitoring_is_enabled(files: Any, monitored: Any) -> None:
     assert monitored.keys() - files.keys() == {RULES, DASHBOARD}
     assert {Path(RULES).name, Path(DASHBOARD).name} <= set(monitored["capi-rollout/kustomization.yaml"][0]["resources"])
 
 
-def test_flux_substitutes_nothing_in_the_exported_objects(monitored: Any) -> None:
+def test_exported_objects_contain_nothing_that_flux_would_substitute(monitored: Any) -> None:
     """With postBuild, `${name}` is an error or empty, and `$$` loses a dollar."""
     assert [name for name, objects in monitored.items() if re.search(r"\$[{$]", json.dumps(objects))] == []
     dashboard = json.loads(monitored[DASHBOARD][0]["data"]["capi-rollout.json"])
@@ -127,7 +127,7 @@ WINDOWED = LIMITED | {"windows": ("sat 22:00 6h UTC",)}
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("keys", "situations"), [({}, SITUATIONS), (LIMITED, WITH_TWO_SLOTS), (WINDOWED, WITH_WAITS)])
-def test_every_alert_speaks_when_it_must(
+def test_alerts_fire_exactly_in_the_expected_scenarios(
     promtool: str, site: Site, parsed: Callable[[Site], Any], tmp_path: Path, keys: dict[str, Any], situations: Any
 ) -> None:
     monitored = parsed(site.model_copy(update={"monitoring": True, **keys}))
@@ -154,7 +154,7 @@ def test_every_alert_speaks_when_it_must(
 
 
 @pytest.mark.thorough
-def test_the_dashboard_asks_what_prometheus_understands(promtool: str, monitored: Any, tmp_path: Path) -> None:
+def test_dashboard_queries_are_valid_promql(promtool: str, monitored: Any, tmp_path: Path) -> None:
     dashboard = json.loads(monitored[DASHBOARD][0]["data"]["capi-rollout.json"])
     asked = [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
     rules = [{"record": f"panel_{number}", "expr": expression} for number, expression in enumerate(asked)]

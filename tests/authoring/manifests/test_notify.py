@@ -1,4 +1,4 @@
-"""Who is told: the steps that tell get the Secrets, and each cluster's runs know theirs."""
+"""Exported notification settings: notifying steps mount the Secrets, and each cluster's runs use their own."""
 
 from collections.abc import Callable
 from typing import Any
@@ -15,7 +15,7 @@ TEMPLATE = "argo-workflows/capi-rollout-workflowtemplate.yaml"
 
 @pytest.fixture(scope="module")
 def telling(rich_site: Site) -> Site:
-    """ntfy for all, Slack for the cluster `lab`."""
+    """Return a config that notifies by ntfy by default, and by Slack for the cluster `lab`."""
     document = rich_site.model_dump(by_alias=True)
     homelab, lab = document["clusters"]
     lab = lab | {"notify": {"receiver": "slack", "secret": "lab-slack"}}
@@ -28,7 +28,7 @@ def template(telling: Site, parsed: Callable[[Site], Any]) -> Any:
 
 
 @pytest.mark.thorough
-def test_the_steps_that_tell_have_the_secrets_and_start_without_them(template: Any) -> None:
+def test_notifying_steps_mount_notification_secrets_as_optional(template: Any) -> None:
     for verb in VERBS:
         step = part(template, verb)
         secrets = {v["name"]: v["secret"] for v in step["volumes"] if v["name"].startswith("notify")}
@@ -45,14 +45,16 @@ def test_the_steps_that_tell_have_the_secrets_and_start_without_them(template: A
     ("lab/lab", (Notify.SLACK, "lab-slack")),
     ("default/unknown", (Notify.NTFY, "capi-rollout-notify")),
 ])  # fmt: skip
-def test_a_run_knows_who_is_told_of_its_cluster(template: Any, cluster: str, told: tuple[Notify, str]) -> None:
+def test_run_gets_its_clusters_receiver_and_secret_or_the_default(
+    template: Any, cluster: str, told: tuple[Notify, str]
+) -> None:
     inputs = {row["name"]: row["value"] for row in part(template, "workers")["inputs"]["parameters"]}
     namespace, name = cluster.split("/")
     found = read_parameters({"clusterNamespace": namespace, "clusterName": name, "siteValues": inputs["siteValues"]})
     assert (found.notify, found.notify_secret) == told
 
 
-def test_a_cluster_of_which_nobody_is_told_needs_no_secret(telling: Site) -> None:
+def test_clusters_with_notifications_disabled_need_no_secret(telling: Site) -> None:
     document = telling.model_dump(by_alias=True)
     quiet = [each | {"notify": {"receiver": "nobody"}} for each in document["clusters"]]
     assert Site.model_validate(document | {"clusters": quiet, "notify": None}).notify_secrets == ()

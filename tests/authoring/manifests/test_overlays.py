@@ -1,4 +1,4 @@
-"""The overlays as Argo CD builds them: waves, strategies, the image pin, and no namespace moved."""
+"""Tests of the overlays as Argo CD builds them: sync waves, strategies, the image pin and namespaces."""
 
 import re
 import subprocess
@@ -16,7 +16,7 @@ WAVE = "argocd.argoproj.io/sync-wave"
 
 
 def build(kustomize: str, folder: Path) -> list[dict[str, Any]]:
-    """`kustomize build`, which must not even warn."""
+    """Run `kustomize build`, assert that it prints no warning, and return the objects."""
     done = subprocess.run([kustomize, "build", str(folder)], capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
     return list(yaml.safe_load_all(done.stdout))
@@ -28,7 +28,7 @@ def identity(document: dict[str, Any]) -> tuple[str, str, str]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("overlay", ["argo-workflows", "capi-rollout", "homelab"])
-def test_kustomize_builds_what_is_in_the_folder(overlay: str, kustomize: str, repository: Path) -> None:
+def test_kustomize_build_yields_the_listed_objects_unchanged(overlay: str, kustomize: str, repository: Path) -> None:
     folder = repository / "overlay/management" / overlay
     listed = yaml.safe_load((folder / "kustomization.yaml").read_text())["resources"]
     written = [document for name in listed for document in yaml.safe_load_all((folder / name).read_text())]
@@ -40,8 +40,10 @@ def test_kustomize_builds_what_is_in_the_folder(overlay: str, kustomize: str, re
 
 
 @pytest.mark.parametrize("which", ["files", "rich_files"])
-def test_namespaces_are_explicit(which: str, request: pytest.FixtureRequest) -> None:
-    """kustomize's `namespace:` would move Roles out of the clusters' namespaces, without a word."""
+def test_exported_objects_set_their_namespace_and_kustomizations_do_not(
+    which: str, request: pytest.FixtureRequest
+) -> None:
+    """kustomize's `namespace:` would silently move Roles out of the clusters' namespaces."""
     for name, documents in request.getfixturevalue(which).items():
         for document in documents:
             if name.endswith("kustomization.yaml"):
@@ -54,7 +56,7 @@ def test_namespaces_are_explicit(which: str, request: pytest.FixtureRequest) -> 
                 assert document["metadata"]["namespace"]
 
 
-def test_waves_let_the_control_plane_come_last(files: Any) -> None:
+def test_control_plane_has_the_last_sync_wave(files: Any) -> None:
     waves = {
         document["kind"]: document["metadata"]["annotations"][WAVE]
         for name in ("talos-config-template", "machine-deployment", "talos-control-plane")
@@ -64,7 +66,7 @@ def test_waves_let_the_control_plane_come_last(files: Any) -> None:
     assert waves == {"TalosConfigTemplate": "-2", "MachineDeployment": "-1", "TalosControlPlane": "0"}
 
 
-def test_machines_are_replaced_old_first_and_one_at_a_time(files: Any) -> None:
+def test_exported_pools_use_rolling_update_with_zero_surge(files: Any) -> None:
     (deployment,) = files["homelab/machine-deployment.yaml"]
     (control_plane,) = files["homelab/talos-control-plane.yaml"]
 
@@ -75,7 +77,7 @@ def test_machines_are_replaced_old_first_and_one_at_a_time(files: Any) -> None:
     assert control_plane["spec"]["rolloutStrategy"] == {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0}}
 
 
-def test_the_trigger_can_read_the_cluster_of_the_control_plane(files: Any) -> None:
+def test_control_plane_has_cluster_name_label_for_the_trigger(files: Any) -> None:
     (control_plane,) = files["homelab/talos-control-plane.yaml"]
 
     assert control_plane["metadata"]["labels"]["cluster.x-k8s.io/cluster-name"] == "homelab"
@@ -90,8 +92,8 @@ def template_name(files: Any) -> str:
 
 
 @pytest.mark.thorough
-def test_a_changed_machine_configuration_is_a_new_template(site: Site, files: Any, parsed: Any) -> None:
-    """And the MachineDeployment refers to it in the same export: `template_name` compares the two."""
+def test_changed_machine_config_renames_template_but_scaling_does_not(site: Site, files: Any, parsed: Any) -> None:
+    """`template_name` also asserts that the MachineDeployment refers to the new name in the same export."""
     document = site.model_dump(by_alias=True)
     pool = document["clusters"][0]["workers"][0]
     scaled = parsed(Site.model_validate(with_pool(document, pool | {"replicas": 7})))
@@ -106,14 +108,16 @@ def with_pool(document: dict[str, Any], pool: dict[str, Any]) -> dict[str, Any]:
     return document | {"clusters": [document["clusters"][0] | {"workers": [pool]}]}
 
 
-def test_old_templates_stay_while_machine_sets_refer_to_them(files: Any) -> None:
+def test_talos_config_templates_are_exempt_from_argo_cd_pruning(files: Any) -> None:
     annotations = files["homelab/talos-config-template.yaml"][0]["metadata"]["annotations"]
 
     assert annotations["argocd.argoproj.io/sync-options"] == "Prune=false"
     assert annotations["argocd.argoproj.io/compare-options"] == "IgnoreExtraneous"
 
 
-def test_ksops_is_asked_only_where_the_site_has_secrets(site: Site, rich_site: Site, rich_files: Any) -> None:
+def test_ksops_generator_is_exported_only_if_secrets_are_configured(
+    site: Site, rich_site: Site, rich_files: Any
+) -> None:
     path = PurePosixPath("overlay/management/argo-workflows/kustomization.yaml")
     assert "generators" not in kustomizations(site)[path]
     assert kustomizations(rich_site)[path]["generators"] == ["capi-rollout-secret-generator.yaml"]
@@ -125,7 +129,7 @@ CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "arg
 
 
 def argo_cd(folder: Path, config_map: Any, **more: str) -> Path:
-    """A GitOps folder of Argo CD beside the exported ones, which takes the component in."""
+    """Write a kustomization for Argo CD itself that includes the exported component, and return its folder."""
     own = folder / "overlay/management/argocd"
     own.mkdir()
     (own / "cm.yaml").write_text(yaml.safe_dump(config_map))
@@ -135,10 +139,10 @@ def argo_cd(folder: Path, config_map: Any, **more: str) -> Path:
 
 
 @pytest.mark.thorough
-def test_the_health_checks_are_a_component_for_argo_cds_own_kustomization(
+def test_health_check_component_patches_argocd_cm_and_keeps_other_settings(
     kustomize: str, site: Site, files: Any, tmp_path: Path
 ) -> None:
-    """As with Argo CD's install.yaml: no namespace in the file, one in the kustomization. Other settings stay."""
+    """As with Argo CD's install.yaml, the namespace is set in the kustomization and not in the file."""
     export(site, tmp_path)
 
     (built,) = build(kustomize, argo_cd(tmp_path, CONFIG_MAP, namespace="argocd"))
@@ -149,8 +153,8 @@ def test_the_health_checks_are_a_component_for_argo_cds_own_kustomization(
 
 
 @pytest.mark.thorough
-def test_a_component_that_finds_no_config_map_fails_the_build(kustomize: str, site: Site, tmp_path: Path) -> None:
-    """Silently without the checks, the next minor update of Kubernetes would wait for ever."""
+def test_health_check_component_fails_the_build_without_argocd_cm(kustomize: str, site: Site, tmp_path: Path) -> None:
+    """If the checks were dropped silently, the next Kubernetes minor upgrade would deadlock."""
     export(site, tmp_path)
     own = argo_cd(tmp_path, CONFIG_MAP | {"metadata": {"name": "argocd-cmd-params-cm"}})
 

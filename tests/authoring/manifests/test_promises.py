@@ -9,36 +9,36 @@ from guards.parameters import ASKED, CONTRACT, KNOBS
 from tests.authoring.reading import DECISION, STEPS, TAG, VERBS, Template, names, part, step, steps, texts
 
 
-def test_one_run_per_cluster(template: Template) -> None:
+def test_workflow_template_has_one_mutex_per_cluster(template: Template) -> None:
     lock = "{{workflow.parameters.clusterNamespace}}/{{workflow.parameters.clusterName}}"
     assert template["spec"].get("synchronization") == {"mutexes": [{"namespace": "capi-rollout", "name": lock}]}
 
 
-def test_control_plane_before_workers(template: Template) -> None:
+def test_control_plane_step_runs_before_workers_step(template: Template) -> None:
     assert [step["name"] for step in steps(template)] == [*STEPS, "not-terminated"]
 
 
-def test_failures_reach_the_report(template: Template) -> None:
+def test_failed_steps_continue_so_that_report_can_run(template: Template) -> None:
     assert all(step(template, name).get("continueOn") == {"failed": True, "error": True} for name in STEPS)
 
 
-def test_the_report_ends_every_run(template: Template) -> None:
+def test_report_is_the_exit_handler_of_every_run(template: Template) -> None:
     spec = template["spec"]
     assert (spec.get("onExit"), spec.get("hooks")) == ("report", {"exit": {"template": "report"}})
 
 
-def test_a_report_is_never_repeated(template: Template) -> None:
+def test_report_step_is_never_retried(template: Template) -> None:
     assert part(template, "report")["retryStrategy"]["limit"] == "0"
 
 
-def test_termination_fails_the_run(template: Template) -> None:
+def test_final_suspend_step_makes_terminated_run_fail(template: Template) -> None:
     gate = steps(template)[-1]
     duration = part(template, gate["template"]).get("suspend", {}).get("duration")
     assert duration == "1s"
     assert set(gate) == {"name", "template"}
 
 
-def test_lost_steps_start_again(template: Template) -> None:
+def test_steps_are_retried_after_pod_error_or_retryable_exit_code(template: Template) -> None:
     again = ", ".join(str(int(code)) for code in RETRIED)
     expected = {
         "limit": "50",
@@ -49,7 +49,7 @@ def test_lost_steps_start_again(template: Template) -> None:
     assert all(part(template, name).get("retryStrategy") == expected for name in STEPS)
 
 
-def test_every_output_has_a_default(template: Template) -> None:
+def test_every_step_output_parameter_has_a_default(template: Template) -> None:
     wanted = {
         "preflight": ["decision", "enforced", "summary", "timeline", "events"],
         "control-plane": ["summary", "timeline", "events"],
@@ -65,22 +65,22 @@ def test_every_output_has_a_default(template: Template) -> None:
     )
 
 
-def test_an_unknown_decision_never_rolls(template: Template) -> None:
+def test_preflight_decision_output_defaults_to_unknown(template: Template) -> None:
     (decision, *_) = part(template, "preflight")["outputs"]["parameters"]
     assert decision["valueFrom"].get("default") == "unknown"
 
 
-def test_a_lost_decision_never_waits(template: Template) -> None:
-    """A plain tag for outputs that do not exist is looked for again for ever (seen on 3.7.18)."""
+def test_when_conditions_tolerate_missing_preflight_outputs(template: Template) -> None:
+    """Argo retries a plain reference to a missing output forever (observed on 3.7.18)."""
     tags = [tag for name in STEPS for tag in TAG.findall(step(template, name).get("when", ""))]
     assert DECISION in tags
     assert not any(".outputs." in tag for tag in tags)
 
 
-def test_every_step_gets_every_knob(template: Template) -> None:
-    """In the order of the table, with a value, so that each template may be the entrypoint.
+def test_every_step_receives_every_run_parameter(template: Template) -> None:
+    """The inputs follow the parameter table's order and have values, so that any template can be the entrypoint.
 
-    `siteValues` only where clusters differ, with those of whoever is told: ./test_runs.py, ./test_notify.py.
+    `siteValues` holds the per-cluster and notification settings; see ./test_runs.py and ./test_notify.py.
     """
     own = {
         "siteValues": 'default/homelab:\n  enforce: "true"\n  workerOrder: homelab-workers\n',
@@ -99,12 +99,12 @@ def test_every_step_gets_every_knob(template: Template) -> None:
     assert all(part(template, verb)["inputs"]["parameters"] == wanted for verb in VERBS)
 
 
-def test_steps_know_their_node(template: Template) -> None:
+def test_steps_get_node_name_from_downward_api(template: Template) -> None:
     node = {"name": "CAPI_ROLLOUT_NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}
     assert all(part(template, verb)["script"].get("env") == [node] for verb in VERBS)
 
 
-def test_parameters_are_data(template: Template) -> None:
+def test_parameters_are_passed_as_script_source_and_never_as_arguments(template: Template) -> None:
     assert all(
         part(template, verb)["script"]["source"] == "{{inputs.parameters}}"
         and part(template, verb)["script"]["command"] == ["python", "-m", "guards", verb]
@@ -113,20 +113,20 @@ def test_parameters_are_data(template: Template) -> None:
     )
 
 
-def test_tags_only_where_they_are_data(template: Template) -> None:
+def test_argo_template_tags_appear_only_in_allowed_fields(template: Template) -> None:
     allowed = {"value", "when", "source", "annotations", "labels", "mutexes"}
     others = {path[-2:] for path, text in texts(template) if "{{" in text and not allowed & set(path)}
     assert others == {("valueFrom", "default"), ("withSequence", "end")}, "the number of rounds"
 
 
-def test_tags_name_real_parameters(template: Template) -> None:
-    """argo lint lets others pass on a template: they could come with the submission. Ours never do."""
+def test_template_tags_refer_only_to_declared_workflow_parameters(template: Template) -> None:
+    """argo lint accepts undeclared parameters in a template, since a submission could supply them. Ours never do."""
     known = {f"workflow.parameters.{name}" for name in names(template["spec"]["arguments"]["parameters"])}
     tags = {tag for _, text in texts(template) for tag in TAG.findall(text)}
     assert {tag for tag in tags if tag.startswith("workflow.parameters")} <= known
 
 
-def test_arguments_are_the_knobs(template: Template) -> None:
+def test_workflow_arguments_match_the_parameter_specs(template: Template) -> None:
     arguments = template["spec"]["arguments"]["parameters"]
     required = {"valueFrom": {"configMapKeyRef": {"name": "capi-rollout-parameter-is-required", "key": "clusterName"}}}
     assert arguments == [
@@ -137,7 +137,7 @@ def test_arguments_are_the_knobs(template: Template) -> None:
     ]
 
 
-def test_pods_are_restricted(template: Template) -> None:
+def test_pods_have_restricted_security_context(template: Template) -> None:
     pod = template["spec"]["securityContext"]
     container = {
         "allowPrivilegeEscalation": False,
@@ -150,13 +150,13 @@ def test_pods_are_restricted(template: Template) -> None:
     assert all(part(template, verb)["script"].get("securityContext") == container for verb in VERBS)
 
 
-def test_memory_is_bounded_and_the_cpu_is_not(template: Template) -> None:
+def test_steps_have_memory_limit_and_no_cpu_limit(template: Template) -> None:
     resources = [part(template, verb)["script"]["resources"] for verb in VERBS]
     assert all(found["limits"] == {"memory": "256Mi"} and "cpu" in found["requests"] for found in resources)
 
 
-def test_tmp_can_be_written_and_is_no_disk(template: Template) -> None:
-    """What a step writes there may be a private key."""
+def test_tmp_is_a_writable_in_memory_volume(template: Template) -> None:
+    """A step may write a private key to /tmp."""
     memory = {"name": "tmp", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}}
     assert all(
         {"name": "tmp", "mountPath": "/tmp"} in part(template, verb)["script"]["volumeMounts"]
@@ -165,7 +165,7 @@ def test_tmp_can_be_written_and_is_no_disk(template: Template) -> None:
     )
 
 
-def test_steps_leave_a_lost_node_early(template: Template) -> None:
+def test_pods_tolerate_unready_or_unreachable_node_for_only_30_seconds(template: Template) -> None:
     tolerations = template["spec"].get("tolerations", [])
     assert {toleration["key"]: toleration.get("tolerationSeconds") for toleration in tolerations} == {
         "node.kubernetes.io/not-ready": 30,
@@ -173,18 +173,18 @@ def test_steps_leave_a_lost_node_early(template: Template) -> None:
     }
 
 
-def test_a_drain_is_never_blocked(template: Template) -> None:
+def test_workflow_has_no_pod_disruption_budget_that_could_block_a_drain(template: Template) -> None:
     assert "podDisruptionBudget" not in template["spec"]
 
 
-def test_runs_go_after_a_week_and_their_pods_with_them(template: Template) -> None:
+def test_runs_have_one_week_ttl_two_day_deadline_and_no_early_pod_gc(template: Template) -> None:
     spec = template["spec"]
     assert "strategy" not in spec.get("podGC", {})
     assert set(spec.get("ttlStrategy", {}).values()) == {604_800}
     assert spec.get("activeDeadlineSeconds") == 172_800
 
 
-def test_runs_can_be_told_apart(template: Template) -> None:
+def test_runs_are_labelled_with_cluster_namespace_and_scope(template: Template) -> None:
     spec = template["spec"].get("workflowMetadata", {})
     assert spec.get("labels") == {
         "capi-rollout/cluster": "{{workflow.parameters.clusterName}}",
@@ -194,18 +194,18 @@ def test_runs_can_be_told_apart(template: Template) -> None:
     assert {"workflows.argoproj.io/title", "workflows.argoproj.io/description"} == set(spec.get("annotations", {}))
 
 
-def test_display_names_are_legal(template: Template) -> None:
+def test_step_display_names_match_the_allowed_format(template: Template) -> None:
     key = "workflows.argoproj.io/display-name"
     shown = [part(template, verb).get("annotations", {}).get(key, "") for verb in VERBS]
     assert all(re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9.-]{0,61}[A-Za-z0-9]", name) for name in shown)
 
 
-def test_everybody_runs_as_the_runner(template: Template) -> None:
+def test_all_steps_use_the_runner_service_account(template: Template) -> None:
     mine = [part(template, verb).get("serviceAccountName") for verb in VERBS]
     assert {template["spec"].get("serviceAccountName"), *mine} == {"capi-rollout-runner"}
 
 
-def test_nothing_is_null(template: Template) -> None:
+def test_workflow_template_contains_no_null_values(template: Template) -> None:
     def nodes(node: Any) -> Iterator[Any]:
         yield node
         for value in node.values() if isinstance(node, dict) else node if isinstance(node, list) else ():

@@ -1,4 +1,4 @@
-"""The exported permissions are the access table: nothing less, or steps fail; nothing more, or why list it."""
+"""The exported RBAC equals the API access table exactly: with less, steps would fail, and more is not needed."""
 
 from typing import Any
 
@@ -19,10 +19,10 @@ METAL = (("infrastructure.cluster.x-k8s.io", "metalmachines"),)
 DEV = (("infrastructure.cluster.x-k8s.io", "devmachines"),)
 HOMELAB, LAB = ("capi-rollout-homelab",), ("capi-rollout-lab",)
 LEASES = (*HOMELAB, "capi-rollout.attention.homelab")
-"""Those of an enforced cluster."""
+"""The Lease names of an enforced cluster."""
 
 Access = set[tuple[str, str, str, str]]
-"""(group, resource, verb, name of the object; "" = all)."""
+"""A set of permissions, each (group, resource, verb, object name). An empty name means all objects."""
 
 
 def table(*rules: Rule) -> Access:
@@ -36,7 +36,7 @@ def table(*rules: Rule) -> Access:
 
 
 def granted(documents: list[dict[str, Any]]) -> dict[tuple[str, str], Access]:
-    """(account, namespace) -> what the exported objects allow, as Kubernetes reads them."""
+    """Return the effective permissions that the exported Roles and bindings grant, by (ServiceAccount, namespace)."""
     roles = {(d["metadata"]["namespace"], d["metadata"]["name"]): d["rules"] for d in documents if d["kind"] == "Role"}
     found: dict[tuple[str, str], Access] = {}
     for binding in (document for document in documents if document["kind"] == "RoleBinding"):
@@ -55,7 +55,7 @@ def read(rule: dict[str, Any]) -> Access:
     return {(g, r, v, n) for g in rule["apiGroups"] for r in rule["resources"] for v in rule["verbs"] for n in names}
 
 
-def test_the_example_site_grants_exactly_the_table(files: Any) -> None:
+def test_example_config_grants_exactly_the_permissions_in_the_access_table(files: Any) -> None:
     assert granted(files["capi-rollout/rbac.yaml"]) == {
         ("capi-rollout-runner", "argo"): table(*RUN_RULES),
         ("capi-rollout-runner", "default"): table(*cluster_rules(METAL, LEASES, permits=HOMELAB)),
@@ -64,7 +64,7 @@ def test_the_example_site_grants_exactly_the_table(files: Any) -> None:
     }
 
 
-def test_remediation_and_a_second_namespace_add_no_more_than_they_need(rich_files: Any) -> None:
+def test_remediation_and_second_namespace_add_only_required_permissions(rich_files: Any) -> None:
     assert granted(rich_files["capi-rollout/rbac.yaml"]) == {
         ("capi-rollout-runner", "argo"): table(*RUN_RULES),
         ("capi-rollout-remediator", "argo"): table(*RUN_RULES),
@@ -81,7 +81,7 @@ def test_remediation_and_a_second_namespace_add_no_more_than_they_need(rich_file
     }
 
 
-def test_a_cluster_beside_the_runs_keeps_both_roles_apart(watch_site: Site, parsed: Any) -> None:
+def test_runner_gets_both_roles_when_cluster_shares_the_argo_namespace(watch_site: Site, parsed: Any) -> None:
     document = watch_site.model_dump(by_alias=True)
     document["argo"]["namespace"] = "default"
 
@@ -91,7 +91,7 @@ def test_a_cluster_beside_the_runs_keeps_both_roles_apart(watch_site: Site, pars
 
 
 @pytest.mark.parametrize("which", ["files", "rich_files"])
-def test_nothing_is_cluster_wide_and_nothing_reads_secrets(which: str, request: pytest.FixtureRequest) -> None:
+def test_rbac_has_no_cluster_roles_wildcards_or_secret_access(which: str, request: pytest.FixtureRequest) -> None:
     exported = request.getfixturevalue(which)
     rbac = exported["capi-rollout/rbac.yaml"]
     everywhere = [document for documents in exported.values() for document in documents]
@@ -102,7 +102,7 @@ def test_nothing_is_cluster_wide_and_nothing_reads_secrets(which: str, request: 
         assert not [right for right in access if "*" in right or "secrets" in right]
 
 
-def test_only_the_remediator_deletes_and_only_machines(rich_files: Any) -> None:
+def test_only_remediator_may_delete_and_only_machines(rich_files: Any) -> None:
     deletes = {
         (account, resource)
         for (account, _), access in granted(rich_files["capi-rollout/rbac.yaml"]).items()
@@ -113,7 +113,7 @@ def test_only_the_remediator_deletes_and_only_machines(rich_files: Any) -> None:
 
 
 @pytest.mark.parametrize("which", ["files", "rich_files"])
-def test_every_account_that_something_runs_as_exists(which: str, request: pytest.FixtureRequest) -> None:
+def test_exported_service_accounts_match_those_in_use(which: str, request: pytest.FixtureRequest) -> None:
     exported = request.getfixturevalue(which)
     accounts = {d["metadata"]["name"] for d in exported["capi-rollout/rbac.yaml"] if d["kind"] == "ServiceAccount"}
     templates = [d["spec"] for documents in exported.values() for d in documents if d.get("kind") == "WorkflowTemplate"]
@@ -126,8 +126,8 @@ def test_every_account_that_something_runs_as_exists(which: str, request: pytest
     assert used == accounts
 
 
-def test_what_starts_runs_by_itself_may_do_little_else(rich_files: Any) -> None:
-    """Written out: a wider table would be a wider export, and still equal to itself."""
+def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: Any) -> None:
+    """The permissions are hard-coded here, because comparing with the access table would not detect a wider table."""
     control_planes = ("controlplane.cluster.x-k8s.io", "taloscontrolplanes")
     workflows, results = ("argoproj.io", "workflows"), ("argoproj.io", "workflowtaskresults")
     rights = granted(rich_files["capi-rollout/rbac.yaml"])
@@ -144,8 +144,11 @@ def test_what_starts_runs_by_itself_may_do_little_else(rich_files: Any) -> None:
     }
 
 
-def test_a_lease_is_read_and_written_by_the_names_of_the_sites_clusters(site: Site, parsed: Any) -> None:
-    """Written out. A Lease elsewhere in the namespace belongs to somebody's leader election."""
+def test_lease_get_and_update_are_limited_to_configured_cluster_names(site: Site, parsed: Any) -> None:
+    """The names are hard-coded here.
+
+    Other Leases in the namespace may belong to another controller's leader election.
+    """
     document = site.model_dump(by_alias=True)
     twin = document["clusters"][0] | {"name": "second", "overlay": None}
     document["clusters"] = [document["clusters"][0], twin]
@@ -162,8 +165,8 @@ def test_a_lease_is_read_and_written_by_the_names_of_the_sites_clusters(site: Si
     }
 
 
-def test_every_infrastructure_kind_of_a_cluster_is_granted(site: Site, parsed: Any) -> None:
-    """While a control plane goes over to another kind, machines of both are compared."""
+def test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster(site: Site, parsed: Any) -> None:
+    """While a control plane migrates to another infrastructure kind, machines of both kinds are compared."""
     document = site.model_dump(by_alias=True)
     metal = document["clusters"][0]["infrastructure"][0]
     proxy = metal | {"group": "infrastructure.example.com", "machines": "Proxy", "templates": "ProxyTemplate"}
@@ -178,7 +181,7 @@ def test_every_infrastructure_kind_of_a_cluster_is_granted(site: Site, parsed: A
     assert plane["spec"]["infrastructureTemplate"]["kind"] == "MetalMachineTemplate", "the first is what is written"
 
 
-def test_a_rule_allows_what_it_names_and_nothing_else() -> None:
+def test_rbac_rule_allows_only_listed_verbs_group_resources_and_names() -> None:
     rule = Rule("g", ("a", "b"), ("get", "list"))
     assert rule.allows("get", "g", "b")
     assert rule.allows("list", "g", "a", "x")

@@ -1,4 +1,7 @@
-"""The image pin as Renovate finds it without configuration; how far that is shown: renovate.py."""
+"""Renovate finds the image pin without configuration.
+
+The tests use a model of Renovate, whose limits are in renovate.py.
+"""
 
 import subprocess
 from pathlib import Path
@@ -20,7 +23,7 @@ NAME = "registry.example.org/capi-rollout/guards"
 
 @pytest.fixture(params=[None, OLD], ids=["tag", "tag@digest"])
 def pinned(request: pytest.FixtureRequest, site: Site, tmp_path: Path) -> tuple[Site, Path]:
-    """A repository with an export of a site that pins by tag, or by tag and digest."""
+    """Return a config that pins the image by tag, or by tag and digest, and the folder with its export."""
     chosen = site.model_copy(update={"image": Image(name=NAME, tag="0.1.0", digest=request.param)})
     export(chosen, tmp_path)
     return chosen, tmp_path
@@ -44,8 +47,8 @@ def test_exactly_one_file_pins_the_image_and_renovate_reads_it(pinned: tuple[Sit
 
 
 @pytest.mark.thorough
-def test_an_update_is_never_taken_back_silently(pinned: tuple[Site, Path]) -> None:
-    """The site file still names the version before: export says so, and how to go on."""
+def test_export_fails_instead_of_reverting_a_renovate_image_update(pinned: tuple[Site, Path]) -> None:
+    """The config file still has the old version, so export reports the mismatch and how to resolve it."""
     site, root = pinned
     text = (root / PATH).read_text()
     (dependency,) = found(str(PATH), text)
@@ -71,8 +74,8 @@ def test_every_step_runs_the_updated_image(pinned: tuple[Site, Path], kustomize:
     assert images(kustomize, root) == [f"{NAME}:0.2.0@{NEW}"] * 6
 
 
-def test_two_fields_would_be_skipped() -> None:
-    """Why the pin is one field."""
+def test_renovate_skips_pin_with_separate_tag_and_digest_fields() -> None:
+    """This is why the exported pin has the tag and the digest in one field."""
     both: dict[str, Any] = {"images": [{"name": NAME, "newTag": "0.1.0", "digest": OLD}]}
     one = {"images": [pin(Image(name=NAME, tag="0.1.0", digest=OLD))]}
 

@@ -1,4 +1,4 @@
-"""What the WorkflowTemplate and its steps know of parameters that nobody gives."""
+"""Default values of run parameters in the WorkflowTemplate and its steps."""
 
 import pytest
 
@@ -9,20 +9,20 @@ from workflows.site import Site
 
 
 def changed(site: Site, parameters: dict[str, str] | None = None, **changes: object) -> Site:
-    """`parameters`: of its only cluster."""
+    """Return the config with top-level `changes`, and with `parameters` set on its only cluster."""
     document = site.model_dump(by_alias=True)
     (cluster,) = document["clusters"]
     return Site.model_validate(document | {"clusters": [cluster | {"parameters": parameters or {}}]} | changes)
 
 
 @pytest.mark.parametrize(("enabled", "acts"), [(True, "2"), (False, "0")])
-def test_a_site_that_remediates_allows_two_acts(site: Site, enabled: bool, acts: str) -> None:
+def test_max_remediations_defaults_to_two_only_if_remediation_is_enabled(site: Site, enabled: bool, acts: str) -> None:
     found = changed(site, remediation={"enabled": enabled})
     known = {knob.name: default_of(found, knob) for knob in KNOBS}
     assert (known["maxRemediations"], known["workersTimeout"], known["clusterName"]) == (acts, "60m", None)
 
 
-def test_steps_are_told_of_clusters_that_differ_and_of_nothing_else(watch_site: Site) -> None:
+def test_site_values_contain_only_parameters_overridden_per_cluster(watch_site: Site) -> None:
     assert site_values(watch_site) == ""
     found = changed(watch_site, {"workersTimeout": "4h"})
     assert read_site_values(site_values(found)) == {
@@ -31,7 +31,7 @@ def test_steps_are_told_of_clusters_that_differ_and_of_nothing_else(watch_site: 
     }
 
 
-def test_maintenance_windows_are_told_to_the_steps_and_to_whoever_plans(watch_site: Site) -> None:
+def test_maintenance_windows_reach_both_steps_and_cli_parameters(watch_site: Site) -> None:
     found = changed(watch_site, windows=["sat 22:00 6h", "sun 22:00 6h"])
     told = {"windows": "sat 22:00 6h; sun 22:00 6h"}
     assert read_site_values(site_values(found)) == {"": told}

@@ -1,4 +1,4 @@
-"""The overlay with secrets, built by the real kustomize and opened by the real sops and age; ksops is a stand-in."""
+"""Build an overlay with secrets using the real kustomize, sops and age, and a fake ksops."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -17,7 +17,7 @@ def repository(site: Site, tmp_path_factory: pytest.TempPathFactory, tool: Calla
     return encrypted(site, tmp_path_factory.mktemp("secrets"), tool)
 
 
-def test_what_is_committed_is_encrypted(repository: Encrypted) -> None:
+def test_repository_contains_the_secret_only_in_encrypted_form(repository: Encrypted) -> None:
     text = (repository.overlay / FILE).read_text()
     assert yaml.safe_load(text)["stringData"]["default.homelab"].startswith("ENC[AES256_GCM,")
     assert "context: homelab" not in text
@@ -26,7 +26,7 @@ def test_what_is_committed_is_encrypted(repository: Encrypted) -> None:
 
 
 @pytest.mark.thorough
-def test_the_secret_is_in_the_output(repository: Encrypted, kustomize: str) -> None:
+def test_kustomize_build_outputs_the_decrypted_secret(repository: Encrypted, kustomize: str) -> None:
     done = repository.run(kustomize, *BUILD, str(repository.overlay))
 
     assert (done.returncode, done.stderr) == (0, "")
@@ -36,7 +36,7 @@ def test_the_secret_is_in_the_output(repository: Encrypted, kustomize: str) -> N
 
 
 @pytest.mark.thorough
-def test_without_the_key_the_build_fails_and_says_which_file(repository: Encrypted, kustomize: str) -> None:
+def test_build_without_age_key_fails_and_names_the_file(repository: Encrypted, kustomize: str) -> None:
     done = repository.run(kustomize, *BUILD, str(repository.overlay), key=False)
 
     assert done.returncode != 0
@@ -44,7 +44,7 @@ def test_without_the_key_the_build_fails_and_says_which_file(repository: Encrypt
     assert FILE in done.stderr
 
 
-def test_without_the_flags_the_build_fails(repository: Encrypted, kustomize: str) -> None:
+def test_build_without_kustomize_plugin_flags_fails(repository: Encrypted, kustomize: str) -> None:
     done = repository.run(kustomize, "build", str(repository.overlay))
 
     assert (done.returncode != 0, done.stdout) == (True, "")
@@ -52,15 +52,15 @@ def test_without_the_flags_the_build_fails(repository: Encrypted, kustomize: str
 
 
 @pytest.mark.thorough
-def test_kubectl_leaves_the_secret_out_without_a_word(repository: Encrypted, tool: Callable[[str], str]) -> None:
-    """Its kustomize has no --enable-exec: rc 0, no warning, no Secret. An exit code is no proof of an overlay."""
+def test_kubectl_kustomize_silently_omits_the_secret(repository: Encrypted, tool: Callable[[str], str]) -> None:
+    """kubectl's kustomize has no --enable-exec: it exits with code 0 without a warning, so success proves nothing."""
     done = repository.run(tool("kubectl"), "kustomize", "--enable-alpha-plugins", str(repository.overlay))
 
     assert (done.returncode, done.stderr) == (0, "")
     assert [document["kind"] for document in yaml.safe_load_all(done.stdout)] == ["WorkflowTemplate"]
 
 
-def test_nothing_of_it_is_in_the_committed_example(site: Site) -> None:
+def test_committed_example_overlay_has_no_secret_files(site: Site) -> None:
     folder = Path(__file__).parents[3] / "overlay"
     assert site.secrets == ()
     assert [path for path in folder.rglob("*") if "sops" in path.name or "secret" in path.name] == []

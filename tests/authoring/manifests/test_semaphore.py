@@ -1,4 +1,4 @@
-"""What maxConcurrentClusters adds to the export."""
+"""The semaphore that maxConcurrentClusters adds to the exported manifests."""
 
 import json
 from pathlib import Path
@@ -27,8 +27,8 @@ UNCHECKED = [each | {"checks": []} for each in CLUSTERS]
 
 @pytest.mark.parametrize("more", [{}, {"approval": {"beforeWorkers": True}}, {"clusters": CLUSTERS}])
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_a_slot_covers_a_fresh_preflight_and_one_scope(scope: str, more: dict[str, Any]) -> None:
-    """A run with checks can be suspended too, to give up its slot."""
+def test_semaphore_is_held_for_a_fresh_preflight_and_one_scope(scope: str, more: dict[str, Any]) -> None:
+    """A run with checks can also be suspended, to release the semaphore."""
     limited = site(maxConcurrentClusters=3, **{"clusters": UNCHECKED} | more)
     spec = template.build(limited)["spec"]
     templates = {each["name"]: each for each in spec["templates"]}
@@ -44,12 +44,14 @@ def test_a_slot_covers_a_fresh_preflight_and_one_scope(scope: str, more: dict[st
     assert (config_map["metadata"]["name"], config_map["data"]) == (name, {key: "3"})
 
 
-def test_without_the_key_there_is_no_semaphore() -> None:
+def test_no_semaphore_is_exported_without_max_concurrent_clusters() -> None:
     assert not [path for path, text in rendered(site()).items() if "semaphore" in text]
 
 
 @pytest.mark.parametrize("keys", [{"enforce": False, "maxConcurrentClusters": 2}, {"maxConcurrentClusters": 0}])
-def test_a_limit_that_cannot_work_is_an_error_with_its_line(tmp_path: Path, keys: dict[str, Any]) -> None:
+def test_zero_or_watch_mode_concurrency_limit_is_rejected_with_line_number(
+    tmp_path: Path, keys: dict[str, Any]
+) -> None:
     path = tmp_path / "rollout.yaml"
     path.write_text(json.dumps(fleet(1, spread=False) | keys))
     with pytest.raises(SiteError, match=r"rollout\.yaml:1: .*maxConcurrentClusters"):

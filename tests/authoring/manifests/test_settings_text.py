@@ -50,7 +50,7 @@ def inputs(exported: dict[str, Any]) -> list[dict[str, Any]]:
     return [row for row in rows if row["name"] == "siteValues"]
 
 
-def test_settings_are_structures() -> None:
+def test_settings_are_exported_as_structured_yaml() -> None:
     assert site_values(site_with(POOLS, {"windows": []}, query='up{job="a"}')) == (
         """\
 defaults:
@@ -90,7 +90,7 @@ default/c1:
 
 
 @pytest.mark.parametrize("clusters", [[{}], [POOLS], [{"enforce": False}, POOLS, {"soak": "10m"}, {}, POOLS]])
-def test_a_changed_soak_changes_one_line(clusters: list[dict[str, Any]]) -> None:
+def test_changing_soak_changes_one_line_of_the_export(clusters: list[dict[str, Any]]) -> None:
     before, after = ("".join(rendered(site_with(*clusters, soak=soak)).values()) for soak in ("10m", "25m"))
     changed = list(difflib.unified_diff(before.splitlines(), after.splitlines(), n=0))[3:]
     assert [(line[0], line.split()[1], line.split()[-1]) for line in changed] == [
@@ -100,7 +100,7 @@ def test_a_changed_soak_changes_one_line(clusters: list[dict[str, Any]]) -> None
 
 
 @pytest.mark.parametrize("separate", [False, True])
-def test_the_file_holds_the_text_once_and_every_step_has_it(separate: bool) -> None:
+def test_settings_text_is_written_once_and_aliased_in_every_step(separate: bool) -> None:
     site = Site.model_validate(fleet(40, spread=False)) if separate else site_with(POOLS)
     text = rendered(site)[FILE]
     assert settings.are_separate(site) is separate
@@ -108,11 +108,11 @@ def test_the_file_holds_the_text_once_and_every_step_has_it(separate: bool) -> N
     assert (text.count(": &settings |\n"), text.count(": *settings\n")) == (1, len(inputs(plain.load(text))) - 1)
 
 
-def test_a_site_without_settings_has_no_anchor(watch_site: Site) -> None:
+def test_config_without_settings_exports_no_yaml_anchor(watch_site: Site) -> None:
     assert "&settings" not in rendered(watch_site)[FILE]
 
 
-def test_config_maps_have_the_same_text_and_earlier_ones_are_still_read() -> None:
+def test_yaml_and_legacy_json_settings_config_maps_give_same_values() -> None:
     site = Site.model_validate(fleet(40, spread=False) | {"soak": "10m"})
     cluster, known = site.clusters[0], values_by_cluster(site)
     new = settings.config_maps(site)[0]
@@ -126,7 +126,7 @@ def test_config_maps_have_the_same_text_and_earlier_ones_are_still_read() -> Non
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_step_gets_the_parameters_that_the_json_gave(seed: int) -> None:
+def test_yaml_settings_give_steps_same_parameters_as_legacy_json(seed: int) -> None:
     query = "up" + "".join(Random(seed).choices(AWKWARD, k=12)).replace("\0", "")
     site = site_with(POOLS, {"windows": []}, {"enforce": False}, {"parameters": {"stuckAfter": "1.5h"}}, query=query)
     texts = inputs(plain.load(rendered(site)[FILE]))[-1]["value"], json.dumps(values_by_cluster(site))
@@ -136,7 +136,7 @@ def test_a_step_gets_the_parameters_that_the_json_gave(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_any_text_stays_text(seed: int) -> None:
+def test_arbitrary_strings_round_trip_through_settings_yaml(seed: int) -> None:
     random = Random(seed)
 
     def word() -> str:
@@ -161,7 +161,7 @@ def test_any_text_stays_text(seed: int) -> None:
 
 
 @pytest.mark.thorough
-def test_kustomize_gives_every_step_the_text(tmp_path: Path, tool: Callable[[str], str]) -> None:
+def test_kustomize_expands_settings_alias_in_every_step(tmp_path: Path, tool: Callable[[str], str]) -> None:
     site = site_with(POOLS, {}, query='up{a="{{b}}"}\n  or ${c}')
     (tmp_path / TEMPLATE_FILE).write_text(rendered(site)[FILE])
     (tmp_path / "kustomization.yaml").write_text(f"resources: [{TEMPLATE_FILE}]\n")

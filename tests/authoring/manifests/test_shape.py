@@ -1,4 +1,4 @@
-"""What the WorkflowTemplate has in common under every configuration."""
+"""Properties of the WorkflowTemplate that hold for every configuration."""
 
 import subprocess
 from collections.abc import Callable
@@ -48,7 +48,7 @@ def built(configured: Site) -> Template:
     return build(configured)
 
 
-def test_the_top_level_has_the_same_steps(built: Template) -> None:
+def test_top_level_steps_are_the_same_for_every_configuration(built: Template) -> None:
     assert names(steps(built)) == [*STEPS, "not-terminated"]
 
 
@@ -60,14 +60,14 @@ def test_every_pod_names_its_service_account(built: Template) -> None:
         assert pod["serviceAccountName"] in ({"capi-rollout-hook"} if pod["name"].startswith("hook-") else ours)
 
 
-def test_only_the_queues_hold_the_semaphore(configured: Site, built: Template) -> None:
+def test_only_queue_templates_hold_the_semaphore(configured: Site, built: Template) -> None:
     holders = [each["name"] for each in built["spec"]["templates"] if "synchronization" in each]
     assert holders == (["queue-control-plane", "queue-workers"] if configured.max_concurrent_clusters else [])
     assert set(holders) <= set(QUEUES)
     assert "semaphores" not in built["spec"]["synchronization"]
 
 
-def test_every_template_is_called(built: Template) -> None:
+def test_workflow_template_has_no_unused_or_missing_templates(built: Template) -> None:
     spec = built["spec"]
     called = {step["template"] for each in spec["templates"] for group in each.get("steps", []) for step in group}
     assert sorted(names(spec["templates"])) == sorted({spec["entrypoint"], spec["onExit"], *called})
@@ -86,7 +86,7 @@ def test_watch_mode_has_one_pod_for_each_step(watch_site: Site) -> None:
 
 
 @pytest.mark.thorough
-def test_argo_accepts_it_with_and_without_inserted_steps(
+def test_argo_lint_accepts_template_with_and_without_inserted_user_steps(
     configured: Site, built: Template, tool: Callable[[str], str], tmp_path: Path
 ) -> None:
     (tmp_path / "all.yaml").write_text(yaml.safe_dump_all([built, own_steps.build(configured)]))

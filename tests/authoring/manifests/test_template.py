@@ -1,4 +1,4 @@
-"""Which steps of the template run, and what changes where the site enables remediation."""
+"""Tests of which WorkflowTemplate steps run, and of what changes when remediation is enabled."""
 
 import pytest
 
@@ -12,7 +12,7 @@ from workflows.template import build
 
 
 def runs(template: Template, name: str, decision: str, scope: str, control_plane: str) -> bool:
-    """Fill in the tags of a step's `when` as Argo does, then evaluate what is left."""
+    """Return whether a step would run: substitute the tags in its `when` as Argo does, then evaluate it."""
     values = {
         DECISION: decision,
         "workflow.parameters.scope": scope,
@@ -24,7 +24,9 @@ def runs(template: Template, name: str, decision: str, scope: str, control_plane
 
 @pytest.mark.parametrize("decision", ["converged", "superseded", "bootstrapping", "unhealthy", "unknown", ""])
 @pytest.mark.parametrize("scope", Scope)
-def test_nothing_runs_unless_preflight_says_roll(template: Template, decision: str, scope: Scope) -> None:
+def test_scope_steps_are_skipped_unless_preflight_decision_is_roll(
+    template: Template, decision: str, scope: Scope
+) -> None:
     assert not runs(template, "control-plane", decision, scope, "Skipped")
     assert not runs(template, "workers", decision, scope, "Skipped")
 
@@ -41,35 +43,35 @@ def test_nothing_runs_unless_preflight_says_roll(template: Template, decision: s
         ("workers", "Skipped", False, True),
     ],
 )
-def test_scope_and_order(
+def test_scope_and_control_plane_result_determine_which_steps_run(
     template: Template, scope: str, status: str, control_plane_runs: bool, workers_run: bool
 ) -> None:
     assert runs(template, "control-plane", "roll", scope, status) is control_plane_runs
     assert runs(template, "workers", "roll", scope, status) is workers_run
 
 
-def test_no_decision_of_a_guard_is_asked_again() -> None:
+def test_final_exit_codes_of_guards_are_not_retried() -> None:
     said_no = {Exit.DONE, Exit.BUG, Exit.USAGE, Exit.REFUSED, Exit.TIMED_OUT, Exit.FORBIDDEN, Exit.CONTRACT}
 
     assert not said_no & set(RETRIED)
     assert not {64, 65} & set(RETRIED), "Argo's executor uses these itself"
 
 
-def test_what_was_lost_or_interrupted_starts_again() -> None:
+def test_lost_killed_interrupted_and_unreachable_steps_are_retried() -> None:
     lost, killed, terminated = -1, 137, 143
 
     assert {lost, killed, terminated, Exit.INTERRUPTED, Exit.UNREACHABLE} == set(RETRIED)
 
 
-# --- what a run leaves behind ---
+# --- outputs of a run ---
 
 
-def test_the_summary_of_the_report_is_that_of_the_run(template: Template) -> None:
+def test_report_summary_is_a_global_workflow_output(template: Template) -> None:
     assert part(template, "report")["outputs"]["parameters"][0]["globalName"] == "summary"
 
 
-def test_the_report_is_an_artifact_only_where_there_is_a_store(site: Site, template: Template) -> None:
-    """Without one, Argo would end every run as Error."""
+def test_report_artifact_is_exported_only_if_artifacts_are_enabled(site: Site, template: Template) -> None:
+    """Without an artifact repository, Argo would end every run with Error."""
     assert "artifacts" not in part(template, "report")["outputs"]
     stored = build(site.model_copy(update={"argo": Argo(artifacts=True)}))
     assert part(stored, "report")["outputs"]["artifacts"] == [
@@ -77,7 +79,7 @@ def test_the_report_is_an_artifact_only_where_there_is_a_store(site: Site, templ
     ]
 
 
-# --- where the site enables remediation ---
+# --- with remediation enabled ---
 
 
 @pytest.fixture
@@ -85,7 +87,7 @@ def acting(rich_files: dict[str, list[Template]]) -> Template:
     return rich_files["argo-workflows/capi-rollout-workflowtemplate.yaml"][0]
 
 
-def test_only_acting_steps_get_account_and_credentials(acting: Template) -> None:
+def test_only_scope_steps_get_remediator_account_and_talos_credentials(acting: Template) -> None:
     accounts = {verb: part(acting, verb).get("serviceAccountName") for verb in VERBS}
     secrets = {verb: [v["secret"] for v in part(acting, verb)["volumes"] if "secret" in v] for verb in VERBS}
 
@@ -99,7 +101,7 @@ def test_only_acting_steps_get_account_and_credentials(acting: Template) -> None
     assert secrets == {"preflight": [], "control-plane": [secret], "workers": [secret], "report": []}
 
 
-def test_remediation_is_budgeted_only_where_it_is_enabled(template: Template, acting: Template) -> None:
+def test_max_remediations_is_zero_unless_remediation_is_enabled(template: Template, acting: Template) -> None:
     def budget(of: Template) -> str:
         arguments = of["spec"]["arguments"]["parameters"]
         return next(a["value"] for a in arguments if a["name"] == "maxRemediations")

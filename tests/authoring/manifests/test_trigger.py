@@ -1,4 +1,7 @@
-"""The trigger: TalosControlPlanes only, one Workflow per generation, nothing set that a submitter may not set."""
+"""The Argo Events trigger: it watches only TalosControlPlanes and creates one Workflow per generation.
+
+The Workflow sets only fields that a submitter may set.
+"""
 
 import copy
 import re
@@ -31,7 +34,7 @@ def event_source(files: Any) -> dict[str, Any]:
 
 
 def sprig(template: str, event: dict[str, Any]) -> str:
-    """Go template with `index` and the three functions the name uses. Raises KeyError for any other."""
+    """Render a Go template that uses `index`, `trunc`, `trimSuffix` or `int64`. Raises KeyError for other functions."""
     functions = {
         "trunc": lambda argument, value: str(value)[: int(argument)],
         "trimSuffix": lambda argument, value: str(value).removesuffix(argument.strip('"')),
@@ -57,13 +60,13 @@ def sprig(template: str, event: dict[str, Any]) -> str:
 
 
 def event(name: str, uid: str, generation: float) -> dict[str, Any]:
-    """As Argo Events reads JSON: every number is a float."""
+    """Return a control-plane event as Argo Events parses it, with numbers as floats."""
     return {"body": {"metadata": {"name": name, "uid": uid, "generation": float(generation)}}}
 
 
 PART = r"[a-z0-9]([-a-z0-9]{0,38}[a-z0-9])?"
 NAMES = st.from_regex(rf"{PART}(\.{PART}){{0,5}}|[a-z0-9][-a-z0-9]{{26,28}}[a-z0-9]\.{PART}", fullmatch=True)
-"""What the API server takes as the name of a TalosControlPlane (a DNS subdomain), often with a dot where it is cut."""
+"""A strategy for valid TalosControlPlane names (DNS subdomains), often with a dot at the truncation point."""
 WORKFLOW = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 
 
@@ -75,8 +78,8 @@ WORKFLOW = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0
 @example("a" * 29 + ".b", UID, 1)
 @example("a" * 28 + "--b", UID, 1)
 @example("a" * 29 + "-b", UID, 1)
-@settings(suppress_health_check=[HealthCheck.too_slow], deadline=None)  # a busy machine is no finding
-def test_sensor_and_guards_agree_on_a_name_that_kubernetes_takes(name: str, uid: str, generation: int) -> None:
+@settings(suppress_health_check=[HealthCheck.too_slow], deadline=None)  # slow hosts must not fail it
+def test_sensor_and_guards_derive_the_same_valid_workflow_name(name: str, uid: str, generation: int) -> None:
     made = sprig(WORKFLOW_NAME, event(name, uid, generation))
 
     assert made == triggered_workflow(name, uid, generation)
@@ -88,14 +91,14 @@ def test_sensor_and_guards_agree_on_a_name_that_kubernetes_takes(name: str, uid:
 @given(NAMES)
 @example("a" * 28 + "--b")
 @settings(suppress_health_check=[HealthCheck.too_slow], deadline=None)
-def test_a_name_stays_what_it_was(name: str) -> None:
-    """A run of the release before must be found under its name: its duplicate is AlreadyExists, never a second run."""
+def test_triggered_workflow_name_is_unchanged_from_previous_release(name: str) -> None:
+    """A run from the previous release must keep its name, so that a duplicate gets AlreadyExists instead of running."""
     before = f"capi-{name[:30].removesuffix('-')}-{UID[:8]}-g7"
 
     assert triggered_workflow(name, UID, 7) == before or not WORKFLOW.fullmatch(before)
 
 
-def test_the_name_of_a_large_generation_is_written_out(sensor: Sensor) -> None:
+def test_large_generation_appears_as_integer_in_workflow_name(sensor: Sensor) -> None:
     (name, *_) = sensor["triggers"][0]["template"]["k8s"]["parameters"]
 
     made = sprig(name["src"]["dataTemplate"], event("homelab-control-plane", UID, 1_234_567))
@@ -103,7 +106,9 @@ def test_the_name_of_a_large_generation_is_written_out(sensor: Sensor) -> None:
     assert (name["dest"], made) == ("metadata.name", "capi-homelab-control-plane-2b1c5f0e-g1234567")
 
 
-def test_arguments_are_filled_by_position(sensor: Sensor, template: dict[str, Any]) -> None:
+def test_sensor_fills_each_workflow_argument_from_the_matching_event_field(
+    sensor: Sensor, template: dict[str, Any]
+) -> None:
     k8s = sensor["triggers"][0]["template"]["k8s"]
     arguments = k8s["source"]["resource"]["spec"]["arguments"]["parameters"]
     filled = {row["dest"]: row["src"]["dataKey"] for row in k8s["parameters"] if "dataKey" in row["src"]}
@@ -121,7 +126,7 @@ def test_arguments_are_filled_by_position(sensor: Sensor, template: dict[str, An
 
 
 def filled(k8s: dict[str, Any], event: dict[str, Any]) -> dict[str, Any]:
-    """What Argo Events creates: the source, with each value of the event put where `dest` says."""
+    """Return the Workflow that Argo Events would create: the source, with each event value written to its `dest`."""
     workflow = copy.deepcopy(k8s["source"]["resource"])
     for fill in k8s["parameters"]:
         *path, last = keys(fill["dest"])
@@ -142,11 +147,11 @@ def from_event(source: dict[str, str], event: dict[str, Any]) -> str:
 
 
 def keys(path: str) -> list[str]:
-    """The steps of a path as gjson and sjson read it: a dot that belongs to a key has a backslash before it."""
+    """Split a gjson or sjson path into keys. A dot within a key is escaped with a backslash."""
     return [key.replace("\\", "") for key in re.split(r"(?<!\\)\.", path)]
 
 
-def test_the_sensor_creates_what_the_backstop_creates(sensor: Sensor) -> None:
+def test_sensor_and_backstop_create_identical_workflows(sensor: Sensor) -> None:
     metadata = {
         "name": "homelab-control-plane",
         "namespace": "lab",
@@ -162,8 +167,8 @@ def test_the_sensor_creates_what_the_backstop_creates(sensor: Sensor) -> None:
     assert made == triggered_run(name, "argo", values)
 
 
-def test_a_run_is_described_before_argo_has_looked_at_it(template: dict[str, Any]) -> None:
-    """Argo never applies workflowMetadata to a run that it postpones; what is there must be the same."""
+def test_triggered_run_has_template_labels_and_annotations_from_creation(template: dict[str, Any]) -> None:
+    """Argo does not apply workflowMetadata to a postponed run, so the trigger must set the same values itself."""
     made = triggered_run("x", "argo", {"clusterName": "homelab", "clusterNamespace": "lab", "tcpGeneration": "7"})
     by_argo = template["spec"]["workflowMetadata"]
     values = {"clusterName": "homelab", "clusterNamespace": "lab", "scope": "all"}
@@ -176,7 +181,7 @@ def test_a_run_is_described_before_argo_has_looked_at_it(template: dict[str, Any
     assert made["metadata"]["annotations"]["workflows.argoproj.io/title"] == "lab/homelab: all"
 
 
-def test_the_workflow_sets_only_what_strict_referencing_allows(sensor: Sensor) -> None:
+def test_triggered_workflow_sets_only_fields_allowed_by_strict_template_referencing(sensor: Sensor) -> None:
     k8s = sensor["triggers"][0]["template"]["k8s"]
     workflow = k8s["source"]["resource"]
 
@@ -203,7 +208,7 @@ def test_only_talos_control_planes_are_watched(event_source: dict[str, Any], sen
 
 
 @pytest.mark.parametrize("which", ["files", "rich_files"])
-def test_the_older_trigger_is_gone(which: str, request: pytest.FixtureRequest) -> None:
+def test_export_has_no_legacy_machine_deployment_trigger(which: str, request: pytest.FixtureRequest) -> None:
     exported = request.getfixturevalue(which)
     trigger = {name: text for name, text in exported.items() if name.startswith("capi-rollout/")}
 
@@ -212,7 +217,7 @@ def test_the_older_trigger_is_gone(which: str, request: pytest.FixtureRequest) -
     assert "machinedeployments" not in repr(trigger["capi-rollout/event-source-capi-rollout.yaml"])
 
 
-def test_failed_creations_are_tried_again(sensor: Sensor) -> None:
+def test_sensor_retries_failed_workflow_creation(sensor: Sensor) -> None:
     (trigger,) = sensor["triggers"]
 
     assert trigger["atLeastOnce"] is True, "without it Argo Events never retries"
@@ -235,7 +240,7 @@ def test_every_namespace_has_its_own_event(rich_files: Any) -> None:
         assert {fill["src"]["dependencyName"] for fill in trigger["template"]["k8s"]["parameters"]} == {name}
 
 
-def test_without_events_there_is_no_trigger(watch_site: Any, parsed: Any) -> None:
+def test_no_trigger_is_exported_when_events_are_disabled(watch_site: Any, parsed: Any) -> None:
     document = watch_site.model_dump(by_alias=True)
     document["events"]["enabled"] = False
     exported = parsed(type(watch_site).model_validate(document))
@@ -248,9 +253,7 @@ def test_without_events_there_is_no_trigger(watch_site: Any, parsed: Any) -> Non
     assert "sensor" not in repr(exported["capi-rollout/rbac.yaml"])
 
 
-def test_a_key_that_argo_events_would_ignore_cannot_be_written(
-    event_source: dict[str, Any], sensor: Sensor, rich_files: Any
-) -> None:
+def test_argo_events_models_reject_unknown_keys(event_source: dict[str, Any], sensor: Sensor, rich_files: Any) -> None:
     bus = rich_files["capi-rollout/event-bus-capi-rollout.yaml"][0]["spec"]
     models = {events.EventSourceSpec: event_source, events.SensorSpec: sensor, events.EventBusSpec: bus}
     for model, spec in models.items():
@@ -262,7 +265,7 @@ def test_a_key_that_argo_events_would_ignore_cannot_be_written(
         events.EventSourceSpec.model_validate(event_source)
 
 
-def test_the_bus_is_the_sites_own_unless_it_asks_for_one(files: Any, rich_files: Any) -> None:
+def test_event_bus_is_exported_only_when_configured(files: Any, rich_files: Any) -> None:
     file = "capi-rollout/event-bus-capi-rollout.yaml"
     (bus,) = rich_files[file]
 
@@ -278,8 +281,8 @@ def test_the_bus_is_the_sites_own_unless_it_asks_for_one(files: Any, rich_files:
         assert user["spec"]["eventBusName"] == "rollouts"
 
 
-def test_bus_then_sensor_then_event_source(rich_files: Any) -> None:
-    """A Sensor never sees what was published before it subscribed, and needs a bus to subscribe to."""
+def test_sync_waves_order_event_bus_then_sensor_then_event_source(rich_files: Any) -> None:
+    """A Sensor misses events published before it subscribed, and it needs the EventBus to subscribe."""
     waves = [
         int(rich_files[f"capi-rollout/{name}-capi-rollout.yaml"][0]["metadata"]["annotations"][WAVE])
         for name in ("event-bus", "sensor", "event-source")

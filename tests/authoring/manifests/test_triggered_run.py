@@ -1,10 +1,10 @@
-"""The Workflow of one generation of a TalosControlPlane, to the letter: Argo takes it, and people find it."""
+"""The exact name and content of the Workflow that is created for one generation of a TalosControlPlane."""
 
 from guards.naming import triggered_workflow
 from guards.triggered import triggered_run
 
 
-def test_a_run_names_its_template_its_arguments_and_itself() -> None:
+def test_triggered_run_has_expected_metadata_template_reference_and_arguments() -> None:
     values = {"clusterName": "homelab", "clusterNamespace": "lab", "tcpGeneration": "7"}
 
     assert triggered_run("capi-x", "argo", values) == {
@@ -37,8 +37,8 @@ def test_a_run_names_its_template_its_arguments_and_itself() -> None:
     }
 
 
-def test_its_name_is_cut_to_what_kubernetes_takes() -> None:
-    """At 30 characters, and never behind a hyphen or a dot."""
+def test_workflow_name_is_truncated_to_a_valid_kubernetes_name() -> None:
+    """The control plane's name is cut at 30 characters, and trailing hyphens and dots are removed."""
     uid = "2b1c5f0e-5f0c-4a3e-9a55-3d9d1f6e7a10"
 
     assert triggered_workflow("a" * 40, uid, 7) == f"capi-{'a' * 30}-2b1c5f0e-g7"

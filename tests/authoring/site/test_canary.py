@@ -44,18 +44,20 @@ def received(template: dict[str, Any]) -> Parameters:
 
 @pytest.mark.parametrize("key", ["soak: 10m", "approval: {afterFirstMachine: true}"])
 @pytest.mark.parametrize(("level", "line"), [("site", 2), ("cluster", 6), ("pool", 10)])
-def test_without_enforce_it_is_an_error_with_its_line(tmp_path: Path, key: str, level: str, line: int) -> None:
+def test_soak_or_approval_without_enforce_is_rejected_with_line_number(
+    tmp_path: Path, key: str, level: str, line: int
+) -> None:
     with pytest.raises(SiteError, match=rf"rollout.yaml:{line}: \S*{key.partition(':')[0]}: needs enforce"):
         load(written(tmp_path, **{level: key}))
 
 
 @pytest.mark.parametrize("key", ["soak: 10", "soak: soon", "soak: 200h", "approval: {beforeWorkers: true}"])
-def test_a_bad_value_of_a_pool_has_its_line(tmp_path: Path, key: str) -> None:
+def test_invalid_pool_soak_or_approval_is_reported_with_line_number(tmp_path: Path, key: str) -> None:
     with pytest.raises(SiteError, match=r"rollout.yaml:10: clusters\[0\].workers\[1\]"):
         load(written(tmp_path, site="enforce: true", pool=key))
 
 
-def test_a_pool_overrides_its_cluster_and_a_cluster_the_site(tmp_path: Path) -> None:
+def test_pool_setting_overrides_cluster_and_cluster_overrides_top_level(tmp_path: Path) -> None:
     site = "enforce: true\nsoak: 1h\napproval: {afterFirstMachine: true, beforeWorkers: true}"
     path = written(tmp_path, site=site, cluster="soak: 10m", pool="soak: 0s, approval: {afterFirstMachine: false}")
     template = build(path)
@@ -69,7 +71,7 @@ def test_a_pool_overrides_its_cluster_and_a_cluster_the_site(tmp_path: Path) -> 
     assert can_suspend({"status": {"storedWorkflowTemplateSpec": template["spec"]}})
 
 
-def test_the_steps_keep_the_deadline_only_where_runs_wait(tmp_path: Path) -> None:
+def test_deadline_moves_from_workflow_to_steps_only_when_soak_is_configured(tmp_path: Path) -> None:
     plain = build(written(tmp_path, site="enforce: true"))
     assert (plain["spec"]["activeDeadlineSeconds"], received(plain).deadline) == (48 * 3600, timedelta(0))
     assert not can_suspend({"status": {"storedWorkflowTemplateSpec": plain["spec"]}})

@@ -21,7 +21,7 @@ def names(site: Site) -> list[str]:
     return [hook.name for hook in site.hooks_in(Phase.BEFORE_MACHINE)]
 
 
-def test_levels_add_up(tmp_path: Path) -> None:
+def test_top_level_cluster_and_pool_hooks_accumulate(tmp_path: Path) -> None:
     path = written(tmp_path, {BEFORE: named("z")}, cluster={BEFORE: named("y", "z")}, pool={BEFORE: named("x")})
     site = Site.load(path)
     text = site.own_parameters(site.clusters[0])["hooks"]
@@ -36,18 +36,18 @@ def two_pools(site: Site, first: str, second: str) -> Site:
     return site.with_hooks(before_machine=[Hook(**each) for each in named(*second)], pool="homelab-workers")
 
 
-def test_the_order_agrees_with_every_pool(site: Site) -> None:
+def test_hook_order_is_merged_across_pools_and_contradictions_are_rejected(site: Site) -> None:
     assert names(two_pools(site, "b", "ab")) == ["a", "b"]
     with pytest.raises(SiteError, match="a, b are listed in contradictory orders"):
         two_pools(site, "ab", "ba")
 
 
-def test_a_site_without_hooks_has_no_trace_of_them(site: Site, tmp_path: Path) -> None:
+def test_config_without_hooks_exports_no_hook_templates_or_fields(site: Site, tmp_path: Path) -> None:
     assert (hooks.templates(site), hooks.workflow_fields(site)) == ([], {})
     assert rendered(Site.load(written(tmp_path, {BEFORE: []}))) == rendered(site)
 
 
-def test_the_pools_do_not_depend_on_hooks(site: Site, tmp_path: Path) -> None:
+def test_hooks_do_not_change_exported_cluster_api_objects(site: Site, tmp_path: Path) -> None:
     before, after = rendered(site), rendered(Site.load(written(tmp_path, pool={BEFORE: [NOTIFY]})))
     assert {path.parent.name for path in after if after[path] != before[path]} == {"argo-workflows", "capi-rollout"}
 
@@ -75,7 +75,7 @@ def test_the_pools_do_not_depend_on_hooks(site: Site, tmp_path: Path) -> None:
         (NOTIFY | {"container": {"image": "a", "comand": []}}, "command"),
     ],
 )
-def test_a_mistake_is_reported_at_its_place(hook: Any, error: str, tmp_path: Path) -> None:
+def test_invalid_hook_is_reported_with_line_and_key_path(hook: Any, error: str, tmp_path: Path) -> None:
     with pytest.raises(SiteError, match=rf"rollout.yaml:\d+: hooks.beforeMachine\[0\].*{error}"):
         Site.load(written(tmp_path, {BEFORE: [hook]}))
 
@@ -92,12 +92,12 @@ def test_a_mistake_is_reported_at_its_place(hook: Any, error: str, tmp_path: Pat
         ),
     ],
 )
-def test_a_mistake_between_levels_is_reported(given: Any, error: str, tmp_path: Path) -> None:
+def test_hooks_without_enforce_or_with_duplicate_names_are_rejected(given: Any, error: str, tmp_path: Path) -> None:
     with pytest.raises(SiteError, match=error):
         Site.load(written(tmp_path, **given))
 
 
-def test_every_account_of_the_orchestrator_is_reserved(rich_site: Site) -> None:
+def test_every_orchestrator_service_account_is_in_the_reserved_list(rich_site: Site) -> None:
     assert {account for *_, holders in rbac.grants(rich_site) for account in holders} == RESERVED_ACCOUNTS
 
 
@@ -125,7 +125,7 @@ def test_with_hooks_returns_a_copy(site: Site) -> None:
         ({"after_machine": Hook(**NOTIFY)}, "expected a list"),
     ],
 )
-def test_with_hooks_reports_a_mistake(given: Any, error: str, site: Site) -> None:
+def test_with_hooks_rejects_unknown_cluster_or_pool_and_invalid_hooks(given: Any, error: str, site: Site) -> None:
     with pytest.raises(SiteError, match=error):
         site.with_hooks(**given)
 
@@ -143,7 +143,7 @@ def test_hooks_for_an_exempt_pool_are_rejected(site: Site) -> None:
         )
 
 
-def test_a_run_parameter_at_the_top_level_is_sent_to_parameters(tmp_path: Path) -> None:
+def test_top_level_run_parameter_error_suggests_moving_it_under_parameters(tmp_path: Path) -> None:
     with pytest.raises(SiteError, match="repairAfter: unknown key here; move it under `parameters`"):
         Site.load(written(tmp_path, repairAfter="20m"))
 
@@ -162,7 +162,7 @@ def own_manifests(folder: Path, top: Any = None, **keys: Any) -> Site:
     return Site.load(written(folder, top, clusters=[cluster], defaults={}))
 
 
-def test_a_pool_of_own_manifests_needs_only_its_name(tmp_path: Path) -> None:
+def test_pool_without_exported_overlay_needs_only_a_name(tmp_path: Path) -> None:
     storage = {"name": "storage", "soak": "5m", "hooks": {BEFORE: [NOTIFY]}}
     site = own_manifests(tmp_path, workers=[storage], controlPlane={"name": "cp", "hooks": {BEFORE: [DRAIN]}})
     parameters = site.own_parameters(site.clusters[0])
@@ -174,14 +174,14 @@ def test_a_pool_of_own_manifests_needs_only_its_name(tmp_path: Path) -> None:
     assert of_site(site, site.clusters[0])[1] == ("3 control-plane machines", "3 machines in storage")
 
 
-def test_an_overlay_never_skips_an_incomplete_pool(tmp_path: Path) -> None:
+def test_cluster_with_overlay_rejects_incomplete_pools(tmp_path: Path) -> None:
     with pytest.raises(SiteError) as caught:
         own_manifests(tmp_path, overlay="lab", controlPlane={"name": "cp"}, workers=[{"name": "A", "replicas": None}])
     for error in ("controlPlane.version: missing", "workers[0].replicas: missing", "workers[0].name: seen 'A'"):
         assert error in str(caught.value)
 
 
-def test_unlisted_pools_must_supply_prepared_too(tmp_path: Path) -> None:
+def test_hook_using_prepared_value_needs_before_machine_hook_for_unlisted_pools(tmp_path: Path) -> None:
     pool = {"name": "storage", "hooks": {BEFORE: [DRAIN]}}
     after = {"afterMachine": [DRAIN | {"inputs": ["prepared"]}]}
     with pytest.raises(SiteError, match="any unlisted pool of cluster lab has no beforeMachine hook"):

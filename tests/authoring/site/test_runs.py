@@ -1,4 +1,4 @@
-"""What the site file says of every run: its parameters, and the pods of its steps."""
+"""Config file settings that apply to every run: its parameters and its pod template."""
 
 from datetime import timedelta
 from pathlib import Path
@@ -50,8 +50,8 @@ def written(repository: Path, tmp_path: Path) -> Any:
     return write
 
 
-def test_every_run_has_them_whoever_starts_it(written: Any) -> None:
-    """The trigger sends three arguments; everything else is the WorkflowTemplate's."""
+def test_configured_parameters_become_workflow_template_defaults(written: Any) -> None:
+    """The trigger sends only three arguments; all others come from the WorkflowTemplate."""
     arguments = template.build(load(written(RUNS)))["spec"]["arguments"]["parameters"]
 
     values = {each["name"]: each.get("value") for each in arguments}
@@ -59,7 +59,7 @@ def test_every_run_has_them_whoever_starts_it(written: Any) -> None:
     assert values["controlPlaneTimeout"] == "45m"
 
 
-def test_plan_decides_by_them_and_submit_does_not_repeat_them(written: Any) -> None:
+def test_cli_target_uses_configured_parameters_but_does_not_submit_them(written: Any) -> None:
     path = written(RUNS)
 
     planned, asked = target(path, None, {}), target(path, None, {"workersTimeout": "2h"})
@@ -71,8 +71,8 @@ def test_plan_decides_by_them_and_submit_does_not_repeat_them(written: Any) -> N
     assert planned.given.keys() == {"clusterName", "clusterNamespace"}
 
 
-def test_a_cluster_may_have_values_of_its_own(written: Any, repository: Path) -> None:
-    """Each step fills them in, so that a run which the trigger starts has them too. The others keep the site's."""
+def test_cluster_can_override_run_parameters(written: Any, repository: Path) -> None:
+    """Each step applies the override, so triggered runs get it too. Other clusters keep the top-level value."""
     path = written(RUNS)
     path.write_text(
         path.read_text().replace("- name: homelab\n", "- name: homelab\n    parameters: {workersTimeout: 4h}\n")
@@ -92,12 +92,12 @@ def test_a_cluster_may_have_values_of_its_own(written: Any, repository: Path) ->
 
 
 def _filled(given: dict[str, str], cluster: str) -> dict[str, str]:
-    """As Argo does it: `{{workflow.parameters.…}}` of a run that says nothing but its cluster."""
+    """Return the step inputs of a run that was submitted with only a cluster name, dropping those with Argo tags."""
     return {name: value for name, value in given.items() if "{{" not in value} | {"clusterName": cluster}
 
 
 @pytest.mark.parametrize("build", [template.build, backstop.workflow_template])
-def test_the_pods_are_where_the_site_wants_them(build: Any, written: Any) -> None:
+def test_pod_template_scheduling_and_resources_apply_to_workflow_pods(build: Any, written: Any) -> None:
     spec = build(load(written(RUNS)))["spec"]
 
     wanted = yaml.safe_load(RUNS)["podTemplate"]
@@ -113,7 +113,7 @@ def test_the_pods_are_where_the_site_wants_them(build: Any, written: Any) -> Non
 
 
 @pytest.mark.parametrize("case", MISTAKES)
-def test_a_mistake_in_them_is_told_before_anything_is_written(case: str, written: Any) -> None:
+def test_invalid_parameters_or_pod_template_are_rejected_on_load(case: str, written: Any) -> None:
     text, expected = MISTAKES[case]
     with pytest.raises(SiteError) as caught:
         load(written(text))

@@ -1,4 +1,4 @@
-"""What people may write shorter in the site file: defaults of the pools, and patches in any form."""
+"""Shorthand in the config file: pool defaults, and the accepted forms of a patch."""
 
 import json
 from pathlib import Path
@@ -71,7 +71,7 @@ def read(pool: Pool) -> list[Any]:
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_a_pool_has_what_it_says_and_else_the_defaults(form: str, tmp_path: Path) -> None:
+def test_pool_inherits_defaults_and_appends_its_own_patches(form: str, tmp_path: Path) -> None:
     plain, own = pools(written(tmp_path, FORMS[form]))
 
     assert (plain.version, own.version, own.talos_version) == ("v1.36.1", "v1.35.0", "v1.13")
@@ -80,7 +80,7 @@ def test_a_pool_has_what_it_says_and_else_the_defaults(form: str, tmp_path: Path
     assert read(own) == [shared, yaml.safe_load(PATCH)], "Talos applies them in this order"
 
 
-def test_operations_are_a_patch(tmp_path: Path) -> None:
+def test_json6902_operation_list_is_accepted_as_patch(tmp_path: Path) -> None:
     operation = {"op": "remove", "path": "/machine/time"}
     _, own = pools(written(tmp_path, f"- - {json.dumps(operation)}"))
 
@@ -88,8 +88,8 @@ def test_operations_are_a_patch(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("case", MISTAKES)
-def test_a_patch_that_talos_would_refuse_is_a_mistake_of_the_file(case: str, tmp_path: Path) -> None:
-    """On a machine it would show when the old one has been wiped."""
+def test_invalid_talos_patch_is_a_config_file_error(case: str, tmp_path: Path) -> None:
+    """Otherwise the error would surface only after the old machine has been wiped."""
     patch, expected = MISTAKES[case]
 
     with pytest.raises(SiteError) as caught:
@@ -100,7 +100,7 @@ def test_a_patch_that_talos_would_refuse_is_a_mistake_of_the_file(case: str, tmp
     assert expected in told
 
 
-def test_a_mistake_in_the_defaults_is_told_once(tmp_path: Path) -> None:
+def test_error_in_defaults_is_reported_once_for_all_pools(tmp_path: Path) -> None:
     path = written(tmp_path, FORMS["text"])
     path.write_text(path.read_text().replace("talosVersion: v1.13", "talosVersion: 1.13").replace("time:", "tim:"))
 
@@ -113,14 +113,14 @@ def test_a_mistake_in_the_defaults_is_told_once(tmp_path: Path) -> None:
     ]
 
 
-def test_the_command_prints_the_schema_that_the_example_names(repository: Path) -> None:
+def test_schema_command_prints_the_schema_file_referenced_by_example_config(repository: Path) -> None:
     first, *_ = (repository / "rollout.yaml").read_text().splitlines()
     named = repository / first.removeprefix("# yaml-language-server: $schema=")
 
     assert CliRunner().invoke(app, ["schema"]).stdout == named.read_text()
 
 
-def test_an_editor_accepts_what_is_accepted(repository: Path, tmp_path: Path) -> None:
+def test_json_schema_accepts_valid_configs_and_flags_invalid_ones(repository: Path, tmp_path: Path) -> None:
     editor = Draft202012Validator(json.loads(schema()))
 
     def marked(text: str) -> list[str]:

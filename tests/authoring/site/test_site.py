@@ -1,4 +1,4 @@
-"""The site file: what is wrong with it is said in one line each, with file, key, what was seen and expected."""
+"""Config file validation: each error is one line with the file, the key, and the actual and expected value."""
 
 import json
 import re
@@ -16,7 +16,7 @@ from workflows.site.forms import FORMS
 
 @pytest.fixture
 def refused(tmp_path: Path, repository: Path) -> Callable[[Callable[[Any], Any]], str]:
-    """Change the example site, load it, and give the error's text without the file's name."""
+    """Return a function that changes the example config, loads it, and returns the error without the file name."""
 
     def text(change: Callable[[Any], Any]) -> str:
         document = yaml.safe_load((repository / "rollout.yaml").read_text())
@@ -156,7 +156,7 @@ GRANTS_TOO_MUCH = {
 
 
 @pytest.mark.parametrize("case", GRANTS_TOO_MUCH)
-def test_a_kind_of_no_infrastructure_provider_is_refused(
+def test_non_infrastructure_group_or_kind_is_rejected(
     case: str, refused: Callable[[Callable[[Any], Any]], str]
 ) -> None:
     group, kind = GRANTS_TOO_MUCH[case]
@@ -169,7 +169,7 @@ def test_a_kind_of_no_infrastructure_provider_is_refused(
 
 
 @pytest.mark.parametrize("group", ["infrastructure.cluster.x-k8s.io", "infrastructure.example.com", "infrastructure.x"])
-def test_a_group_of_an_infrastructure_provider_is_taken(group: str, repository: Path) -> None:
+def test_infrastructure_provider_api_group_is_accepted(group: str, repository: Path) -> None:
     document = load(repository / "rollout.yaml").model_dump(by_alias=True)
     document["clusters"][0]["infrastructure"][0]["group"] = group
     assert [kind.group for kind in Site.model_validate(document).infrastructure_in("default")] == [group]
@@ -183,7 +183,7 @@ def test_a_resource_is_the_plural_of_its_kind(kind: str, resource: str) -> None:
     assert pluralized(kind) == resource
 
 
-def test_one_infrastructure_and_a_list_of_one_are_the_same(repository: Path) -> None:
+def test_single_infrastructure_entry_equals_list_of_one(repository: Path) -> None:
     document = load(repository / "rollout.yaml").model_dump(by_alias=True)
     listed = Site.model_validate(document)
     (document["clusters"][0]["infrastructure"],) = document["clusters"][0]["infrastructure"]
@@ -191,7 +191,7 @@ def test_one_infrastructure_and_a_list_of_one_are_the_same(repository: Path) -> 
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_a_bad_site_says_what_is_wrong(case: str, refused: Callable[[Callable[[Any], Any]], str]) -> None:
+def test_invalid_config_reports_key_and_reason(case: str, refused: Callable[[Callable[[Any], Any]], str]) -> None:
     change, expected = CASES[case]
 
     first, problem = refused(change).split("\n", 1)
@@ -200,7 +200,7 @@ def test_a_bad_site_says_what_is_wrong(case: str, refused: Callable[[Callable[[A
     assert problem.startswith(f"  {expected}")
 
 
-def test_all_problems_are_listed_at_once(refused: Callable[[Callable[[Any], Any]], str]) -> None:
+def test_all_config_errors_are_reported_at_once(refused: Callable[[Callable[[Any], Any]], str]) -> None:
     def change(document: Any) -> None:
         document["image"]["tag"] = 1
         document["argo"]["namespace"] = "Argo"
@@ -228,8 +228,8 @@ clusters:
 """
 
 
-def test_a_mistake_has_its_line(tmp_path: Path) -> None:
-    """That of the key; of the object where the key is missing."""
+def test_config_errors_include_line_numbers(tmp_path: Path) -> None:
+    """The line is that of the key, or of the parent object if the key is missing."""
     path = tmp_path / "rollout.yaml"
     path.write_text(BAD)
 
@@ -251,15 +251,15 @@ def test_a_mistake_has_its_line(tmp_path: Path) -> None:
 
 
 def constraints(schema: Any) -> Iterator[tuple[str, Any]]:
-    """Every key of a JSON schema with its value, however deep."""
+    """Yield every (key, value) pair in a JSON schema, at any depth."""
     if isinstance(schema, dict):
         yield from schema.items()
     for part in schema.values() if isinstance(schema, dict) else schema if isinstance(schema, list) else ():
         yield from constraints(part)
 
 
-def test_there_are_words_for_every_mistake() -> None:
-    """A new pattern, bound or type without them would end in a KeyError."""
+def test_every_schema_constraint_has_an_error_message() -> None:
+    """A new pattern, bound or type without a message would cause a KeyError."""
     found = list(constraints(json.loads(schema())))
 
     assert {value for key, value in found if key == "pattern"} == set(FORMS)
@@ -284,7 +284,7 @@ def test_there_are_words_for_every_mistake() -> None:
         ("- image\n", ":1: the file: seen a list, expected a mapping"),
     ],
 )
-def test_what_is_no_site_at_all(text: str, expected: str, tmp_path: Path) -> None:
+def test_invalid_yaml_or_wrong_document_structure_is_rejected(text: str, expected: str, tmp_path: Path) -> None:
     path = tmp_path / "rollout.yaml"
     path.write_text(text)
 
@@ -294,12 +294,12 @@ def test_what_is_no_site_at_all(text: str, expected: str, tmp_path: Path) -> Non
     assert f"{path}{expected}" in str(caught.value)
 
 
-def test_a_missing_file_names_the_next_step(tmp_path: Path) -> None:
+def test_missing_config_file_is_reported_as_unreadable(tmp_path: Path) -> None:
     with pytest.raises(SiteError, match=r"none\.yaml: cannot be read \(No such file or directory\)$"):
         load(tmp_path / "none.yaml")
 
 
-def test_a_small_site_is_enough(tmp_path: Path) -> None:
+def test_minimal_config_loads_with_defaults(tmp_path: Path) -> None:
     path = tmp_path / "rollout.yaml"
     path.write_text(
         "image: {tag: '1.0'}\nclusters:\n"

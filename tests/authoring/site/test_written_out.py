@@ -1,4 +1,4 @@
-"""A site file with its shorthand written out: what each pool has then, and which patches are none."""
+"""Expansion of the config file's shorthand: the resulting pools, and the errors for invalid patches."""
 
 from pathlib import Path
 from typing import Any
@@ -14,7 +14,7 @@ INSTALL = {"machine": {"install": {"disk": "/dev/sda"}}}
 
 
 def read(text: str, folder: Path) -> tuple[Any, list[str]]:
-    """The file as data, with patches as text, and what is wrong with these."""
+    """Expand the config text. Return it as data with patches as strings, and the patch errors."""
     (root,) = documents(text, "f")
     mistakes: list[str] = []
     return written_out(root, folder, mistakes).plain(), mistakes
@@ -25,7 +25,10 @@ def patches(pool: Any) -> list[Any]:
 
 
 def pools(defaults: object, *workers: object, folder: Path = Path("/nowhere")) -> list[Any]:
-    """The control plane, which is like the first of the workers, and these."""
+    """Expand a cluster with these workers and a control plane equal to the first.
+
+    Return all pools, control plane first.
+    """
     document = {"defaults": defaults, "clusters": [{"controlPlane": workers[0], "workers": workers}]}
     found, mistakes = read(yaml.safe_dump(document), folder)
     assert mistakes == []
@@ -33,13 +36,13 @@ def pools(defaults: object, *workers: object, folder: Path = Path("/nowhere")) -
     return [cluster["controlPlane"], *cluster["workers"]]
 
 
-def test_every_pool_has_the_defaults_that_it_does_not_replace() -> None:
+def test_pools_inherit_defaults_unless_they_override_them() -> None:
     plain, same, own = pools({"version": "v1.36.1", "replicas": 3}, {"name": "a"}, {"name": "b", "replicas": 5})
     assert plain == same == {"version": "v1.36.1", "replicas": 3, "name": "a"}
     assert own == {"version": "v1.36.1", "replicas": 5, "name": "b"}
 
 
-def test_the_defaults_are_judged_by_themselves_too() -> None:
+def test_default_patches_are_validated_even_without_pools() -> None:
     found, mistakes = read("defaults:\n  strategicPatches:\n  - machine: {}\n  - machin: {}\n", Path("/"))
     assert found["defaults"]["strategicPatches"] == ["machine: {}\n", "machin: {}\n"]
     assert [each.split(",")[0] for each in mistakes] == ["f:4: machin is not part of a Talos configuration"]
@@ -63,11 +66,11 @@ def test_patches_of_a_pool_come_after_those_of_the_defaults() -> None:
         "defaults: 3",
     ],
 )
-def test_what_is_no_pool_or_no_list_is_left_for_whoever_judges_the_file(text: str) -> None:
+def test_malformed_structure_passes_through_unchanged_for_later_validation(text: str) -> None:
     assert read(text, Path("/nowhere")) == (yaml.safe_load(text), [])
 
 
-def test_a_patch_may_be_a_file_beside_the_site_file(tmp_path: Path) -> None:
+def test_patch_can_be_loaded_from_file_relative_to_config(tmp_path: Path) -> None:
     (tmp_path / "patches").mkdir()
     (tmp_path / "patches/time.yaml").write_text("# für alle\n" + yaml.safe_dump(TIME), encoding="utf-8")
     (pool, _) = pools({}, {"strategicPatches": [{"file": "patches/time.yaml"}]}, folder=tmp_path)
@@ -95,7 +98,7 @@ UNKNOWN = "instal is not a field of machine, did you mean install?"
         ("- {file: bad.yaml}", f"{{folder}}/bad.yaml:2: {UNKNOWN}"),
     ],
 )
-def test_a_patch_that_is_none_is_told_where_it_stands(patch: str, mistake: str, tmp_path: Path) -> None:
+def test_invalid_patch_is_reported_with_its_file_and_line(patch: str, mistake: str, tmp_path: Path) -> None:
     (tmp_path / "latin.yaml").write_bytes("# für".encode("latin-1"))
     (tmp_path / "bad.yaml").write_text("machine:\n  instal: 1\n")
     found, mistakes = read(POOL + "".join(f"    {line}\n" for line in patch.splitlines()), tmp_path)
@@ -106,14 +109,14 @@ def test_a_patch_that_is_none_is_told_where_it_stands(patch: str, mistake: str, 
         assert text == ""
 
 
-def test_a_patch_is_held_against_the_talos_of_its_pool() -> None:
+def test_patch_is_validated_against_its_pools_talos_version() -> None:
     patch = {"strategicPatches": [{"machine": {"fresh": {}}}]}
     assert len(pools({"talosVersion": "v1.14"}, patch)) == 2, "a later one may have more fields"
     text = f"{POOL}    - machine: {{fresh: 1}}\n    talosVersion: v1.13"
     assert read(text, Path("/"))[1] == ["f:4: fresh is not a field of machine, did you mean features?"]
 
 
-def test_what_several_pools_share_is_told_once() -> None:
+def test_error_in_patch_shared_by_several_pools_is_reported_once() -> None:
     text = f"{POOL}    - a: 1\n  - strategicPatches: [b: 1]\n"
     shared = text.replace("  - strat", "  - &a\n    strat", 1) + "  - *a\n  controlPlane: *a"
     assert [each.split(",")[0] for each in read(shared, Path("/"))[1]] == [

@@ -1,4 +1,4 @@
-"""rollout.yaml as people and editors write it, and the documented limits."""
+"""Reading rollout.yaml with various encodings and editor habits, and its documented size limits."""
 
 import json
 from pathlib import Path
@@ -66,12 +66,12 @@ def test_empty_notify_and_extension_keys_change_nothing(text: str, plain: Site, 
     assert list(Draft202012Validator(json.loads(schema())).iter_errors(yaml.safe_load(text))) == []
 
 
-def test_an_extension_prefix_is_data_in_a_label(tmp_path: Path) -> None:
+def test_x_prefixed_key_in_node_selector_is_kept(tmp_path: Path) -> None:
     site = load(saved(tmp_path, SITE + "podTemplate: {nodeSelector: {x-zone: a}}\n"))
     assert site.pod_template.node_selector == {"x-zone": "a"}
 
 
-def test_a_notify_without_receiver_is_still_refused(tmp_path: Path) -> None:
+def test_nonempty_notify_without_receiver_or_with_typo_is_rejected(tmp_path: Path) -> None:
     assert "notify.receiver: missing" in refusal(saved(tmp_path, SITE + "notify: {secret: a}\n"))
     assert "did you mean secret?" in refusal(saved(tmp_path, SITE + "notify: {receiver: ntfy, secrt: a}\n"))
 
@@ -82,28 +82,28 @@ def test_durations_may_have_a_fraction(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("version", ["1.10", '"1.10"'])
-def test_a_talos_version_without_v_gets_a_talos_example(version: str, tmp_path: Path) -> None:
+def test_talos_version_without_v_prefix_is_rejected_with_an_example(version: str, tmp_path: Path) -> None:
     message = refusal(saved(tmp_path, SITE.replace("v1.11", version)))
     assert "seen '1.10'" in message
     assert "v1.10" in message
 
 
-def test_a_number_in_a_text_field_is_shown_as_typed(tmp_path: Path) -> None:
+def test_error_for_number_in_string_field_shows_original_spelling(tmp_path: Path) -> None:
     assert "image.tag: seen 0.10," in refusal(saved(tmp_path, SITE.replace('"1"', "0.10")))
 
 
-def test_indentation_with_a_tab_is_named(tmp_path: Path) -> None:
+def test_tab_indentation_error_mentions_the_tab_and_line(tmp_path: Path) -> None:
     message = refusal(saved(tmp_path, patch="machine:\n\ttime: {}\n"))
     assert "time.yaml:2:" in message
     assert "a tab" in message
 
 
 def nested(levels: int) -> str:
-    """A document of so many levels, the scalar included."""
+    """Return a YAML document nested `levels` deep, counting the scalar."""
     return "machine: {pods: " + "[" * (levels - 3) + "a" + "]" * (levels - 3) + "}\n"
 
 
-def test_64_levels_are_read(tmp_path: Path) -> None:
+def test_patch_nested_64_levels_deep_is_accepted(tmp_path: Path) -> None:
     assert load(saved(tmp_path, patch=nested(64))).clusters[0].workers[0].strategic_patches == (nested(64),)
 
 
@@ -125,7 +125,9 @@ ALIAS_CHAIN = "x-0: &a0 []\n" + "".join(f"x-{n}: &a{n} [*a{n - 1}]\n" for n in r
     ],
     ids=["patch", "deep patch", "mapping", "text", "aliases", "large patch", "large", "expanded", "values"],
 )
-def test_input_over_a_limit_is_refused_briefly(text: str, patch: str, limit: str, tmp_path: Path) -> None:
+def test_input_over_size_or_depth_limit_is_rejected_with_short_message(
+    text: str, patch: str, limit: str, tmp_path: Path
+) -> None:
     message = refusal(saved(tmp_path, text, patch))
     assert limit in message
     assert len(message) < 500

@@ -1,4 +1,4 @@
-"""Mistakes of a file in the words of the person who wrote it, each with its line: a small file, to the letter."""
+"""The exact wording and line numbers of validation error messages, tested on a small model."""
 
 from typing import Annotated
 
@@ -76,11 +76,11 @@ POOL = "clusters:\n- pools:\n  - poolName: a\n    "
         ),
     ],
 )
-def test_a_mistake_has_its_line_its_path_and_what_is_expected(text: str, expected: str) -> None:
+def test_error_message_has_line_key_path_and_expected_value(text: str, expected: str) -> None:
     assert told(text) == [expected]
 
 
-def test_they_are_told_in_the_order_of_the_file() -> None:
+def test_errors_are_reported_in_file_order() -> None:
     assert told("clusters:\n- pools:\n  - {}\n  - poolName: a\n    z: 1\n- pools: 1\n  a: 1\nb: 1") == [
         "f:3: clusters[0].pools[0].poolName: missing",
         "f:5: clusters[0].pools[1].z: unknown key, expected one of poolName, replicas, paused, labels",
@@ -90,8 +90,11 @@ def test_they_are_told_in_the_order_of_the_file() -> None:
     ]
 
 
-def test_one_that_several_places_share_is_told_once() -> None:
-    """An anchor is mended where it stands; its shortest path is named. Mistakes of one line are told one by one."""
+def test_error_in_aliased_value_is_reported_once() -> None:
+    """The error points at the anchor and names its shortest path.
+
+    Several errors on one line are reported separately.
+    """
     shared = "clusters:\n- pools:\n  - &p {poolName: A, replicas: 0, paused: 1}\n  - *p\n- controlPlane: *p\n"
     assert told(shared) == [
         "f:3: clusters[1].controlPlane.poolName: seen 'A', expected up to 63 lowercase letters, digits and hyphens",
@@ -100,5 +103,5 @@ def test_one_that_several_places_share_is_told_once() -> None:
     ]
 
 
-def test_a_mistake_of_the_whole_is_told_where_it_begins() -> None:
+def test_top_level_error_is_reported_at_document_start() -> None:
     assert told("# note\n- a\n") == ["f:2: the file: seen a list, expected a mapping"]

@@ -1,4 +1,4 @@
-"""The private YAML dumper: whatever goes in comes out for YAML 1.1 readers (Go, PyYAML), Hera or not."""
+"""The private YAML dumper: values round-trip through YAML 1.1 readers (Go, PyYAML), with or without Hera imported."""
 
 import subprocess
 import sys
@@ -18,7 +18,7 @@ VALUES = st.recursive(
 
 @pytest.mark.thorough
 @given(VALUES)
-def test_everything_survives(value: object) -> None:
+def test_any_value_round_trips_through_dump_and_load(value: object) -> None:
     assert yaml.safe_load(yamls.dump(value)) == value
 
 
@@ -35,27 +35,27 @@ def test_text_that_could_be_read_as_something_else_is_quoted(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["control-plane", "a, b and c", "https://example.org/x", "v1.36.1", "/tmp/out", "a:b"])
-def test_ordinary_text_is_plain(text: str) -> None:
+def test_unambiguous_strings_are_dumped_without_quotes(text: str) -> None:
     assert yamls.dump({"key": text}) == f"key: {text}\n"
 
 
-def test_lines_stay_lines_and_are_never_wrapped() -> None:
+def test_multiline_strings_use_block_style_and_long_lines_are_not_wrapped() -> None:
     assert yamls.dump({"key": "one\n  two\n"}) == "key: |\n  one\n    two\n"
     assert yamls.dump({"key": "word " * 100 + "end"}).count("\n") == 1
 
 
-def test_order_is_kept_and_nothing_is_an_alias() -> None:
+def test_dump_keeps_key_order_and_emits_no_aliases() -> None:
     shared = {"b": 1, "a": 2}
 
     assert yamls.dump({"z": shared, "x": shared}) == "z:\n  b: 1\n  a: 2\nx:\n  b: 1\n  a: 2\n"
 
 
-def test_several_documents_are_separated() -> None:
+def test_dump_all_separates_documents_with_dashes() -> None:
     assert yamls.dump_all([{"a": 1}, {"b": 2}]) == "a: 1\n---\nb: 2\n"
 
 
 @pytest.mark.thorough
-def test_hera_changes_nothing() -> None:
+def test_importing_hera_does_not_change_dump_output() -> None:
     program = (
         "from workflows.yamls import plain as yamls;"
         "value = {'a': 'y', 'b': 'x\\ny\\n', 'c': '1', 'd': [None, True, 1]};"

@@ -1,4 +1,4 @@
-"""Every test has a lab of its own, so the tests of this folder can run in parallel."""
+"""Fixtures that give each test its own workload cluster, so that the gate tests can run in parallel."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack

@@ -1,4 +1,4 @@
-"""An EventBus for one lab. All exports name their Sensor alike, so two on one NATS server would share their events."""
+"""A private EventBus per test cluster: all exports use the same Sensor name, so a shared NATS would mix events."""
 
 import json
 import socket

@@ -22,7 +22,7 @@ WAITING = "applying the configuration"
 
 @dataclass
 class Extension:
-    """A test changes the fields while the extension serves."""
+    """A fake Cluster API runtime extension for in-place updates; tests may change its fields while it serves."""
 
     seconds: float = 5
     """How long an update takes."""
@@ -40,7 +40,7 @@ class Extension:
         return {"handlers": [each | {"timeoutSeconds": 30} for each in hooks]}
 
     def _accept(self, request: Object) -> Object:
-        """Cluster API updates in place if this patch turns the current MachineSet into the desired one."""
+        """Return a patch that turns the current MachineSet into the desired one, so Cluster API updates in place."""
         version = request["desired"]["machineSet"]["spec"]["template"]["spec"]["version"]
         patch = json.dumps({"spec": {"template": {"spec": {"version": version}}}})
         return {"machineSetPatch": {"patchType": "JSONMergePatch", "patch": _encoded(patch.encode())}}

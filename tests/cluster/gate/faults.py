@@ -26,7 +26,7 @@ def deletes_failing(lab: Lab) -> AbstractContextManager[None]:
 
 @contextmanager
 def no_free_host(lab: Lab) -> Iterator[None]:
-    """New Machines get no host, as in a site without a spare server."""
+    """Prevent new Machines from getting a host during the block, as if there were no spare server."""
     resources, group = ["devmachines", "devmachines/status"], "infrastructure.cluster.x-k8s.io"
     allowed = "has(oldObject.spec.providerID) || !(has(object.spec.providerID) || has(request.subResource))"
     with _rejecting(lab, "UPDATE", resources, allowed, group):
@@ -45,7 +45,10 @@ def back_off(lab: Lab) -> None:
 def _rejecting(
     lab: Lab, operation: str, resources: list[str], allowed: str, group: str = "cluster.x-k8s.io"
 ) -> Iterator[None]:
-    """A second admission policy. It also rejects new ConfigMaps, which shows when it is in effect."""
+    """Reject requests that fail the CEL expression `allowed` during the block, using a second admission policy.
+
+    The policy also rejects a probe ConfigMap, which shows when it is in effect.
+    """
     name = f"test-{operation.lower()}.{lab.namespace}"
     rules = [
         {"apiGroups": [group], "apiVersions": ["*"], "operations": [operation], "resources": resources},

@@ -1,4 +1,4 @@
-"""Several small labs under one installation, each in its own namespace and with its own judge."""
+"""Several small test clusters under one installation, each with its own namespace and event recorder."""
 
 import json
 import secrets
@@ -25,7 +25,7 @@ WIPE = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/wipe"
 class Fleet:
     management: Management
     namespace: str
-    """Of the runs."""
+    """The namespace in which the Workflows run."""
     site: Path
     labs: list[Lab]
 
@@ -43,7 +43,9 @@ class Fleet:
         return done.returncode, json.loads(done.stdout)["clusters"]
 
     def until(self, what: str, condition: Callable[[], Any], seconds: float = 600) -> None:
-        """Wait, and skip the back-off of each controller that has an unused permit."""
+        """Wait for the condition, waking the controllers of each cluster with an unused permit to
+        skip their back-off.
+        """
 
         def answer() -> Any:
             for lab in self.labs:
@@ -59,13 +61,15 @@ class Fleet:
         return int(report["outputs"]["exitCode"])
 
     def most_rolling(self, labs: Sequence[Lab]) -> int:
-        """A cluster rolls from its first permit until its last replacement is available."""
+        """Return the peak number of concurrent rollouts, each from its first permit to its last
+        available replacement.
+        """
         changes = sorted(each for lab in labs for each in ((lab.seen.grants[0].at, 1), (lab.seen.recovered_at, -1)))
         return max(accumulate(change for _, change in changes))
 
 
 def slow_wipe(lab: Lab, *, on: bool) -> None:
-    """While it is on, the deletion of a lab's workers does not finish."""
+    """Add or remove a pre-terminate hook that keeps the deletion of the cluster's workers from finishing."""
     for machine in lab.machines(WEB):
         lab.annotate("machines", machine, WIPE, "test" if on else None)
 
@@ -83,7 +87,11 @@ def is_queued(run: Run) -> bool:
 def fleet(
     management: Management, folder: Path, limit: int, labs: Sequence[tuple[int, Object]], absent: Sequence[Object] = ()
 ) -> Iterator[Fleet]:
-    """`labs`: the workers and the config keys of each. `absent`: further entries of `clusters`, which do not exist."""
+    """Create test clusters under one installation, with `limit` as `maxConcurrentClusters`.
+
+    `labs` gives the worker count and config keys of each cluster. `absent` lists further entries of `clusters` that are
+    configured but not created.
+    """
     shared, namespace = yaml.safe_load(SITE.read_text()), f"fleet-{secrets.token_hex(3)}"
     common = {"infrastructure": shared["clusters"][0]["infrastructure"]}
     stacks = [ExitStack() for _ in labs]
@@ -92,7 +100,7 @@ def fleet(
         stack.callback(lambda: list(threads.map(ExitStack.close, stacks)))
         pending = [without_installation(management, {CP: 1, WEB: workers}) for workers, _ in labs]
         futures = [threads.submit(own.enter_context, lab) for own, lab in zip(stacks, pending, strict=True)]
-        failures = [each.exception() for each in futures]  # all have ended before any is removed
+        failures = [each.exception() for each in futures]  # wait for all before any cleanup
         assert not any(failures), failures
         places = [each.result() for each in futures]
 

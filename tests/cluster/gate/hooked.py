@@ -1,4 +1,4 @@
-"""A lab whose hooks print what they are told, and fail or hang while a ConfigMap says so."""
+"""Helpers for test hooks that log their inputs, and fail or hang as directed by a ConfigMap."""
 
 import json
 import re
@@ -9,7 +9,7 @@ from tests.cluster.management import Object, Run
 
 PHASES = ("beforeRollout", "beforeMachine", "afterMachine", "afterRollout")
 AWKWARD = """1.10 '''"\\ {{workflow.name}} $(HOME) $$"""
-"""Follows the Machine's name in the result of the `beforeMachine` hook."""
+"""Text that is hard to quote, appended to the Machine's name in the result of the `beforeMachine` hook."""
 _TOLD: dict[tuple[str, str], set[str]] = {}
 FILE = Path(__file__).with_name("lab_hooks.py")
 
@@ -21,7 +21,7 @@ def hooks(*phases: str, retries: int = 0) -> Object:
 
 
 def direct(lab: Lab, **orders: str) -> None:
-    """Tell the hooks of a phase to `fail` or to `hang`. A hanging hook goes on when its order is withdrawn."""
+    """Make the hooks of a phase `fail` or `hang`. A hanging hook continues once that setting is removed."""
     head = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "orders", "namespace": lab.namespace}}
     lab.management.apply(json.dumps(head | {"data": orders}))
     rule = {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"]}
@@ -33,7 +33,7 @@ def direct(lab: Lab, **orders: str) -> None:
 
 
 def calls(lab: Lab, run: Run) -> list[Object]:
-    """Return what each hook pod of the run was told, oldest first. That includes pods deleted since an earlier call."""
+    """Return the inputs of each hook pod of the run, oldest first, including pods deleted since an earlier call."""
     lines = _TOLD.setdefault((lab.namespace, run.name), set())
     lines.update(re.findall(r"^told: (.*)$", lab.log(run), re.MULTILINE))
     return sorted(map(json.loads, lines), key=lambda each: each["at"])

@@ -11,12 +11,15 @@ from tests.cluster.api import Api, Object
 from tests.cluster.gate.verdict import Event, Verdict
 
 UNGATED = ("machines", "machinesets")
-"""Without enforce mode, the RolloutPermit CRD may not be installed."""
+"""The kinds to watch without enforce mode, where the RolloutPermit CRD may not be installed."""
 KINDS = (*UNGATED, "rolloutpermits")
 
 
 class Judge:
-    """Records every change. Only a watch that cannot be resumed, as after an API server restart, is listed again."""
+    """An independent recorder of every change to one cluster's Machines, MachineSets and RolloutPermit.
+
+    It relists only if a watch cannot be resumed, as after an API server restart.
+    """
 
     def __init__(self, api: Api, namespace: str, cluster: str, kinds: tuple[str, ...] = KINDS) -> None:
         self._api, self._namespace, self._labels = api, namespace, f"cluster.x-k8s.io/cluster-name={cluster}"
@@ -30,7 +33,7 @@ class Judge:
             thread.start()
 
     def verdict(self) -> Verdict:
-        """Return what has happened so far."""
+        """Return the result of replaying all events recorded so far."""
         assert self._closed.is_set() or all(thread.is_alive() for thread in self._threads), "a watch has crashed"
         events = list(self._events)
         if self._replayed[0] != len(events):

@@ -1,4 +1,4 @@
-"""Changes and faults of a kubeadm lab. talos-lab and its annotations serve only Talos labs."""
+"""Changes and faults for kubeadm test clusters, which talos-lab and its annotations do not support."""
 
 import base64
 import json
@@ -20,7 +20,7 @@ def reconfigure(lab: Lab, pool: str) -> None:
 
 
 def use_machine_template(lab: Lab, name: str, *, joins: bool = True) -> None:
-    """Point the control plane to a copy of the lab's machine template, whose machines may never get a Node."""
+    """Point the control plane to a copy of its machine template; unless `joins`, new machines never get a Node."""
     template = lab.management.get("devmachinetemplates", f"{CLUSTER}-machine", lab.namespace)
     if not joins:
         template["spec"]["template"]["spec"]["backend"]["inMemory"]["node"]["provisioning"]["startupDuration"] = "24h"
@@ -41,7 +41,7 @@ def set_node_condition(lab: Lab, name: str, kind: str, status: str) -> None:
 
 
 def delete_by_hand(lab: Lab, machine: str) -> None:
-    """The test cluster's controllers share the user name of its kubeconfig, so a person needs another one."""
+    """Delete a Machine as a human operator, impersonating another user because the controllers share our user name."""
     lab.kubectl("--as=operator", "--as-group=system:masters", "delete", "machine", machine, "--wait=false")
 
 

@@ -1,4 +1,4 @@
-"""What an operator does with a lab: commit, submit, read the log and run the commands in it."""
+"""Operator actions on a test cluster: commit changes, submit runs, read logs and run the suggested commands."""
 
 import json
 import re
@@ -15,13 +15,13 @@ from tests.cluster.gate.verdict import Verdict, is_available, pool_of
 from tests.cluster.management import LabFailed, Management, Object, Run, wait_for
 
 CLUSTER, CP, WEB, DB = "lab", "lab-cp", "web", "db"
-"""WEB rolls before DB, which is not the order of their names."""
+"""Names of the test cluster and its pools. WEB is rolled out before DB, deliberately not in name order."""
 ENDED = ("Succeeded", "Failed", "Error")
 NUDGE = re.compile(r"kubectl (?:-n \S+ )?annotate \w+ \S+ capi-rollout/nudge=.*?--overwrite")
 
 
 def version(pool: str, revision: int) -> str:
-    """Workers stay behind the control plane, so that a commit to workers alone is no version skew."""
+    """Return a pool's Kubernetes version at `revision`; workers lag the control plane to avoid version skew."""
     return f"v1.35.{revision + 50 * (pool == CP)}"
 
 
@@ -48,7 +48,7 @@ class Lab:
 
     @property
     def control_planes(self) -> str:
-        """The control plane's resource."""
+        """The plural resource name of the control plane, such as `taloscontrolplanes`."""
         return f"{self.provider}controlplanes"
 
     def machines(self, pool: str) -> list[str]:
@@ -138,7 +138,7 @@ class Lab:
         return self.management.run("sh", "-c", command).stdout
 
     def until(self, run: Run, what: str, condition: Callable[[], Any], seconds: float = 150, every: float = 0.3) -> Any:
-        """Wait for something that a run brings about; fail at once if the run ends without it."""
+        """Wait for a condition while the run is active; fail at once if the run ends before it holds."""
         attended = 0.0
 
         def answer() -> Any:
@@ -152,7 +152,7 @@ class Lab:
         return wait_for(what, answer, seconds, every)
 
     def finish(self, run: Run, code: int = 0, rule: str = "") -> None:
-        """Wait for the end of a run. Whatever its result, it must leave no permit outstanding."""
+        """Wait for the run to end, and assert its exit code and rule, and that no permit is left outstanding."""
         self.until(run, "the end of the run", lambda: run.phase in ENDED, 600, 3)
         if run.exit != code and self.provider == "talos" and self.seen.most_machines[CP] > self.seen.sizes[CP]:
             raise LabFailed(f"the Talos provider created a surplus machine; {run.message}")
@@ -166,14 +166,14 @@ class Lab:
                 self.annotate(kind, pool["metadata"]["name"], "test/retry", str(time.monotonic()))
 
     def assert_held(self, seconds: float = 15) -> None:
-        """No machine departs, although every controller is made to try again."""
+        """Wake all controllers, then assert that no machine is removed within `seconds`."""
         departed = len(self.seen.departures)
         self.wake_controllers()
         Event().wait(seconds)
         assert self.seen.departures[departed:] == []
 
     def evidence(self) -> Iterator[str]:
-        """Lines for the report of a failed test."""
+        """Yield logs and cluster state for the report of a failed test."""
         yield self.log()
         yield self.kubectl("get", f"{self.control_planes},machinesets,machines,workflows")
         yield from (self.graph(run) for run in self.runs())
@@ -189,4 +189,4 @@ class Lab:
 
 
 NewLab = Callable[..., Lab]
-"""Takes the pools and the keyword arguments of `provisioned`."""
+"""A factory for test clusters, which takes the pools and the keyword arguments of `provisioned`."""

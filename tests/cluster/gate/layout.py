@@ -1,4 +1,4 @@
-"""The Cluster API objects of a lab, derived from the manifests in ci/cluster/labs."""
+"""The Cluster API objects of a test cluster, derived from the manifests in ci/cluster/labs."""
 
 from collections.abc import Iterator
 from copy import deepcopy
@@ -11,16 +11,19 @@ from tests.cluster.gate.lab import CLUSTER, CP, version
 from tests.cluster.management import Object
 
 CREATION_ORDER = {"ClusterClass": 1, "Cluster": 2, "MachineDeployment": 3}
-"""Other kinds come first: a Cluster whose control plane does not exist yet is retried only after 30 seconds."""
+"""Creation rank by kind. Unlisted kinds come first: a Cluster without its control plane is retried only after 30 s."""
 
 
 @dataclass(frozen=True)
 class Layout:
     provider: str = "talos"
     failure_domains: tuple[str, ...] = ()
-    """Of the control plane. Not available with a ClusterClass, whose DevCluster exists too late to be patched."""
+    """The control plane's failure domains.
+
+    Unsupported with a ClusterClass, whose DevCluster appears too late to patch.
+    """
     cluster_class: bool = False
-    """The MachineDeployments then have generated names, and start at the version of the control plane."""
+    """Whether to use a ClusterClass. MachineDeployments then get generated names and the control plane's version."""
 
     def objects(self, namespace: str, pools: dict[str, int]) -> list[Object]:
         """Return the objects in the order of their creation."""

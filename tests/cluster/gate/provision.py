@@ -1,4 +1,4 @@
-"""Create a lab in a namespace of its own, with its own export: WorkflowTemplate, RBAC and gate."""
+"""Create a test cluster in its own namespace, with its own exported WorkflowTemplate, RBAC and gate."""
 
 import json
 import secrets
@@ -104,7 +104,10 @@ def apply_export(management: Management, site: Path, *, with_crd: bool = True) -
 
 
 def _create(management: Management, namespace: str, pools: dict[str, int], layout: Layout) -> None:
-    """Under load the Talos provider creates surplus machines. The gate is still disabled, so it can remove them."""
+    """Create the cluster's objects and wait until its machines are Ready.
+
+    Under load the Talos provider creates surplus machines; they can be removed because the gate is still disabled.
+    """
     talos = layout.provider == "talos"
 
     def ready() -> bool:
@@ -126,7 +129,7 @@ def _create(management: Management, namespace: str, pools: dict[str, int], layou
 
 
 def _report_failure_domains(management: Management, namespace: str, names: tuple[str, ...]) -> None:
-    """The in-memory backend reports no failure domains, but keeps those that it finds in its status."""
+    """Patch failure domains into the DevCluster's status. The in-memory backend reports none but keeps these."""
     change = json.dumps({"status": {"failureDomains": [{"name": name, "controlPlane": True} for name in names]}})
     management.kubectl(
         "-n", namespace, "patch", "devcluster", CLUSTER, "--subresource=status", "--type=merge", "-p", change
@@ -134,7 +137,9 @@ def _report_failure_domains(management: Management, namespace: str, names: tuple
 
 
 def _remove(management: Management, namespace: str) -> None:
-    """The gate is removed last, so every lab shows that deleting a Cluster needs no permit."""
+    """Delete the Cluster, then the gate and the namespace; this order proves that deleting a
+    Cluster needs no permit.
+    """
     management.kubectl("-n", namespace, "delete", "workflows,clusters", "--all", "--wait=false")
     wait_for(f"the Cluster in {namespace} to be deleted", lambda: not management.list("clusters", namespace), 150, 2)
     policy = f"capi-rollout-gate.{namespace}"

@@ -13,6 +13,6 @@ CHECKED = {"checks": [{"name": "storage"} | _CHECK]}
 
 
 def set_storage(lab: Lab, health: str) -> None:
-    """Only `ok` passes. A run quotes any other value in its message."""
+    """Set the fake storage health. Only `ok` passes the check; a run quotes any other value in its message."""
     head = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "storage", "namespace": lab.namespace}}
     lab.management.apply(json.dumps(head | {"data": {"health": health}}))

@@ -23,7 +23,7 @@ def server(management: Management) -> Iterator[Server]:
 
 
 def asked(lab: Lab, run: Run, times: int) -> Object:
-    """Wait until the run is suspended for the given time, and return the inputs of that node."""
+    """Wait for the run's approval request number `times`, and return the inputs of its Suspend node."""
 
     def node() -> Object | None:
         nodes = [each for each in run.nodes("wait-for-approval") if each["type"] == "Suspend"]
@@ -39,7 +39,7 @@ def resume(server: Server, run: Run) -> None:
     server.ask(f"workflows/{run.namespace}/{run.name}/resume", "PUT", {})
 
 
-def test_soak_and_approval_outlast_killed_pods_and_the_deadline(new_lab: NewLab, server: Server) -> None:
+def test_soak_and_approval_survive_killed_pods_and_the_workflow_deadline(new_lab: NewLab, server: Server) -> None:
     settings = {"soak": f"{SOAK}s", "approval": {"afterFirstMachine": True}, "argo": {"deadline": f"{DEADLINE}s"}}
     lab = new_lab({CP: 1, WEB: 2}, settings=settings)
     lab.commit(1, WEB)
@@ -65,7 +65,7 @@ def test_soak_and_approval_outlast_killed_pods_and_the_deadline(new_lab: NewLab,
     assert lab.available(WEB, 1) == 2
     first_back = lab.seen.grants[-1].recovered_at
     assert first_back is not None
-    assert asked_at - first_back > SOAK / 2  # the judge sees a Ready condition later than its timestamp
+    assert asked_at - first_back > SOAK / 2  # the recorder sees a Ready condition after its timestamp
     assert time.monotonic() - lab.seen.departures[-1].at > SOAK
     report = json.loads(lab.cli("report", "-o", "json"))
     assert report["run"]["replaced"] == 2

@@ -10,7 +10,7 @@ RECOVERIES = pytest.mark.parametrize("revision", [0, 2], ids=["revert", "roll-fo
 
 
 def roll_out_a_broken_change(lab: Lab, pool: str, **faults: str) -> str:
-    """Return the name of the broken replacement."""
+    """Roll out a change whose first replacement never becomes Ready, and return that Machine's name."""
     lab.plan_births(pool, {"node": "broken", **faults})
     lab.commit(1, pool)
     run = lab.submit(scope_of(pool), f"--{scope_of(pool)}-timeout", "75s")
@@ -30,7 +30,7 @@ def assert_recovered(lab: Lab, pool: str, revision: int, broken: str) -> None:
 
 @pytest.mark.deep
 @RECOVERIES
-def test_workers(new_lab: NewLab, revision: int) -> None:
+def test_broken_worker_change_costs_one_machine_and_a_new_commit_recovers(new_lab: NewLab, revision: int) -> None:
     lab = new_lab({CP: 1, WEB: 3})
     broken = roll_out_a_broken_change(lab, WEB)
     lab.commit(revision, WEB)
@@ -40,7 +40,7 @@ def test_workers(new_lab: NewLab, revision: int) -> None:
 
 
 @pytest.mark.parametrize("revision", [0, pytest.param(2, marks=pytest.mark.deep)], ids=["revert", "roll-forward"])
-def test_control_plane_joined(new_lab: NewLab, revision: int) -> None:
+def test_control_plane_recovers_from_a_broken_machine_that_joined_etcd(new_lab: NewLab, revision: int) -> None:
     def recover() -> tuple[Lab, str]:
         lab = new_lab({CP: 3})
         broken = roll_out_a_broken_change(lab, CP)
@@ -58,7 +58,9 @@ def test_control_plane_joined(new_lab: NewLab, revision: int) -> None:
 
 @pytest.mark.deep
 @RECOVERIES
-def test_control_plane_not_joined(new_lab: NewLab, revision: int) -> None:
+def test_control_plane_recovers_by_manual_delete_of_a_broken_machine_outside_etcd(
+    new_lab: NewLab, revision: int
+) -> None:
     lab = new_lab({CP: 3})
     broken = roll_out_a_broken_change(lab, CP, etcd="absent")
     lab.commit(revision, CP)

@@ -1,4 +1,4 @@
-"""Storage that is unhealthy after each replacement holds the next machine, and the end of the run."""
+"""Tests that a failing storage check holds the next machine, and the end of the run, after each replacement."""
 
 import base64
 import json
@@ -24,9 +24,9 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 STABLE = 10
 TIMEOUT = 100
-"""workersTimeout. One wait lasts longer."""
+"""The run's workersTimeout in seconds; one wait in the test deliberately lasts longer."""
 AWKWARD = '{{workflow.name}} {{=1+1}} $(HOME) $$ "\\n"'
-"""Text that Argo or kubelet would change if they took it for theirs."""
+"""Text that Argo or the kubelet would alter if they expanded it as a template or variable reference."""
 
 
 def configure(lab: Lab, *checks: Object) -> None:
@@ -44,7 +44,7 @@ def doctor(lab: Lab) -> list[str]:
 
 
 def held(lab: Lab, run: Run, replaced: int, seen: str, seconds: float = 2 * STABLE) -> None:
-    """The run shows the value, and neither grants another permit nor ends."""
+    """Assert that after `replaced` replacements the run reports `seen`, grants no further permit and keeps running."""
     lab.until(run, f"{replaced} replacements", lambda: lab.available(WEB, 1) == replaced, 300)
     lab.reported(run, seen)
     lab.assert_held(seconds)
@@ -52,7 +52,9 @@ def held(lab: Lab, run: Run, replaced: int, seen: str, seconds: float = 2 * STAB
 
 
 def released(lab: Lab, run: Run, recover: Callable[[], object], degrade: Callable[[], object]) -> None:
-    """The next permit comes no sooner than stableFor after the recovery. The storage degrades when the machine goes."""
+    """Recover the storage, assert that the next permit waits for stableFor, then degrade it as the
+    machine is removed.
+    """
     departed, recovered = len(lab.seen.departures), time.monotonic()
     lab.plan_births(WEB, {"node": "not-ready"})
     recover()
@@ -70,9 +72,10 @@ def finished(lab: Lab, run: Run, recover: Callable[[], object]) -> None:
 
 
 def storage_crd(lab: Lab) -> str:
-    """Return its API group. In-memory workload clusters serve no CRDs, so the lab's namespace stands in for one.
+    """Install a StoragePool CRD in the management cluster and return its API group.
 
-    The CRD stays installed: tests running beside this one have cached the API discovery.
+    In-memory workload clusters serve no CRDs, so the test namespace stands in for one. The CRD stays installed because
+    parallel tests have cached the API discovery.
     """
     group = "storage.example.org"
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -101,7 +104,7 @@ def store_kubeconfig(lab: Lab, group: str) -> None:
     lab.management.apply(json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": head, "data": data}))
 
 
-def test_a_storage_object_holds_each_machine_and_the_end(new_lab: NewLab) -> None:
+def test_failing_object_check_holds_each_machine_and_run_completion(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     group = storage_crd(lab)
 
@@ -187,7 +190,7 @@ def prometheus(management: object, debian_program: Callable[[str, str], str], tm
     server.close()
 
 
-def test_prometheus_holds_each_machine_and_the_end_also_while_it_is_down(
+def test_failing_or_unreachable_prometheus_check_holds_each_machine_and_run_completion(
     prometheus: Prometheus, new_lab: NewLab
 ) -> None:
     lab = new_lab({CP: 1, WEB: 2})
@@ -207,7 +210,7 @@ def test_prometheus_holds_each_machine_and_the_end_also_while_it_is_down(
     held(lab, run, 1, 'pool="data"} is 0')
 
     prometheus.stop()
-    prometheus.report(0)()  # the storage has recovered, but nobody can tell
+    prometheus.report(0)()  # the storage has recovered, but Prometheus is down
     held(lab, run, 1, prometheus.address)
     kill(lab, run, "workers")
     held(lab, run, 1, prometheus.address)

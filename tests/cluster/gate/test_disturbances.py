@@ -15,7 +15,9 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 @pytest.mark.parametrize("pools", [{CP: 3}, {WEB: 2, CP: 1, DB: 1}], ids=["control-plane", "workers"])
-def test_binding_recreated_then_a_bystander_fails(new_lab: NewLab, pools: dict[str, int]) -> None:
+def test_permit_is_revoked_when_another_machine_fails_after_the_binding_was_recreated(
+    new_lab: NewLab, pools: dict[str, int]
+) -> None:
     """The revocation must reach admission: with a frozen copy of the parameter, the permit would still pass."""
     lab, names = new_lab(pools), list(pools)
     pool, bystander = names[0], lab.machines(names[-1])[-1]
@@ -39,7 +41,7 @@ def test_binding_recreated_then_a_bystander_fails(new_lab: NewLab, pools: dict[s
     assert lab.available(pool, 1) == pools[pool]
 
 
-def test_powered_off_old_worker(new_lab: NewLab) -> None:
+def test_powered_off_worker_holds_the_rollout_until_marked_for_deletion(new_lab: NewLab) -> None:
     """Cluster API does not prefer a Node that is Unknown, so a permit would cost a healthy machine."""
     lab = new_lab({CP: 1, WEB: 3})
     off = max(lab.machines(WEB))  # machines of equal rank are deleted in the order of their names
@@ -56,7 +58,7 @@ def test_powered_off_old_worker(new_lab: NewLab) -> None:
     assert (lab.seen.departures[0].machine, lab.available(WEB, 1)) == (off, 3)
 
 
-def test_delete_fails_after_the_etcd_member_left(new_lab: NewLab) -> None:
+def test_failed_delete_after_leaving_etcd_does_not_cost_a_second_member(new_lab: NewLab) -> None:
     """The Machine still reports Ready. Not even pointing the provider at another one may cost a second member."""
     lab = new_lab({CP: 3})
     other = lab.machines(CP)[-1]
@@ -74,7 +76,7 @@ def test_delete_fails_after_the_etcd_member_left(new_lab: NewLab) -> None:
     assert lab.available(CP, 1) == 3
 
 
-def test_twenty_commits_in_a_burst(new_lab: NewLab) -> None:
+def test_burst_of_twenty_commits_ends_the_run_and_a_new_run_completes_the_rollout(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3, WEB: 2})
     lab.commit(1, CP, WEB)
     run = lab.submit()
@@ -90,7 +92,7 @@ def test_twenty_commits_in_a_burst(new_lab: NewLab) -> None:
     assert (lab.available(CP, 21), lab.available(WEB, 21)) == (3, 2)
 
 
-def test_control_plane_commit_during_a_workers_run(new_lab: NewLab) -> None:
+def test_control_plane_commit_ends_a_workers_run_so_the_queued_run_can_proceed(new_lab: NewLab) -> None:
     """The workers run must release the mutex to the run that is queued behind it."""
     lab = new_lab({CP: 3, WEB: 2})
     lab.plan_births(WEB, [{"node": "not-ready"}])

@@ -14,7 +14,7 @@ CLUSTERS, LIMIT = 10, 3
 WATCHED = 1, {"enforce": False}
 
 
-def test_ten_clusters_roll_three_at_a_time(management: Management, tmp_path: Path) -> None:
+def test_ten_clusters_are_rolled_out_three_at_a_time(management: Management, tmp_path: Path) -> None:
     with fleet(management, tmp_path, LIMIT, [(1, {})] * CLUSTERS + [WATCHED]) as site:
         *enforced, watched = site.labs
         site.until("the gates", lambda: all(row["state"] == "up-to-date" for row in site.of_all("status")[1]))
@@ -42,8 +42,8 @@ def test_ten_clusters_roll_three_at_a_time(management: Management, tmp_path: Pat
         assert [(lab.seen.violations(), lab.available(WEB, 1)) for lab in enforced] == [([], 1)] * CLUSTERS
 
 
-def test_only_a_run_at_work_has_a_slot(management: Management, tmp_path: Path) -> None:
-    """So many notification Secrets move the settings of each cluster, `enforce` too, into a ConfigMap."""
+def test_only_an_actively_working_run_holds_the_fleet_semaphore(management: Management, tmp_path: Path) -> None:
+    """With this many notification Secrets, each cluster's settings, including `enforce`, move into a ConfigMap."""
     absent = [{"name": f"absent-{n}", "notify": {"receiver": "ntfy", "secret": f"team-{n}"}} for n in range(33)]
     labs = [(1, {}), (1, {}), (2, {"approval": {"afterFirstMachine": True}})]
     with fleet(management, tmp_path, 1, labs, absent) as site:

@@ -1,4 +1,4 @@
-"""The user's hooks around each machine, and a node for each machine, on the real controllers."""
+"""Tests of user hooks and per-machine Workflow nodes, on the real controllers."""
 
 import json
 import re
@@ -45,7 +45,7 @@ def progress(run: Run) -> float:
 
 
 def told(lab: Lab, run: Run, phase: str, times: int = 1) -> Object:
-    """Wait until so many hook pods of this phase have started, and return what the last one was told."""
+    """Wait until `times` hook pods of this phase have started, and return the inputs of the last one."""
 
     def found() -> list[Object]:
         of_phase = [each for each in calls(lab, run) if each["phase"] == phase]
@@ -54,7 +54,7 @@ def told(lab: Lab, run: Run, phase: str, times: int = 1) -> Object:
     return lab.until(run, f"{phase} hook {times}", found, 300, 2)[0]
 
 
-def test_hooks_surround_each_machine(new_lab: NewLab) -> None:
+def test_hooks_run_before_and_after_each_machine(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=hooks() | {"soak": "5s"})
     lab.commit(1, WEB)
     run = lab.submit("workers")
@@ -68,7 +68,7 @@ def test_hooks_surround_each_machine(new_lab: NewLab) -> None:
 
 @pytest.mark.deep
 @pytest.mark.cluster("events")
-def test_a_triggered_run_of_an_installed_wheel_runs_the_hooks(new_lab: NewLab, tmp_path: Path) -> None:
+def test_triggered_run_executes_hooks_exported_by_an_installed_wheel(new_lab: NewLab, tmp_path: Path) -> None:
     with network.outside():
         programs = install_wheel(tmp_path)
 
@@ -91,7 +91,7 @@ def test_a_triggered_run_of_an_installed_wheel_runs_the_hooks(new_lab: NewLab, t
 
 
 @pytest.mark.deep
-def test_a_failing_hook_of_each_phase_fails_the_run_by_name(new_lab: NewLab) -> None:
+def test_failing_hook_in_any_phase_fails_the_run_and_is_named_in_the_message(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=hooks())
     (old,) = lab.machines(WEB)
     lab.commit(1, WEB)
@@ -120,7 +120,7 @@ def test_a_failing_hook_of_each_phase_fails_the_run_by_name(new_lab: NewLab) -> 
 
 
 @pytest.mark.deep
-def test_pods_killed_in_each_phase(new_lab: NewLab) -> None:
+def test_run_completes_when_pods_are_killed_in_each_hook_phase(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=hooks(retries=1))
     direct(lab, beforeRollout="hang")
     lab.commit(1, WEB)
@@ -142,7 +142,7 @@ def test_pods_killed_in_each_phase(new_lab: NewLab) -> None:
 
 
 @pytest.mark.deep
-def test_another_worker_is_prepared_when_the_prediction_changes(new_lab: NewLab) -> None:
+def test_before_machine_hook_runs_again_when_the_predicted_worker_changes(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=hooks("beforeMachine", "afterMachine"))
     with permits_unused(lab):
         lab.commit(1, WEB)
@@ -163,7 +163,7 @@ def test_another_worker_is_prepared_when_the_prediction_changes(new_lab: NewLab)
 
 
 @pytest.mark.deep
-def test_stop_terminate_and_retry(new_lab: NewLab) -> None:
+def test_hooks_get_correct_outcome_and_state_after_stop_terminate_and_retry(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=hooks())
     direct(lab, beforeMachine="hang")
     lab.commit(1, WEB)
@@ -195,7 +195,7 @@ def test_stop_terminate_and_retry(new_lab: NewLab) -> None:
 
 
 @pytest.mark.deep
-def test_container_and_referenced_hooks(new_lab: NewLab, management) -> None:
+def test_container_hook_is_retried_and_its_result_reaches_a_template_ref_hook(new_lab: NewLab, management) -> None:
     """The first attempt of the container hangs, so its timeout must end it."""
     hang_once = "import os, time; time.sleep(0 if os.environ['ARGO_TEMPLATE_RETRY'] != '0' else 300)"
     code = f"{hang_once}; print('was', os.environ['ROLLOUT_MACHINE'])"

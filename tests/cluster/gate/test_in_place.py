@@ -13,7 +13,7 @@ from tests.cluster.management import wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 SETTLE_SECONDS = 90 - 5
-"""Less the rounding of timestamps and the delay of the judge's watch."""
+"""The settle time between in-place updates, minus 5 s for timestamp rounding and watch delay."""
 
 
 def commit(lab: Lab, revision: int) -> None:
@@ -25,7 +25,7 @@ def commit(lab: Lab, revision: int) -> None:
 
 
 def assert_updated(lab: Lab, machines: list[str]) -> None:
-    """The same Machines are up to date, and each permit followed the settle time of the previous update."""
+    """Assert that the same Machines were updated in place, and that each permit waited for the settle time."""
     assert lab.seen.violations() == []
     assert lab.machines(WEB) == machines
     assert all(each.in_place for each in lab.seen.departures)
@@ -66,7 +66,7 @@ def test_a_failed_update_costs_one_machine_and_is_reported(new_lab: NewLab) -> N
     assert lab.seen.violations() == []
 
 
-def test_an_update_that_leaves_the_old_kubelet_has_not_finished(new_lab: NewLab) -> None:
+def test_in_place_update_that_keeps_the_old_kubelet_version_times_out(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     with updating_in_place(lab):
         lab.commit(1, WEB)

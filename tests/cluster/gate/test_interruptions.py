@@ -19,7 +19,7 @@ def kill(lab: Lab, run: Run, step: str) -> None:
 
 
 @pytest.mark.parametrize("pool", [pytest.param(CP, marks=pytest.mark.deep), WEB])
-def test_step_killed_at_every_permit_transition(new_lab: NewLab, pool: str) -> None:
+def test_rollout_completes_when_the_step_is_killed_at_every_permit_transition(new_lab: NewLab, pool: str) -> None:
     lab = new_lab({CP: 1} | {pool: 3})
     step, old = scope_of(pool), lab.machines(pool)
     lab.plan_births(pool, [{"node": "not-ready"}])
@@ -49,8 +49,8 @@ def test_step_killed_at_every_permit_transition(new_lab: NewLab, pool: str) -> N
 
 
 @pytest.mark.deep
-def test_workflow_deleted_with_a_permit_outstanding(new_lab: NewLab) -> None:
-    """The step gets no chance to revoke. Its permit still starts one machine, and no second one."""
+def test_workflow_deleted_with_an_outstanding_permit_removes_only_one_machine(new_lab: NewLab) -> None:
+    """The step cannot revoke its permit, which therefore still allows one removal, but no second one."""
     lab = new_lab({CP: 1, WEB: 3})
     with permits_unused(lab):
         lab.commit(1, WEB)
@@ -74,7 +74,7 @@ def test_workflow_deleted_with_a_permit_outstanding(new_lab: NewLab) -> None:
 
 
 @pytest.mark.deep
-def test_stop_and_hold(new_lab: NewLab) -> None:
+def test_stop_and_hold_annotation_halt_removals_and_a_new_run_finishes_the_rollout(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3})
     with permits_unused(lab):
         lab.commit(1, CP)

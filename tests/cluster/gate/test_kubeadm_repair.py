@@ -70,7 +70,7 @@ def test_remediation_and_deletions_need_no_permit_while_held(new_lab: NewLab) ->
     assert lab.seen.grants == []
 
 
-def test_control_plane_scale_down_is_work_for_a_run(new_lab: NewLab) -> None:
+def test_control_plane_scale_down_is_held_until_a_run_permits_it(new_lab: NewLab) -> None:
     lab = new_lab({CP: 5}, layout=KUBEADM)
     lab.change(CP, {"replicas": 3})
     lab.assert_held(5)

@@ -43,7 +43,7 @@ def test_a_commit_is_held_until_a_run_permits_each_machine(new_lab: NewLab) -> N
 
 @pytest.mark.deep
 @pytest.mark.parametrize("change", ["version", "configuration"])
-def test_a_triggered_rollout_across_failure_domains(new_lab: NewLab, change: str) -> None:
+def test_triggered_rollout_replaces_all_machines_in_order_across_failure_domains(new_lab: NewLab, change: str) -> None:
     """With one machine in each domain, the controller picks a domain at random each time it tries."""
     lab = new_lab(POOLS, layout=Layout("kubeadm", failure_domains=DOMAINS), triggered=True)
     commit = {"version": lambda pool: lab.commit(1, pool), "configuration": lambda pool: reconfigure(lab, pool)}[change]
@@ -62,9 +62,12 @@ def test_a_triggered_rollout_across_failure_domains(new_lab: NewLab, change: str
 
 
 @pytest.mark.deep
-def test_a_cluster_class_upgrade_needs_no_operator(new_lab: NewLab) -> None:
-    """The topology controller changes each MachineDeployment only when the pool before it is done. Workers that
-    change during a run, and in another order than that of their names, must not wait for a run that nobody starts."""
+def test_cluster_class_upgrade_completes_in_one_triggered_run(new_lab: NewLab) -> None:
+    """One run must cover workers that change while it is active, even if not in name order.
+
+    The topology controller changes each MachineDeployment only after the previous pool is done, and no further run
+    would be started for them.
+    """
     lab = new_lab(POOLS, layout=Layout("kubeadm", cluster_class=True), triggered=True)
     lab.nudges = False
     before = finished_runs(lab)
@@ -76,7 +79,7 @@ def test_a_cluster_class_upgrade_needs_no_operator(new_lab: NewLab) -> None:
 
 
 @pytest.mark.deep
-def test_a_watched_rollout_succeeds(new_lab: NewLab) -> None:
+def test_kubeadm_rollout_succeeds_in_watch_mode(new_lab: NewLab) -> None:
     """Without the gate, the controller can delete a Machine a moment before the last replacement is marked Ready."""
     lab = new_lab({CP: 3, WEB: 1}, layout=KUBEADM, enforce=False)
     old = lab.machines(CP)

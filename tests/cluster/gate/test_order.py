@@ -19,7 +19,7 @@ def with_late_nodes(new_lab: NewLab, pools: dict[str, int] = POOLS) -> Lab:
     return lab
 
 
-def test_late_nodes_keep_one_machine_down_at_a_time(new_lab: NewLab) -> None:
+def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(new_lab: NewLab) -> None:
     def roll() -> Lab:
         lab = with_late_nodes(new_lab, {CP: 3, WEB: 1})
         lab.commit(1, WEB, CP)
@@ -34,7 +34,7 @@ def test_late_nodes_keep_one_machine_down_at_a_time(new_lab: NewLab) -> None:
 
 
 @pytest.mark.deep
-def test_a_commit_is_held_until_a_run_rolls_it_in_order(new_lab: NewLab) -> None:
+def test_commit_is_held_until_a_run_replaces_the_pools_in_order(new_lab: NewLab) -> None:
     def roll() -> Lab:
         lab = new_lab({CP: 3, WEB: 1, DB: 1})
         lab.commit(1, DB, WEB, CP)
@@ -49,7 +49,7 @@ def test_a_commit_is_held_until_a_run_rolls_it_in_order(new_lab: NewLab) -> None
 
 @pytest.mark.deep
 @pytest.mark.parametrize("trial", range(10))
-def test_late_nodes(new_lab: NewLab, trial: int) -> None:
+def test_budget_and_pool_order_hold_in_repeated_trials_with_slow_nodes(new_lab: NewLab, trial: int) -> None:
     lab = with_late_nodes(new_lab)
     lab.commit(1, DB, WEB, CP)
     lab.finish(lab.submit("all", "--budget-scope", "cluster" if trial % 2 else "scope"))
@@ -60,7 +60,7 @@ def test_late_nodes(new_lab: NewLab, trial: int) -> None:
 
 
 @pytest.mark.deep
-def test_without_the_binding_the_judge_fails_and_a_run_is_refused(new_lab: NewLab) -> None:
+def test_without_the_policy_binding_the_run_is_refused_and_violations_are_detected(new_lab: NewLab) -> None:
     lab = with_late_nodes(new_lab)
     with binding_removed(lab):
         lab.commit(1, DB, WEB, CP)
@@ -71,7 +71,7 @@ def test_without_the_binding_the_judge_fails_and_a_run_is_refused(new_lab: NewLa
 
 
 @pytest.mark.deep
-def test_back_off_is_waited_out_and_is_no_stall(new_lab: NewLab) -> None:
+def test_controller_back_off_does_not_count_towards_the_run_timeout(new_lab: NewLab) -> None:
     """The controller doubles its delay with every rejected write, so a long hold outlasts the run's timeout."""
     lab = new_lab({CP: 1, WEB: 2})
     lab.nudges = False

@@ -1,4 +1,4 @@
-"""The Argo controller and the API server go away during a rollout. This disturbs every user of the test cluster."""
+"""Tests of Argo controller and API server outages during a rollout. They disturb every user of the test cluster."""
 
 import signal
 
@@ -15,7 +15,7 @@ def process(name: str) -> processes.Record:
     return next(record for record in processes.records() if record.name == name)
 
 
-def test_argo_controller_stopped(new_lab: NewLab) -> None:
+def test_workers_stay_held_while_the_argo_controller_is_stopped(new_lab: NewLab) -> None:
     """The running step finishes its scope; the workers stay held until Argo starts theirs."""
     lab = new_lab({CP: 3, WEB: 1})
     lab.commit(1, CP, WEB)
@@ -36,7 +36,7 @@ def test_argo_controller_stopped(new_lab: NewLab) -> None:
     assert lab.available(WEB, 1) == 1
 
 
-def test_api_server_restarted(new_lab: NewLab) -> None:
+def test_rollout_stays_gated_and_completes_across_an_api_server_restart(new_lab: NewLab) -> None:
     """Both controllers retry their held writes while admission starts with empty caches."""
     lab = new_lab({CP: 3, DB: 1})
     lab.commit(1, CP, DB)

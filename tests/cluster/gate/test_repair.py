@@ -60,7 +60,7 @@ def test_an_unavailable_worker_is_removed_out_of_order(new_lab: NewLab) -> None:
     assert (lab.available(WEB, 1), lab.available(DB, 1)) == (1, 2)
 
 
-def test_scaling_down_while_held(new_lab: NewLab) -> None:
+def test_scale_down_during_a_held_rollout_completes_with_the_new_replica_count(new_lab: NewLab) -> None:
     """Scaling from 5 to 3 and the first removal of the rollout are one write, from 5 to 2."""
     lab = new_lab({CP: 1, WEB: 5})
     lab.commit(1, WEB)
@@ -71,7 +71,7 @@ def test_scaling_down_while_held(new_lab: NewLab) -> None:
     assert lab.available(WEB, 1) == len(lab.machines(WEB)) == 3
 
 
-def test_control_plane_scale_down_is_work_for_a_run(new_lab: NewLab) -> None:
+def test_control_plane_scale_down_is_held_until_a_run_permits_it(new_lab: NewLab) -> None:
     lab = new_lab({CP: 5})
     lab.change(CP, {"replicas": 4})
     lab.assert_held()
@@ -84,7 +84,7 @@ def test_control_plane_scale_down_is_work_for_a_run(new_lab: NewLab) -> None:
     assert lab.seen.most_outstanding == 1
 
 
-def test_an_empty_worker_slot_under_a_shared_budget_is_a_reported_cycle(new_lab: NewLab) -> None:
+def test_missing_worker_under_a_cluster_wide_budget_is_reported_as_a_dependency_cycle(new_lab: NewLab) -> None:
     """Cluster API creates no worker during a control-plane upgrade, and the missing worker uses up the budget."""
     lab = new_lab({CP: 3, WEB: 1})
     (worker,) = lab.machines(WEB)

@@ -17,7 +17,7 @@ from tests.cluster.management import wait_for, wait_for_lab
 pytestmark = pytest.mark.cluster("capi")
 DRAIN = "pre-drain.delete.hook.machine.cluster.x-k8s.io/test"
 DOWN_AFTER = 30
-"""Seconds after which a run takes an unavailable machine for down."""
+"""The number of seconds after which a run considers an unavailable machine to be down."""
 
 
 def needs_attention(lab: Lab) -> bool:
@@ -26,7 +26,7 @@ def needs_attention(lab: Lab) -> bool:
 
 
 def test_a_worker_with_disk_pressure_waits_for_a_failing_check(new_lab: NewLab) -> None:
-    """A rebuild can fill a disk. The lab is a kubeadm one because talos-lab would reset the Node's conditions."""
+    """A storage rebuild can fill a disk. This uses kubeadm because talos-lab would reset the Node's conditions."""
     lab = new_lab({CP: 3, WEB: 2}, layout=KUBEADM, settings=CHECKED)
     set_storage(lab, "rebuilding")
     full = max(lab.machines(WEB))  # machines of equal rank are deleted in the order of their names
@@ -125,7 +125,7 @@ def test_a_revert_removes_the_bad_machine_while_the_check_fails(new_lab: NewLab)
 
 
 @pytest.mark.deep
-def test_closing_the_last_record_with_kubectl_ends_the_run(new_lab: NewLab) -> None:
+def test_closing_the_last_replacement_record_with_kubectl_completes_the_run(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=CHECKED)
     set_storage(lab, "ok")
     (worker,) = lab.machines(WEB)
@@ -141,8 +141,8 @@ def test_closing_the_last_record_with_kubectl_ends_the_run(new_lab: NewLab) -> N
 
 
 @pytest.mark.deep
-def test_the_hostless_machine_of_a_surge_does_not_block_the_rollout(new_lab: NewLab) -> None:
-    """It gets a host only when an old worker has gone, and it is older than the run's timeout."""
+def test_leftover_surge_machine_without_a_host_does_not_block_the_rollout(new_lab: NewLab) -> None:
+    """The surge Machine gets a host only after an old worker is gone, and is older than the run's timeout."""
     lab, timeout = new_lab({CP: 1, WEB: 2}), 120
     old = lab.machines(WEB)
 

@@ -42,7 +42,7 @@ def test_a_commit_during_back_off_removes_no_machine(new_lab: NewLab) -> None:
     finish(lab, lab.submit("workers"))
 
 
-def test_the_policy_holds_the_commit_when_no_run_is_left_to_revoke(new_lab: NewLab) -> None:
+def test_policy_holds_a_new_commit_when_no_run_is_left_to_revoke_the_permit(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     run = with_unused_permit(lab)
     kill_step(lab.management, run.pod("workers"), lab.namespace)

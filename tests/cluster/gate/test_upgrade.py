@@ -41,7 +41,9 @@ def replace_one_and_hold(lab: Lab, run: Run, count: int) -> None:
     lab.reported(run, f"rebuilding-{count}")
 
 
-def test_a_held_rollout_survives_the_upgrade(new_lab: NewLab, tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_held_rollout_survives_an_upgrade_of_this_tool(
+    new_lab: NewLab, tmp_path_factory: pytest.TempPathFactory
+) -> None:
     release = extracted(tmp_path_factory.mktemp("release"))
     lab = new_lab({CP: 1, WEB: 3}, settings=CHECKED)
     earlier = install(lab, release)

@@ -1,4 +1,4 @@
-"""The judge detects each kind of violation. No cluster is needed."""
+"""Tests that the independent event replay detects each kind of violation. No cluster is needed."""
 
 import subprocess
 import sys
@@ -32,7 +32,7 @@ def gate(*permits: Object, **overrides: Object) -> Object:
 
 
 def replay(*changes: Object) -> Verdict:
-    """The events arrive in reverse: only their revisions may count."""
+    """Replay these changes, passed in reverse order to prove that only their revisions determine the order."""
     initial = [machine_set(2, 1), resource("Machine", "c", "cp"), *(resource("Machine", w, "set") for w in "vw")]
     return Verdict(initial, reversed([Event(number, 0, body) for number, body in enumerate(changes)]))
 
@@ -56,11 +56,13 @@ FOR_C, FOR_SET = {"uid": "c"}, {"uid": "set", "generation": 1, "floor": 1}
         ((gate(FOR_SET), machine_set(2, 2), machine_set(1, 3), W_LEAVES), [None]),
     ],
 )
-def test_authority_of_departures(changes: tuple[Object, ...], authorities: list[str | None]) -> None:
+def test_each_removal_is_attributed_to_a_permit_an_override_or_neither(
+    changes: tuple[Object, ...], authorities: list[str | None]
+) -> None:
     assert [each.authority for each in replay(*changes).departures] == authorities
 
 
-def test_violations_name_permit_budget_and_order() -> None:
+def test_replay_reports_unpermitted_removal_budget_and_order_violations() -> None:
     assert replay(W_LEAVES, gate(FOR_C), C_LEAVES).violations(order=("cp", "workers")) == [
         "unpermitted: w",
         "budget: 2 machines were down at once",
@@ -69,13 +71,13 @@ def test_violations_name_permit_budget_and_order() -> None:
 
 
 @pytest.mark.thorough
-def test_an_in_place_update_is_a_departure_from_its_first_annotation() -> None:
+def test_in_place_update_counts_as_one_removal_from_its_first_annotation() -> None:
     v_updates, w_updates = (resource("Machine", name, "set", annotations={UPDATE_IN_PROGRESS: ""}) for name in "vw")
     verdict = replay(gate(FOR_SET), machine_set(1, 2), v_updates, v_updates, w_updates)
     assert [(each.machine, each.in_place) for each in verdict.departures] == [("v", True), ("w", True)]
     assert verdict.violations() == ["unpermitted: w", "budget: 2 machines were down at once"]
 
 
-def test_the_judge_imports_no_product_code() -> None:
+def test_event_recorder_imports_no_product_code() -> None:
     code = "import sys, tests.cluster.gate.judge; assert not {'guards', 'workflows'} & set(sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True, cwd=Path(__file__).parents[3])

@@ -51,7 +51,7 @@ def test_a_dead_worker_is_repaired_and_a_workers_commit_ends_the_run(new_lab: Ne
 @pytest.mark.deep
 @pytest.mark.cluster("events")
 @pytest.mark.parametrize("rule", ["window", "approval"])
-def test_a_waiting_run_yields_to_the_run_of_a_control_plane_commit(new_lab: NewLab, rule: str) -> None:
+def test_waiting_run_is_superseded_by_the_run_of_a_control_plane_commit(new_lab: NewLab, rule: str) -> None:
     lab = new_lab({CP: 3, WEB: 1}, settings=waiting_for(rule), triggered=True)
     before = finished_runs(lab)
     lab.commit(1, WEB)
@@ -69,7 +69,7 @@ def test_a_waiting_run_yields_to_the_run_of_a_control_plane_commit(new_lab: NewL
 
 
 @pytest.mark.deep
-def test_a_resume_that_lifts_a_suspend_approves_nothing(new_lab: NewLab) -> None:
+def test_resuming_a_manual_suspend_does_not_count_as_approval(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=waiting_for("approval"))
     lab.commit(1, WEB)
     run = lab.submit("workers")

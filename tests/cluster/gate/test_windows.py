@@ -10,7 +10,7 @@ from tests.cluster.gate.test_interruptions import kill
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 PERIOD, OPEN = 360, 180
-"""Seconds. A window opens every six minutes, on the minute, and the soak time outlasts it."""
+"""The period and length of the maintenance windows, in seconds. They open on the minute; the soak outlasts one."""
 
 
 def windows() -> list[str]:

@@ -29,9 +29,9 @@ class Departure:
     at: float
     was_available: bool
     authority: str | None
-    """`permit`, `override` or None."""
+    """The authorization for the removal: `permit`, `override`, or None if there was none."""
     down: int
-    """Machines down in the cluster right after it."""
+    """The number of machines down in the cluster right after this removal."""
     in_place: bool = False
 
 
@@ -45,7 +45,7 @@ class Grant:
     recovered_at: float | None
     """When a machine last became available."""
     replacements: tuple[str, ...] = ()
-    """The records that the same write contains."""
+    """The names of the replacement records stored in the same write as the permit."""
 
 
 def condition(body: Object, kind: str) -> str:
@@ -76,7 +76,10 @@ def pool_of(body: Object) -> str:
 
 
 class Verdict:
-    """What happened to one cluster. "Down" is measured against the initial size of each pool: empty slots count."""
+    """The removals, permits and peak downtime of one cluster, computed by replaying watch events.
+
+    "Down" is measured against the initial size of each pool, so missing replicas count.
+    """
 
     def __init__(self, initial: Iterable[Object], events: Iterable[Event]) -> None:
         self.objects = {body["metadata"]["uid"]: body for body in initial}
@@ -121,7 +124,10 @@ class Verdict:
         return [pool for pool, _ in groupby(each.pool for each in self.departures if each.was_available)]
 
     def violations(self, *, order: Sequence[str] | None = None, down: int = 1, exempt: Sequence[str] = ()) -> list[str]:
-        """Return one line per broken promise. `exempt` names Machines whose removal needs no permit."""
+        """Return one line per permit, budget or order violation.
+
+        `exempt` names Machines whose removal needs no permit.
+        """
         unpermitted = [each.machine for each in self.departures if not each.authority and each.machine not in exempt]
         found = [f"unpermitted: {machine}" for machine in unpermitted]
         if self.most_down > down:

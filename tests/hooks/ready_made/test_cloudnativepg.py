@@ -42,7 +42,10 @@ def pod(name: str, ready: bool, state: str = "") -> dict:
 
 @pytest.fixture
 def prepared(workload: Workload) -> str:
-    """pg-2 had its data on w1. pg-3 and pg-4 are not Ready either, but other Nodes can mount their volumes."""
+    """Set up the objects and return the result of the `record` hook.
+
+    pg-2 had its data on w1. pg-3 and pg-4 are not Ready either, but other Nodes can mount their volumes.
+    """
     workload.objects = {
         "persistentvolumes": [
             *(volume("pg-1", ["w2"]), volume("pg-2", ["w1"]), volume("pg-2-wal"), volume("other", ["w1"])),
@@ -86,20 +89,20 @@ def test_pod_of_a_new_instance_is_kept_while_an_old_claim_remains(workload: Work
     assert "pg-2" in workload.names("pods")
 
 
-def test_instance_without_a_pod(workload: Workload, prepared: str) -> None:
+def test_claims_of_an_instance_without_a_pod_are_deleted(workload: Workload, prepared: str) -> None:
     del workload.objects["pods"][1]
     workload.run(destroy, prepared=prepared)
     assert workload.names(CLAIMS) == ["pg-1", "pg-3", "pg-4", "other"]
 
 
 @pytest.mark.parametrize("ready", [True, False], ids=["Ready", "replaying WAL"])
-def test_refuses_a_running_instance(workload: Workload, prepared: str, ready: bool) -> None:
+def test_refuses_to_destroy_a_running_instance(workload: Workload, prepared: str, ready: bool) -> None:
     workload.objects["pods"][1] = pod("pg-2", ready, "running")
     workload.refuses(destroy, "db/pg-2 runs", prepared=prepared)
 
 
 @pytest.mark.parametrize("field", ["currentPrimary", "targetPrimary"])
-def test_refuses_the_primary(workload: Workload, prepared: str, field: str) -> None:
+def test_refuses_to_destroy_the_primary(workload: Workload, prepared: str, field: str) -> None:
     workload.objects[CLUSTERS][0]["status"][field] = "pg-2"
     workload.refuses(destroy, "no Ready primary besides pg-2", prepared=prepared)
 
@@ -110,13 +113,13 @@ def test_refuses_without_a_ready_primary(workload: Workload, prepared: str, pods
     workload.refuses(destroy, "no Ready primary", prepared=prepared)
 
 
-def test_in_place_update(workload: Workload, prepared: str) -> None:
+def test_in_place_update_destroys_nothing(workload: Workload, prepared: str) -> None:
     workload.run(destroy, prepared=prepared, successor="workers-old")
     assert workload.commands == []
 
 
 @pytest.mark.usefixtures("prepared")
 @pytest.mark.parametrize("node", ["cp1", ""])
-def test_node_without_instances(workload: Workload, node: str) -> None:
+def test_node_without_instances_needs_no_cleanup(workload: Workload, node: str) -> None:
     workload.run(destroy, prepared=workload.run(record, node=node))
     assert workload.commands == []

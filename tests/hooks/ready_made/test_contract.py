@@ -1,4 +1,4 @@
-"""What the ready-made hooks have in common."""
+"""Tests of the behavior that all ready-made hooks share."""
 
 import importlib
 import inspect
@@ -21,7 +21,7 @@ NUMBERS = json.dumps({"osds": [0], "disks": {"default-disk": True}, "claims": ["
 
 
 @pytest.mark.parametrize("name", ["etcd_snapshot", "silence", "rook", "longhorn", "cloudnativepg"])
-def test_docstring_names_hooks_that_need_only_known_values(name: str) -> None:
+def test_config_example_in_each_docstring_names_hooks_with_only_known_inputs(name: str) -> None:
     module = importlib.import_module(f"examples.hooks.{name}")
     (block,) = re.findall(r"^    hooks:\n(?:     .*\n)+", module.__doc__, re.MULTILINE)
     phases = yaml.safe_load(textwrap.dedent(block))["hooks"]
@@ -41,12 +41,16 @@ def test_docstring_names_hooks_that_need_only_known_values(name: str) -> None:
 
 @DESTRUCTIVE
 @pytest.mark.parametrize("prepared", ["", "{", "null", "[]", "{}", "a log line", NUMBERS])
-def test_without_identities_nothing_is_destroyed(workload: Workload, hook: Any, prepared: str) -> None:
+def test_destructive_hook_refuses_to_run_without_recorded_identities(
+    workload: Workload, hook: Any, prepared: str
+) -> None:
     workload.refuses(hook, "were recorded for workers-old.*then close the replacement", prepared=prepared)
     assert workload.commands == []
 
 
 @DESTRUCTIVE
-def test_in_place_update_needs_no_record(workload: Workload, hook: Any) -> None:
+def test_destructive_hook_does_nothing_and_needs_no_record_for_an_in_place_update(
+    workload: Workload, hook: Any
+) -> None:
     workload.run(hook, successor="workers-old", prepared="")
     assert workload.commands == []

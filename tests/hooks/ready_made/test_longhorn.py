@@ -34,7 +34,7 @@ def replica(name: str, disk: str, host: str = "") -> dict:
 
 @pytest.fixture
 def prepared(workload: Workload) -> str:
-    """w1 has returned with an empty disk."""
+    """Return the result of the `record` hook, after which w1 comes back with an empty disk."""
     workload.objects = {NODES: [node("w1"), node("w2")], REPLICAS: [replica("r1", "w1"), replica("r2", "w2")]}
     recorded = workload.run(record)
     workload.objects[NODES][0] = node("w1", reason="DiskFilesystemChanged")
@@ -42,7 +42,7 @@ def prepared(workload: Workload) -> str:
 
 
 def vanish(workload: Workload) -> None:
-    """Only a Node's own manager updates its disks, so they still read Ready."""
+    """Mark w1's Kubernetes Node as gone. Its disks still read Ready, because only its own manager updates them."""
     workload.objects[NODES][0] = node("w1")
     workload.objects[NODES][0]["status"]["conditions"] = ready("KubernetesNodeGone")
 
@@ -61,7 +61,7 @@ def test_replaces_the_recorded_disk(workload: Workload, prepared: str, capfd: py
     assert capfd.readouterr().out == ""
 
 
-def test_repeat_before_longhorn_has_updated_the_status(workload: Workload, prepared: str) -> None:
+def test_repeat_changes_nothing_even_before_longhorn_updates_the_status(workload: Workload, prepared: str) -> None:
     workload.run(replace, prepared=prepared)
     workload.run(replace, prepared=prepared)
     assert workload.changes() == []
@@ -87,7 +87,9 @@ def test_disabled_disk_stays_disabled(workload: Workload) -> None:
 
 
 @pytest.mark.parametrize("reason", ["", "NodeNotReady", "NoDiskInfo"])
-def test_refuses_unless_longhorn_reports_another_filesystem(workload: Workload, prepared: str, reason: str) -> None:
+def test_refuses_to_replace_a_disk_unless_longhorn_reports_a_changed_filesystem(
+    workload: Workload, prepared: str, reason: str
+) -> None:
     workload.objects[NODES][0] = node("w1", reason=reason)
     workload.refuses(replace, "a disk of w1 may have survived", prepared=prepared)
 
@@ -124,13 +126,13 @@ def test_keeps_a_vanished_node_with_an_unrecorded_disk(workload: Workload, prepa
     assert workload.names(NODES) == ["w1", "w2"]
 
 
-def test_in_place_update(workload: Workload, prepared: str) -> None:
+def test_in_place_update_replaces_no_disk(workload: Workload, prepared: str) -> None:
     workload.run(replace, prepared=prepared, successor="workers-old")
     assert workload.commands == []
 
 
 @pytest.mark.usefixtures("prepared")
 @pytest.mark.parametrize("name", ["cp1", ""])
-def test_node_without_disks(workload: Workload, name: str) -> None:
+def test_node_without_disks_needs_no_cleanup(workload: Workload, name: str) -> None:
     workload.run(replace, prepared=workload.run(record, node=name))
     assert workload.commands == []

@@ -31,7 +31,10 @@ def osd(number: int, up: int, life: str = "") -> dict:
 
 @pytest.fixture
 def prepared(workload: Workload) -> str:
-    """OSDs 0 and 1 were on w1 and are down. So are OSD 2 on w10, and OSD 3, which is on a PVC."""
+    """Set up the objects and return the result of the `record` hook.
+
+    OSDs 0 and 1 were on w1 and are down. So are OSD 2 on w10, and OSD 3, which is on a PVC.
+    """
     others = [
         {"metadata": metadata(f"rook-ceph-{n}", "rook-ceph"), "spec": {"template": {}}} for n in ("tools", "operator")
     ]
@@ -72,12 +75,14 @@ def test_retry_finishes_after_any_failed_command(workload: Workload, prepared: s
     assert results == [clean] * 8
 
 
-def test_refuses_if_one_osd_is_up(workload: Workload, prepared: str) -> None:
+def test_refuses_to_purge_if_a_recorded_osd_is_up(workload: Workload, prepared: str) -> None:
     workload.objects["osds"][1]["up"] = 1
     workload.refuses(purge, r"OSDs \[1\] are up", prepared=prepared)
 
 
-def test_waits_before_it_reads_ceph(workload: Workload, prepared: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_purge_waits_for_the_grace_period_before_querying_ceph(
+    workload: Workload, prepared: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def stop(seconds: float) -> None:
         raise SystemExit(f"slept {seconds}")
 
@@ -92,19 +97,19 @@ def test_refuses_while_data_is_unavailable(workload: Workload, prepared: str, st
     workload.refuses(purge, "placement groups are unavailable", prepared=prepared)
 
 
-def test_scale_down_purges_without_a_restart(workload: Workload, prepared: str) -> None:
+def test_scale_down_purges_osds_without_restarting_the_operator(workload: Workload, prepared: str) -> None:
     workload.run(purge, prepared=prepared, **SCALE_DOWN)
     assert [command.split()[0] for command, _ in workload.changes()] == ["exec", "exec", "delete", "delete"]
 
 
-def test_in_place_update(workload: Workload, prepared: str) -> None:
+def test_in_place_update_purges_nothing(workload: Workload, prepared: str) -> None:
     workload.run(purge, prepared=prepared, successor="workers-old")
     assert workload.commands == []
 
 
 @pytest.mark.usefixtures("prepared")
 @pytest.mark.parametrize("node", ["cp1", ""])
-def test_node_without_osds(workload: Workload, node: str) -> None:
+def test_node_without_osds_needs_no_cleanup(workload: Workload, node: str) -> None:
     workload.run(purge, prepared=workload.run(record, node=node))
     assert workload.commands == []
 

@@ -58,7 +58,7 @@ def test_silences_one_node_until_the_machine_is_replaced(url: str) -> None:
         assert silenced(url) == set()
 
 
-def test_cluster_label(url: str) -> None:
+def test_cluster_label_limits_the_silence_to_this_cluster(url: str) -> None:
     call(create, url=f"{url}/", node="w1.lab", cluster_label="cluster")
     assert silenced(url) == {"ours"}
 
@@ -72,7 +72,7 @@ def test_repeat_extends_the_same_silence(url: str) -> None:
     assert after["endsAt"] > before["endsAt"]
 
 
-def test_expires_by_itself(url: str) -> None:
+def test_silence_expires_by_itself_and_can_be_recreated(url: str) -> None:
     call(create, url=url, node="w1.lab", minutes="0.05")
     assert "ours" in silenced(url)
     eventually(lambda: silenced(url) == set())

@@ -27,7 +27,7 @@ def uuid(name: str) -> str:
 
 
 def metadata(name: str, namespace: str | None, labels: dict[str, str] | None = None, life: str = "") -> dict[str, Any]:
-    """Another `life` gives the same name another UID."""
+    """Return object metadata; a different `life` gives the same name a different UID."""
     found = {"name": name, "uid": uuid(name + life), "resourceVersion": "7", "labels": labels or {}}
     return found | ({"namespace": namespace} if namespace else {})
 
@@ -57,7 +57,7 @@ class Workload:
             self.objects, self.commands = saved["objects"], saved["commands"]
 
     def changes(self) -> list[tuple[str, Any]]:
-        """The commands that write, without kubeconfig and namespace."""
+        """Return the last hook's mutating kubectl commands, without the kubeconfig and namespace flags."""
         short = [
             ([w for w in words if not w.startswith(("--kubeconfig", "--namespace"))], b) for words, b in self.commands
         ]
@@ -72,7 +72,7 @@ class Workload:
         assert self.changes() == []
 
     def results_after_interruptions(self, hook: Any, **values: str) -> tuple[Any, list[Any]]:
-        """The objects after one clean call, and after a failure at each command that is followed by a retry."""
+        """Return the objects after one clean call, and after failing at each command in turn and retrying."""
         start, results = self.objects, []
         self.run(hook, **values)
         clean = self.objects

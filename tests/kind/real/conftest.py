@@ -1,4 +1,6 @@
-"""The Docker of ci/cluster/kind/offline/engine.sh, with what registries and GitHub would serve."""
+"""Fixtures for the Docker daemon of ci/cluster/kind/offline/engine.sh, with local stand-ins for
+registries and GitHub.
+"""
 
 from collections.abc import Iterator
 
@@ -9,14 +11,17 @@ from ci.cluster.kind.offline import images, registry
 
 @pytest.fixture(scope="session")
 def engine() -> None:
-    """Never somebody's own Docker: an image of ours would get the name of Python's, and a cluster be taken down."""
+    """Require the dedicated offline Docker daemon and provide the Python base image.
+
+    On a developer's own daemon, the tests would overwrite the Python image's tag and delete a cluster.
+    """
     assert registry.is_offline(), "these tests need a Docker of their own; next: scripts/test --kind"
     images.python_base()
 
 
 @pytest.fixture(scope="session")
 def served(engine: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """The three variables of the page are all that scripts/cluster learns of it."""
+    """Point scripts/cluster at the offline artifacts, using only the three documented environment variables."""
     folder = tmp_path_factory.mktemp("releases")
     with pytest.MonkeyPatch.context() as patch:
         for name, value in registry.provide(folder).items():

@@ -1,4 +1,4 @@
-"""`docker build` gives what scripts/image gives, but for the Debian below it."""
+"""`docker build` produces the same image as scripts/image, apart from the Debian base."""
 
 import json
 import shutil
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.kind
 
 @pytest.fixture(scope="module")
 def image(engine: None, tmp_path_factory: pytest.TempPathFactory) -> str:
-    """Of a tree in which another Python has left its byte code."""
+    """Build the image from a source tree with stale bytecode of another Python version, and return its ID."""
     tree = tmp_path_factory.mktemp("tree")
     for folder in ("guards", "ci/image"):
         shutil.copytree(build.ROOT / folder, tree / folder)
@@ -26,13 +26,13 @@ def image(engine: None, tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 def content(archive: Path) -> dict[str, str]:
-    """Path -> digest, of the libraries and the guards with their byte code."""
+    """Return the digest of each library and guards file in the archive, bytecode included, by path."""
     with tarfile.open(archive) as tar:
         ours = (each for each in tar if each.isfile() and each.name.startswith(build.HOME))
         return {each.name: oci.digest(tar.extractfile(each).read()) for each in ours}
 
 
-def test_the_files_are_the_same_byte_for_byte(image: str, tmp_path: Path) -> None:
+def test_docker_build_files_are_byte_identical_to_build_script(image: str, tmp_path: Path) -> None:
     shows("docker", "export", "--output", str(tmp_path / "docker.tar"), shows("docker", "create", image).strip())
     wanted = content(build.library_layer(debian.HOST).path) | content(build.package(build.ROOT, tmp_path).path)
     different = sorted({path for path, _ in content(tmp_path / "docker.tar").items() ^ wanted.items()})
@@ -41,8 +41,8 @@ def test_the_files_are_the_same_byte_for_byte(image: str, tmp_path: Path) -> Non
     assert different == []
 
 
-def test_it_is_started_the_same_way_and_runs(image: str) -> None:
+def test_docker_built_image_has_same_config_and_runs(image: str) -> None:
     config = json.loads(shows("docker", "inspect", "--format", "{{json .Config}}", image))
-    config["Env"] = [each for each in config["Env"] if not each.startswith("PIP_")]  # of the base that stands in
+    config["Env"] = [each for each in config["Env"] if not each.startswith("PIP_")]  # set by the stand-in base image
     assert {key: config[key] for key in build.CONFIG} == build.CONFIG
     assert "preflight" in shows("docker", "run", "--rm", "--read-only", image)

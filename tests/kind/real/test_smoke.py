@@ -1,4 +1,4 @@
-"""One cluster on kind from its first, interrupted `up` to `down`; each test goes on where the one before has ended."""
+"""The lifecycle of one kind cluster, from an interrupted first `up` to `down`. Each test builds on the previous one."""
 
 import os
 import re
@@ -16,7 +16,7 @@ TOGETHER = {"cwd": ROOT, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT,
 
 
 def typed(commands: str, code: int = 0) -> str:
-    """What they print in one shell, shown as it comes; the first line that fails is the last."""
+    """Run the commands in one shell, echo their output live and return it. Stop at the first that fails."""
     script = "".join(f"{{ {line}\n}} || exit\n" for line in commands.splitlines())
     print("".join(f"\n$ {line}" for line in commands.splitlines()))
     said = ""
@@ -36,19 +36,19 @@ def machines() -> set[str]:
     return set(kubectl("get", "machines", "-o", "name").split())
 
 
-def test_a_node_that_was_interrupted_is_not_up() -> None:
+def test_status_reports_half_made_node_after_interrupted_up() -> None:
     with subprocess.Popen(["scripts/cluster", "up", "--provider", "kind"], start_new_session=True, **TOGETHER) as up:
         assert any("Starting control-plane" in line for line in up.stdout)
         os.killpg(up.pid, signal.SIGKILL)
     assert "half-made" in typed("scripts/cluster status", code=1)
 
 
-def test_the_commands_of_the_page_end_with_a_run_that_succeeded() -> None:
+def test_readme_setup_commands_end_with_successful_run() -> None:
     typed(blocks()[0])
     assert kubectl("-n", "argo", "get", "workflows", "-o", "jsonpath={.items[*].status.phase}") == "Succeeded"
 
 
-def test_the_rollout_of_the_page_is_enforced_to_its_end() -> None:
+def test_readme_rollout_replaces_all_workers_in_enforce_mode() -> None:
     before = machines()
     typed(f'eval "$(scripts/cluster env)"\n{blocks()[1]}')
     assert len(before) == len(machines()) == 6
@@ -56,29 +56,29 @@ def test_the_rollout_of_the_page_is_enforced_to_its_end() -> None:
     assert kubectl("get", "rolloutpermit/capi-rollout-homelab", "-o", "jsonpath={.status.run}").startswith("argo/")
 
 
-def test_up_again_fetches_nothing_and_passes_its_flags_on() -> None:
+def test_second_up_downloads_nothing_and_applies_new_flags() -> None:
     typed("ARGO_MANIFEST=/nowhere CLUSTERCTL_CONFIG=/nowhere scripts/cluster up --provider kind --node-ready 7s")
     assert '"7s"' in kubectl("-n", "talos-lab", "get", "deployment/talos-lab", "-o", "json")
     assert re.search(r"argo/argo-server +1/1", typed("scripts/cluster status"))
 
 
-def test_the_lab_is_deleted() -> None:
+def test_delete_lab_removes_all_machines() -> None:
     typed("scripts/cluster delete-lab homelab")
     assert machines() == set()
 
 
-def test_a_stopped_node_is_told_and_started() -> None:
+def test_stopped_node_is_reported_by_status_and_restarted_by_up() -> None:
     docker.shows("docker", "stop", docker.NODE)
     assert "exited" in typed("scripts/cluster status", code=1)
     typed("scripts/cluster up --provider kind")
     typed('eval "$(scripts/cluster env)"\nscripts/cluster lab talos x --print | kubectl apply --dry-run=server -f -')
 
 
-def test_a_missing_provider_is_refused() -> None:
+def test_up_fails_when_provider_is_missing() -> None:
     kubectl("-n", "cacppt-system", "delete", "deployments", "--all")
     assert "control-plane-talos is missing" in typed("scripts/cluster up --provider kind", code=1)
 
 
-def test_down_leaves_nothing() -> None:
+def test_down_removes_node_and_state_directory() -> None:
     typed("scripts/cluster down")
     assert (docker.state(), KIND.exists()) == ("missing", False)

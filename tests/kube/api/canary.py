@@ -1,4 +1,4 @@
-"""Planted secrets, and what they look like wherever they might turn up."""
+"""Canary secrets for leak detection, and the encodings in which they might appear."""
 
 import base64
 import traceback
@@ -8,23 +8,23 @@ from urllib.parse import quote
 from guards.simulator.wire_machines import CANARY
 
 TOKEN = "canary.dG9rZW4-of_this_test.K7qZ2v"
-"""In every connection of the tests of the edge."""
+"""The bearer token that the API client tests use in every connection."""
 KEY = "-----BEGIN PRIVATE KEY-----\nY2FuYXJ5LWtleS1vZi10aGVzZS10ZXN0cw\n-----END PRIVATE KEY-----\n"
 PLANTED = {TOKEN, KEY, CANARY}
 """Every secret that a test has put into a connection, a talosconfig, a kubeconfig or an object of the cluster."""
 SHORTEST = 12
-"""A shorter fragment, such as the last line of a key, can occur in any text."""
+"""The minimum length of a fragment to search for. A shorter one, such as a key's last line, can occur in any text."""
 
 
 def plant(secret: str) -> str:
-    """The secret, which must not turn up anywhere from now on."""
+    """Register the secret as one that must not leak from now on, and return it."""
     PLANTED.add(secret)
     return secret
 
 
 @cache
 def forms(secret: str) -> frozenset[str]:
-    """The secret in plain, in an URL, and inside anything encoded as base64, wherever it begins."""
+    """Return the secret's searchable forms: plain, URL-encoded, and base64-encoded at any alignment."""
     lines = [line for line in secret.splitlines() if line and "-----" not in line]
     found = {secret.strip(), quote(secret.strip()), *lines}
     for part in (secret, *lines):
@@ -35,12 +35,12 @@ def forms(secret: str) -> frozenset[str]:
 
 
 def leaks(text: str, *secrets: str) -> list[str]:
-    """The forms of these secrets (default: of all that are planted) that the text holds."""
+    """Return the forms of these secrets (default: all planted ones) that occur in the text."""
     return [form for secret in secrets or tuple(PLANTED) for form in forms(secret) if form in text]
 
 
 def everything_said(error: BaseException | None) -> str:
-    """An error as it may be printed: text, repr and traceback, and the same of every error behind it."""
+    """Return the text, repr and traceback of the error and of every chained error."""
     said: list[str] = []
     while error is not None:
         said += [str(error), repr(error), *traceback.format_exception(error)]

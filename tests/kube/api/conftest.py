@@ -1,4 +1,4 @@
-"""A client of the misbehaving API server, whose waiting costs no time."""
+"""Fixtures for a client of the faulty API server, with a fake clock so that waits are instant."""
 
 import threading
 from collections.abc import Iterator
@@ -16,13 +16,13 @@ from tests.kube.api.faulty import Faulty
 
 QUICK = Limits(connect=0.5, read=0.5, total=0.8, body=200_000, tries=5)
 HASTY = Limits(connect=0.2, read=0.1, total=0.2, body=200_000, tries=5)
-"""For calls that no good answer awaits: what a busy machine could not answer in this time is never asked."""
+"""Very short limits, only for calls that are expected to fail: a busy host might not answer in time."""
 
 NOON = datetime(2026, 11, 24, 12, tzinfo=UTC)
 
 
 class FakeTime:
-    """Sleeping costs nothing and moves the clock."""
+    """A fake clock whose `sleep` records the duration and advances the time instantly."""
 
     def __init__(self) -> None:
         self.at = 1000.0
@@ -50,7 +50,7 @@ def fake_time() -> FakeTime:
 
 @pytest.fixture
 def client(server: Faulty, fake_time: FakeTime) -> Iterator[Client]:
-    """Waits for nothing: its sleeps are counted, and its budget (30 s) passes only by sleeping."""
+    """Yield a client on the fake clock: sleeps are recorded, and only they use up its 30 s deadline."""
     limits = Limits(QUICK.connect, QUICK.read, 30, QUICK.body, QUICK.tries)
     made = Client(connection_to(server), limits, fake_time.sleep, fake_time.monotonic)
     yield made
@@ -59,7 +59,7 @@ def client(server: Faulty, fake_time: FakeTime) -> Iterator[Client]:
 
 @pytest.fixture
 def calls(server: Faulty, fake_time: FakeTime) -> Iterator[Calls]:
-    """What a client makes its calls with: three tries within 30 seconds, which pass only by sleeping. It is noon."""
+    """Yield a `Calls` with three attempts and a 30 s deadline, on a fake clock that starts at noon."""
     made = calls_of(connection_to(server), fake_time)
     yield made
     made.close()
@@ -67,7 +67,7 @@ def calls(server: Faulty, fake_time: FakeTime) -> Iterator[Calls]:
 
 @pytest.fixture
 def hasty(server: Faulty) -> Iterator[Client]:
-    """Ends each call soon, in real time. It has asked already what is served."""
+    """Yield a client with very short real-time limits and a pre-filled discovery cache."""
     made = Client(connection_to(server), HASTY)
     made._served.update({group: tuple(versions) for group, versions in server.versions.items()})
     yield made

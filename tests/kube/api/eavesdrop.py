@@ -1,4 +1,4 @@
-"""Hears whatever a test makes the product print, log, raise, send or store. T14: no planted secret is in any of it."""
+"""Capture everything the product prints, logs, raises, sends or stores, to check that no planted secret leaks (T14)."""
 
 import logging
 import ssl
@@ -18,13 +18,13 @@ from guards.talos.ports import TalosError
 from tests.kube.api.canary import everything_said, leaks, plant
 
 TALKATIVE = ("urllib3", "kubernetes", "grpclib")
-"""Loggers of the libraries that handle credentials; heard at every level."""
+"""Loggers of the libraries that handle credentials, captured at every level."""
 for name in TALKATIVE:
     logging.getLogger(name).setLevel(logging.DEBUG)
 
 
 class Ears(logging.Handler):
-    """Attached to everything while its test runs. `leaks` is asked when the test is over."""
+    """A recorder of every output channel during one test. Call `leaks` when the test is over."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         super().__init__(logging.DEBUG)
@@ -71,7 +71,7 @@ class Ears(logging.Handler):
 
     @staticmethod
     def _asked(_transport: object, method: str, url: str, headers: dict[str, str], body: Any, *_: object) -> str:
-        """A request without the one header in which the credential belongs."""
+        """Return the request as text, without the Authorization header, where the credential belongs."""
         return repr((method, url, {name: headers[name] for name in headers if name != "Authorization"}, body))
 
     @staticmethod
@@ -80,7 +80,7 @@ class Ears(logging.Handler):
 
 
 def _planting(context: ssl.SSLContext, certfile: str, *arguments: Any, **more: Any) -> None:
-    """Whatever private key a client loads is a secret from then on: of a talosconfig, of a kubeconfig."""
+    """Load the certificate chain, and register a client's private key (talosconfig or kubeconfig) as a canary."""
     if context.protocol == ssl.PROTOCOL_TLS_CLIENT:
         plant(
             Path(arguments[0] if arguments and arguments[0] else certfile).read_text().rpartition("CERTIFICATE-----")[2]

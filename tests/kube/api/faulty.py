@@ -20,7 +20,7 @@ class Request:
 
 
 Reply = bytes | Callable[[socket.socket], None]
-"""Bytes to send, or what to do with the connection (which ends afterwards)."""
+"""Bytes to send, or a function that handles the connection, which is closed afterwards."""
 
 
 def reply(status: int, body: Any = b"", **headers: str) -> bytes:
@@ -42,7 +42,7 @@ def failure(status: int, message: str, **headers: str) -> bytes:
 
 
 class Faulty:
-    """Answers discovery by itself; everything else from `script` in order, the last entry for ever."""
+    """A fake API server that serves discovery itself and all other requests from `script`, repeating the last entry."""
 
     def __init__(self, tls: ssl.SSLContext | None = None) -> None:
         self.script: list[Reply] = []
@@ -53,12 +53,15 @@ class Faulty:
             "coordination.k8s.io": ["v1"],
         }
         self.resources: dict[str, dict[str, str]] = {}
-        """`group/version` -> kind -> resource."""
+        """The resource name of each kind, by `group/version`."""
         self.connections: list[socket.socket] = []
         self.hung_up = threading.Event()
-        """The client gave up on a connection that `hold` or `endlessly` had."""
+        """Set when the client closes a connection that `hold` or `endlessly` was serving."""
         self.on_connection: Callable[[socket.socket], None] | None = None
-        """What is done with a connection before anything is read from it; it ends afterwards."""
+        """An optional handler that takes over each new connection before anything is read.
+
+        The connection is then closed.
+        """
         self._tls = tls
         self._changed = threading.Condition()
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -81,7 +84,7 @@ class Faulty:
     # replies
 
     def hold(self, connection: socket.socket) -> None:
-        """Say nothing until the client gives up."""
+        """Send nothing until the client disconnects."""
         with suppress(OSError):
             connection.recv(1)
         self.hung_up.set()

@@ -1,4 +1,4 @@
-"""Permissions, credentials, missing objects and kinds."""
+"""How the API client handles denied permissions, rejected credentials, and missing objects and kinds."""
 
 from typing import Any
 
@@ -32,7 +32,7 @@ def missing(name: str) -> bytes:
     return reply(404, status | {"reason": "NotFound", "details": {"name": name, "kind": "clusters"}})
 
 
-def test_a_missing_object_and_a_missing_kind_differ(client: Client, server: Faulty) -> None:
+def test_missing_object_raises_not_found_and_missing_kind_raises_not_served(client: Client, server: Faulty) -> None:
     server.script = [missing("homelab"), reply(404, b"404 page not found\n")]
     with pytest.raises(NotFound, match="homelab"):
         client.get(CLUSTER, "default", "homelab")
@@ -40,13 +40,13 @@ def test_a_missing_object_and_a_missing_kind_differ(client: Client, server: Faul
         client.get(CLUSTER, "default", "homelab")
 
 
-def test_a_missing_collection_is_not_served(client: Client, server: Faulty) -> None:
+def test_404_on_list_raises_not_served(client: Client, server: Faulty) -> None:
     server.script = [reply(404, b"404 page not found\n")]
     with pytest.raises(NotServed, match=r"list machines.cluster.x-k8s.io"):
         names(client)
 
 
-def test_a_version_that_ends_is_discovered_again(client: Client, server: Faulty) -> None:
+def test_list_rediscovers_api_version_after_it_is_removed(client: Client, server: Faulty) -> None:
     assert client.served_version(MACHINE) == "v1beta2"
     server.versions["cluster.x-k8s.io"] = ["v1beta1"]
     old = page("a") | {"apiVersion": "cluster.x-k8s.io/v1beta1"}
@@ -54,7 +54,7 @@ def test_a_version_that_ends_is_discovered_again(client: Client, server: Faulty)
     assert names(client) == ["a"]
 
 
-def test_a_version_that_ends_is_discovered_again_for_a_single_object(client: Client, server: Faulty) -> None:
+def test_get_rediscovers_api_version_after_it_is_removed(client: Client, server: Faulty) -> None:
     assert client.served_version(MACHINE) == "v1beta2"
     server.versions["cluster.x-k8s.io"] = ["v1beta1"]
     old = machine("a") | {"apiVersion": "cluster.x-k8s.io/v1beta1"}
@@ -79,7 +79,7 @@ def test_a_kind_is_discovered_with_its_resource_at_the_first_version_that_has_it
         client.discovered("infrastructure.example.com", "Box")
 
 
-def test_what_was_discovered_is_kept_until_it_is_not_served_any_more(client: Client, server: Faulty) -> None:
+def test_discovery_result_is_cached_until_kind_is_no_longer_served(client: Client, server: Faulty) -> None:
     server.versions[METAL], server.resources = ["v1"], {f"{METAL}/v1": {"Box": "boxen"}}
     box = client.discovered(METAL, "Box")
     server.versions[METAL], server.resources = ["v2"], {f"{METAL}/v2": {"Box": "boxes"}}
@@ -91,21 +91,21 @@ def test_what_was_discovered_is_kept_until_it_is_not_served_any_more(client: Cli
 
 
 @pytest.mark.parametrize("resources", [None, {}, "boxes", [1]])
-def test_a_broken_list_of_resources_is_no_answer(client: Client, server: Faulty, resources: Any) -> None:
+def test_malformed_resource_list_raises_unreachable(client: Client, server: Faulty, resources: Any) -> None:
     server.versions[METAL] = ["v1"]
     server.script = [reply(200, {"apiVersion": "v1", "kind": "APIResourceList", "resources": resources})]
     with pytest.raises(Unreachable, match="resources is"):
         client.discovered(METAL, "Box")
 
 
-def test_kinds_that_are_not_served(client: Client, server: Faulty) -> None:
+def test_missing_api_group_or_version_raises_not_served(client: Client, server: Faulty) -> None:
     with pytest.raises(NotServed, match=r"no API group controlplane.cluster.x-k8s.io"):
         client.served_version(TALOS_CONTROL_PLANE)
     with pytest.raises(NotServed, match=r"served at v1alpha1; this program reads v9"):
         client.served_version(Kind("Workflow", "argoproj.io", "workflows", ("v9",)))
 
 
-def test_the_object_must_be_the_one_asked_for(client: Client, server: Faulty) -> None:
+def test_get_rejects_object_with_different_name(client: Client, server: Faulty) -> None:
     server.script = [reply(200, machine("b"))]
     with pytest.raises(Unreachable, match="the answer is b"):
         client.get(MACHINE, "default", "a")

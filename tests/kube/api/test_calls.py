@@ -1,4 +1,4 @@
-"""One call: what is sent, as whom, how often, and how long it waits. The server is real, the time is not."""
+"""A single API call: its request, credentials, retries and waits. The server is real and the clock is fake."""
 
 import json
 from datetime import timedelta
@@ -22,7 +22,7 @@ def get(calls: Calls) -> bytes:
 
 
 def create(calls: Calls) -> tuple[int, str]:
-    """The status, and what a broken answer would be told with."""
+    """Send a POST, and return its status and the error prefix for a malformed response."""
 
     def stored(answer: Response, doubt: str) -> tuple[int, str]:
         return answer.status, doubt
@@ -31,7 +31,7 @@ def create(calls: Calls) -> tuple[int, str]:
 
 
 def own_headers(request: Request) -> dict[str, str]:
-    """Without those of HTTP itself."""
+    """Return the request's headers, except those that the HTTP library adds."""
     return {
         name: text
         for name, text in request.headers.items()
@@ -42,7 +42,7 @@ def own_headers(request: Request) -> dict[str, str]:
 # what is sent
 
 
-def test_every_request_says_what_it_speaks_and_who_sends_it(calls: Calls, server: Faulty) -> None:
+def test_requests_carry_json_user_agent_and_authorization_headers(calls: Calls, server: Faulty) -> None:
     server.script = [DONE]
     assert calls.read("/reviews", "ask", body={"a": 1}).body == b'{"done": true}'
     assert create(calls) == (200, "create it: whether it was done is unknown")
@@ -54,8 +54,8 @@ def test_every_request_says_what_it_speaks_and_who_sends_it(calls: Calls, server
     assert own_headers(read) == own_headers(written) == json_alone | sender
 
 
-def test_an_api_server_may_live_below_a_path(server: Faulty, fake_time: FakeTime) -> None:
-    """As those behind Rancher do."""
+def test_server_url_may_have_path_prefix(server: Faulty, fake_time: FakeTime) -> None:
+    """API servers behind Rancher have such a prefix."""
     connection = Connection("test", "", lambda: Endpoint(f"{server.url}/clusters/X/"))
     server.script = [DONE]
     get(calls_of(connection, fake_time))
@@ -70,10 +70,10 @@ def test_an_api_server_may_live_below_a_path(server: Faulty, fake_time: FakeTime
         ("Bearer 12345678", "you said: (credential)"),
     ],
 )
-def test_an_answer_that_repeats_the_credential_is_read_without_it(
+def test_credential_echoed_in_response_is_redacted(
     server: Faulty, fake_time: FakeTime, credential: str | None, told: str
 ) -> None:
-    """What is shorter than eight characters is not a credential, and may be part of any word."""
+    """A value under eight characters is not redacted, because it could be part of any word."""
     calls = calls_of(Connection("test", "", lambda: Endpoint(server.url, lambda: credential)), fake_time)
     said = credential.split()[1] if credential else "nothing"
     server.script = [reply(200, f"you said: {said}".encode())]
@@ -84,8 +84,8 @@ def test_an_answer_that_repeats_the_credential_is_read_without_it(
 # connections and credentials
 
 
-def test_a_refused_credential_is_loaded_anew_once_with_all_that_belongs_to_it(calls: Calls, server: Faulty) -> None:
-    """Its certificates may be others, too: so it is a new connection."""
+def test_401_reloads_credentials_once_and_opens_new_connection(calls: Calls, server: Faulty) -> None:
+    """The certificates may have changed too, so the old connection cannot be reused."""
     server.script = [DONE, DONE, failure(401, "expired"), DONE]
     get(calls)
     get(calls)
@@ -100,7 +100,7 @@ def test_a_refused_credential_is_loaded_anew_once_with_all_that_belongs_to_it(ca
 
 
 @pytest.mark.parametrize(("status", "renewed"), [(401, True), (402, False), (409, False)])
-def test_a_write_loads_a_refused_credential_anew_for_the_next_call(
+def test_401_on_write_reloads_credentials_for_next_call(
     calls: Calls, server: Faulty, status: int, renewed: bool
 ) -> None:
     before, server.script = calls.connection.endpoint, [failure(status, "no")]
@@ -109,7 +109,7 @@ def test_a_write_loads_a_refused_credential_anew_for_the_next_call(
     assert (calls.connection.endpoint is not before) is renewed
 
 
-# how often
+# retries
 
 
 def test_a_read_is_tried_three_times(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
@@ -119,19 +119,19 @@ def test_a_read_is_tried_three_times(calls: Calls, server: Faulty, fake_time: Fa
     assert (len(server.seen), len(fake_time.slept)) == (3, 2)
 
 
-def test_a_renewed_credential_costs_no_try(calls: Calls, server: Faulty) -> None:
+def test_credential_reload_does_not_count_as_attempt(calls: Calls, server: Faulty) -> None:
     server.script = [failure(500, "later"), failure(500, "later"), failure(401, "expired"), DONE]
     assert get(calls) == b'{"done": true}'
 
 
-def test_a_status_that_the_caller_expects_is_an_answer(calls: Calls, server: Faulty) -> None:
+def test_expected_error_status_is_returned_instead_of_raised(calls: Calls, server: Faulty) -> None:
     server.script = [failure(404, "none")]
     assert calls.read("/version", "get it", passes=frozenset({404})).status == 404
     with pytest.raises(NotFound, match=r"^get it: HTTP 404: none$"):
         get(calls)
 
 
-def test_an_answer_that_cannot_be_read_is_not_asked_for_again(calls: Calls, server: Faulty) -> None:
+def test_oversized_response_is_not_retried(calls: Calls, server: Faulty) -> None:
     server.script = [reply(200, b" " * 200_001)]
     with pytest.raises(Unreachable) as caught:
         get(calls)
@@ -147,17 +147,17 @@ def test_only_a_2xx_means_that_a_write_was_done(calls: Calls, server: Faulty, st
         create(calls)
 
 
-def test_a_write_without_an_answer_names_the_server(calls: Calls, server: Faulty) -> None:
+def test_error_for_unanswered_write_names_the_server(calls: Calls, server: Faulty) -> None:
     calls.stop.set()
     with pytest.raises(Unreachable) as caught:
         create(calls)
     assert says(caught.value, "create it", "unknown", server.url, "closed")
 
 
-# how long
+# deadlines and waits
 
 
-def test_calls_that_belong_together_share_one_time(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
+def test_related_calls_share_one_deadline(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
     server.script, budget = [DONE], calls.budget()
     fake_time.at += 29
     assert calls.read("/version", "get it", budget=budget).status == 200
@@ -169,7 +169,7 @@ def test_calls_that_belong_together_share_one_time(calls: Calls, server: Faulty,
 
 
 @pytest.mark.parametrize(("wish", "slept"), [(0, [0]), (7, [7]), (29, [29]), (30, []), (31, [])])
-def test_a_busy_server_is_left_alone_as_long_as_it_asks_if_there_is_time_after_it(
+def test_retry_after_is_honoured_only_if_it_ends_before_deadline(
     calls: Calls, server: Faulty, fake_time: FakeTime, wish: int, slept: list[float]
 ) -> None:
     server.script = [failure(429, "busy", Retry_After=str(wish)), DONE]
@@ -182,7 +182,7 @@ def test_a_busy_server_is_left_alone_as_long_as_it_asks_if_there_is_time_after_i
 
 
 def told_to_wait(calls: Calls, server: Faulty, *wishes: int, status: int = 429) -> None:
-    """By the answers to writes, which do not wait themselves."""
+    """Make the server return these Retry-After values in response to writes, which do not wait themselves."""
     server.script = [*(failure(status, "busy", Retry_After=str(wish)) for wish in wishes), DONE]
     for _ in wishes:
         with pytest.raises((Unreachable, Forbidden)):
@@ -190,7 +190,7 @@ def told_to_wait(calls: Calls, server: Faulty, *wishes: int, status: int = 429) 
 
 
 @pytest.mark.parametrize(("later", "slept"), [(0, [20]), (19.5, [0.5]), (20, []), (21, [])])
-def test_the_longest_wish_holds_for_every_call_until_it_is_over(
+def test_longest_retry_after_delays_later_calls_until_it_expires(
     calls: Calls, server: Faulty, fake_time: FakeTime, later: float, slept: list[float]
 ) -> None:
     told_to_wait(calls, server, 20, 5)
@@ -199,9 +199,7 @@ def test_the_longest_wish_holds_for_every_call_until_it_is_over(
     assert fake_time.slept == slept
 
 
-def test_a_wish_that_takes_all_the_time_of_a_call_is_told_with_its_end(
-    calls: Calls, server: Faulty, fake_time: FakeTime
-) -> None:
+def test_retry_after_beyond_deadline_fails_with_its_end_time(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
     told_to_wait(calls, server, 45)
     fake_time.at += 15
     with pytest.raises(Unreachable) as caught:
@@ -210,17 +208,17 @@ def test_a_wish_that_takes_all_the_time_of_a_call_is_told_with_its_end(
     assert fake_time.slept == []
 
 
-def test_only_a_busy_server_is_left_alone(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
+def test_retry_after_on_403_is_ignored(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
     told_to_wait(calls, server, 20, status=403)
     get(calls)
     assert fake_time.slept == []
 
 
 @pytest.mark.parametrize(("status", "ahead"), [(404, 3600), (500, 0), (503, 0)])
-def test_the_time_is_told_by_the_api_server_alone(
+def test_date_header_of_5xx_response_does_not_set_clock(
     calls: Calls, server: Faulty, fake_time: FakeTime, status: int, ahead: int
 ) -> None:
-    """A 5xx may come from something in between, with a clock of its own."""
+    """A 5xx may come from a proxy, which has its own clock."""
     date = f"{NOON + timedelta(hours=1):%a, %d %b %Y %H:%M:%S} GMT"
     server.script = [failure(status, "no", Date=date)]
     with pytest.raises((NotFound, Unreachable)):

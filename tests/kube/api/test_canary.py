@@ -1,4 +1,4 @@
-"""The canary itself: a planted secret is heard on every way out, in every form. Or silence would prove nothing."""
+"""Self-test of the leak detector: it finds a planted secret on every output channel and in every encoding."""
 
 import asyncio
 import base64
@@ -41,17 +41,17 @@ def ears(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ears]:
 
 
 def every_form(secret: str) -> list[str]:
-    """As it may turn up: bare, quoted, inside base64 at any place, in a line of its own."""
+    """Return the secret as it might leak: bare, quoted, as a bearer token, and in base64 at each offset."""
     inside = [base64.b64encode(b"-" * offset + secret.encode() + b"tail").decode() for offset in range(6)]
     return [secret, repr(secret), quote(secret), f"Bearer {secret}", *inside]
 
 
 @pytest.mark.parametrize("secret", [TOKEN, KEY])
-def test_every_form_is_recognised(secret: str) -> None:
+def test_secret_is_detected_in_every_encoding(secret: str) -> None:
     assert [form for form in every_form(secret) if not leaks(f"<{form}>")] == []
 
 
-def test_what_is_no_secret_is_none() -> None:
+def test_harmless_text_is_not_reported_as_leak() -> None:
     assert leaks("list machines.cluster.x-k8s.io in default: HTTP 403: machines is forbidden") == []
     assert leaks("machines", "Y2FuYXJ5LWtleS1vZi10aGVzZS10ZXN0cw\nmachines\n") == []
 
@@ -75,7 +75,7 @@ def raised_by_talos(secret: str) -> None:
 
 
 def quoted_by_a_cause(secret: str) -> None:
-    """YAML quotes the line around a fault; the error of ours behind which it stands says nothing of it."""
+    """Leak the secret only through an error's cause, as a YAML error does when it quotes the faulty line."""
     with suppress(Unreachable):
         try:
             raise ValueError(f'line 3: "{secret}"')
@@ -96,7 +96,7 @@ def asked_for(secret: str) -> None:
 
 
 def sent_to_a_machine(secret: str) -> None:
-    """What a stream without a connection was to send."""
+    """Leak the secret in a gRPC message, on a stream that has no connection."""
     asyncio.run(Stream.send_message(cast(Any, None), GetRequest(id=secret)))
 
 
@@ -111,13 +111,13 @@ WAYS_OUT = (printed, logged, raised, raised_by_talos, quoted_by_a_cause, sent, a
 
 @pytest.mark.parametrize("way", WAYS_OUT)
 @pytest.mark.parametrize("secret", [TOKEN, KEY])
-def test_every_way_out_is_heard(ears: Ears, way: Callable[[str], None], secret: str) -> None:
-    with suppress(Exception):  # what becomes of it does not matter
+def test_leak_is_detected_on_every_output_channel(ears: Ears, way: Callable[[str], None], secret: str) -> None:
+    with suppress(Exception):  # the outcome of the call does not matter
         way(secret)
     assert ears.leaks() != []
 
 
-def test_the_credentials_own_header_is_no_leak(ears: Ears) -> None:
+def test_token_in_authorization_header_is_not_a_leak(ears: Ears) -> None:
     transport = Transport(Endpoint("http://127.0.0.1:1"), HASTY)
     with suppress(Unreachable):
         transport.send("GET", "http://127.0.0.1:1/", {"Authorization": f"Bearer {TOKEN}"}, seconds=HASTY.total)
@@ -125,8 +125,8 @@ def test_the_credentials_own_header_is_no_leak(ears: Ears) -> None:
 
 
 @pytest.mark.thorough
-def test_what_is_written_to_standard_output_fails_the_test(pytester: pytest.Pytester) -> None:
-    """Also by a line that no object of ours has written, in a test of one of the watched folders."""
+def test_secret_printed_to_stdout_fails_the_test(pytester: pytest.Pytester) -> None:
+    """In a watched test folder, even a plain `print` that bypasses the product's code is detected."""
     pytester.makeconftest("from tests.conftest import *  # noqa: F403")
     folder = pytester.mkpydir("api")
     (folder / "test_it.py").write_text(f"def test_it():\n    print({TOKEN!r})\n")
@@ -135,7 +135,7 @@ def test_what_is_written_to_standard_output_fails_the_test(pytester: pytest.Pyte
     done.stdout.fnmatch_lines(["*a planted secret was printed*"])
 
 
-def test_the_key_of_a_talosconfig_is_planted_when_it_is_loaded(ears: Ears, tmp_path: Path) -> None:
+def test_talosconfig_key_is_registered_as_canary_when_loaded(ears: Ears, tmp_path: Path) -> None:
     authority = Authority()
     pair = authority.client(["os:operator"])
     (tmp_path / "default.homelab").write_text(talosconfig(authority, client=pair))

@@ -1,4 +1,4 @@
-"""The client as a whole: proxies, credentials on the wire, threads."""
+"""End-to-end tests of the API client: proxies, credentials in requests, and threads."""
 
 import socket
 import threading
@@ -19,7 +19,7 @@ from tests.kube.api.faulty import Faulty, failure, reply
 from tests.kube.api.wire import names, page
 
 
-def test_the_environments_proxy_is_not_used(server: Faulty, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_client_itself_ignores_proxy_environment_variables(server: Faulty, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"):
         monkeypatch.setenv(name, "http://127.0.0.1:1")
     client = Client(connection_to(server), QUICK)
@@ -36,8 +36,8 @@ def test_the_proxy_of_an_endpoint_is_used(server: Faulty) -> None:
 
 
 @pytest.mark.parametrize("by_proxy", [False, True])
-def test_a_connection_is_probed_while_it_is_silent(server: Faulty, by_proxy: bool) -> None:
-    """As client-go does: a watch whose server has gone would wait for nothing."""
+def test_connections_enable_tcp_keepalive(server: Faulty, by_proxy: bool) -> None:
+    """client-go does the same. Without keepalive, a watch would hang after its server disappears."""
     opened: list[socket.socket] = []
     server.script = [reply(200, {})]
     endpoint = Endpoint("http://192.0.2.1", proxy=server.url) if by_proxy else Endpoint(server.url)
@@ -50,8 +50,8 @@ def test_a_connection_is_probed_while_it_is_silent(server: Faulty, by_proxy: boo
     made.clear()
 
 
-def test_a_credential_that_takes_all_the_time_of_a_call_ends_it(server: Faulty, fake_time: FakeTime) -> None:
-    """A credential plugin may ask somebody to log in."""
+def test_call_fails_when_credential_lookup_uses_up_deadline(server: Faulty, fake_time: FakeTime) -> None:
+    """A credential plugin may wait for an interactive login."""
 
     def slow() -> str:
         fake_time.sleep(QUICK.total)
@@ -68,7 +68,7 @@ def test_a_credential_that_takes_all_the_time_of_a_call_ends_it(server: Faulty, 
 def test_a_rotated_token_is_sent_after_a_minute_and_at_once_after_a_401(
     server: Faulty, fake_time: FakeTime, tmp_path: Path
 ) -> None:
-    """kubelet replaces the file; the wall clock plays no part."""
+    """The kubelet replaces the token file. The refresh does not depend on the wall clock."""
     file, sent = tmp_path / "token", lambda: server.seen[-1].headers["authorization"]
     file.write_text(f"{canary.TOKEN}-1")
     connection = Connection("test", "default", lambda: Endpoint(server.url, Token(file, fake_time.monotonic)))
@@ -86,15 +86,15 @@ def test_a_rotated_token_is_sent_after_a_minute_and_at_once_after_a_401(
     client.close()
 
 
-def test_an_error_page_that_repeats_the_request_does_not_repeat_the_token(client: Client, server: Faulty) -> None:
-    """Some proxies do; the file of the session's canary would have it."""
+def test_token_echoed_in_error_page_is_redacted(client: Client, server: Faulty) -> None:
+    """Some proxies echo the request, which would leak the canary token."""
     server.script = [failure(403, f"denied: Authorization: Bearer {canary.TOKEN}")]
     with pytest.raises(Forbidden, match=r"denied: Authorization: Bearer \(credential\)"):
         names(client)
 
 
 def test_threads_do_not_share_a_connection(server: Faulty) -> None:
-    """A renewal must not wait behind a read that hangs."""
+    """A Lease renewal must not be blocked by a hanging read."""
     client = Client(connection_to(server), Limits(0.5, 20, 20))
     client.served_version(MACHINE)
     server.script = [server.hold, reply(200, page("a"))]
@@ -116,7 +116,7 @@ def test_threads_do_not_share_a_connection(server: Faulty) -> None:
     assert broken[0].endswith("this client is closed"), "and it is not tried again"
 
 
-def test_whoever_stops_a_client_from_outside_stops_every_request(server: Faulty) -> None:
+def test_setting_stop_event_blocks_further_requests(server: Faulty) -> None:
     stop = threading.Event()
     client = Client(connection_to(server), QUICK, stop=stop)
     server.script = [reply(200, page("a"))]

@@ -1,4 +1,4 @@
-"""The present instant: by our own steady clock, deaf to all others; and what the API server's clock shows."""
+"""`ServerClock`: the current time, advanced only by the monotonic clock, and the API server's clock skew."""
 
 import time
 from datetime import UTC, datetime, timedelta
@@ -17,7 +17,7 @@ def date(**offset: float) -> str:
 
 
 class Clocks:
-    """Our two clocks, and one that lives by them."""
+    """A fake wall clock and a fake monotonic clock, with a `ServerClock` that reads them."""
 
     def __init__(self, wall: datetime) -> None:
         self.wall, self.steady = wall.timestamp(), 1000.0
@@ -28,13 +28,13 @@ class Clocks:
         return self.server.now()
 
 
-def test_the_steady_clock_counts_suspended_time_where_it_can() -> None:
+def test_monotonic_clock_includes_system_suspend_time() -> None:
     before = time.clock_gettime(time.CLOCK_BOOTTIME)
     assert before <= steady() <= time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 @pytest.mark.parametrize("jump", [-86_400, -7_200, -1, 1, 7_200, 10**9])
-def test_whoever_sets_the_wall_clock_moves_nothing(jump: float) -> None:
+def test_wall_clock_jump_does_not_affect_current_time(jump: float) -> None:
     clocks = Clocks(NOON)
     clocks.wall += jump
     assert clocks.pass_by(10) == NOON + timedelta(seconds=10)
@@ -44,15 +44,15 @@ def test_whoever_sets_the_wall_clock_moves_nothing(jump: float) -> None:
 
 
 @pytest.mark.parametrize("ours", [timedelta(hours=-3), timedelta(seconds=-3), timedelta(seconds=5), timedelta(hours=3)])
-def test_the_first_answer_sets_the_clock_in_either_direction(ours: timedelta) -> None:
-    """It never stood still until a wall clock that was ahead was caught up with: every age would have been 0."""
+def test_first_date_header_sets_clock_forwards_or_backwards(ours: timedelta) -> None:
+    """A clock that started ahead must not stall until the server catches up, or every age would be 0."""
     clocks = Clocks(NOON + ours)
     clocks.server.observe(date(), clocks.steady)
     assert abs(clocks.server.now() - NOON) <= timedelta(seconds=1)
     assert clocks.pass_by(60) - NOON >= timedelta(seconds=60)
 
 
-def test_later_answers_move_nothing_but_what_is_known_of_the_server() -> None:
+def test_later_date_headers_update_only_the_skew_estimate() -> None:
     clocks = Clocks(NOON)
     for offset in (0, 25, -3, 3600, 0, -86_400):
         before = clocks.server.now()
@@ -61,7 +61,7 @@ def test_later_answers_move_nothing_but_what_is_known_of_the_server() -> None:
         assert clocks.pass_by(10) - before == timedelta(seconds=10)
 
 
-def test_a_slow_answer_is_no_skew() -> None:
+def test_slow_response_is_not_mistaken_for_clock_skew() -> None:
     """The server wrote the header at some time between our request and its last byte."""
     clocks = Clocks(NOON)
     clocks.server.observe(date(), clocks.steady)
@@ -71,8 +71,8 @@ def test_a_slow_answer_is_no_skew() -> None:
     assert (clocks.server.now(), clocks.server.server_ahead()) == (NOON + timedelta(seconds=600), timedelta(0))
 
 
-def test_whole_seconds_are_no_skew() -> None:
-    """A header is up to a second old when it is written."""
+def test_date_header_rounding_is_not_mistaken_for_clock_skew() -> None:
+    """The Date header has one-second resolution, so it is up to a second old when written."""
     clocks = Clocks(NOON)
     clocks.server.observe(date(), clocks.steady)
     for step in range(40):
@@ -86,7 +86,7 @@ def test_whole_seconds_are_no_skew() -> None:
     [None, "", "nonsense", "Tue, 24 Nov 2026 12:00:00", "Thu, 01 Jan 1970 00:00:00 GMT",
      "Fri, 31 Dec 9999 23:59:59 GMT", "Tue, 99 Nov 2026 12:00:00 GMT"],
 )  # fmt: skip
-def test_an_odd_header_says_nothing(header: str | None) -> None:
+def test_invalid_date_header_is_ignored(header: str | None) -> None:
     clocks = Clocks(NOON)
     clocks.server.observe(header, clocks.steady)
     assert (http_date(header), clocks.pass_by(1)) == (None, NOON + timedelta(seconds=1))
@@ -102,7 +102,7 @@ def test_an_odd_header_says_nothing(header: str | None) -> None:
         ("Wed, 01 Jan 3000 00:00:00 GMT", None),
     ],
 )
-def test_a_date_of_this_millennium_is_read_as_utc(header: str, read: datetime | None) -> None:
+def test_http_date_is_parsed_as_utc_for_years_2000_to_2999_only(header: str, read: datetime | None) -> None:
     found = http_date(header)
     assert found == read
     assert found is None or found.tzinfo is UTC
@@ -111,7 +111,7 @@ def test_a_date_of_this_millennium_is_read_as_utc(header: str, read: datetime | 
 # over the wire
 
 
-def test_the_client_takes_the_time_from_its_answers(client: Client, server: Faulty, fake_time: FakeTime) -> None:
+def test_client_takes_time_from_date_header_of_responses(client: Client, server: Faulty, fake_time: FakeTime) -> None:
     server.script = [reply(200, page(), Date=date())]
     names(client)
     assert abs(client.now() - NOON) <= timedelta(seconds=2)
@@ -119,8 +119,8 @@ def test_the_client_takes_the_time_from_its_answers(client: Client, server: Faul
     assert client.now() >= NOON + timedelta(seconds=88)
 
 
-def test_an_answer_from_the_past_is_an_answer(client: Client, server: Faulty) -> None:
-    """What is down is down, whatever the time: only ages suffer, and those are judged elsewhere."""
+def test_response_with_earlier_date_is_still_accepted(client: Client, server: Faulty) -> None:
+    """Clock skew affects only ages, which are validated elsewhere, and not whether a machine is down."""
     server.script = [reply(200, page("a"), Date=date()), reply(200, page("b"), Date=date(hours=-1))]
     names(client)
     assert names(client) == ["b"]

@@ -1,4 +1,4 @@
-"""Which cluster, as whom: the same choice that kubectl makes, or a clear error."""
+"""`connect` selects the same cluster and user as kubectl, or fails with a clear error."""
 
 import os
 import stat
@@ -53,7 +53,7 @@ def test_the_first_file_with_a_current_context_wins(tmp_path: Path) -> None:
     assert connect(str(last), None, environ(first), NOWHERE).context == "work", "the flag beats the environment"
 
 
-def test_home_is_the_last_resort(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_home_kubeconfig_is_used_as_last_resort(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     with pytest.raises(NotConfigured, match=r"no cluster configured: there is no ~/.kube/config\. Next: "):
         connect(None, None, {}, NOWHERE)
@@ -62,7 +62,7 @@ def test_home_is_the_last_resort(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     assert connect(None, None, {}, NOWHERE).context == "home"
 
 
-def test_a_file_that_does_not_exist(tmp_path: Path) -> None:
+def test_missing_kubeconfig_file_raises_not_configured(tmp_path: Path) -> None:
     with pytest.raises(NotConfigured, match=r"--kubeconfig .*: no such file\. Next: ls -l"):
         connect(str(tmp_path / "no"), None, {}, NOWHERE)
     with pytest.raises(NotConfigured, match=r"KUBECONFIG=.* names no existing file"):
@@ -76,14 +76,14 @@ def plugin(path: Path, script: str) -> dict[str, Any]:
 
 
 def test_a_credential_plugin_that_fails_is_an_error(tmp_path: Path) -> None:
-    """The official loader only logs it, and would go on as an anonymous user."""
+    """The official loader only logs the failure, and would continue as an anonymous user."""
     file = kubeconfig(tmp_path / "c", "a", "a", **plugin(tmp_path / "plugin", "echo login first >&2; exit 3"))
     with pytest.raises(NotConfigured, match="login first"):
         connect(str(file), None, {}, NOWHERE)
 
 
 def test_a_token_of_a_plugin_is_replaced_when_it_has_expired(tmp_path: Path) -> None:
-    """By its own word, before the API server refuses it."""
+    """The token is renewed at its `expirationTimestamp`, before the API server rejects it."""
     status = '{"token":"$(date +%N)","expirationTimestamp":"2020-01-01T00:00:00Z"}'
     credential = f'{{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","status":{status}}}'
     file = kubeconfig(tmp_path / "c", "a", "a", **plugin(tmp_path / "plugin", f"cat << END\n{credential}\nEND"))
@@ -112,7 +112,7 @@ def test_a_token_file_may_end_with_a_newline(tmp_path: Path) -> None:
     assert connect(str(file), None, {}, NOWHERE).authorization() == "Bearer from-a-file"
 
 
-def test_in_a_pod_a_kubeconfig_is_read_when_it_is_asked_for_or_all_there_is(
+def test_pod_uses_kubeconfig_only_if_requested_or_service_account_is_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     account = service_account(tmp_path / "sa")
@@ -126,16 +126,18 @@ def test_in_a_pod_a_kubeconfig_is_read_when_it_is_asked_for_or_all_there_is(
     assert connect(None, None, POD, NOWHERE).context == "a"
 
 
-def test_without_the_official_client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As in the step image."""
+def test_kubeconfig_without_kubernetes_package_fails_with_install_hint(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The step image does not contain the `kubernetes` package."""
     monkeypatch.setitem(sys.modules, "kubernetes.client", None)
     file = kubeconfig(tmp_path / "c", "a", "a")
     with pytest.raises(NotConfigured, match=r"c: .* is not installed.*Next: pip install kubernetes"):
         connect(str(file), None, {}, NOWHERE)
 
 
-def test_the_credentials_leave_the_process(tmp_path: Path, server: Faulty) -> None:
-    """One release of the official client forgot to."""
+def test_kubeconfig_token_is_sent_in_authorization_header(tmp_path: Path, server: Faulty) -> None:
+    """One release of the official client omitted the header."""
     file = kubeconfig(tmp_path / "c", "a", "a", server.url)
     client = Client(connect(str(file), None, {}, NOWHERE), QUICK)
     server.script = [failure(404, "no")]
@@ -146,7 +148,7 @@ def test_the_credentials_leave_the_process(tmp_path: Path, server: Faulty) -> No
 
 
 @pytest.mark.parametrize("named", [None, "http://127.0.0.1:2", "https://127.0.0.1:2"])
-def test_the_official_client_does_not_choose_the_proxy(
+def test_proxy_comes_from_proxy_url_and_not_from_official_client_defaults(
     tmp_path: Path, named: str | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:1")
@@ -156,7 +158,7 @@ def test_the_official_client_does_not_choose_the_proxy(
     assert connect(str(file), None, {}, NOWHERE).endpoint.proxy == named
 
 
-def test_a_proxy_that_is_not_spoken_is_not_left_out(tmp_path: Path) -> None:
+def test_unsupported_proxy_scheme_is_an_error(tmp_path: Path) -> None:
     file = kubeconfig(tmp_path / "c", "a", "a")
     file.write_text(file.read_text().replace("server:", "proxy-url: socks5://127.0.0.1:2\n    server:"))
     with pytest.raises(NotConfigured, match="context a: its proxy-url is neither http:// nor https://"):

@@ -1,4 +1,4 @@
-"""One answer by itself, without a client: which error it is, and in whose words."""
+"""How a single API response maps to an exception type and message, tested without a client."""
 
 import json
 from typing import Any
@@ -39,18 +39,18 @@ def test_only_a_2xx_is_a_success(status: int) -> None:
     [(400, Invalid), (403, Forbidden), (404, NotFound), (409, Conflict), (422, Invalid),
      (429, Unreachable), (500, Unreachable)],
 )  # fmt: skip
-def test_each_status_is_an_error_of_its_own(status: int, error: type[KubeError]) -> None:
+def test_http_status_maps_to_error_type(status: int, error: type[KubeError]) -> None:
     found = answers.failure(answer(status, STATUS | {"message": " no\n"}), "get a")
     assert (type(found), str(found)) == (error, f"get a: HTTP {status}: no")
 
 
-def test_401_is_about_credentials_and_no_missing_permission() -> None:
+def test_401_raises_unauthenticated_instead_of_forbidden() -> None:
     found = answers.failure(answer(401, STATUS | {"message": "no"}), "get a")
     assert (type(found), str(found)) == (Unauthenticated, "get a: HTTP 401: no (credentials refused or expired)")
 
 
 @pytest.mark.parametrize(("body", "words"), [([1], "[1]"), (b"<p>", "<p>"), ({"code": 5}, "{'code': 5}")])
-def test_an_error_without_a_message_is_quoted(body: Any, words: str) -> None:
+def test_error_body_without_message_is_quoted(body: Any, words: str) -> None:
     assert str(answers.failure(answer(502, body), "get a")) == f"get a: HTTP 502: {words}"
 
 
@@ -64,13 +64,13 @@ def test_an_error_without_a_message_is_quoted(body: Any, words: str) -> None:
         (STATUS | {"message": "later"}, f"the answer is a Status (v1), expected Machine ({V2}): later"),
     ],
 )  # fmt: skip
-def test_another_document_says_what_it_is(body: Any, said: str) -> None:
+def test_unexpected_document_error_describes_what_was_received(body: Any, said: str) -> None:
     with pytest.raises(Unreachable) as caught:
         answers.document(answer(200, body), "get a", V2, "Machine")
     assert str(caught.value) == f"get a: {said}"
 
 
-def test_a_deletion_is_answered_with_a_success_or_the_same_object() -> None:
+def test_delete_accepts_only_success_status_or_object_with_same_uid() -> None:
     for body in (STATUS | {"status": "Success"}, MACHINE):
         answers.deleted(answer(200, body), "delete a", V2, "Machine", "1")
     with pytest.raises(Unreachable, match=r"^delete a: the answer is a Machine of UID 1, expected 2$"):
@@ -83,7 +83,7 @@ def missing(details: Any) -> Response:
     return answer(404, STATUS | {"message": "gone", "details": details})
 
 
-def test_a_write_that_was_refused_is_told_from_one_in_doubt() -> None:
+def test_rejected_write_is_distinguished_from_unknown_outcome() -> None:
     def refusal(of: Response) -> tuple[type[KubeError], str]:
         found = answers.refusal(of, "create a", "create a: perhaps done")
         return type(found), str(found)
@@ -99,13 +99,13 @@ def test_a_write_that_was_refused_is_told_from_one_in_doubt() -> None:
 
 
 @pytest.mark.parametrize("details", [None, [], {}, {"name": ""}, {"name": 5}])
-def test_a_404_that_names_no_object_means_the_path(details: Any) -> None:
+def test_missing_name_is_none_when_404_names_no_object(details: Any) -> None:
     assert answers.missing_name(missing(details)) is None
     assert answers.missing_name(missing({"name": "a"})) == "a"
     assert [answers.missing_name(answer(404, body)) for body in (b"404 page not found", [])] == [None, None]
 
 
-def test_the_metadata_is_of_the_namespace_that_was_asked_for() -> None:
+def test_metadata_must_have_name_and_requested_namespace() -> None:
     assert answers.metadata(MACHINE, "get a", "default") == answers.metadata(MACHINE, "get a", "")
     with pytest.raises(Unreachable, match=r"^get a: got a of namespace default, asked for other$"):
         answers.metadata(MACHINE, "get a", "other")
@@ -114,7 +114,7 @@ def test_the_metadata_is_of_the_namespace_that_was_asked_for() -> None:
             answers.metadata(nameless, "get a", "")
 
 
-def test_the_resource_of_a_kind_is_none_of_its_subresources() -> None:
+def test_resource_lookup_skips_subresources() -> None:
     rows = [{"kind": "Box", "name": "boxen/status"}, {"kind": "Fox", "name": "foxes"}, {"kind": "Box", "name": "boxen"}]
     listed = answer(200, {"apiVersion": "v1", "kind": "APIResourceList", "resources": rows})
     assert [answers.resource(listed, "discover", kind) for kind in ("Box", "Fox", "Ox")] == ["boxen", "foxes", ""]

@@ -23,7 +23,7 @@ USER: dict[str, Any] = {
 
 
 @pytest.mark.parametrize("proxied", [False, True])
-def test_every_value_is_a_header_of_its_own(tmp_path: Path, server: Faulty, proxied: bool) -> None:
+def test_each_impersonation_value_is_sent_as_separate_header(tmp_path: Path, server: Faulty, proxied: bool) -> None:
     seen: list[tuple[str, str]] = []
 
     def record(connection: socket.socket) -> None:
@@ -48,7 +48,7 @@ def test_every_value_is_a_header_of_its_own(tmp_path: Path, server: Faulty, prox
     ]
 
 
-def test_the_user_of_the_first_file_counts_also_after_a_renewal(tmp_path: Path) -> None:
+def test_impersonation_comes_from_first_kubeconfig_also_after_renewal(tmp_path: Path) -> None:
     viewer: dict[str, Any] = {"as": "viewer"}
     limited, real = kubeconfig(tmp_path / "1", "a", "a", **viewer), kubeconfig(tmp_path / "2", "a", "a")
     connection = connect(None, None, environ(limited, real), NOWHERE)
@@ -68,6 +68,6 @@ def test_the_user_of_the_first_file_counts_also_after_a_renewal(tmp_path: Path) 
         ({"as": "viewer", "as-user-extra": {"scope": "one"}}, "as-user-extra of"),
     ],
 )
-def test_a_field_that_cannot_be_sent_is_an_error(tmp_path: Path, user: dict[str, Any], field: str) -> None:
+def test_invalid_impersonation_field_raises_not_configured(tmp_path: Path, user: dict[str, Any], field: str) -> None:
     with pytest.raises(NotConfigured, match=f"context a: .*{field}"):
         connect(str(kubeconfig(tmp_path / "c", "a", "a", **user)), None, {}, NOWHERE)

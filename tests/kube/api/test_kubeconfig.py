@@ -1,4 +1,4 @@
-"""A kubeconfig that is odd, and what is taken from one that is not."""
+"""Loading kubeconfigs: errors for invalid files, and the values read from valid ones."""
 
 from pathlib import Path
 from typing import Any
@@ -18,20 +18,20 @@ contexts: [{name: a, context: {cluster: c}}]
 
 
 def said(path: Path | str, context: str | None = None) -> str:
-    """The error, without the file's name in front."""
+    """Return the error message from connecting with this kubeconfig, without the file name prefix."""
     with pytest.raises(NotConfigured) as caught:
         connect(str(path), context, {}, NOWHERE)
     return str(caught.value).removeprefix(f"{path}: ")
 
 
-def test_other_programs_may_use_the_context_of_a_later_file(tmp_path: Path) -> None:
-    """Not so when it was asked for by name: then everybody is told the same."""
+def test_current_contexts_of_later_files_are_listed_as_overruled(tmp_path: Path) -> None:
+    """Other tools may pick one of them. An explicitly named context leaves no such ambiguity."""
     files = [kubeconfig(tmp_path / name, name, name) for name in ("mgmt", "work", "home")]
     assert connect(None, None, environ(*files, files[0]), NOWHERE).overruled == ("work", "home")
     assert connect(None, "mgmt", environ(*files), NOWHERE).overruled == ()
 
 
-def test_a_context_without_a_namespace_or_a_user_is_one(tmp_path: Path) -> None:
+def test_context_without_namespace_or_user_is_accepted(tmp_path: Path) -> None:
     (tmp_path / "config").write_text(ANONYMOUS)
     found = connect(str(tmp_path / "config"), "a", {}, NOWHERE)
     assert (found.context, found.namespace, found.authorization()) == ("a", "", None)
@@ -46,12 +46,12 @@ def test_a_context_without_a_namespace_or_a_user_is_one(tmp_path: Path) -> None:
         (b"", "is empty or not a mapping"),
     ],
 )
-def test_a_file_that_is_no_kubeconfig_says_where(tmp_path: Path, data: bytes, problem: str) -> None:
+def test_invalid_kubeconfig_error_describes_the_problem(tmp_path: Path, data: bytes, problem: str) -> None:
     (tmp_path / "config").write_bytes(data)
     assert said(tmp_path / "config") == f"{problem}, expected a kubeconfig. Next: kubectl config view"
 
 
-def test_a_file_that_cannot_be_read_says_why() -> None:
+def test_unreadable_kubeconfig_error_includes_os_error() -> None:
     assert said("/proc/self/mem") == "Input/output error. Next: ls -l /proc/self/mem"
 
 
@@ -67,20 +67,20 @@ def test_a_file_that_cannot_be_read_says_why() -> None:
          "no context 'prod-eu'; did you mean 'production'? Next: kubectl config get-contexts"),
     ],
 )  # fmt: skip
-def test_a_context_that_is_not_there_names_one_that_is(
+def test_unknown_or_unset_context_error_suggests_existing_contexts(
     tmp_path: Path, contexts: str, asked: str | None, problem: str
 ) -> None:
     (tmp_path / "config").write_text(f"contexts: [{contexts}]")
     assert said(tmp_path / "config", asked) == problem
 
 
-def test_a_context_of_a_missing_cluster_says_so_in_the_loaders_words(tmp_path: Path) -> None:
+def test_context_with_missing_cluster_reports_loader_error(tmp_path: Path) -> None:
     (tmp_path / "config").write_text("contexts: [{name: a, context: {cluster: gone, user: a}}]\nclusters: []")
     assert "Expected object with name gone" in said(tmp_path / "config", "a")
 
 
 def test_a_kubeconfig_is_read_and_never_written(tmp_path: Path) -> None:
-    """The official loader would put a renewed token into it, under the hands of kubectl."""
+    """The official loader would write a renewed token into the file while kubectl may be using it."""
     token = '{"credential": {"access_token": "fresh", "token_expiry": "2999-01-01T00:00:00Z"}}'
     command = plugin(tmp_path / "plugin", f"echo '{token}'")["exec"]["command"]
     user: dict[str, Any] = {"auth-provider": {"name": "gcp", "config": {"cmd-path": command, "cmd-args": "a"}}}
@@ -91,7 +91,7 @@ def test_a_kubeconfig_is_read_and_never_written(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["BearerToken", "authorization"])
-def test_a_token_is_found_under_either_name_that_the_official_client_has_had_for_it(name: str) -> None:
+def test_token_is_read_from_either_api_key_name_of_official_client(name: str) -> None:
     loaded = Configuration(api_key={name: "Bearer one"})
     assert _endpoint(loaded, "context a").authorization() == "Bearer one"
     loaded.api_key[name] = "Bearer one\ntwo"
@@ -99,6 +99,6 @@ def test_a_token_is_found_under_either_name_that_the_official_client_has_had_for
         _endpoint(loaded, "context a").authorization()
 
 
-def test_a_current_context_that_is_not_there(tmp_path: Path) -> None:
+def test_unknown_current_context_error_suggests_closest_name(tmp_path: Path) -> None:
     (tmp_path / "config").write_text("current-context: mgnt\ncontexts: [{name: mgmt}]")
     assert "'mgnt'; did you mean 'mgmt'?" in said(tmp_path / "config")

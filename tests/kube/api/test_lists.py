@@ -1,4 +1,4 @@
-"""Lists over real sockets: whole and consistent, in pages, or an error."""
+"""Paginated lists over real sockets: the result is complete and consistent, or the call fails."""
 
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
@@ -30,7 +30,7 @@ def test_one_connection_serves_many_calls(client: Client, server: Faulty) -> Non
     assert len(server.connections) == 1
 
 
-def test_an_empty_list_is_an_answer(client: Client, server: Faulty) -> None:
+def test_empty_list_is_a_valid_result(client: Client, server: Faulty) -> None:
     server.script = [reply(200, page())]
     assert names(client) == []
 
@@ -65,7 +65,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("fault", BROKEN)
-def test_a_broken_answer_is_no_answer(client: Client, server: Faulty, fault: str) -> None:
+def test_malformed_list_response_raises_unreachable_without_retry(client: Client, server: Faulty, fault: str) -> None:
     answer, message = BROKEN[fault]
     server.script = [answer]
     with pytest.raises(Unreachable, match=message):
@@ -82,13 +82,13 @@ def test_a_broken_answer_is_no_answer(client: Client, server: Faulty, fault: str
         ({"kind": "Status", "apiVersion": "v1"}, "Status"),
     ],
 )
-def test_half_a_list_is_never_returned(client: Client, server: Faulty, second: Any, message: str) -> None:
+def test_inconsistent_second_page_fails_whole_list(client: Client, server: Faulty, second: Any, message: str) -> None:
     server.script = [reply(200, page("a", token="next")), reply(200, second)]
     with pytest.raises(Unreachable, match=message):
         names(client)
 
 
-def test_an_expired_token_starts_the_list_over(client: Client, server: Faulty) -> None:
+def test_expired_continue_token_restarts_list(client: Client, server: Faulty) -> None:
     server.script = [
         reply(200, page("a", token="old")),
         failure(410, "too old"),
@@ -98,7 +98,7 @@ def test_an_expired_token_starts_the_list_over(client: Client, server: Faulty) -
     assert names(client) == ["c", "d"]
 
 
-def test_an_older_state_is_refused(client: Client, server: Faulty) -> None:
+def test_list_with_older_resource_version_is_rejected(client: Client, server: Faulty) -> None:
     server.script = [
         reply(200, page("a", version="100")),
         reply(200, page(version="99")),
@@ -110,10 +110,10 @@ def test_an_older_state_is_refused(client: Client, server: Faulty) -> None:
     assert names(client) == ["b"]
 
 
-def test_a_state_that_stays_older_for_five_minutes_is_another_world(
+def test_list_stale_for_five_minutes_is_reported_as_etcd_restore(
     client: Client, server: Faulty, fake_time: FakeTime
 ) -> None:
-    """etcd was restored from a backup: what this run knows of its objects is no longer true."""
+    """After etcd is restored from a backup, the run's earlier observations are no longer valid."""
     old = reply(200, page("a", version="99"))
     server.script = [reply(200, page("a", version="100")), old]
     names(client)
@@ -125,8 +125,8 @@ def test_a_state_that_stays_older_for_five_minutes_is_another_world(
         names(client)
 
 
-def test_a_server_that_catches_up_begins_anew(client: Client, server: Faulty, fake_time: FakeTime) -> None:
-    """Two API servers behind one address: the slower one is behind again and again, never for long."""
+def test_stale_list_timer_resets_when_server_catches_up(client: Client, server: Faulty, fake_time: FakeTime) -> None:
+    """With two API servers behind one address, the slower one lags repeatedly but never for long."""
     new, old = reply(200, page("a", version="100")), reply(200, page("a", version="99"))
     server.script = [new, old, new, old, new]
     for version in (100, 99, 100, 99, 100):
@@ -138,7 +138,7 @@ def test_a_server_that_catches_up_begins_anew(client: Client, server: Faulty, fa
         fake_time.at += 200
 
 
-def test_an_older_list_is_remembered_also_when_the_server_catches_up(client: Client, server: Faulty) -> None:
+def test_stale_list_stays_recorded_after_server_catches_up(client: Client, server: Faulty) -> None:
     server.script = [reply(200, page("a", version="20")), reply(200, page("a", version="19"))]
     names(client)
     assert client.went_back() == ""
@@ -159,15 +159,17 @@ def one(version: str, uid: str = "u-1") -> bytes:
     [(one("20"), False), (one("21"), False), (one("19"), True), (one("19", "u-2"), False), (one("x"), False)],
     ids=["same", "newer", "older", "another object", "no number"],
 )
-def test_an_older_state_of_one_object_is_remembered(client: Client, server: Faulty, then: bytes, back: bool) -> None:
-    """An object of the same name with another UID was made anew: it is not older."""
+def test_resource_version_regression_of_single_object_is_recorded(
+    client: Client, server: Faulty, then: bytes, back: bool
+) -> None:
+    """An object with the same name but another UID was recreated, so it does not count as older."""
     server.script = [one("20"), then, one("25")]
     for _ in range(3):
         client.get(MACHINE, "default", "a")
     assert ("default/a: resourceVersion 19, but 20" in client.went_back()) is bool(client.went_back()) is back
 
 
-def test_each_collection_has_its_own_versions(client: Client, server: Faulty) -> None:
+def test_resource_versions_are_tracked_per_collection(client: Client, server: Faulty) -> None:
     clusters = page(version="5") | {"kind": "ClusterList"}
     server.script = [reply(200, page("a", version="100")), reply(200, clusters)]
     names(client)
@@ -175,13 +177,13 @@ def test_each_collection_has_its_own_versions(client: Client, server: Faulty) ->
 
 
 @pytest.mark.parametrize("status", [403, 404, 429, 500])
-def test_an_error_on_a_later_page_voids_the_first_one(client: Client, server: Faulty, status: int) -> None:
+def test_error_on_later_page_fails_whole_list(client: Client, server: Faulty, status: int) -> None:
     server.script = [reply(200, page("a", token="next")), failure(status, "no")]
     with pytest.raises(KubeError, match=f"HTTP {status}"):
         names(client)
 
 
-def test_a_later_page_that_is_cut_off_is_asked_for_again_not_left_out(client: Client, server: Faulty) -> None:
+def test_truncated_page_is_requested_again(client: Client, server: Faulty) -> None:
     server.script = [reply(200, page("a", token="next")), truncated, reply(200, page("b"))]
     assert names(client) == ["a", "b"]
     assert [parse_qs(urlsplit(request.path).query).get("continue") for request in server.seen] == [
@@ -189,7 +191,9 @@ def test_a_later_page_that_is_cut_off_is_asked_for_again_not_left_out(client: Cl
     ]  # fmt: skip
 
 
-def test_pages_without_end_end(client: Client, server: Faulty, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endless_pagination_fails_at_page_limit(
+    client: Client, server: Faulty, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("guards.kube.api.lists.MOST_PAGES", 20)
     server.script = [reply(200, page(f"m-{n}", token=f"t-{n}")) for n in range(40)]
     with pytest.raises(Unreachable, match="more than 20 pages"):

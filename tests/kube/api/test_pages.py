@@ -1,4 +1,4 @@
-"""Lists without a server: what makes pages one list, and versions one history."""
+"""Pagination and resourceVersion tracking, tested without a server."""
 
 from collections.abc import Callable
 from typing import Any
@@ -13,22 +13,22 @@ from tests.kube.api.wire import machine, page
 
 
 def read(fetch: Callable[[str], Object], namespace: str = "default") -> tuple[list[str], list[int]]:
-    """The names, and the versions that were accepted."""
+    """Read all pages, and return the object names and the accepted resourceVersions."""
     accepted: list[int] = []
     return read_pages(fetch, accepted.append, lambda item: str(item["metadata"]["name"]), "list", namespace), accepted
 
 
-def test_pages_are_read_in_order_and_their_version_is_told_once() -> None:
+def test_pages_are_read_in_order_and_resource_version_is_reported_once() -> None:
     pages = {"": page("a", "b", token="t"), "t": page("c")}
     assert read(pages.__getitem__) == (["a", "b", "c"], [10])
 
 
-def test_one_name_in_two_namespaces_is_two_objects() -> None:
+def test_same_name_in_two_namespaces_is_not_a_duplicate() -> None:
     both = page() | {"items": [machine("a", "blue"), machine("a", "green")]}
     assert read(lambda _: both, "") == (["a", "a"], [10])
 
 
-def test_a_token_that_always_expires_ends_the_list() -> None:
+def test_list_fails_when_continue_token_keeps_expiring() -> None:
     asked: list[str] = []
 
     def expire(token: str) -> Object:
@@ -40,7 +40,7 @@ def test_a_token_that_always_expires_ends_the_list() -> None:
     assert asked == [""] * RESTARTS
 
 
-def test_a_list_without_an_end_ends() -> None:
+def test_endless_pagination_fails_at_page_limit() -> None:
     asked: list[str] = []
 
     def another(token: str) -> Object:
@@ -72,7 +72,7 @@ def odd(**more: Any) -> Object:
         ([odd(items=[machine("a", "other")])], "got a of namespace other, asked for default"),
     ],
 )
-def test_pages_that_make_no_list_are_none(pages: list[Object], said: str) -> None:
+def test_malformed_or_inconsistent_pages_raise_unreachable(pages: list[Object], said: str) -> None:
     left = iter(pages)
     with pytest.raises(Unreachable) as caught:
         read(lambda _: next(left))
@@ -87,13 +87,13 @@ def versions(fake_time: FakeTime) -> Versions:
     return Versions(fake_time.monotonic)
 
 
-def test_nothing_has_been_seen_at_first(versions: Versions) -> None:
+def test_version_tracker_starts_empty_and_accepts_version_zero(versions: Versions) -> None:
     assert (versions.went_back, versions.newest("machines")) == ("", None)
     versions.accept("machines", 0, "list")
     assert (versions.went_back, versions.newest("machines")) == ("", 0)
 
 
-def test_an_older_list_is_refused_and_the_first_one_stays_said(versions: Versions) -> None:
+def test_stale_lists_are_rejected_and_first_one_stays_recorded(versions: Versions) -> None:
     versions.accept("machines", 20, "list")
     for older in (19, 18):
         with pytest.raises(Unreachable, match=f"^list: stale list: resourceVersion {older}, but 20 was seen before$"):
@@ -102,8 +102,8 @@ def test_an_older_list_is_refused_and_the_first_one_stays_said(versions: Version
     assert versions.went_back == "list: stale list: resourceVersion 19, but 20 was seen before"
 
 
-def test_lists_that_stay_older_are_those_of_another_world(versions: Versions, fake_time: FakeTime) -> None:
-    """Since the first of them: each collection by itself, and anew when it has caught up."""
+def test_persistently_stale_lists_are_reported_as_etcd_restore(versions: Versions, fake_time: FakeTime) -> None:
+    """The timer starts at a collection's first stale list, and resets when that collection catches up."""
 
     def older() -> None:
         versions.accept("machines", 19, "list")
@@ -120,7 +120,7 @@ def test_lists_that_stay_older_are_those_of_another_world(versions: Versions, fa
         older()
 
 
-def test_an_object_goes_back_by_its_uid(versions: Versions) -> None:
+def test_resource_version_regression_is_tracked_per_uid(versions: Versions) -> None:
     versions.saw("u-1", "20", "get a")
     versions.saw("u-1", "20", "get a")
     versions.saw("u-2", "5", "get b")
@@ -131,7 +131,7 @@ def test_an_object_goes_back_by_its_uid(versions: Versions) -> None:
 
 
 @pytest.mark.parametrize(("uid", "version"), [(None, "{}"), ("u-1", None), ("u-1", "x{}"), (5, "{}"), (None, None)])
-def test_what_is_no_object_has_no_history(versions: Versions, uid: object, version: str | None) -> None:
+def test_invalid_uid_or_resource_version_is_not_tracked(versions: Versions, uid: object, version: str | None) -> None:
     for number in (2, 1):
         versions.saw(uid, version and version.format(number), "get a")
     assert versions.went_back == ""

@@ -1,4 +1,4 @@
-"""Which permissions a run asks for before its first wait, and how a missing one is named."""
+"""The permissions that a run checks before its first wait, and how missing ones are reported."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ WORKERS = {access.MACHINE_DEPLOYMENT, access.MACHINE_SET}
 
 
 class Reviewer:
-    """An API server that allows what is in here: (verb, group, resource, namespace, name)."""
+    """A fake access reviewer that allows only the given (verb, group, resource, namespace, name) tuples."""
 
     def __init__(self, *allowed: tuple[str, ...]) -> None:
         self._allowed = allowed
@@ -40,7 +40,7 @@ def test_each_scope_reads_its_own_kinds(scope: Scope, kinds: set[access.Kind]) -
     assert (set(found), len(found)) == (kinds, len(kinds))
 
 
-def test_what_is_denied_is_named_by_verb_resource_and_namespace() -> None:
+def test_missing_permission_is_named_by_verb_resource_and_namespace() -> None:
     only_list = reviewer(("list", access.CAPI, "machines", "fleet", ""))
     denied = ["get machines.cluster.x-k8s.io in fleet", "watch machines.cluster.x-k8s.io in fleet"]
     assert missing_permissions(only_list, [access.MACHINE], "fleet") == denied
@@ -48,7 +48,7 @@ def test_what_is_denied_is_named_by_verb_resource_and_namespace() -> None:
     assert named == ["delete machines.cluster.x-k8s.io w-1 in fleet"]
 
 
-def test_a_lease_is_created_without_a_name_and_then_asked_for_by_its_name() -> None:
+def test_lease_create_is_checked_without_name_and_get_and_update_by_name() -> None:
     parameters = Parameters(cluster_name="homelab", cluster_namespace="fleet")
     leases, lease = "leases.coordination.k8s.io", "capi-rollout-homelab"
     everything = [f"create {leases} in fleet", f"get {leases} {lease} in fleet", f"update {leases} {lease} in fleet"]

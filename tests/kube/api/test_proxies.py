@@ -88,7 +88,7 @@ def test_an_unusable_proxy_is_an_error_that_omits_the_password(tmp_path: Path, p
 
 
 @pytest.mark.parametrize("secure", [False, True])
-def test_a_rejected_tunnel_names_the_proxy_without_its_login(tmp_path: Path, secure: bool) -> None:
+def test_rejected_tunnel_error_names_proxy_without_credentials(tmp_path: Path, secure: bool) -> None:
     authority, url = Authority(), f"https://{HERE}:1/version"
     with closing(Faulty(context(authority.machine(HERE)) if secure else None)) as proxy:
         proxy.script = [reply(407)]
@@ -130,7 +130,7 @@ def test_proxy_and_server_each_get_only_their_own_headers(tmp_path: Path) -> Non
     assert b"proxy-authorization" not in inside[0]
 
 
-def test_a_proxy_with_an_unknown_certificate_gets_no_login(tmp_path: Path) -> None:
+def test_proxy_with_untrusted_certificate_receives_no_credentials(tmp_path: Path) -> None:
     with serving(context(Authority().machine(HERE))) as proxy:
         ca, with_login = str(ca_file(tmp_path, Authority())), proxy.url.replace("://", f"://me:{PASSWORD}@")
         endpoint = Endpoint(f"https://{HERE}:1", ca=ca, proxy=with_login)

@@ -1,4 +1,4 @@
-"""What a read survives and what ends it, and how often the server was asked."""
+"""Retries and deadlines of API reads: which failures are retried, how often, and which are fatal."""
 
 import socket
 from collections.abc import Callable
@@ -19,14 +19,16 @@ CHUNKED = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encodi
 
 
 @pytest.mark.parametrize("status", [429, 500, 502, 503, 504])
-def test_a_read_is_tried_again(client: Client, server: Faulty, fake_time: FakeTime, status: int) -> None:
+def test_read_is_retried_with_backoff_on_429_and_5xx(
+    client: Client, server: Faulty, fake_time: FakeTime, status: int
+) -> None:
     server.script = [failure(status, "later"), failure(status, "later"), reply(200, page("a"))]
     assert names(client) == ["a"]
     assert len(server.seen) == 3
     assert 0.1 <= fake_time.slept[0] <= 0.2 <= fake_time.slept[1] <= 0.4
 
 
-def test_a_read_gives_up_with_the_servers_words(client: Client, server: Faulty) -> None:
+def test_read_fails_with_sanitized_server_message_after_last_attempt(client: Client, server: Faulty) -> None:
     server.script = [failure(503, "the storage is \x1b[31mdown")]
     with pytest.raises(Unreachable, match=r"HTTP 503: the storage is  \[31mdown"):
         names(client)
@@ -50,15 +52,15 @@ def test_retry_after_is_honoured(
 
 
 @pytest.mark.parametrize("header", ["3600", "99999999999999999999", "Wed, 25 Nov 2026 12:00:00 GMT"])
-def test_a_wish_longer_than_the_call_ends_it(client: Client, server: Faulty, fake_time: FakeTime, header: str) -> None:
+def test_retry_after_beyond_deadline_fails(client: Client, server: Faulty, fake_time: FakeTime, header: str) -> None:
     server.script = [failure(429, "busy", Retry_After=header, Date="Tue, 24 Nov 2026 12:00:00 GMT")]
     with pytest.raises(Unreachable, match="busy"):
         names(client)
     assert (len(server.seen), fake_time.slept) == (1, [])
 
 
-def test_a_wish_also_holds_for_the_calls_after_it(client: Client, server: Faulty, fake_time: FakeTime) -> None:
-    """Whoever it was told to: the server is the same."""
+def test_retry_after_also_delays_later_calls(client: Client, server: Faulty, fake_time: FakeTime) -> None:
+    """The delay applies to the server, whichever call received the header."""
     client.served_version(MACHINE)
     server.script = [failure(429, "busy", Retry_After="45"), reply(200, page("a"))]
     with pytest.raises(Unreachable, match="busy"):
@@ -71,7 +73,7 @@ def test_a_wish_also_holds_for_the_calls_after_it(client: Client, server: Faulty
     assert fake_time.slept == [20, 25]
 
 
-def test_a_watch_heeds_it_too(client: Client, server: Faulty, fake_time: FakeTime) -> None:
+def test_watch_honours_retry_after(client: Client, server: Faulty, fake_time: FakeTime) -> None:
     server.script = [failure(503, "busy", Retry_After="25"), reply(200, page("a"))]
     with client._calls.stream("/watch", seconds=300) as (answer, _):
         assert answer.status == 503
@@ -81,7 +83,7 @@ def test_a_watch_heeds_it_too(client: Client, server: Faulty, fake_time: FakeTim
 
 
 @pytest.mark.parametrize("header", ["soon", "-1", "1e9", "²", "Tue, 24 Nov 2026"])
-def test_a_senseless_wish_is_ignored(client: Client, server: Faulty, fake_time: FakeTime, header: str) -> None:
+def test_invalid_retry_after_is_ignored(client: Client, server: Faulty, fake_time: FakeTime, header: str) -> None:
     server.script = [failure(429, "busy", Retry_After=header.encode().decode("latin-1")), reply(200, page("a"))]
     assert names(client) == ["a"]
     assert fake_time.slept[0] <= 0.2
@@ -114,7 +116,9 @@ def test_a_broken_connection_is_tried_again(client: Client, server: Faulty, faul
     assert len(server.seen) == 2
 
 
-def test_nobody_listens(client: Client, server: Faulty, fake_time: FakeTime) -> None:
+def test_refused_connection_is_retried_then_raises_unreachable(
+    client: Client, server: Faulty, fake_time: FakeTime
+) -> None:
     server.close()
     with pytest.raises(Unreachable, match=r"discover cluster.x-k8s.io: http://127.*refused"):
         client.served_version(MACHINE)
@@ -122,8 +126,8 @@ def test_nobody_listens(client: Client, server: Faulty, fake_time: FakeTime) -> 
 
 
 @pytest.mark.thorough
-def test_a_connect_that_nobody_answers_ends(server: Faulty, fake_time: FakeTime) -> None:
-    """A host that drops packets: here a listener whose queue is full."""
+def test_unanswered_connect_times_out(server: Faulty, fake_time: FakeTime) -> None:
+    """A listener with a full backlog simulates a host that drops packets."""
     with socket.create_server(("127.0.0.1", 0), backlog=0) as deaf:
         waiting = [socket.socket() for _ in range(4)]
         for each in waiting:
@@ -139,7 +143,7 @@ def test_a_connect_that_nobody_answers_ends(server: Faulty, fake_time: FakeTime)
             each.close()
 
 
-def test_a_name_that_does_not_resolve(
+def test_dns_failure_is_retried_then_raises_unreachable(
     client: Client, server: Faulty, fake_time: FakeTime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def unknown(*_: object) -> Any:
@@ -151,14 +155,14 @@ def test_a_name_that_does_not_resolve(
     assert len(fake_time.slept) == QUICK.tries - 1
 
 
-def test_a_read_ends_within_its_time_over_all_tries(client: Client, server: Faulty, fake_time: FakeTime) -> None:
+def test_read_deadline_covers_all_attempts(client: Client, server: Faulty, fake_time: FakeTime) -> None:
     server.script = [failure(503, "later", Retry_After="13")]
     with pytest.raises(Unreachable, match="later"):
         names(client)
     assert fake_time.slept == [13, 13], "two waits fit into 30 seconds"
 
 
-# answers without an end
+# responses that never end
 
 
 WITHOUT_END: dict[str, Callable[[Faulty], Reply]] = {
@@ -175,15 +179,15 @@ WITHOUT_END: dict[str, Callable[[Faulty], Reply]] = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fault", WITHOUT_END)
-def test_an_answer_without_an_end_ends(hasty: Client, server: Faulty, fault: str) -> None:
-    """A read timeout does not bound a server that always sends a little more: the client hangs up on it."""
+def test_never_ending_response_fails_at_deadline(hasty: Client, server: Faulty, fault: str) -> None:
+    """A read timeout does not stop a server that keeps sending a little, so the client must disconnect."""
     server.script = [WITHOUT_END[fault](server)]
     with pytest.raises(Unreachable, match=r"no complete response within|no answer within|timed out"):
         names(hasty)
     assert server.hung_up.wait(20) or not server.seen, "on a busy computer its time may be over before it has asked"
 
 
-def test_a_body_without_end_is_cut_off_at_its_size(client: Client, server: Faulty) -> None:
+def test_endless_body_is_cut_off_at_size_limit(client: Client, server: Faulty) -> None:
     server.script = [server.endlessly(b"10000\r\n" + b" " * 65536 + b"\r\n", first=CHUNKED)]
     with pytest.raises(Unreachable, match=r"list machines.*longer than 200000 bytes"):
         names(client)
@@ -193,8 +197,8 @@ def test_a_body_without_end_is_cut_off_at_its_size(client: Client, server: Fault
 
 
 @pytest.mark.thorough
-def test_a_watch_that_fell_silent_ends(client: Client, server: Faulty) -> None:
-    """The API server's node lost power: no packet tells. The transport's own time ends the watch."""
+def test_silent_watch_times_out(client: Client, server: Faulty) -> None:
+    """If the API server's node loses power, no packet signals it. The transport's deadline ends the watch."""
 
     def begin_and_hold(connection: socket.socket) -> None:
         with suppress(OSError):

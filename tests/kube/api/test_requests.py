@@ -1,4 +1,4 @@
-"""What the client asks for, verb by verb: method, address, and what else the answer must match."""
+"""The client's request for each verb: method, URL, and what the response must match."""
 
 import json
 from urllib.parse import parse_qsl, urlsplit
@@ -16,12 +16,12 @@ MACHINES = "/apis/cluster.x-k8s.io/v1beta2/namespaces/default/machines"
 
 
 def asked(server: Faulty) -> tuple[str, str, dict[str, str]]:
-    """By the latest request."""
+    """Return the method, path and query of the latest request."""
     url = urlsplit(server.seen[-1].path)
     return server.seen[-1].method, url.path, dict(parse_qsl(url.query))
 
 
-def test_reads_are_gets_below_their_namespace(client: Client, server: Faulty) -> None:
+def test_get_and_list_use_expected_paths_and_queries(client: Client, server: Faulty) -> None:
     server.script = [reply(200, page("a")), reply(200, machine("a")), reply(200, page())]
     names(client)
     assert asked(server) == ("GET", MACHINES, {"limit": "500", "labelSelector": "a=b"})
@@ -31,13 +31,13 @@ def test_reads_are_gets_below_their_namespace(client: Client, server: Faulty) ->
     assert asked(server) == ("GET", "/apis/cluster.x-k8s.io/v1beta2/machines", {"limit": "500"})
 
 
-def test_a_name_never_leaves_its_place_in_the_address(client: Client, server: Faulty) -> None:
+def test_name_and_namespace_are_url_escaped(client: Client, server: Faulty) -> None:
     server.script = [reply(200, machine("../b", "a/c"))]
     client.get(MACHINE, "a/c", "../b")
     assert asked(server)[1] == "/apis/cluster.x-k8s.io/v1beta2/namespaces/a%2Fc/machines/..%2Fb"
 
 
-def test_a_created_object_has_the_name_that_was_asked_for(client: Client, server: Faulty) -> None:
+def test_create_fails_when_response_has_different_name(client: Client, server: Faulty) -> None:
     body = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"namespace": "argo", "name": "a"}}
     server.script = [reply(201, body | {"metadata": {"namespace": "argo", "name": "b"}})]
     with pytest.raises(
@@ -47,7 +47,7 @@ def test_a_created_object_has_the_name_that_was_asked_for(client: Client, server
 
 
 @pytest.mark.parametrize("name", ["", "a"])
-def test_a_permission_is_asked_for_as_it_is_meant(client: Client, server: Faulty, name: str) -> None:
+def test_access_review_carries_requested_resource_attributes(client: Client, server: Faulty, name: str) -> None:
     kind = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview"}
     server.script = [reply(201, kind | {"status": {"allowed": True}})]
     assert client.allowed("get", "cluster.x-k8s.io", "machines", "default", name)
@@ -55,21 +55,21 @@ def test_a_permission_is_asked_for_as_it_is_meant(client: Client, server: Faulty
     assert json.loads(server.seen[0].body)["spec"]["resourceAttributes"] == wanted | ({"name": name} if name else {})
 
 
-def test_a_group_whose_versions_have_no_names_is_no_answer(client: Client, server: Faulty) -> None:
+def test_discovery_with_empty_version_name_raises_unreachable(client: Client, server: Faulty) -> None:
     server.versions["cluster.x-k8s.io"] = ["v1beta2", ""]
     with pytest.raises(Unreachable, match=r"^discover cluster\.x-k8s\.io: versions is \[.*, expected a list$"):
         client.served_version(MACHINE)
 
 
-def test_a_version_that_goes_while_it_is_asked_about_is_passed_over(client: Client, server: Faulty) -> None:
+def test_discovery_skips_version_that_returns_404(client: Client, server: Faulty) -> None:
     group = "infrastructure.cluster.x-k8s.io"
     server.versions[group], server.resources = ["v2", "v1"], {f"{group}/v1": {"Box": "boxen"}}
     server.script = [failure(404, "the server could not find the requested resource")]
     assert client.discovered(group, "Box") == Kind("Box", group, "boxen", ("v1",))
 
 
-def test_the_time_that_reads_owe_is_part_of_a_wait(client: Client, server: Faulty, fake_time: FakeTime) -> None:
-    """After each read the next one is due in half a second."""
+def test_rate_limit_delay_of_reads_counts_towards_wait(client: Client, server: Faulty, fake_time: FakeTime) -> None:
+    """After each read, the rate limiter delays the next one by half a second."""
     server.script = [reply(200, page("a"))]
     client.wait(0)
     assert fake_time.slept == []

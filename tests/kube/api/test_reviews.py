@@ -1,4 +1,4 @@
-"""Access reviews: who is asked about, in the API server's own form."""
+"""Access reviews: the requests sent for the caller or a ServiceAccount, and how responses are read."""
 
 import json
 from typing import Any
@@ -26,7 +26,7 @@ ACCOUNT = {
 def test_a_review_names_the_object_and_the_account_with_its_groups(
     calls: Calls, server: Faulty, account: str, kind: str, who: dict[str, Any], name: str
 ) -> None:
-    """Permissions may be given to the groups alone: without them the answer would be no."""
+    """A permission may be granted only to a group, so a review without the groups would be denied."""
     server.script = [reply(201, {"apiVersion": V1, "kind": kind, "status": {"allowed": True}})]
     asked = MACHINES | ({"name": name} if name else {})
     assert Reviews(calls, account).allowed(*MACHINES.values(), *([name] if name else []))
@@ -35,7 +35,7 @@ def test_a_review_names_the_object_and_the_account_with_its_groups(
     assert json.loads(request.body) == {"apiVersion": V1, "kind": kind, "spec": who | {"resourceAttributes": asked}}
 
 
-def test_a_review_is_repeated_as_any_read_and_its_no_is_an_answer(calls: Calls, server: Faulty) -> None:
+def test_review_is_retried_like_a_read_and_denial_returns_false(calls: Calls, server: Faulty) -> None:
     no = {"apiVersion": V1, "kind": "SelfSubjectAccessReview", "status": {"allowed": False}}
     server.script = [failure(500, "later"), reply(201, no)]
     assert Reviews(calls).allowed(*MACHINES.values()) is False
@@ -44,7 +44,7 @@ def test_a_review_is_repeated_as_any_read_and_its_no_is_an_answer(calls: Calls, 
 
 @pytest.mark.parametrize(("account", "who"), [("", "I"), ("argo:capi-rollout", "argo:capi-rollout")])
 @pytest.mark.parametrize("status", [None, {}, {"allowed": "yes"}, {"allowed": None}])
-def test_a_review_without_a_verdict_says_what_was_asked(
+def test_error_for_review_without_verdict_names_the_permission(
     calls: Calls, server: Faulty, account: str, who: str, status: Any
 ) -> None:
     kind = "SubjectAccessReview" if account else "SelfSubjectAccessReview"

@@ -1,4 +1,4 @@
-"""In a pod: who it is comes from the files that kubelet mounts and replaces."""
+"""In-cluster credentials, read from the ServiceAccount files that the kubelet mounts and rotates."""
 
 from pathlib import Path
 
@@ -27,7 +27,7 @@ def test_a_pod_uses_its_service_account(tmp_path: Path) -> None:
         connect(None, None, {}, account)
 
 
-def test_without_a_port_or_a_namespace_there_are_the_usual_ones(tmp_path: Path) -> None:
+def test_port_defaults_to_443_and_namespace_to_empty(tmp_path: Path) -> None:
     account = service_account(tmp_path / "sa")
     (account / "namespace").unlink()
     found = connect(None, None, {"KUBERNETES_SERVICE_HOST": "10.96.0.1"}, account)
@@ -56,8 +56,10 @@ def test_a_rotated_token_is_read_after_a_minute_and_on_401(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize(("file", "expected"), [("token", "a token"), ("ca.crt", "the authority of the API server")])
-def test_a_file_that_is_missing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str, expected: str) -> None:
-    """Said before the first request, and not as a lack of a kubeconfig, which no pod has."""
+def test_missing_token_or_ca_file_is_named_in_error(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str, expected: str
+) -> None:
+    """The error comes before the first request, and does not blame a missing kubeconfig, which no pod has."""
     monkeypatch.setenv("HOME", str(tmp_path))
     account = service_account(tmp_path / "sa")
     (account / file).unlink()
@@ -67,7 +69,7 @@ def test_a_file_that_is_missing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch,
     assert str(error.value).startswith(sentence)
 
 
-def test_a_token_that_cannot_be_sent_is_not_quoted(tmp_path: Path) -> None:
+def test_token_with_invalid_characters_is_rejected_without_quoting_it(tmp_path: Path) -> None:
     account = service_account(tmp_path / "sa", "two\nlines")
     with pytest.raises(NotConfigured, match=f"^{account}/token: the token contains invalid characters"):
         connect(None, None, POD, account)

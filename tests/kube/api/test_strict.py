@@ -1,4 +1,4 @@
-"""JSON that is ambiguous or without measure is an error; and how long to wait before the next try."""
+"""Strict JSON parsing, which rejects ambiguous or unbounded input, and the delays between retries."""
 
 import json
 from typing import Any
@@ -10,7 +10,7 @@ from guards.kube.api.strict import DEPTH, parse
 
 
 def nested(levels: int) -> bytes:
-    """Lists and objects by turns."""
+    """Return JSON of this depth, with alternating lists and objects."""
     value: Any = 1
     for level in range(levels):
         value = [value] if level % 2 else {"a": value}
@@ -26,7 +26,7 @@ def nested(levels: int) -> bytes:
         (b"1e308", 1e308),
     ],
 )
-def test_what_is_one_document(data: bytes, value: Any) -> None:
+def test_valid_json_is_parsed(data: bytes, value: Any) -> None:
     assert parse(data) == value
 
 
@@ -44,16 +44,16 @@ def test_what_is_one_document(data: bytes, value: Any) -> None:
         (nested(DEPTH + 1), "^nested too deeply, expected at most 64 levels$"),
     ],
 )
-def test_what_is_none(data: bytes, why: str) -> None:
+def test_ambiguous_or_invalid_json_is_rejected(data: bytes, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         parse(data)
 
 
-def test_sixty_four_levels_are_read() -> None:
+def test_json_nested_64_levels_deep_is_accepted() -> None:
     assert parse(nested(DEPTH))
 
 
-def test_a_budget_is_spent_by_the_clock() -> None:
+def test_time_budget_counts_down_to_zero() -> None:
     now = [100.0]
     budget = Budget(30, lambda: now[0])
     left = []
@@ -63,7 +63,7 @@ def test_a_budget_is_spent_by_the_clock() -> None:
 
 
 @pytest.mark.parametrize(("attempt", "longest"), [(0, 0.2), (1, 0.4), (4, 3.2), (5, 5.0), (10_000, 5.0)])
-def test_pauses_double_and_differ(attempt: int, longest: float) -> None:
+def test_backoff_doubles_with_jitter_up_to_five_seconds(attempt: int, longest: float) -> None:
     pauses = [pause(attempt) for _ in range(200)]
     assert longest / 2 <= min(pauses) < 0.6 * longest
     assert 0.9 * longest < max(pauses) <= longest
@@ -86,5 +86,5 @@ DATE = "Tue, 24 Nov 2026 12:00:00 GMT"
         ({"Retry-After": "Tue, 24 Nov 2026 12:00:09 GMT"}, None),
     ],
 )
-def test_a_server_may_ask_for_a_minute(headers: dict[str, str], seconds: float | None) -> None:
+def test_retry_after_is_parsed_and_capped_at_one_minute(headers: dict[str, str], seconds: float | None) -> None:
     assert retry_after(headers) == seconds

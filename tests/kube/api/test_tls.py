@@ -1,4 +1,4 @@
-"""Who answers: only a certificate of the cluster's own authority, for its address, and valid now."""
+"""TLS verification: the server's certificate must be from the cluster's CA, match its address and be valid now."""
 
 import ipaddress
 import ssl
@@ -89,7 +89,7 @@ WRONG: dict[str, tuple[Callable[[Authority], Pair], str]] = {
 
 
 def test_the_right_certificate_is_accepted(authority: Authority, tmp_path: Path) -> None:
-    """Or the refusals below would prove nothing."""
+    """This is the positive control for the rejection tests below."""
     with (
         serving(context(authority.machine(HERE))) as server,
         client_of(server, ca_file(tmp_path, authority), QUICK) as client,
@@ -99,7 +99,7 @@ def test_the_right_certificate_is_accepted(authority: Authority, tmp_path: Path)
 
 
 @pytest.mark.parametrize("case", WRONG)
-def test_a_wrong_certificate_is_not_told_anything(
+def test_no_read_is_sent_to_server_with_invalid_certificate(
     authority: Authority, tmp_path: Path, fake_time: FakeTime, case: str
 ) -> None:
     made, sentence = WRONG[case]
@@ -117,7 +117,7 @@ def test_a_wrong_certificate_is_not_told_anything(
 
 @pytest.mark.parametrize("write", WRITES, ids=str)
 @pytest.mark.parametrize("case", WRONG)
-def test_a_write_to_a_wrong_certificate_is_not_sent(
+def test_no_write_is_sent_to_server_with_invalid_certificate(
     authority: Authority, tmp_path: Path, case: str, write: Write
 ) -> None:
     with (
@@ -129,8 +129,8 @@ def test_a_write_to_a_wrong_certificate_is_not_sent(
         assert (len(server.seen), len(server.connections)) == (0, 1)
 
 
-def test_a_server_without_tls(authority: Authority, tmp_path: Path, fake_time: FakeTime) -> None:
-    """A port that speaks plain HTTP learns nothing but a handshake."""
+def test_plain_http_server_fails_tls_handshake(authority: Authority, tmp_path: Path, fake_time: FakeTime) -> None:
+    """A plain HTTP server receives only the TLS handshake, never the request."""
     with (
         serving(None) as server,
         client_of(server, ca_file(tmp_path, authority), QUICK, fake_time) as client,
@@ -141,14 +141,14 @@ def test_a_server_without_tls(authority: Authority, tmp_path: Path, fake_time: F
 
 
 def drip_a_hello(server: Faulty) -> None:
-    """A record header that promises 16 KiB of handshake, byte by byte."""
+    """Make the server announce a 16 KiB handshake record and send it one byte at a time."""
     send = server.endlessly(b"\x00", first=b"\x16\x03\x03\x40\x00", pause=0.05)
     assert not isinstance(send, bytes)
     server.on_connection = send
 
 
 @pytest.mark.thorough
-def test_a_handshake_without_an_end_ends(authority: Authority, tmp_path: Path) -> None:
+def test_never_ending_handshake_fails_at_deadline(authority: Authority, tmp_path: Path) -> None:
     with serving(None) as server, client_of(server, ca_file(tmp_path, authority), HASTY) as client:
         drip_a_hello(server)
         with pytest.raises(Unreachable, match=r"no complete response within|no answer within|timed out"):
@@ -157,7 +157,7 @@ def test_a_handshake_without_an_end_ends(authority: Authority, tmp_path: Path) -
 
 
 @pytest.mark.thorough
-def test_in_a_pod_the_authority_is_the_service_accounts(authority: Authority, tmp_path: Path) -> None:
+def test_pod_trusts_only_service_account_ca(authority: Authority, tmp_path: Path) -> None:
     account = service_account(tmp_path / "sa", canary.TOKEN)
     (account / "ca.crt").write_bytes(authority.crt)
     with serving(context(authority.machine(HERE))) as server, serving(context(Authority().machine(HERE))) as evil:
@@ -175,8 +175,8 @@ def test_in_a_pod_the_authority_is_the_service_accounts(authority: Authority, tm
 
 
 @pytest.mark.thorough
-def test_an_authority_that_is_replaced_is_believed_by_the_next_connection(authority: Authority, tmp_path: Path) -> None:
-    """kubelet replaces the file while a run goes on for hours."""
+def test_replaced_ca_file_is_used_by_next_connection(authority: Authority, tmp_path: Path) -> None:
+    """The kubelet may replace the file during a run that lasts hours."""
     with (
         serving(context(authority.machine(HERE))) as server,
         client_of(server, ca_file(tmp_path, Authority()), Limits(tries=1)) as client,
@@ -188,8 +188,8 @@ def test_an_authority_that_is_replaced_is_believed_by_the_next_connection(author
 
 
 @pytest.mark.thorough
-def test_a_kubeconfig_with_a_client_certificate_and_another_name(authority: Authority, tmp_path: Path) -> None:
-    """All that a kubeconfig says of TLS reaches the handshake: without any one of these there is none."""
+def test_kubeconfig_ca_client_certificate_and_tls_server_name_are_used(authority: Authority, tmp_path: Path) -> None:
+    """The handshake fails if any one of these kubeconfig settings is ignored."""
     ours = authority.client(["admins"])
     files = {"ca": authority.crt, "crt": ours.crt, "key": ours.key}
     for name, text in files.items():
@@ -208,10 +208,10 @@ def test_a_kubeconfig_with_a_client_certificate_and_another_name(authority: Auth
 
 
 @pytest.mark.thorough
-def test_an_authority_without_key_usage_is_accepted_by_a_strict_python(
+def test_ca_without_key_usage_is_accepted_on_python_3_13(
     authority: Authority, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """urllib3 turns on strict X.509 by the version of Python. MicroK8s has such an authority."""
+    """urllib3 enables strict X.509 checks depending on the Python version. MicroK8s has such a CA."""
     extensions = x509.load_pem_x509_certificate(authority.crt).extensions
     assert not any(isinstance(each.value, x509.KeyUsage) for each in extensions)
     monkeypatch.setattr("urllib3.util.ssl_.sys", Mock(version_info=(3, 13)))
@@ -231,7 +231,7 @@ def test_a_trust_anchor_need_not_be_self_signed(authority: Authority, tmp_path: 
 
 
 @pytest.mark.thorough
-def test_the_system_authorities_count_only_where_none_is_named(
+def test_system_cas_are_trusted_only_when_no_ca_is_configured(
     authority: Authority, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "system.crt").write_bytes(authority.crt)
@@ -247,7 +247,7 @@ def test_the_system_authorities_count_only_where_none_is_named(
 
 
 @pytest.mark.thorough
-def test_only_a_kubeconfig_that_says_so_skips_the_verification(authority: Authority, tmp_path: Path) -> None:
+def test_insecure_skip_tls_verify_disables_verification(authority: Authority, tmp_path: Path) -> None:
     with serving(context(authority.machine(ELSEWHERE))) as server:
         file = kubeconfig(tmp_path / "config", "a", "a", server.url)
         file.write_text(file.read_text().replace("server:", "insecure-skip-tls-verify: true\n    server:"))

@@ -1,4 +1,4 @@
-"""One exchange: sent once, bounded, and its failure in one sentence."""
+"""The HTTP transport: each request is sent once, is limited in time and size, and fails with a one-line error."""
 
 import json
 import socket
@@ -28,7 +28,7 @@ def send(transport: Transport, method: str = "GET", body: object = None, seconds
     return transport.send(method, f"{transport.endpoint.url}/a", {"X-A": "b"}, body, seconds=seconds)
 
 
-def test_a_request_is_sent_as_it_is_and_answered_whole(transport: Transport, server: Faulty) -> None:
+def test_request_is_sent_unchanged_and_full_response_is_returned(transport: Transport, server: Faulty) -> None:
     server.script = [reply(201, b"done", X_B="c")]
     answer = send(transport, "PUT", {"a": [1]})
     assert (answer.status, answer.headers["X-B"], answer.body) == (201, "c", b"done")
@@ -39,7 +39,7 @@ def test_a_request_is_sent_as_it_is_and_answered_whole(transport: Transport, ser
     assert len(server.connections) == 1
 
 
-def test_a_body_may_be_as_long_as_the_limit(transport: Transport, server: Faulty) -> None:
+def test_body_at_size_limit_is_accepted_and_longer_one_rejected(transport: Transport, server: Faulty) -> None:
     body = bytes(range(250)) * (LIMIT // 250)
     server.script = [reply(200, body), reply(200, body + b"x")]
     assert send(transport).body == body
@@ -47,23 +47,23 @@ def test_a_body_may_be_as_long_as_the_limit(transport: Transport, server: Faulty
         send(transport)
 
 
-def test_a_body_without_an_end_is_left_at_the_limit(transport: Transport, server: Faulty) -> None:
-    """And not when the time is over: until then it would fill the memory."""
+def test_endless_body_is_aborted_at_size_limit(transport: Transport, server: Faulty) -> None:
+    """Waiting for the deadline instead would let the body fill memory."""
     server.script = [server.endlessly(b" " * 65536, first=b"HTTP/1.1 200 OK\r\nContent-Length: 999999999999\r\n\r\n")]
     with pytest.raises(Unreachable, match=r"^the answer is longer than 200000 bytes$"):
         send(transport, seconds=5)
     assert server.hung_up.wait(20)
 
 
-def test_a_body_that_is_encoded_is_not_read(transport: Transport, server: Faulty) -> None:
-    """A few bytes can be packed that fill all memory."""
+def test_compressed_response_is_rejected(transport: Transport, server: Faulty) -> None:
+    """A small compressed body could expand to fill all memory."""
     server.script = [reply(200, b"plain", Content_Encoding="identity"), reply(200, b"?", Content_Encoding="gzip")]
     assert send(transport).body == b"plain"
     with pytest.raises(Unreachable, match=r"^the answer is encoded as 'gzip', which was not asked for$"):
         send(transport)
 
 
-def test_nothing_is_sent_again_and_no_redirect_is_followed(transport: Transport, server: Faulty) -> None:
+def test_transport_neither_retries_nor_follows_redirects(transport: Transport, server: Faulty) -> None:
     server.script = [reply(302, b"", Location=f"{server.url}/b"), reset]
     assert send(transport).status == 302
     with pytest.raises(ConnectionFailed):
@@ -72,8 +72,8 @@ def test_nothing_is_sent_again_and_no_redirect_is_followed(transport: Transport,
 
 
 @pytest.mark.thorough
-def test_an_answer_that_does_not_come_is_not_waited_for_as_long_as_there_is_time(server: Faulty) -> None:
-    """Or there would be none left for another try."""
+def test_read_timeout_ends_silent_request_before_deadline(server: Faulty) -> None:
+    """Otherwise no time would be left for a retry."""
     server.script = [server.hold]
     transport = Transport(Endpoint(server.url), Limits(read=0.05))
     with pytest.raises(ConnectionFailed, match=r"timed out"):
@@ -82,8 +82,8 @@ def test_an_answer_that_does_not_come_is_not_waited_for_as_long_as_there_is_time
 
 
 @pytest.mark.thorough
-def test_an_answer_that_drips_ends_in_time(transport: Transport, server: Faulty) -> None:
-    """Each byte in time for itself: only whoever hangs up ends it."""
+def test_slowly_trickling_response_fails_at_deadline(transport: Transport, server: Faulty) -> None:
+    """Each byte arrives within the read timeout, so the client has to disconnect."""
     server.script = [server.endlessly(b" ", first=b"HTTP/1.1 200 OK\r\nContent-Length: 9000\r\n\r\n", pause=0.01)]
     with pytest.raises(ConnectionFailed, match=r"^no complete response within 0s$|timed out"):
         send(transport, seconds=0.1)
@@ -107,7 +107,7 @@ def handshake() -> ssl.SSLError:
     ],
     ids=str,
 )
-def test_a_broken_exchange_is_told_by_its_innermost_cause(error: BaseException, said: str) -> None:
+def test_connection_error_is_described_by_innermost_cause(error: BaseException, said: str) -> None:
     assert _cause(error) == said
     raised_from, raised_meanwhile = ProtocolError("Connection broken"), ProtocolError("Connection broken")
     raised_from.__cause__, raised_meanwhile.__context__ = error, error

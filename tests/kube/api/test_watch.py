@@ -1,4 +1,4 @@
-"""A watch wakes early and survives everything; it never decides."""
+"""Watches over real sockets. They only trigger an early poll, recover from any failure, and decide nothing."""
 
 import socket
 from collections.abc import Callable
@@ -22,7 +22,9 @@ def chunk(data: bytes) -> bytes:
 
 
 def stream(server: Faulty, *events: bytes, then: Callable[[], object] | None = None) -> Reply:
-    """Send these events, stay silent until the client gives up (or `then` returns), end in good order."""
+    """Return a reply that streams these events, idles until the client disconnects or `then`
+    returns, and ends cleanly.
+    """
 
     def send(connection: socket.socket) -> None:
         connection.sendall(STREAM + b"".join(chunk(data) for data in events))
@@ -36,7 +38,7 @@ def query(request: Request) -> dict[str, list[str]]:
     return parse_qs(urlsplit(request.path).query)
 
 
-def test_an_event_wakes_and_names_the_kind(client: Client, server: Faulty) -> None:
+def test_watch_event_ends_wait_and_reports_changed_kind(client: Client, server: Faulty) -> None:
     server.script = [reply(200, page("a", version="10")), stream(server, event("MODIFIED"))]
     client.list(MACHINE, "default", "a=b", lambda item: item)
     client.watch([MACHINE], "default", "a=b")
@@ -49,7 +51,7 @@ def test_an_event_wakes_and_names_the_kind(client: Client, server: Faulty) -> No
     assert asked["labelSelector"] == ["a=b"]
 
 
-def test_watching_twice_is_watching_once(client: Client, server: Faulty) -> None:
+def test_watching_a_kind_twice_starts_one_watch(client: Client, server: Faulty) -> None:
     server.script = [stream(server)]
     client.watch([MACHINE], "default", "")
     client.watch([MACHINE, CLUSTER], "default", "")
@@ -57,7 +59,7 @@ def test_watching_twice_is_watching_once(client: Client, server: Faulty) -> None
     assert {request.path.split("?")[0].rsplit("/", 1)[1] for request in server.seen} == {"machines", "clusters"}
 
 
-def test_a_silent_watch_does_not_wake(client: Client, server: Faulty) -> None:
+def test_bookmark_event_does_not_report_a_change(client: Client, server: Faulty) -> None:
     server.script = [stream(server, event("BOOKMARK", "40"))]
     client.watch([MACHINE], "default", "")
     server.until(1)
@@ -65,7 +67,7 @@ def test_a_silent_watch_does_not_wake(client: Client, server: Faulty) -> None:
 
 
 class Scripted:
-    """Runs one Watcher in this thread against the server, its pauses collected instead of waited for."""
+    """A synchronous run of one Watcher against the server, which records its pauses instead of sleeping."""
 
     def __init__(self, client: Client, server: Faulty, fake_time: FakeTime, rounds: int) -> None:
         self.changed: list[str] = []
@@ -97,7 +99,7 @@ def test_the_next_watch_begins_at_the_last_bookmark(client: Client, server: Faul
 
 
 @pytest.mark.parametrize("gone", ["status", "event"])
-def test_410_has_the_kind_listed_and_watches_from_anywhere(
+def test_410_triggers_relist_and_watch_without_resource_version(
     client: Client, server: Faulty, fake_time: FakeTime, gone: str
 ) -> None:
     expired = failure(410, "too old") if gone == "status" else stream(server, event("ERROR", code=410))
@@ -111,7 +113,7 @@ def test_410_has_the_kind_listed_and_watches_from_anywhere(
 
 
 @pytest.mark.parametrize("fault", [failure(500, "x"), failure(403, "no"), lambda _: None, reply(200, b"{")])
-def test_failures_back_off_and_a_gap_is_a_change(
+def test_failed_watches_back_off_and_reconnect_reports_a_change(
     client: Client, server: Faulty, fake_time: FakeTime, fault: Reply
 ) -> None:
     server.script = [fault] * 8 + [stream(server, then=lambda: fake_time.sleep(300))]
@@ -123,10 +125,10 @@ def test_failures_back_off_and_a_gap_is_a_change(
 
 
 @pytest.mark.thorough
-def test_watches_that_something_ends_again_and_again_begin_twice_a_minute(
+def test_repeatedly_closed_watches_restart_at_most_twice_a_minute(
     client: Client, server: Faulty, fake_time: FakeTime
 ) -> None:
-    """As a proxy does that allows six seconds of silence."""
+    """This simulates a proxy with a six-second idle timeout."""
     server.script = [stream(server, then=lambda: fake_time.sleep(6))]
     began, (at_once, a_minute) = fake_time.at, WATCHES
     ran = Scripted(client, server, fake_time, rounds=30)
@@ -134,7 +136,7 @@ def test_watches_that_something_ends_again_and_again_begin_twice_a_minute(
     assert fake_time.at - began >= (30 - at_once) / a_minute * 60
 
 
-def test_rotated_credentials_reach_the_watch(client: Client, server: Faulty, fake_time: FakeTime) -> None:
+def test_401_on_watch_reloads_credentials(client: Client, server: Faulty, fake_time: FakeTime) -> None:
     renewed: list[int] = []
     client.connection.renew = lambda: renewed.append(1)  # type: ignore[method-assign]
     server.script = [failure(401, "Unauthorized"), stream(server, then=lambda: fake_time.sleep(300))]
@@ -142,10 +144,10 @@ def test_rotated_credentials_reach_the_watch(client: Client, server: Faulty, fak
     assert renewed == [1]
 
 
-def test_the_api_server_ends_a_watch_and_not_we(
+def test_client_leaves_watch_timeout_to_api_server(
     client: Client, server: Faulty, fake_time: FakeTime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Whoever hung up as soon as its time is over would take each end for a gap."""
+    """A client that disconnected right at the timeout would treat every end as a gap in the events."""
     monkeypatch.setattr("guards.kube.api.watch.SECONDS", (0, 0))
     server.script = [stream(server, then=lambda: fake_time.sleep(300))]
     ran = Scripted(client, server, fake_time, rounds=2)

@@ -1,4 +1,4 @@
-"""Writes: sent once whatever happens, each against one state of one object, and honest about what nobody knows."""
+"""API writes are never retried, carry preconditions, and report when their outcome is unknown."""
 
 import json
 from collections.abc import Callable
@@ -36,7 +36,7 @@ def held(**metadata: Any) -> dict[str, Any]:
 
 @dataclass
 class Write:
-    """One verb: how it is called, and what the API server answers when it is done."""
+    """One write verb: how to call it, and the API server's response on success."""
 
     name: str
     method: str
@@ -81,7 +81,9 @@ def test_a_refused_write_is_sent_once(client: Client, server: Faulty, write: Wri
 
 @every_write
 @pytest.mark.parametrize("wish", ["0", "1", "3600", "soon"])
-def test_429_is_not_done_and_not_sent_again(client: Client, server: Faulty, write: Write, wish: str) -> None:
+def test_429_on_write_is_reported_as_not_applied_and_not_retried(
+    client: Client, server: Faulty, write: Write, wish: str
+) -> None:
     server.script = [failure(429, "too many requests", Retry_After=wish)]
     with pytest.raises(
         Unreachable, match="HTTP 429: too many requests; not applied: repeat the safety checks"
@@ -125,7 +127,7 @@ def test_a_write_with_unknown_outcome_is_sent_once(client: Client, server: Fault
 @pytest.mark.thorough
 @every_write
 @pytest.mark.parametrize("fault", ["silent", "dripping", "endless"])
-def test_a_write_ends_within_its_time(hasty: Client, server: Faulty, write: Write, fault: str) -> None:
+def test_write_to_stalled_server_fails_at_deadline(hasty: Client, server: Faulty, write: Write, fault: str) -> None:
     chunked = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
     faults = {
         "silent": server.hold,
@@ -140,7 +142,7 @@ def test_a_write_ends_within_its_time(hasty: Client, server: Faulty, write: Writ
 
 
 @every_write
-def test_nobody_listens(client: Client, server: Faulty, write: Write) -> None:
+def test_write_to_closed_server_reports_unknown_outcome(client: Client, server: Faulty, write: Write) -> None:
     server.script = [reply(200, write.done)]
     write.send(client)
     server.close()
@@ -182,7 +184,7 @@ def test_a_closed_client_sends_nothing(client: Client, server: Faulty, write: Wr
 
 
 @every_write
-def test_the_answers_clock_does_not_undo_a_write(client: Client, server: Faulty, write: Write) -> None:
+def test_write_succeeds_despite_earlier_date_header(client: Client, server: Faulty, write: Write) -> None:
     server.script = [reply(200, page(), Date="Tue, 24 Nov 2026 12:00:00 GMT"),
                      reply(200, write.done, Date="Tue, 24 Nov 2026 11:00:00 GMT")]  # fmt: skip
     client.list(MACHINE, "default", "", dict)
@@ -197,7 +199,7 @@ def not_found(name: str) -> bytes:
 # create
 
 
-def test_create_is_strict_and_returns_what_is_stored(client: Client, server: Faulty) -> None:
+def test_create_uses_strict_validation_and_returns_stored_object(client: Client, server: Faulty) -> None:
     server.script = [reply(201, workflow(name="a-1"))]
     body = workflow(generateName="a-")
     assert client.create(WORKFLOW, "argo", body)["metadata"]["name"] == "a-1"
@@ -205,19 +207,19 @@ def test_create_is_strict_and_returns_what_is_stored(client: Client, server: Fau
     assert json.loads(server.seen[0].body) == body
 
 
-def test_a_dry_run_says_so(client: Client, server: Faulty) -> None:
+def test_dry_run_create_sets_dry_run_parameter(client: Client, server: Faulty) -> None:
     server.script = [reply(201, workflow(name="a-1"))]
     client.create(WORKFLOW, "argo", workflow(generateName="a-"), dry_run=True)
     assert query(server)["dryRun"] == ["All"]
 
 
-def test_create_in_a_namespace_that_does_not_exist(client: Client, server: Faulty) -> None:
+def test_create_in_missing_namespace_raises_not_found(client: Client, server: Faulty) -> None:
     server.script = [not_found("argo")]
     with pytest.raises(NotFound, match="argo"):
         CREATE.send(client)
 
 
-def test_the_core_group_has_a_path_of_its_own(client: Client, server: Faulty) -> None:
+def test_core_group_uses_api_v1_path(client: Client, server: Faulty) -> None:
     event = {"apiVersion": "v1", "kind": "Event", "metadata": {"name": "a", "namespace": "default"}}
     server.script = [reply(201, event)]
     assert client.create(Kind("Event", "", "events", ("v1",)), "default", event) == event
@@ -227,7 +229,7 @@ def test_the_core_group_has_a_path_of_its_own(client: Client, server: Faulty) ->
 # update
 
 
-def test_update_puts_the_object_whole_and_returns_what_is_stored(client: Client, server: Faulty) -> None:
+def test_update_puts_whole_object_and_returns_stored_object(client: Client, server: Faulty) -> None:
     server.script = [reply(200, lease(resourceVersion="8"))]
     assert client.update(LEASE, "default", lease())["metadata"]["resourceVersion"] == "8"
     (request,) = server.seen
@@ -242,21 +244,23 @@ def test_update_puts_the_object_whole_and_returns_what_is_stored(client: Client,
 
 @pytest.mark.parametrize("head", [{"resourceVersion": ""}, {"resourceVersion": "0"}, {"resourceVersion": None},
                                   {"uid": ""}, {"uid": None}])  # fmt: skip
-def test_update_never_goes_without_its_preconditions(client: Client, server: Faulty, head: dict[str, Any]) -> None:
-    """Without a resourceVersion it overwrites anything; without a UID it creates a Lease that somebody deleted."""
+def test_update_requires_uid_and_resource_version(client: Client, server: Faulty, head: dict[str, Any]) -> None:
+    """Without a resourceVersion an update overwrites any state. Without a UID it recreates a deleted Lease."""
     with pytest.raises(ValueError, match="could hit another object or state"):
         client.update(LEASE, "default", lease(**head))
     assert server.seen == []
 
 
-def test_update_of_something_that_is_gone(client: Client, server: Faulty) -> None:
+def test_update_of_missing_object_raises_not_found(client: Client, server: Faulty) -> None:
     server.script = [not_found("capi-rollout-a")]
     with pytest.raises(NotFound, match=r"update leases\.coordination\.k8s\.io default/capi-rollout-a"):
         UPDATE.send(client)
 
 
 @pytest.mark.parametrize("head", [{"name": "other"}, {"namespace": "other"}])
-def test_an_update_is_answered_with_its_own_object(client: Client, server: Faulty, head: dict[str, str]) -> None:
+def test_update_response_with_different_object_reports_unknown_outcome(
+    client: Client, server: Faulty, head: dict[str, str]
+) -> None:
     server.script = [reply(200, lease(**head))]
     with pytest.raises(Unreachable, match=rf"{UNKNOWN}.*other"):
         UPDATE.send(client)
@@ -265,7 +269,7 @@ def test_an_update_is_answered_with_its_own_object(client: Client, server: Fault
 # delete
 
 
-def test_delete_carries_both_preconditions(client: Client, server: Faulty) -> None:
+def test_delete_sends_uid_and_resource_version_preconditions(client: Client, server: Faulty) -> None:
     server.script = [reply(200, GONE)]
     client.delete(MACHINE, "default", "a", "u-1", "7")
     (request,) = server.seen
@@ -282,25 +286,25 @@ def test_delete_carries_both_preconditions(client: Client, server: Faulty) -> No
 
 
 @pytest.mark.parametrize(("uid", "version"), [("", "7"), ("u-1", ""), ("u-1", "0")])
-def test_delete_never_goes_without_its_preconditions(client: Client, server: Faulty, uid: str, version: str) -> None:
+def test_delete_requires_uid_and_resource_version(client: Client, server: Faulty, uid: str, version: str) -> None:
     with pytest.raises(ValueError, match="could hit another object or state"):
         client.delete(MACHINE, "default", "a", uid, version)
     assert server.seen == []
 
 
 @pytest.mark.parametrize("status", [200, 202])
-def test_an_object_that_its_finalizers_hold_is_deleted_too(client: Client, server: Faulty, status: int) -> None:
+def test_delete_succeeds_while_finalizers_hold_object(client: Client, server: Faulty, status: int) -> None:
     server.script = [reply(status, held())]
     DELETE.send(client)
 
 
-def test_the_deletion_of_another_object_is_no_answer(client: Client, server: Faulty) -> None:
+def test_delete_response_with_different_uid_reports_unknown_outcome(client: Client, server: Faulty) -> None:
     server.script = [reply(200, held(uid="u-2"))]
     with pytest.raises(Unreachable, match=f"{UNKNOWN}: the answer is a Machine of UID u-2, expected u-1"):
         DELETE.send(client)
 
 
-def test_delete_of_something_that_is_gone(client: Client, server: Faulty) -> None:
+def test_delete_of_missing_object_raises_not_found(client: Client, server: Faulty) -> None:
     server.script = [not_found("a")]
     with pytest.raises(NotFound, match=r"delete machines.cluster.x-k8s.io default/a \(UID u-1, resourceVersion 7\)"):
         DELETE.send(client)

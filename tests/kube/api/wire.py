@@ -1,4 +1,4 @@
-"""Objects, pages and the shortest call, for tests of the client."""
+"""Builders of API objects, list pages and watch events, and a minimal list call, for the client tests."""
 
 import json
 import socket

@@ -22,12 +22,12 @@ def result(*steps, entrypoint="Failed"):
 
 @pytest.mark.parametrize("before", [[GO], [GO, CONTROL_PLANE]], ids=["after-preflight", "after-control-plane"])
 @pytest.mark.parametrize(("kind", "phase"), [("Pod", "Failed"), ("Retry", "Error"), ("HTTP", "Failed")])
-def test_a_failed_step_fails_the_run_by_name(before, kind, phase):
+def test_failed_user_step_fails_run_with_step_name(before, kind, phase):
     message = f"step storage ended as {phase}: exit code 7; next: argo logs -n argo run"
     assert result(*before, added("storage", phase, kind)) == Result(Exit.BUG, message)
 
 
-def test_the_last_failure_is_named():
+def test_result_names_latest_failed_user_step():
     steps = added("storage", "Failed", started=9), added("optional", "Failed", started=5)
     assert result(GO, CONTROL_PLANE, *steps).sentence.startswith("step storage ")
 
@@ -41,6 +41,6 @@ def test_a_failed_attempt_before_a_successful_one_does_not_fail_the_run():
     assert result(added("storage(0)", "Failed"), retry, GO, CONTROL_PLANE, entrypoint="Running").exit is Exit.DONE
 
 
-def test_a_failed_guard_keeps_its_exit_code():
+def test_failed_builtin_step_keeps_its_exit_code_when_user_step_also_fails():
     failed = step("control-plane", "Failed", ("Failed", "main: Error (exit code 3): 2 machines are down [G2]"))
     assert result(GO, failed, added("storage", "Failed")).exit is Exit.REFUSED

@@ -60,7 +60,7 @@ def outputs(journal: Journal, result: Result, folder: Path) -> dict[str, str]:
     return {path.name: path.read_text(encoding="utf-8") for path in folder.iterdir()}
 
 
-def test_the_stored_format() -> None:
+def test_events_round_trip_through_stored_json_format() -> None:
     assert json.loads(written(EVENTS)) == STORED
     assert read(json.dumps(STORED)) == EVENTS
 
@@ -77,7 +77,7 @@ def test_an_invalid_output_has_no_events(text: str) -> None:
 
 
 @pytest.mark.parametrize("limit", [FINAL, RETRIED])
-def test_a_flood_of_one_type_displaces_no_other_and_is_counted(limit: int) -> None:
+def test_flood_of_one_event_type_keeps_other_types_and_counts_dropped_events(limit: int) -> None:
     flood = [Waiting(after(second), "w-2", f'{second} "é\\' * 50) for second in range(500)]
     found = read(written([*flood[:250], *EVENTS[3:5], *flood[250:], EVENTS[-1]], limit))
     kept = [event.at for event in found if isinstance(event, Waiting)]
@@ -95,14 +95,14 @@ def test_the_output_stays_within_its_limit(limit: int) -> None:
     assert len(written(events * 200, limit).encode()) <= limit
 
 
-def test_commands_are_kept_whole_or_not_at_all() -> None:
+def test_end_event_keeps_all_commands_or_none_when_too_large() -> None:
     for count, kept in ((200, 200), (400, 0)):
         (end,) = read(written([Ended(NOON, 3, "x" * 50_000, ("k" * 100,) * count)]))
         assert isinstance(end, Ended)
         assert (len(end.message.encode()), end.commands) == (8_192, ("k" * 100,) * kept)
 
 
-def test_a_finding_is_recorded_when_it_appears_and_a_plain_line_never(tmp_path: Path) -> None:
+def test_finding_is_recorded_each_time_it_appears_and_plain_lines_never(tmp_path: Path) -> None:
     journal, finding = Journal(io.StringIO(), outputs=tmp_path), Finding("G6", "one too many")
     for second, lines in enumerate([(finding,), (finding, "text [G3]"), (), (finding,)]):
         journal.say(after(second), *lines)
@@ -110,7 +110,7 @@ def test_a_finding_is_recorded_when_it_appears_and_a_plain_line_never(tmp_path: 
     assert findings == [Reported(after(0), "G6", "one too many"), Reported(after(3), "G6", "one too many")]
 
 
-def test_an_interrupted_step_reports_its_count(tmp_path: Path) -> None:
+def test_interrupted_step_reports_number_of_replaced_machines(tmp_path: Path) -> None:
     journal = Journal(io.StringIO(), outputs=tmp_path)
     journal.record([], replaced=2)
     found = read(outputs(journal, Result(Exit.INTERRUPTED, "interrupted"), tmp_path)["events"])
@@ -138,7 +138,7 @@ def test_without_outputs_the_commands_come_from_argos_message() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("of", ["retries of every step", "suspensions"])
-def test_fifty_fit_into_a_workflow(tmp_path: Path, of: str) -> None:
+def test_outputs_of_fifty_retries_or_suspensions_fit_workflow_size_limit(tmp_path: Path, of: str) -> None:
     """Argo fails a Workflow whose compressed nodes exceed 1 MiB. Generated names compress badly."""
     chance = random.Random(1)
 

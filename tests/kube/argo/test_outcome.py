@@ -1,4 +1,4 @@
-"""The exit hook: the run's code and sentence from the nodes of its Workflow, as the real controller writes them."""
+"""How the exit hook derives a run's exit code and status message from Workflow nodes, as Argo writes them."""
 
 from typing import Any
 
@@ -29,7 +29,7 @@ def node(name: str, kind: str, phase: str, message: str = "", started: int = 0, 
 def step(
     name: str, phase: str, *attempts: tuple[str, str], summary: str = "", decision: str = ""
 ) -> list[dict[str, Any]]:
-    """A Retry node above its attempts."""
+    """Return a step's Retry node, followed by a Pod node for each attempt."""
     over = node(f"run[0].{name}", "Retry", phase, "retryStrategy.expression evaluated to false")
     pods = [
         node(f"run[0].{name}({i})", "Pod", ended, message, i, summary=summary, decision=decision)
@@ -59,23 +59,23 @@ def end(*steps: list[dict[str, Any]]) -> Result | None:
     return judge(workflow(*steps), ME)
 
 
-def test_all_steps_through_is_done_with_their_words() -> None:
+def test_run_succeeds_with_joined_summaries_when_all_steps_succeed() -> None:
     ending = end(GO, step("control-plane", "Succeeded", OK, summary="cp done"),
                  step("workers", "Succeeded", OK, summary="workers done"))  # fmt: skip
     assert ending == Result(Exit.DONE, "cp done · workers done")
 
 
-def test_the_code_and_the_sentence_of_the_step_that_failed() -> None:
+def test_run_takes_exit_code_and_message_from_failed_step() -> None:
     failed = step("control-plane", "Failed", ("Failed", "main: Error (exit code 3): 2 machines are down [G2]"))
     assert end(GO, failed, skipped("workers")) == Result(Exit.REFUSED, "2 machines are down [G2]")
 
 
-def test_a_pod_that_was_lost_and_started_again_is_no_failure() -> None:
+def test_lost_pod_with_successful_retry_does_not_fail_run() -> None:
     again = step("workers", "Succeeded", ("Error", "pod deleted"), OK, summary="workers done")
     assert end(GO, skipped("control-plane"), again) == Result(Exit.DONE, "workers done")
 
 
-def test_a_preflight_that_said_no_more_is_needed() -> None:
+def test_run_succeeds_when_preflight_reports_converged() -> None:
     through = step("preflight", "Succeeded", OK, decision="converged", summary="converged: all 6")
     expected = Result(Exit.DONE, "converged: all 6", Decision.CONVERGED)
     assert end(through, skipped("control-plane"), skipped("workers")) == expected
@@ -89,8 +89,8 @@ def test_a_preflight_that_said_no_more_is_needed() -> None:
         ("pod deleted", "pod deleted"),
     ],
 )
-def test_a_failure_without_a_code_is_never_done(message: str, said: str) -> None:
-    """Where its last attempt says nothing, the step does."""
+def test_step_failure_without_exit_code_is_reported_as_bug(message: str, said: str) -> None:
+    """If the last attempt has no message, the message of the step's Retry node is used."""
     ending = end(GO, step("control-plane", "Failed", ("Failed", message)), skipped("workers"))
     assert ending == Result(Exit.BUG, f"control-plane ended as Failed: {said}")
     (alone,) = skipped("workers")
@@ -99,32 +99,32 @@ def test_a_failure_without_a_code_is_never_done(message: str, said: str) -> None
 
 
 @pytest.mark.parametrize("code", [0, 42, 255])
-def test_a_code_that_is_none_of_ours_is_never_done(code: int) -> None:
+def test_step_failure_with_unexpected_exit_code_is_reported_as_bug(code: int) -> None:
     ending = end(GO, step("workers", "Failed", ("Failed", f"main: Error (exit code {code})")))
     assert ending is not None
     assert ending.exit is Exit.BUG
 
 
-def test_a_step_that_runs_leaves_it_open() -> None:
+def test_no_result_while_a_step_is_running() -> None:
     assert end(GO, step("control-plane", "Running", ("Running", ""))) is None
 
 
-def test_no_step_at_all_is_not_established() -> None:
+def test_no_result_for_workflow_without_steps() -> None:
     assert end() is None
 
 
-def test_only_skipped_steps_after_roll_are_not_established() -> None:
+def test_no_result_when_rollout_is_needed_but_all_later_steps_are_skipped() -> None:
     assert end(GO, skipped("control-plane"), skipped("workers")) is None
 
 
 @pytest.mark.parametrize("decision", ["", "unknown", "refused", "unhealthy"])
-def test_a_preflight_without_a_good_decision_is_not_established(decision: str) -> None:
+def test_no_result_when_succeeded_preflight_has_invalid_decision(decision: str) -> None:
     """`unknown` is the default of an output file that was never written."""
     nothing = step("preflight", "Succeeded", OK, decision=decision)
     assert end(nothing, skipped("control-plane"), skipped("workers")) is None
 
 
-def test_a_single_step_as_entrypoint() -> None:
+def test_result_is_read_when_single_step_is_entrypoint() -> None:
     alone = [
         node("run", "Retry", "Succeeded") | {"templateName": "workers"},
         node("run(0)", "Pod", "Succeeded", summary="ok") | {"templateName": "workers"},
@@ -133,23 +133,25 @@ def test_a_single_step_as_entrypoint() -> None:
 
 
 @pytest.mark.parametrize("nodes", ["x", ["x"], {"run": "x"}, {"run": None}, {"run": {"templateName": 1}}], ids=str)
-def test_nodes_of_another_shape_are_refused(nodes: Any) -> None:
-    """The CRD of Workflows says nothing of their status: whoever may write one may write anything."""
+def test_nodes_with_unexpected_shape_raise_malformed(nodes: Any) -> None:
+    """The Workflow CRD does not validate `status`, so anyone with write access can put anything there."""
     odd = workflow()
     odd["status"]["nodes"] = nodes
     with pytest.raises(Malformed):
         judge(odd, ME)
 
 
-def test_nodes_in_argos_database_are_not_none() -> None:
-    """Else every pod would take itself for the first one of its run, and a lost Lease would be made anew."""
+def test_offloaded_node_status_raises_malformed() -> None:
+    """Read as empty, offloaded nodes would make every pod look like the run's first, and a lost Lease would be
+    recreated.
+    """
     away = workflow()
     away["status"] |= {"nodes": None, "offloadNodeStatusVersion": "fnv:1"}
     with pytest.raises(Malformed, match="in Argo's database"):
         attempts(away, ["workers"])
 
 
-def test_another_workflow_of_the_same_name() -> None:
+def test_workflow_with_same_name_but_different_uid_is_reported_as_bug() -> None:
     ending = judge(workflow(GO, uid="uid-2"), ME)
     assert ending is not None
     assert ending.exit is Exit.BUG

@@ -1,4 +1,4 @@
-"""A run in the queue of maxConcurrentClusters, as its nodes show it."""
+"""Reading the state of a run in the `maxConcurrentClusters` queue from its Workflow nodes."""
 
 from datetime import timedelta
 from typing import Any
@@ -21,7 +21,7 @@ def at(minute: int) -> str:
 
 
 def queued(*inside: dict[str, Any], **queue: object) -> dict[str, Any]:
-    """A run whose first preflight has found work."""
+    """Return a queued Workflow whose first preflight found machines to replace."""
     first = node("preflight", "Succeeded", decision="roll") | {"name": "run[0].preflight", "startedAt": at(0)}
     steps = (each | {"name": f"{QUEUE}[0].{each['templateName']}", "startedAt": at(21)} for each in inside)
     found = run("Running", first, *steps)
@@ -35,7 +35,7 @@ def result(workflow: dict[str, Any], **spec: str) -> Any:
     return judge(workflow | {"metadata": {"uid": "u"}, "spec": spec}, PARAMETERS)
 
 
-def test_the_wait_lasts_until_the_second_preflight() -> None:
+def test_queue_wait_ends_when_second_preflight_starts() -> None:
     assert waiting_since(queued()).minute == 1
     working = queued(node("preflight", "Running"))
     assert [each.until - each.since for each in stays(working)] == [timedelta(minutes=20)]
@@ -50,17 +50,17 @@ def test_the_wait_lasts_until_the_second_preflight() -> None:
         (node("preflight", "Succeeded", decision="converged"), Exit.DONE),
     ],
 )
-def test_the_second_preflight_decides(second: dict[str, Any], expected: Exit) -> None:
+def test_second_preflight_determines_result_of_queued_run(second: dict[str, Any], expected: Exit) -> None:
     assert result(queued(second, phase="Succeeded")).exit is expected
 
 
-def test_a_run_that_never_got_its_slot_has_not_succeeded() -> None:
+def test_run_that_never_left_queue_does_not_succeed() -> None:
     assert result(queued()) is None
     assert result(queued(phase="Failed"), shutdown="Stop").exit is Exit.INTERRUPTED
     assert result(queued(phase="Error")).exit is Exit.CONTRACT
 
 
-def test_a_run_that_was_stopped_in_the_queue_needs_no_report() -> None:
+def test_run_stopped_in_queue_is_interrupted_without_exit_hook_result() -> None:
     stopped = queued(phase="Failed") | {"spec": {"shutdown": "Stop"}}
     stopped["status"]["phase"] = "Failed"
     assert result_of(stopped).exit is Exit.INTERRUPTED

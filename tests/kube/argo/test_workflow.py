@@ -1,4 +1,4 @@
-"""The run's own Workflow: whether a step of it may still act, how many pods it had, and how long its end is awaited."""
+"""Reading a run's own Workflow: whether a step may still act, its pod count, and waiting for the result."""
 
 import gzip
 import json
@@ -42,11 +42,11 @@ def live(*steps: list[dict[str, Any]], phase: str = "Running", shutdown: str = "
         (live(RUNNING) | {"metadata": {"uid": "uid-2"}}, "Workflow argo/run was recreated with another UID"),
     ],
 )
-def test_only_a_step_that_runs_in_a_workflow_that_runs_may_act(seen: dict[str, Any], why: str | None) -> None:
+def test_step_may_act_only_while_it_and_its_workflow_are_running(seen: dict[str, Any], why: str | None) -> None:
     assert why_not_running(seen, ME, "workers") == why
 
 
-def test_pods_are_counted_and_retry_nodes_are_none() -> None:
+def test_attempt_count_includes_pods_but_not_retry_nodes() -> None:
     assert [attempts(workflow(GO, RUNNING), names) for names in (["workers"], ["preflight", "workers"], [])] == [
         2,
         3,
@@ -54,20 +54,20 @@ def test_pods_are_counted_and_retry_nodes_are_none() -> None:
     ]
 
 
-def test_the_youngest_attempt_speaks_in_whatever_order_the_nodes_are() -> None:
+def test_step_message_comes_from_latest_attempt_in_any_node_order() -> None:
     over, first, second = step("workers", "Failed", ("Failed", "pod deleted"), ("Failed", "no progress"))
     for nodes in ([over, first, second], [second, first, over]):
         (found,) = read_steps(workflow(nodes))
         assert found.message == "no progress"
 
 
-def test_a_retry_node_without_an_attempt_speaks_for_itself() -> None:
+def test_retry_node_without_attempts_provides_its_own_message() -> None:
     (found,) = read_steps(workflow(step("workers", "Error")))
     assert (found.name, found.phase, found.summary, found.decision) == ("workers", "Error", "", "")
     assert found.message == "retryStrategy.expression evaluated to false"
 
 
-def test_a_workflow_that_has_not_begun_has_no_nodes_and_packed_ones_are_nodes_like_any_other() -> None:
+def test_unstarted_workflow_has_no_steps_and_compressed_nodes_are_read() -> None:
     assert read_steps({"metadata": {"uid": "uid-1"}}) == []
     plain, packed = workflow(GO, RUNNING), workflow()
     nodes = json.dumps(plain["status"]["nodes"]).encode()
@@ -76,7 +76,7 @@ def test_a_workflow_that_has_not_begun_has_no_nodes_and_packed_ones_are_nodes_li
 
 
 @pytest.mark.parametrize("packed", ["no base64!", "bm8gZ3ppcA==", "H4sI"])
-def test_nodes_that_cannot_be_unpacked_are_malformed(packed: str) -> None:
+def test_invalid_compressed_nodes_raise_malformed(packed: str) -> None:
     with pytest.raises(
         Malformed, match=r"^status\.compressedNodes of the Workflow: .+, expected base64 of gzip of JSON$"
     ):
@@ -93,12 +93,12 @@ def test_nodes_that_cannot_be_unpacked_are_malformed(packed: str) -> None:
         ("pod deleted", None),
     ],
 )
-def test_the_code_in_a_message(message: str, result: Result | None) -> None:
+def test_nonzero_exit_code_and_text_are_parsed_from_node_message(message: str, result: Result | None) -> None:
     assert of_message(message) == result
 
 
 class Time:
-    """A clock that passes by waiting alone."""
+    """A fake clock that advances only through `wait`."""
 
     def __init__(self) -> None:
         self.waited = timedelta(0)
@@ -111,7 +111,7 @@ class Time:
 
 
 def ended(*answers: dict[str, Any] | KubeError) -> tuple[Exit, str, int]:
-    """Exit and sentence of the run, and the seconds waited; the last answer is given for ever."""
+    """Return the run's exit code, its status message and the seconds waited. The last answer repeats."""
     time, cluster = Time(), Mock()
     cluster.get.side_effect = chain(answers, repeat(answers[-1]))
     result = result_of_run(cluster, cast("Clock", time), ME)
@@ -119,7 +119,7 @@ def ended(*answers: dict[str, Any] | KubeError) -> tuple[Exit, str, int]:
     return result.exit, result.sentence, int(time.waited.total_seconds())
 
 
-def test_the_end_of_the_run_is_awaited_for_half_a_minute() -> None:
+def test_result_of_run_waits_up_to_30_seconds_for_steps_to_finish() -> None:
     over = workflow(GO, step("workers", "Succeeded", OK, summary="done"))
     assert ended(Unreachable("later"), live(RUNNING), over) == (Exit.DONE, "done", 4)
     for answer, seconds, facts in (
@@ -133,7 +133,7 @@ def test_the_end_of_the_run_is_awaited_for_half_a_minute() -> None:
 
 
 @pytest.mark.parametrize("missing", ["workflowName", "workflowNamespace", "workflowUid"])
-def test_without_its_name_nobody_is_asked(missing: str) -> None:
+def test_missing_workflow_identity_is_usage_error_without_api_call(missing: str) -> None:
     known = {"workflowName": "run", "workflowNamespace": "argo", "workflowUid": "uid-1"}
     found = result_of_run(Mock(spec=()), Mock(spec=()), parameters(**{**known, missing: ""}))
     assert found.exit is Exit.USAGE

@@ -1,4 +1,4 @@
-"""Rows -> Snapshot: verified owners, and what makes a machine outdated."""
+"""Assembling parsed objects into a Snapshot: verifying owners and detecting outdated machines."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -66,7 +66,7 @@ def only(found: Rows) -> Any:
 @pytest.mark.parametrize(
     "owners", [[], owned_by("TalosControlPlane", "other"), owned_by("KubeadmControlPlane", "homelab-cp")]
 )
-def test_a_control_plane_label_does_not_make_it_ours(owners: list[dict[str, Any]]) -> None:
+def test_control_plane_label_without_matching_owner_is_orphaned(owners: list[dict[str, Any]]) -> None:
     wire = cp_machine()
     wire["metadata"]["ownerReferences"] = owners
     found = only(rows(wire))
@@ -75,17 +75,17 @@ def test_a_control_plane_label_does_not_make_it_ours(owners: list[dict[str, Any]
     assert found.scope == "control-plane"
 
 
-def test_a_set_of_another_deployment_is_no_owner() -> None:
+def test_machine_in_set_of_unknown_deployment_is_orphaned() -> None:
     foreign = machine_set()
     foreign["metadata"]["ownerReferences"] = owned_by("MachineDeployment", "other")
     assert only(rows(machine(), sets=(foreign,))).foreign
 
 
-def test_another_cluster_name_in_the_spec_is_a_stranger() -> None:
+def test_machine_with_different_cluster_name_is_orphaned() -> None:
     assert "other" in only(rows(cp_machine(clusterName="other"))).foreign
 
 
-def test_each_difference_that_the_provider_compares_is_named() -> None:
+def test_outdated_reason_names_version_template_or_config_difference() -> None:
     assert only(rows(cp_machine())).outdated == ()
     assert only(rows(cp_machine(version="v1.34.0"))).outdated == ("version v1.34.0, wanted v1.35.0",)
     older = infrastructure_machine("cp-1-metal", template="metal-0")
@@ -96,7 +96,7 @@ def test_each_difference_that_the_provider_compares_is_named() -> None:
     assert changed[0].startswith("controlPlaneConfig.configPatches ")
 
 
-def test_a_template_of_another_kind_or_group_is_another_template() -> None:
+def test_same_template_name_with_different_kind_or_group_is_outdated() -> None:
     machine_of = infrastructure_machine("cp-1-metal")
     for kind in ("DevMachineTemplate.infrastructure.cluster.x-k8s.io", "MetalMachineTemplate.infrastructure.other"):
         machine_of["metadata"]["annotations"]["cluster.x-k8s.io/cloned-from-groupkind"] = kind
@@ -105,14 +105,14 @@ def test_a_template_of_another_kind_or_group_is_another_template() -> None:
         assert why.count("metal-1") == 2
 
 
-def test_an_origin_without_a_kind_counts_as_equal_as_in_the_provider() -> None:
+def test_machine_without_cloned_from_groupkind_counts_as_up_to_date() -> None:
     machine_of = infrastructure_machine("cp-1-metal", template="metal-0")
     del machine_of["metadata"]["annotations"]["cluster.x-k8s.io/cloned-from-groupkind"]
     assert only(rows(cp_machine(), infra=machine_of)).outdated == ()
 
 
-def test_an_empty_list_in_the_control_plane_is_said_and_leaves_it_unknown() -> None:
-    """The provider would go on for ever; we find nothing to replace."""
+def test_empty_patch_list_adds_note_and_marks_control_plane_unknown() -> None:
+    """The provider would replace machines forever, although our comparison finds none outdated."""
     bare = {"generateType": "controlplane"}
     wire = control_plane()
     wire["spec"]["controlPlaneConfig"]["controlplane"] = {**bare, "strategicPatches": []}
@@ -125,18 +125,18 @@ def test_an_empty_list_in_the_control_plane_is_said_and_leaves_it_unknown() -> N
     assert "controlPlaneConfig.strategicPatches" in unknown
 
 
-def test_what_cannot_be_read_leaves_the_control_plane_unknown_and_no_other_pool() -> None:
+def test_unreadable_infrastructure_marks_only_control_plane_unknown() -> None:
     found = assemble(replace(rows(cp_machine(), machine()), unknown=("devmachines cannot be read",)), NOW)
     assert [pool.unknown for pool in found.pools] == [("devmachines cannot be read",), ()]
 
 
-def test_a_missing_config_or_infrastructure_machine_counts_as_equal_as_in_the_provider() -> None:
+def test_missing_talos_config_or_infrastructure_machine_counts_as_up_to_date() -> None:
     found = replace(rows(cp_machine()), talos_configs={}, infrastructure={})
     assert only(found).outdated == ()
 
 
 @pytest.mark.parametrize("change", [{"version": "v1.36.0"}, {"config": "workers-2"}])
-def test_a_worker_is_outdated_by_the_template_of_its_set(change: dict[str, str]) -> None:
+def test_worker_is_outdated_when_machine_set_template_differs_from_deployment(change: dict[str, str]) -> None:
     newer = deployment(template=template(**change))
     found = assemble(rows(machine(), md=newer), NOW)
     assert found.machines[0].outdated
@@ -144,7 +144,7 @@ def test_a_worker_is_outdated_by_the_template_of_its_set(change: dict[str, str])
 
 
 @pytest.mark.parametrize("replicas", [0, 1])
-def test_an_older_set_is_unfinished_while_it_has_replicas(replicas: int) -> None:
+def test_pool_is_unfinished_while_old_machine_set_has_replicas(replicas: int) -> None:
     older = machine_set(name="set-0", template=template("v1.34.0"), replicas=0)
     older["status"]["replicas"] = replicas
     found = assemble(rows(machine(), sets=(machine_set(), older)), NOW).pools[1]
@@ -152,7 +152,7 @@ def test_an_older_set_is_unfinished_while_it_has_replicas(replicas: int) -> None
 
 
 def test_rollout_after_goes_by_the_clock_of_the_api_server() -> None:
-    """The controllers read theirs; ours stands still when it is set."""
+    """The controllers use their own clock, and ours does not follow clock adjustments."""
     md = deployment()
     md["spec"]["rollout"]["after"] = "2026-01-01T12:30:00Z"
     found = rows(machine(), md=md)
@@ -162,14 +162,14 @@ def test_rollout_after_goes_by_the_clock_of_the_api_server() -> None:
     assert (ahead.taken_at, ahead.server_ahead) == (NOW, timedelta(minutes=30))
 
 
-def test_of_two_equal_sets_one_holds_outdated_machines() -> None:
+def test_only_one_of_two_machine_sets_with_same_template_is_current() -> None:
     mine, theirs = machine(name="w-1"), machine(name="w-2")
     theirs["metadata"]["ownerReferences"] = owned_by("MachineSet", "set-2")
     found = assemble(rows(mine, theirs, sets=(machine_set(replicas=2), machine_set(name="set-2", replicas=1))), NOW)
     assert [bool(each.outdated) for each in found.machines] == [False, True]
 
 
-def test_min_ready_and_gates_are_told_of_their_pool() -> None:
+def test_pool_exposes_min_ready_seconds_and_readiness_gates() -> None:
     md = deployment()
     md["spec"]["template"]["spec"]["minReadySeconds"] = 600
     plain, waiting = assemble(rows(), NOW).pools[1], assemble(rows(md=md), NOW).pools[1]
@@ -180,13 +180,13 @@ def test_min_ready_and_gates_are_told_of_their_pool() -> None:
     assert assemble(rows(), NOW).pools[0].gated is False
 
 
-def test_a_paused_set_is_named() -> None:
+def test_pool_lists_its_paused_machine_set() -> None:
     paused = machine_set()
     paused["metadata"]["annotations"] = {"cluster.x-k8s.io/paused": ""}
     assert assemble(rows(machine(), sets=(paused,)), NOW).pools[1].paused == ("MachineSet set-1",)
 
 
-def test_a_deployment_of_another_cluster_is_no_pool() -> None:
+def test_deployment_of_another_cluster_is_not_a_pool() -> None:
     pools = assemble(rows(machine(), md=deployment(clusterName="other")), NOW).pools
     assert [pool.kind for pool in pools] == ["TalosControlPlane"]
 
@@ -199,14 +199,14 @@ def fleet(*wires: dict[str, Any], version: str) -> Snapshot:
     return assemble(found, NOW)
 
 
-def test_where_no_machine_has_newer_conditions_the_older_ones_stand_in() -> None:
+def test_legacy_conditions_are_used_when_no_machine_has_v1beta2_conditions() -> None:
     found = fleet(before_the_upgrade(machine("v1beta1")), machine("v1beta1", "w-2", seen={}), version="v1beta1")
     only_old = found.machines[0]
     assert (only_old.ready, only_old.available, only_old.unread) == ("True", "True", False)
     assert any("before 1.9" in note for note in found.notes)
 
 
-def test_one_machine_with_newer_conditions_tells_that_the_older_ones_say_nothing() -> None:
+def test_legacy_conditions_are_ignored_once_any_machine_has_v1beta2_conditions() -> None:
     found = fleet(before_the_upgrade(machine("v1beta1")), machine("v1beta1", "w-2"), version="v1beta1")
     only_old, new = found.machines
     assert (only_old.ready, only_old.available, only_old.unread) == ("Unknown", "Unknown", True)
@@ -215,13 +215,13 @@ def test_one_machine_with_newer_conditions_tells_that_the_older_ones_say_nothing
     assert found.notes == ()
 
 
-def test_at_v1beta2_a_machine_with_older_conditions_alone_is_unread() -> None:
+def test_v1beta2_machine_with_only_legacy_conditions_is_marked_unread() -> None:
     (found,) = fleet(before_the_upgrade(machine("v1beta2")), version="v1beta2").machines
     assert (found.ready, found.unread) == ("Unknown", True)
 
 
 @BOTH
-def test_without_a_node_or_without_any_condition_it_is_down_and_not_unread(version: str) -> None:
+def test_machine_without_node_or_conditions_is_unknown_but_not_unread(version: str) -> None:
     no_node = before_the_upgrade(machine(version, "w-1"))
     del no_node["status"]["nodeRef"]
     bare = machine(version, "w-2", seen={})
@@ -233,7 +233,7 @@ def test_without_a_node_or_without_any_condition_it_is_down_and_not_unread(versi
 
 
 @BOTH
-def test_marks_addresses_and_unmet_conditions_reach_the_machine(version: str) -> None:
+def test_snapshot_machine_has_update_annotation_addresses_and_unmet_conditions(version: str) -> None:
     wire = machine(version, annotations={"in-place-updates.internal.cluster.x-k8s.io/update-in-progress": ""})
     wire["status"]["addresses"] = [
         {"type": "Hostname", "address": "w-1"},

@@ -58,7 +58,9 @@ def test_missing_bootstrap_data_is_not_blamed_on_the_infrastructure(version: str
         (("False", "NotReady", "MetalMachine status.initialization.provisioned is false"), ""),
     ],
 )
-def test_the_infrastructure_providers_cause(version: str, reported: tuple[str, str, str], cause: str) -> None:
+def test_infrastructure_provider_cause_is_reported_unless_generic(
+    version: str, reported: tuple[str, str, str], cause: str
+) -> None:
     wire = unprovisioned(version, BootstrapConfigReady=("True", "Ready", ""), InfrastructureReady=reported)
     assert reason(wire, version) == f"waiting for infrastructure{cause}"
 
@@ -72,12 +74,12 @@ def test_the_infrastructure_providers_cause(version: str, reported: tuple[str, s
         ("* HealthCheckSucceeded: no\n* a.io/Gate: shut", "HealthCheckSucceeded: no; a.io/Gate: shut"),
     ],
 )
-def test_why_a_machine_with_a_node_is_not_ready(version: str, summary: str, cause: str) -> None:
+def test_not_ready_cause_comes_from_ready_condition_message(version: str, summary: str, cause: str) -> None:
     wire = reporting(machine(version), version, Ready=("False", "NotReady", summary))
     assert reason(wire, version) == f"NotReady: {cause}"
 
 
-def test_the_older_conditions_give_the_cause_where_there_are_no_others() -> None:
+def test_cause_falls_back_to_legacy_conditions() -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = listed(NodeHealthy=("False", "NodeConditionsFailed", CNI))
     assert CNI in reason(wire, "v1beta1")
@@ -150,7 +152,7 @@ def workers(version: str, machine_set_wire: Wire, deployment_wire: Wire, count: 
 
 
 @BOTH
-def test_a_failed_preflight_check_of_a_machine_set(version: str) -> None:
+def test_failed_machine_set_preflight_check_is_reported_as_blocker(version: str) -> None:
     message = f"Scaling up from 2 to 3 replicas is blocked because:\n* {UNSTABLE}"
     wire = reporting(machine_set(version), version, ScalingUp=("True", "ScalingUp", message))
     wire["status"]["replicas"] = 2
@@ -158,7 +160,7 @@ def test_a_failed_preflight_check_of_a_machine_set(version: str) -> None:
     assert workers(version, wire, deployment(version), count=3) == "", "an outdated message keeps no pool unfinished"
 
 
-def test_a_failed_preflight_check_in_the_older_conditions() -> None:
+def test_failed_preflight_check_is_read_from_legacy_conditions() -> None:
     wire = machine_set("v1beta1")
     wire["status"] = {"replicas": 2, "conditions": listed(MachinesCreated=("False", "PreflightCheckFailed", UNSTABLE))}
     assert UNSTABLE in workers("v1beta1", wire, deployment("v1beta1"))
@@ -172,7 +174,7 @@ def test_a_failed_preflight_check_in_the_older_conditions() -> None:
         ("False", "Scaling up would be blocked because X does not exist", "X does not exist"),
     ],
 )
-def test_a_missing_template_of_a_deployment(status: str, message: str, cause: str) -> None:
+def test_missing_deployment_template_is_reported_as_blocker(status: str, message: str, cause: str) -> None:
     wire = reporting(deployment(), "v1beta2", ScalingUp=(status, "", message))
     assert workers("v1beta2", machine_set(), wire).partition("blocked: ")[2] == cause
 
@@ -193,7 +195,9 @@ def test_an_internal_error_of_a_deployment_is_a_cause(reason: str, cause: str) -
         ({"MachinesCreated": ("False", "MachineGenerationFailed", "denied")}, "MachineGenerationFailed: denied"),
     ],
 )
-def test_why_the_control_plane_creates_no_machine(conditions: dict[str, tuple[str, str, str]], cause: str) -> None:
+def test_control_plane_scale_up_failure_is_reported_as_blocker(
+    conditions: dict[str, tuple[str, str, str]], cause: str
+) -> None:
     row = control_plane_row(reporting(control_plane(), "v1beta2", **conditions), "v1alpha3")
     snapshot = assemble(rows("v1beta2", control_plane_machine(), control_plane=row), NOW)
     assert unfinished(snapshot, [Scope.CONTROL_PLANE])[0].partition("blocked: ")[2] == cause

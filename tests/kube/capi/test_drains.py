@@ -1,4 +1,4 @@
-"""After how long Cluster API goes on although a machine is not drained."""
+"""Parsing the node drain timeout, after which Cluster API proceeds with an undrained machine."""
 
 from typing import Any
 
@@ -22,13 +22,13 @@ def deployment(machine: dict[str, Any]) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("case", WRITTEN)
-def test_zero_and_nothing_are_for_ever(case: str) -> None:
+def test_drain_timeout_is_parsed_and_zero_or_absent_means_unlimited(case: str) -> None:
     version, machine, expected = WRITTEN[case]
     found = drain_timeout(deployment(machine), version)
     assert (None if found is None else found.total_seconds()) == expected
 
 
-def test_what_is_no_duration_is_told_with_its_place() -> None:
+def test_invalid_drain_timeout_error_names_the_field() -> None:
     with pytest.raises(Malformed) as caught:
         drain_timeout(deployment({"nodeDrainTimeout": "soon"}), "v1beta1")
     assert "nodeDrainTimeout is 'soon'" in str(caught.value)

@@ -1,4 +1,4 @@
-"""The Events of an act, as the API server takes them (events.k8s.io/v1)."""
+"""The Kubernetes Events (events.k8s.io/v1) created for remediation actions, long waits and the end of a run."""
 
 import io
 from datetime import UTC, datetime
@@ -29,7 +29,7 @@ PARAMETERS = Parameters(
 
 
 def announced(act: Act, parameters: Parameters = PARAMETERS, **more: Any) -> list[dict[str, Any]]:
-    """What is created for it, all in the Cluster's namespace."""
+    """Return the Events created for the remediation action, and assert that they are in the Cluster's namespace."""
     cluster = Mock(**{"served_version.return_value": "v1beta2", **more})
     snapshot = Mock(**{"cluster.uid": "uid-homelab"})
     snapshot.cluster.name = "homelab"
@@ -44,7 +44,7 @@ def regarding(kind: str, name: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize(("action", "verb"), [(Action.REBOOT, "Reboot"), (Action.DELETE, "Delete")])
-def test_an_act_is_told_of_its_machine_and_of_the_cluster(action: Action, verb: str) -> None:
+def test_remediation_creates_events_on_machine_and_cluster(action: Action, verb: str) -> None:
     act = Act(action, "w-1", "uid-w-1", AT, "run", "pool", 1, State.SENT, why="silent")
     common = {
         "apiVersion": "events.k8s.io/v1",
@@ -67,7 +67,7 @@ def test_an_act_is_told_of_its_machine_and_of_the_cluster(action: Action, verb: 
     ]
 
 
-def test_a_note_fits_and_an_event_that_is_refused_keeps_no_other_back() -> None:
+def test_event_fields_are_truncated_and_rejected_event_does_not_block_next() -> None:
     act = Act(Action.REBOOT, "w-1", "0123456789", AT, "run", "pool", 1, State.SENT, why="é" * 2_000)
     long = PARAMETERS.model_copy(update={"workflow_name": "r" * 200})
     first, second = announced(act, long, **{"create.side_effect": Forbidden("no")})
@@ -88,12 +88,10 @@ def test_a_note_fits_and_an_event_that_is_refused_keeps_no_other_back() -> None:
         ),
     ],
 )
-def test_the_end_of_a_run_is_told_once_in_the_words_of_its_log(
-    result: Result, reason: str, kind: str, note: str
-) -> None:
+def test_end_of_run_creates_one_event_with_status_message(result: Result, reason: str, kind: str, note: str) -> None:
     world = Simulation(cluster="homelab")
     own = Parameters(cluster_name="homelab", workflow_name="roll-1", workflow_namespace="argo", workflow_uid="uid-1")
-    for _ in range(2):  # its pod was lost, and another one says it again
+    for _ in range(2):  # the pod was lost, and its replacement reports the end again
         announce_end(world, world, own, result)
     (record,) = world.all("Event")
     assert isinstance(record, Stored)
@@ -102,7 +100,7 @@ def test_the_end_of_a_run_is_told_once_in_the_words_of_its_log(
     assert event["regarding"]["uid"] == world.get(CLUSTER, "default", "homelab")["metadata"]["uid"]
 
 
-def test_a_cluster_that_is_gone_has_no_event_and_keeps_nothing_back() -> None:
+def test_missing_cluster_gets_no_event_and_raises_no_error() -> None:
     world = Simulation(cluster="homelab")
     announce_end(world, world, Parameters(cluster_name="another"), Result(Exit.BUG, "gone"))
     assert world.all("Event") == []
@@ -110,7 +108,7 @@ def test_a_cluster_that_is_gone_has_no_event_and_keeps_nothing_back() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("uid", "events"), [("uid-1", 1), ("", 0)], ids=["in a pod", "on a laptop"])
-def test_why_a_run_stands_still_is_told_once_in_the_words_of_its_log(uid: str, events: int) -> None:
+def test_stalled_run_creates_one_event_with_logged_reason_only_in_a_pod(uid: str, events: int) -> None:
     world, log = Simulation(cluster="homelab", workers={"homelab-workers": 3}), io.StringIO()
     SCENARIOS["stuck-drain"].prepare(world)
     own = Parameters(cluster_name="homelab", workflow_name="roll-1", workflow_namespace="argo", workflow_uid=uid)

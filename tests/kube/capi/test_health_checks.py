@@ -31,15 +31,15 @@ STARTUP: dict[str, tuple[str, dict[str, Any], int | None]] = {
 
 
 @pytest.mark.parametrize("case", STARTUP)
-def test_how_long_a_machine_may_boot(case: str) -> None:
-    """Zero turns it off; ten minutes is Cluster API's own default."""
+def test_node_startup_timeout_is_parsed_in_both_api_versions(case: str) -> None:
+    """Zero disables the timeout. Cluster API's default is ten minutes."""
     version, spec, expected = STARTUP[case]
     found = health_check_row(check(spec), version).startup_timeout
     assert (None if found is None else int(found.total_seconds())) == expected
 
 
 @pytest.mark.parametrize("written", ["10", "10m x", "m10", "-5m", "m" * 41])
-def test_a_timeout_that_is_no_duration(written: str) -> None:
+def test_invalid_node_startup_timeout_raises_malformed(written: str) -> None:
     with pytest.raises(Malformed) as caught:
         health_check_row(check({"nodeStartupTimeout": written}), "v1beta1")
     told = f"nodeStartupTimeout is '{written[:40]}', expected a duration like 10m0s"
@@ -65,15 +65,15 @@ SELECTORS: dict[str, tuple[dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize("case", SELECTORS)
-def test_the_machines_of_a_selector(case: str) -> None:
-    """What is not known is taken to match: a check that may remediate is one to reckon with."""
+def test_selector_matches_machines_by_labels_and_expressions(case: str) -> None:
+    """An unknown operator counts as a match, because the MachineHealthCheck might remediate the machine."""
     selector, expected = SELECTORS[case]
     row = health_check_row(check({"selector": selector}), "v1beta2")
     machines = {"none": {"role": "x"}, "a": {"zone": "a"}, "b": {"zone": "b"}}
     assert [name for name, labels in machines.items() if selects(row, labels)] == expected.split()
 
 
-def test_the_checks_of_a_cluster_in_order_with_their_machines() -> None:
+def test_health_checks_of_cluster_are_sorted_and_list_selected_machines() -> None:
     only_a = {"selector": {"matchLabels": {"zone": "a"}}}
     rows = [
         health_check_row(item, "v1beta2")

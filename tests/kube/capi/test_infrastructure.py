@@ -1,4 +1,7 @@
-"""Which template an infrastructure machine was cloned from, or why that cannot be told: never an error."""
+"""Finding the template that an infrastructure machine was cloned from.
+
+An unreadable kind gives a reason, not an error.
+"""
 
 from collections.abc import Iterable
 
@@ -35,14 +38,14 @@ def eye(cluster: Plain) -> Infrastructure:
 
 
 def why(infrastructure: Infrastructure, named: Iterable[Reference] = (metal("a"),)) -> str:
-    """The only reason why nothing is found."""
+    """Assert that no template is found, and return the single reason."""
     found, (reason,) = infrastructure.origins(named)
     assert found == {}
     return reason
 
 
 def test_machines_of_several_kinds_are_found_with_their_templates() -> None:
-    """A reference without a name means its kind alone; one that does not exist is none."""
+    """A reference without a name stands only for its kind. A reference to a missing object is skipped."""
     cluster = Plain(infrastructure_machine("a"), infrastructure_machine("a", "DevMachine", template="dev-1"))
     named = [metal(), metal("a"), metal("gone"), metal("a", "DevMachine")]
     found, reasons = eye(cluster).origins(named)
@@ -58,14 +61,14 @@ def test_machines_of_several_kinds_are_found_with_their_templates() -> None:
     ]
 
 
-def test_what_cannot_be_read_of_one_kind_keeps_no_other_back() -> None:
+def test_unreadable_kind_does_not_block_other_kinds() -> None:
     cluster = Plain(infrastructure_machine("a"))
     found, (reason,) = eye(cluster).origins([metal("b", "Secret"), metal("a")])
     assert found.keys() == {metal("a")}
     assert says(reason, f"Secret.{INFRASTRUCTURE} of b", "not read")
 
 
-def test_permissions_are_asked_for_once_and_named_when_they_are_missing() -> None:
+def test_permissions_are_checked_once_and_missing_ones_are_named() -> None:
     cluster = Plain()
     mine = eye(cluster)
     mine.origins([metal()])
@@ -82,7 +85,7 @@ def test_permissions_are_asked_for_once_and_named_when_they_are_missing() -> Non
     assert mine.origins([metal()]) == ({}, ())
 
 
-def test_a_permission_that_is_taken_away_is_asked_for_again() -> None:
+def test_permissions_are_rechecked_after_forbidden_list() -> None:
     cluster = Plain()
     mine = eye(cluster)
     cluster.fails = {LIST: Forbidden("no")}
@@ -91,18 +94,18 @@ def test_a_permission_that_is_taken_away_is_asked_for_again() -> None:
 
 
 @pytest.mark.parametrize(("said", "version"), [("v1beta7", "v1beta7"), ("", "…")])
-def test_a_kind_that_is_not_served_names_its_provider_and_the_version_of_the_reference(said: str, version: str) -> None:
+def test_unserved_kind_reason_names_provider_and_referenced_version(said: str, version: str) -> None:
     assert says(why(eye(Plain(version="")), [metal("a", version=said)]), "provider of MetalMachine", LINE % version)
 
 
-def test_a_version_that_goes_between_two_questions_is_asked_for_anew() -> None:
+def test_version_removed_between_discovery_and_list_is_rediscovered() -> None:
     cluster = Plain()
     cluster.fails = {LIST: NotServed("v1alpha3 has gone")}
     assert says(why(eye(cluster)), PLURAL, "v1alpha3 has gone", "provider of MetalMachine", LINE % "v1alpha3")
     assert cluster.forgotten() == [DISCOVER, *MAY, LIST, DISCOVER, LIST]
 
 
-def test_an_outage_is_no_property_of_a_kind() -> None:
+def test_api_outage_raises_instead_of_marking_kind_unreadable() -> None:
     cluster = Plain()
     cluster.fails = {LIST: Unreachable("later")}
     with pytest.raises(Unreachable):

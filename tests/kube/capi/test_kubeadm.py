@@ -38,18 +38,18 @@ def spread(lab: Kubeadm, *domains: str) -> None:
         lab.named(f"cp-{number}")["spec"]["failureDomain"] = domain
 
 
-def test_a_settled_cluster_is_read_without_a_talos_kind(lab: Kubeadm) -> None:
+def test_converged_kubeadm_cluster_is_read_without_talos_or_config_requests(lab: Kubeadm) -> None:
     assert decision(lab.look()) == "converged"
     assert [each for each in lab.asked if "talos" in each or "config" in each] == []
 
 
-def test_the_default_surge_is_refused(lab: Kubeadm) -> None:
+def test_default_max_surge_is_refused(lab: Kubeadm) -> None:
     lab.kcp["spec"] |= {"rollout": None, "rolloutStrategy": None}
     lab.outdate()
     assert refused_by(lab.look()) == ["max-surge"]
 
 
-def test_outdated_is_what_the_controller_reports(lab: Kubeadm) -> None:
+def test_outdated_machines_follow_up_to_date_condition(lab: Kubeadm) -> None:
     lab.outdate("cp-2")
     lab.report("cp-3", "Updating", UpToDate="False")
     assert outdated(lab) == ["cp-2"]
@@ -76,7 +76,9 @@ def test_conditions_of_an_earlier_generation_neither_converge_nor_permit(lab: Ku
 
 
 @pytest.mark.parametrize(("name", "change"), [("cp-2", {"UpToDate": None}), ("homelab-cp", {"RollingOut": "True"})])
-def test_an_incomplete_report_is_not_converged(lab: Kubeadm, name: str, change: dict[str, str]) -> None:
+def test_not_converged_while_up_to_date_is_missing_or_rolling_out_is_true(
+    lab: Kubeadm, name: str, change: dict[str, str]
+) -> None:
     lab.report(name, **change)
     assert decision(lab.look()) == "roll"
 
@@ -89,7 +91,7 @@ def test_no_permit_unless_etcd_and_the_components_are_healthy(lab: Kubeadm, cond
     assert permitted(lab.look()) == []
 
 
-def test_external_etcd_has_no_condition(lab: Kubeadm) -> None:
+def test_external_etcd_needs_no_etcd_condition_for_permit(lab: Kubeadm) -> None:
     lab.kcp["spec"]["kubeadmConfigSpec"] = {"clusterConfiguration": {"etcd": {"external": {"endpoints": ["e"]}}}}
     lab.report("homelab-cp", EtcdClusterHealthy=None)
     lab.outdate()
@@ -113,7 +115,7 @@ def test_the_permit_follows_the_failure_domains(lab: Kubeadm, domains: str, old:
     assert permitted(lab.look()) == [expected]
 
 
-def test_a_marked_machine_goes_first_and_an_outdated_one_before_a_current_one(lab: Kubeadm) -> None:
+def test_delete_annotated_machine_goes_first_and_outdated_one_wins_among_them(lab: Kubeadm) -> None:
     lab.outdate("cp-1", "cp-3")
     mark(lab, "cp-2")
     assert permitted(lab.look()) == ["cp-2"]
@@ -129,7 +131,7 @@ def test_a_broken_machine_goes_first_if_all_other_members_are_healthy(lab: Kubea
     assert permitted(lab.look()) == []
 
 
-def test_a_replacement_that_never_joined_needs_the_annotation(lab: Kubeadm) -> None:
+def test_replacement_that_never_joined_needs_delete_machine_annotation(lab: Kubeadm) -> None:
     lab.outdate()
     del lab.named("cp-3")["status"]["nodeRef"]
     lab.report("cp-3", Ready="False", EtcdMemberHealthy="Unknown")
@@ -162,7 +164,7 @@ def test_a_scale_down_needs_a_permit_for_each_machine(lab: Kubeadm) -> None:
     assert (decision(lab.look()), permitted(lab.look())) == ("roll", ["cp-3"])
 
 
-def test_only_its_own_remediation_departs_without_a_permit(lab: Kubeadm) -> None:
+def test_only_kcp_remediation_may_delete_machine_without_permit(lab: Kubeadm) -> None:
     lab.named("cp-2")["metadata"]["deletionTimestamp"] = "2026-01-01T23:59:00Z"
     lab.report("cp-2", HealthCheckSucceeded="False")
     assert [machine.name for machine in unpermitted(lab.look().snapshot)] == ["cp-2"]
@@ -170,7 +172,7 @@ def test_only_its_own_remediation_departs_without_a_permit(lab: Kubeadm) -> None
     assert unpermitted(lab.look().snapshot) == []
 
 
-def test_no_worker_goes_that_kubeadm_could_not_replace(lab: Kubeadm) -> None:
+def test_no_worker_permit_when_version_skew_prevents_replacement(lab: Kubeadm) -> None:
     lab.roll_workers(OLD)
     lab.set_control_plane_version(NEW)
     assert permitted(lab.look()) == ["set-1"]

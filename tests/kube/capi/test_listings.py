@@ -1,4 +1,4 @@
-"""What is kept of a list, when it is asked for again, and what is asked for by name."""
+"""The list cache: what it keeps, when it relists, and when it gets objects by name."""
 
 from typing import Any
 
@@ -25,7 +25,7 @@ def name(item: Object, version: str) -> str:
 
 
 def keyed(item: Object, version: str) -> tuple[str, str]:
-    """A row of `named`: key and value."""
+    """Return the (key, value) pair that `Listings.named` expects for an object."""
     return name(item, version), version
 
 
@@ -34,7 +34,7 @@ def without_label(item: dict[str, Any]) -> dict[str, Any]:
     return item
 
 
-def test_a_kind_is_listed_once_until_it_is_forgotten() -> None:
+def test_list_is_cached_until_kind_is_invalidated() -> None:
     cluster = Plain(machine(name="w-1"), machine_set())
     mine = listings(cluster)
     assert mine.kinds == set()
@@ -50,14 +50,14 @@ def test_a_kind_is_listed_once_until_it_is_forgotten() -> None:
     assert cluster.forgotten() == [LISTED]
 
 
-def test_a_list_goes_by_the_label_of_the_cluster_or_by_those_that_are_given() -> None:
-    """A MachineHealthCheck needs no label of its Cluster: `""` lists all of the namespace."""
+def test_list_selects_by_cluster_label_unless_labels_are_given() -> None:
+    """A MachineHealthCheck need not have its Cluster's label, so `""` lists the whole namespace."""
     cluster = Plain(machine(name="w-1"), without_label(machine(name="w-2")))
     assert listings(cluster).all(MACHINE, name) == ["w-1"]
     assert listings(cluster).all(MACHINE, name, labels="") == ["w-1", "w-2"]
 
 
-def test_a_list_is_one_more_for_the_pace() -> None:
+def test_only_uncached_list_counts_against_rate_limit() -> None:
     pace = Pace(1, 60, lambda: 0.0)
     mine = listings(Plain(), pace)
     mine.all(MACHINE, name)
@@ -69,7 +69,7 @@ def test_a_list_is_one_more_for_the_pace() -> None:
     ("needed", "asked"),
     [(set(), []), ({"w-1"}, []), ({"w-1", "w-2"}, []), ({"w-1", "w-3"}, [LISTED]), ({"w-1", "w-2", "w-3"}, [LISTED])],
 )
-def test_what_another_row_refers_to_is_listed_again_when_it_is_newer(needed: set[str], asked: list[str]) -> None:
+def test_cached_list_is_refreshed_when_referenced_object_is_missing(needed: set[str], asked: list[str]) -> None:
     cluster = Plain(machine(name="w-1"), machine(name="w-2"))
     mine = listings(cluster)
     mine.all(MACHINE, name)
@@ -79,22 +79,25 @@ def test_what_another_row_refers_to_is_listed_again_when_it_is_newer(needed: set
     assert (found, cluster.forgotten()) == (["w-1", "w-2", "w-3"] if asked else ["w-1", "w-2"], asked)
 
 
-def test_a_list_of_this_very_look_is_not_asked_for_twice() -> None:
-    """What it lacks does not exist: an owner may be gone, and every look would list it again."""
+def test_list_fetched_in_same_poll_is_not_refetched() -> None:
+    """An object missing from a fresh list does not exist.
+
+    Otherwise a deleted owner would cost every poll a second list.
+    """
     cluster = Plain(machine(name="w-1"))
     assert listings(cluster).complete(MACHINE, name, lambda row: row, {"w-9"}) == ["w-1"]
     assert cluster.asked == [LISTED]
 
 
-def test_what_a_list_lacks_is_asked_for_by_name_in_order_and_may_be_gone() -> None:
+def test_objects_missing_from_list_are_fetched_by_name_and_may_not_exist() -> None:
     cluster = Plain(machine(name="a"), without_label(machine(name="c")), without_label(machine("v1beta1", "b")))
     needed = {one: one for one in ("d", "c", "b", "a")}
     assert listings(cluster).named(MACHINE, keyed, needed) == {"a": "v1beta2", "b": "v1beta1", "c": "v1beta2"}
     assert cluster.asked == [LISTED, *(f"get machines {one} in fleet" for one in "bcd")]
 
 
-def test_only_an_object_that_has_moved_is_read_again() -> None:
-    """Its UID, its resourceVersion or the API version that it came at."""
+def test_only_changed_objects_are_parsed_again() -> None:
+    """An object has changed if its UID, resourceVersion or API version differs."""
     cluster = Plain(*(machine(name=one) for one in ("same", "moved", "made-anew", "upgraded")))
     mine = listings(cluster)
     read: list[str] = []
@@ -118,7 +121,7 @@ def test_only_an_object_that_has_moved_is_read_again() -> None:
     assert again() == []
 
 
-def test_an_object_of_a_version_that_nobody_here_can_read_is_malformed() -> None:
+def test_unsupported_api_version_raises_malformed() -> None:
     assert served_at(machine("v1beta1"), MACHINE) == "v1beta1"
     assert served_at({"apiVersion": "v1"}, Kind("Node", "", "nodes", ("v1",))) == "v1", "the core group has no name"
     with pytest.raises(Malformed) as caught:

@@ -1,4 +1,4 @@
-"""Whether a look sees how a machine is: Ready, down, or out of sight, in both API versions."""
+"""Parsing a machine's readiness in both API versions: Ready, not Ready, or stale."""
 
 from typing import Any
 
@@ -26,7 +26,7 @@ def sight(wire: dict[str, Any], version: str) -> Sight:
 
 @BOTH
 def test_a_dead_node_is_not_ready_in_either_version(version: str) -> None:
-    """v1beta1's own Ready stays True when the Node dies: it must not be read."""
+    """The v1beta1 Ready condition stays True when the Node dies, so it must not be used."""
     dead = {"Ready": ("False", "NotReady"), "NodeHealthy": ("False", "NodeNotHealthy")}
     found = sight(machine(version, seen=dead), version)
     assert found.ready.status is Ready.FALSE
@@ -42,7 +42,7 @@ def test_a_missing_condition_is_unknown_and_not_stale(version: str) -> None:
 
 @pytest.mark.parametrize("reason", ["ConnectionDown", "InternalError", "InspectionFailed"])
 @BOTH
-def test_unseen_is_dark(version: str, reason: str) -> None:
+def test_status_is_stale_when_cluster_api_cannot_inspect_node(version: str, reason: str) -> None:
     unseen = {"Ready": ("Unknown", "ReadyUnknown"), "NodeHealthy": ("Unknown", reason)}
     found = sight(machine(version, seen=unseen), version)
     assert found.stale
@@ -50,8 +50,8 @@ def test_unseen_is_dark(version: str, reason: str) -> None:
 
 
 @BOTH
-def test_a_machine_that_has_no_node_yet_is_down_and_not_out_of_sight(version: str) -> None:
-    """Cluster API has nothing to inspect: it says so from the beginning, and for ever of a machine that hangs."""
+def test_machine_without_node_is_not_stale(version: str) -> None:
+    """Without a Node, Cluster API reports InspectionFailed from the start, and forever if the machine hangs."""
     waits = {"Ready": ("Unknown", "ReadyUnknown"), "NodeHealthy": ("Unknown", "InspectionFailed")}
     item = machine(version, seen=waits)
     del item["status"]["nodeRef"]
@@ -65,24 +65,24 @@ def test_a_node_that_reports_nothing_is_not_stale(version: str) -> None:
 
 
 @BOTH
-def test_a_status_older_than_the_spec_is_dark(version: str) -> None:
+def test_status_older_than_spec_is_stale(version: str) -> None:
     assert sight(machine(version, generation=2), version).stale
 
 
-def test_of_two_conditions_of_one_type_the_worst_counts() -> None:
+def test_worst_of_duplicate_conditions_wins() -> None:
     wire = machine()
     wire["status"]["conditions"] += conditions(Ready=("False", "NotReady"))
     assert sight(wire, "v1beta2").ready.status is Ready.FALSE
 
 
 @BOTH
-def test_available_is_a_condition_of_its_own(version: str) -> None:
+def test_available_is_read_independently_of_ready(version: str) -> None:
     seen = {**HEALTHY, "Available": ("False", "WaitingForMinReadySeconds")}
     found = sight(machine(version, seen=seen), version)
     assert (found.ready.status, found.available) == (Ready.TRUE, Ready.FALSE)
 
 
-def test_before_cluster_api_1_9_the_node_may_stand_in() -> None:
+def test_node_healthy_is_readiness_fallback_before_cluster_api_1_9() -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = conditions(Ready=("True", ""), NodeHealthy=("False", "NodeProvisioning"))
     row = machine_row(wire, "v1beta1")
@@ -92,6 +92,6 @@ def test_before_cluster_api_1_9_the_node_may_stand_in() -> None:
     assert (row.stand_in.ready.status, row.stand_in.available) == (Ready.FALSE, Ready.FALSE)
 
 
-def test_at_v1beta2_nothing_stands_in() -> None:
+def test_v1beta2_has_no_fallback_to_legacy_conditions() -> None:
     row = machine_row(before_the_upgrade(machine("v1beta2")), "v1beta2")
     assert (row.sight, row.stand_in, row.only_old_conditions) == (None, None, True)

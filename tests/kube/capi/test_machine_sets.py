@@ -1,4 +1,4 @@
-"""Which MachineSet is the current one: Cluster API's own choice, told apart from the code that makes it."""
+"""Selecting the current MachineSet, checked against an independent model of Cluster API's choice."""
 
 from datetime import UTC, datetime, timedelta
 from functools import cmp_to_key
@@ -23,7 +23,7 @@ def stamp(hours: float) -> str:
 
 
 def one(name: str, version: str = "v1beta2", made: float = 0, kubernetes: str = "v1.35.0", **spec: Any) -> PoolRow:
-    """A MachineSet that was made so many hours after the start."""
+    """Return a MachineSet row created `made` hours after `START`."""
     wire = machine_set(version, name, template=template(kubernetes, api=version), **spec)
     wire["metadata"]["creationTimestamp"] = stamp(made)
     wire["status"]["replicas"] = wire["spec"]["replicas"]
@@ -55,7 +55,7 @@ def test_of_equal_sets_the_largest_is_current_then_the_oldest_then_the_first_by_
 
 
 @BOTH
-def test_the_machines_of_a_twin_are_told_why(version: str) -> None:
+def test_duplicate_machine_set_reason_names_the_current_set(version: str) -> None:
     twin, taken = one("a", version, replicas=1), one("b", version, replicas=2)
     md = wanted(version)
     why = reasons(md, (twin, taken), NOW)
@@ -68,16 +68,16 @@ def test_the_machines_of_a_twin_are_told_why(version: str) -> None:
     ("after", "expected"), [(None, ["old"]), (1, ["young"]), (2, ["young"]), (2.5, []), (6, []), (6.001, ["old"])]
 )
 @BOTH
-def test_rollout_after_outruns_older_sets_from_its_instant_on(
+def test_rollout_after_outdates_older_machine_sets_once_reached(
     version: str, after: float | None, expected: list[str]
 ) -> None:
-    """A set that was made at that very second is young enough."""
+    """A MachineSet created exactly at `rollout.after` is still current."""
     old, young = one("old", version, replicas=3), one("young", version, made=2, replicas=1)
     assert current(wanted(version, after), old, young) == expected
 
 
 @BOTH
-def test_an_outrun_set_says_so_and_is_no_older_template(version: str) -> None:
+def test_machine_set_outdated_by_rollout_after_reports_that_reason(version: str) -> None:
     md, old = wanted(version, 1), one("old", version)
     why = reasons(md, (old,), NOW)
     assert says(why[old.uid], "MachineSet old", f"rollout.after {stamp(1)}")
@@ -87,7 +87,7 @@ def test_an_outrun_set_says_so_and_is_no_older_template(version: str) -> None:
 
 
 @BOTH
-def test_a_changed_secret_is_another_template(version: str) -> None:
+def test_changed_data_secret_name_outdates_machine_set(version: str) -> None:
     wire = deployment(version)
     wire["spec"]["template"]["spec"]["bootstrap"] = {"dataSecretName": "new"}
     set_wire = machine_set(version)
@@ -96,11 +96,11 @@ def test_a_changed_secret_is_another_template(version: str) -> None:
     assert reasons(md, (only,), NOW)[only.uid] == ("dataSecretName old, wanted new",)
 
 
-def test_without_a_set_there_is_no_current_one() -> None:
+def test_deployment_without_machine_set_is_unfinished() -> None:
     assert says(unfinished(wanted(), (), {}), "no MachineSet")
 
 
-def test_the_current_set_and_empty_ones_are_finished() -> None:
+def test_deployment_is_finished_when_all_other_machine_sets_are_empty() -> None:
     sets = (one("new"), one("old", kubernetes="v1.34.0", replicas=0), one("twin", replicas=0))
     assert unfinished(wanted(), sets, reasons(wanted(), sets, NOW)) == ()
 
@@ -109,7 +109,9 @@ def test_the_current_set_and_empty_ones_are_finished() -> None:
 
 
 def taken_by_cluster_api(md: PoolRow, sets: list[PoolRow], now: datetime) -> PoolRow | None:
-    """Retold from FindNewAndOldMachineSets of Cluster API v1.14.2, with its own comparison."""
+    """Return the MachineSet that Cluster API v1.14.2 would pick, following FindNewAndOldMachineSets
+    and its sort order.
+    """
 
     def less(one: PoolRow, other: PoolRow) -> bool:
         if one.replicas == other.replicas:
@@ -133,7 +135,7 @@ SET = st.tuples(st.integers(0, 3), st.sampled_from(["v1.35.0", "v1.34.0"]), st.i
 
 @pytest.mark.thorough
 @given(sets=st.lists(SET, max_size=5), after=st.none() | st.integers(0, 4), now=st.integers(0, 4))
-def test_exactly_the_set_that_cluster_api_takes_is_current(
+def test_current_machine_set_matches_cluster_api_algorithm(
     sets: list[tuple[int, str, int]], after: int | None, now: int
 ) -> None:
     rows = [

@@ -1,4 +1,4 @@
-"""What a Machine says of itself beyond being Ready: every sign alone, in the words that people read."""
+"""Parsing each Machine status signal other than readiness, and the messages produced for it."""
 
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -20,7 +20,7 @@ CUT = f"{'x' * 199}…"
 
 
 @BOTH
-def test_a_healthy_control_plane_machine(version: str) -> None:
+def test_healthy_control_plane_machine_parses_to_expected_row(version: str) -> None:
     assert machine_row(control_plane_machine(version), version) == MachineRow(
         name="cp-1",
         uid="uid-cp-1",
@@ -55,7 +55,7 @@ def test_a_healthy_control_plane_machine(version: str) -> None:
 
 
 def with_message(kind: str, status: str, reason: str, message: str) -> dict[str, Any]:
-    """A Machine with this condition alone."""
+    """Return a Machine that has only this condition."""
     wire = machine()
     wire["status"]["conditions"] = conditions(**{kind: (status, reason)})
     wire["status"]["conditions"][0]["message"] = message
@@ -71,7 +71,7 @@ def with_message(kind: str, status: str, reason: str, message: str) -> dict[str,
         ("False", "NotDeleting", "", ""),
     ],
 )
-def test_a_deletion_tells_how_far_it_is_once_the_controller_has_begun(
+def test_deletion_progress_is_read_once_controller_starts_deleting(
     status: str, reason: str, message: str, deletion: str
 ) -> None:
     wire = with_message("Deleting", status, reason, message)
@@ -81,7 +81,7 @@ def test_a_deletion_tells_how_far_it_is_once_the_controller_has_begun(
     assert (row.deletion, row.deleting_since) == (deletion, CREATED + timedelta(hours=1))
 
 
-def test_two_hundred_characters_of_a_condition_are_kept() -> None:
+def test_condition_message_is_truncated_to_200_characters() -> None:
     unmet = with_message("Settled", "False", "", LONG)
     assert machine_row(unmet, "v1beta2", ("Settled",)).unmet == (f"Settled is False: {CUT}",)
     awaited = with_message("NodeHealthy", "Unknown", "", LONG)
@@ -93,7 +93,7 @@ def test_two_hundred_characters_of_a_condition_are_kept() -> None:
 
 @BOTH
 @pytest.mark.parametrize("kind", ["OwnerRemediated", "HealthCheckSucceeded", "ExternallyRemediated"])
-def test_a_health_check_claims_a_machine_by_a_condition_that_is_false(version: str, kind: str) -> None:
+def test_false_health_check_condition_blocks_remediation(version: str, kind: str) -> None:
     def claims(status: str) -> tuple[str, ...]:
         return machine_row(machine(version, seen={**HEALTHY, kind: (status, "")}), version).remediation_blocked_by
 
@@ -117,13 +117,13 @@ def test_a_status_is_stale_when_it_is_older_than_the_spec(
 
 
 def test_a_machine_that_has_never_been_ready_is_not_stale() -> None:
-    """There is no earlier state that might still hold."""
+    """Without a Ready condition there is no earlier state to fall back on."""
     row = machine_row(machine(generation=2, seen={"NodeHealthy": ("Unknown", "")}), "v1beta2")
     assert row.sight == Sight()
 
 
 @pytest.mark.parametrize(("ready", "healthy"), [("ConnectionDown", ""), ("", "ConnectionDown")])
-def test_either_condition_tells_that_the_connection_is_down_while_ready_is_unknown(ready: str, healthy: str) -> None:
+def test_connection_down_is_read_from_either_condition_only_while_ready_is_unknown(ready: str, healthy: str) -> None:
     def seen(status: str) -> tuple[bool, bool]:
         found = {"Ready": (status, ready), "NodeHealthy": ("Unknown", healthy)}
         sight = machine_row(machine(seen=found), "v1beta2").sight
@@ -134,7 +134,7 @@ def test_either_condition_tells_that_the_connection_is_down_while_ready_is_unkno
     assert seen("False") == (False, False)
 
 
-def test_what_stands_in_before_cluster_api_1_9_is_the_health_of_the_node() -> None:
+def test_readiness_fallback_before_cluster_api_1_9_uses_node_healthy() -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = conditions(Ready=("False", "x"), NodeHealthy=("True", "y"))
     row = machine_row(wire, "v1beta1")
@@ -147,7 +147,7 @@ def test_what_stands_in_before_cluster_api_1_9_is_the_health_of_the_node() -> No
 
 @pytest.mark.parametrize(("provisioned", "ready"), [(True, True), (False, False), (None, False)])
 @BOTH
-def test_the_infrastructure_is_ready_when_it_says_so(version: str, provisioned: bool | None, ready: bool) -> None:
+def test_infrastructure_ready_follows_provisioned_field(version: str, provisioned: bool | None, ready: bool) -> None:
     wire = machine(version)
     if version == "v1beta2":
         wire["status"]["initialization"] = {"infrastructureProvisioned": provisioned}
@@ -158,15 +158,15 @@ def test_the_infrastructure_is_ready_when_it_says_so(version: str, provisioned: 
 
 @BOTH
 def test_infrastructure_that_broke_after_it_was_provisioned_is_not_ready(version: str) -> None:
-    """Cluster API never takes `infrastructureProvisioned` back."""
+    """Cluster API never resets `infrastructureProvisioned`."""
     assert machine_row(machine(version), version).infrastructure_ready
     broken = {**HEALTHY, "InfrastructureReady": ("False", "ServerBroken")}
     assert not machine_row(machine(version, seen=broken), version).infrastructure_ready
 
 
 @BOTH
-def test_a_healthy_node_behind_a_closed_gate_is_left_alone(version: str) -> None:
-    """Its storage is being rebuilt, for hours: a reboot would begin it anew, a delete could take the last good copy."""
+def test_ready_node_with_failing_readiness_gate_blocks_remediation(version: str) -> None:
+    """Storage may take hours to rebuild. A reboot would restart that, and a delete could destroy the last good copy."""
     assert machine_row(machine(version), version).remediation_blocked_by == ()
     gated = {**HEALTHY, "Ready": ("False", "NotReady"), "StorageSettled": ("False", "Rebuilding")}
     (why,) = machine_row(machine(version, seen=gated), version).remediation_blocked_by
@@ -176,8 +176,8 @@ def test_a_healthy_node_behind_a_closed_gate_is_left_alone(version: str) -> None
 
 
 @BOTH
-def test_a_node_that_is_ready_under_pressure_is_left_alone(version: str) -> None:
-    """Its disk is full, and it serves: Ready is False by the pressure alone."""
+def test_ready_node_under_pressure_blocks_remediation(version: str) -> None:
+    """A Node with a full disk still serves. The Machine is not Ready only because of the pressure."""
     full = {**HEALTHY, "Ready": ("False", "NotReady"), "NodeHealthy": ("False", "NodeNotHealthy")}
     (why,) = machine_row(machine(version, seen=full), version).remediation_blocked_by
     assert why.startswith("its Node is Ready")
@@ -210,15 +210,15 @@ def test_a_kubelet_is_silent_when_its_node_is_unknown_or_gone(
 
 
 @pytest.mark.parametrize(("status", "silent"), [("Unknown", True), ("False", False)])
-def test_an_older_cluster_api_tells_of_the_kubelet_in_node_healthy(status: str, silent: bool) -> None:
+def test_silent_kubelet_is_read_from_node_healthy_on_older_cluster_api(status: str, silent: bool) -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = [{"type": "NodeHealthy", "status": status}]
     assert machine_row(wire, "v1beta1").kubelet_silent is silent
 
 
 @BOTH
-def test_a_mark_that_no_owner_heeds_claims_nothing(version: str) -> None:
-    """A TalosControlPlane does nothing about a MachineHealthCheck's marks; an external remediation does."""
+def test_talos_control_plane_remediation_is_blocked_only_by_external_remediation(version: str) -> None:
+    """A TalosControlPlane ignores a MachineHealthCheck's conditions, but an external remediation acts on them."""
 
     def claims(kind: str) -> int:
         seen = {**HEALTHY, kind: ("False", "")}
@@ -229,6 +229,6 @@ def test_a_mark_that_no_owner_heeds_claims_nothing(version: str) -> None:
 
 @BOTH
 @pytest.mark.parametrize("mark", ["skip-remediation", "remediate-machine", "delete-machine"])
-def test_a_person_claims_a_machine_by_an_annotation(version: str, mark: str) -> None:
+def test_user_annotations_block_remediation(version: str, mark: str) -> None:
     found = machine_row(machine(version, annotations={f"{LABEL}{mark}": ""}), version)
     assert found.remediation_blocked_by == (f"it carries the annotation {LABEL}{mark}",)

@@ -1,4 +1,4 @@
-"""The last look before an act: whatever somebody has changed since the machine was looked at forbids it."""
+"""The final re-read before a remediation action: a relevant change since the last poll blocks the action."""
 
 from collections.abc import Callable
 from typing import Any
@@ -20,7 +20,7 @@ PAUSED = "cluster.x-k8s.io/paused"
 
 
 def why(change: Change, pool: Pool = WORKERS) -> str | None:
-    """After this change of what the API server has."""
+    """Apply the change to the API objects, and return why the action is now blocked, or None."""
     made = (wire.cluster(), wire.control_plane(), wire.deployment(), wire.machine())
     objects = {each["kind"]: each for each in made}
     change(objects)
@@ -44,7 +44,7 @@ def changed(kind: str, part: str, **fields: Any) -> Change:
 
 
 @pytest.mark.parametrize("pool", [CP, WORKERS], ids=str)
-def test_what_is_as_it_was_may_be_acted_upon(pool: Pool) -> None:
+def test_remediation_is_allowed_when_nothing_changed(pool: Pool) -> None:
     assert why(lambda objects: None, pool) is None
 
 
@@ -64,5 +64,5 @@ def test_what_is_as_it_was_may_be_acted_upon(pool: Pool) -> None:
         (changed("Machine", "metadata", resourceVersion="11"), CP, "Machine w-1 has changed since the last poll"),
     ],
 )  # fmt: skip
-def test_what_has_changed_is_said(change: Change, pool: Pool, said: str | None) -> None:
+def test_change_since_last_poll_blocks_remediation_with_reason(change: Change, pool: Pool, said: str | None) -> None:
     assert why(change, pool) == said

@@ -1,4 +1,4 @@
-"""One look through the real client at an API server that changes under it."""
+"""Polling with the real client against a fake API server whose objects change."""
 
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
@@ -35,7 +35,7 @@ NAMES = ("cp-1", "cp-2", "cp-3")
 
 
 def homelab(version: str) -> Objects:
-    """Three control-plane machines, three workers; nothing to do."""
+    """Return the objects of a converged cluster with three control-plane machines and three workers."""
     workers = [machine(version, f"w-{number}") for number in (1, 2, 3)]
     return {
         f"{CAPI}/{version}/clusters": [cluster(version)],
@@ -78,7 +78,7 @@ def plane(snapshot: Snapshot) -> Pool:
 
 
 def wants(server: Served, kind: str = "DevMachine", group: str = INFRASTRUCTURE, name: str = "dev-1") -> None:
-    """A commit changes the control plane's infrastructure template."""
+    """Change the control plane's infrastructure template, as a commit would."""
     wanted = {"apiVersion": f"{group}/v1beta2", "kind": f"{kind}Template", "name": name}
     server.objects[PLANES] = [control_plane(infrastructureTemplate=wanted)]
 
@@ -97,7 +97,9 @@ def test_both_versions_give_the_same_snapshot(serve: Serve, clock: StandingClock
 
 @pytest.mark.thorough
 @BOTH
-def test_machines_of_both_kinds_are_compared_in_mid_roll(version: str, serve: Serve, clock: StandingClock) -> None:
+def test_old_and_new_infrastructure_kinds_are_compared_during_rollout(
+    version: str, serve: Serve, clock: StandingClock
+) -> None:
     server = serve(version, **{DEV: [infrastructure_machine("cp-1-metal", "DevMachine", "v1beta2", "dev-1")]})
     wants(server)
     new = server.objects[f"{CAPI}/{version}/machines"][0]
@@ -107,7 +109,7 @@ def test_machines_of_both_kinds_are_compared_in_mid_roll(version: str, serve: Se
 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch"])
-def test_a_kind_that_is_not_granted_is_unknown_and_never_an_error(
+def test_forbidden_infrastructure_kind_marks_pool_unknown_without_error(
     verb: str, serve: Serve, clock: StandingClock
 ) -> None:
     server = serve(**{DEV: [infrastructure_machine("other", "DevMachine", "v1beta2")]})
@@ -120,7 +122,7 @@ def test_a_kind_that_is_not_granted_is_unknown_and_never_an_error(
     assert not any(kind.name == "DevMachine" for kind in eye.kinds), "nobody watches what may not be read"
 
 
-def test_a_kind_is_asked_for_again_when_everything_is_listed(serve: Serve, clock: StandingClock) -> None:
+def test_forbidden_kind_is_retried_only_at_full_relist(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     server.denied.add(("list", "metalmachines"))
     eye = observer(server, clock)
@@ -134,7 +136,7 @@ def test_a_kind_is_asked_for_again_when_everything_is_listed(serve: Serve, clock
     assert (plane(seen).unknown, outdated(seen)) == ((), {})
 
 
-def test_a_kind_that_is_taken_away_in_mid_run_is_unknown(serve: Serve, clock: StandingClock) -> None:
+def test_permission_revoked_during_run_marks_pool_unknown(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     eye = observer(server, clock)
     assert not plane(eye.look()).unknown
@@ -144,7 +146,7 @@ def test_a_kind_that_is_taken_away_in_mid_run_is_unknown(serve: Serve, clock: St
 
 
 @BOTH
-def test_a_kind_that_is_not_served_is_unknown_and_names_what_to_install(
+def test_unserved_kind_marks_pool_unknown_and_names_provider_to_install(
     version: str, serve: Serve, clock: StandingClock
 ) -> None:
     server = serve(version)
@@ -161,10 +163,10 @@ def test_a_kind_that_is_not_served_is_unknown_and_names_what_to_install(
 @pytest.mark.parametrize(
     ("group", "kind"), [("", "Secret"), (INFRASTRUCTURE, "Secret"), ("rbac.authorization.k8s.io", "Role"), ("*", "X")]
 )
-def test_what_is_no_infrastructure_is_not_read_whatever_names_it(
+def test_infrastructure_ref_to_non_infrastructure_kind_is_never_read(
     group: str, kind: str, serve: Serve, clock: StandingClock
 ) -> None:
-    """A Machine is somebody's text; `plan` runs with the rights of a person."""
+    """A Machine's spec is untrusted input, and `plan` runs with the user's own permissions."""
     server = serve()
     server.objects[f"{CAPI}/v1beta2/machines"][0]["spec"]["infrastructureRef"] = {
         "apiGroup": group, "kind": kind, "name": "cluster-talosconfig"
@@ -174,7 +176,7 @@ def test_what_is_no_infrastructure_is_not_read_whatever_names_it(
     assert {request.path for request in server.seen if "secret" in request.path.lower()} == set()
 
 
-def test_the_resource_of_a_kind_is_what_discovery_says(serve: Serve, clock: StandingClock) -> None:
+def test_resource_name_of_kind_comes_from_discovery(serve: Serve, clock: StandingClock) -> None:
     path = f"{INFRASTRUCTURE}/v1/boxen"
     server = serve(**{path: [infrastructure_machine("cp-1-metal", "Box", "v1", "box-0")]})
     box = reference("v1beta2", INFRASTRUCTURE, "Box", "cp-1-metal")
@@ -203,7 +205,7 @@ def test_another_served_version_of_an_infrastructure_kind_is_followed(serve: Ser
 
 
 def test_an_object_that_lost_its_label_is_still_compared(serve: Serve, clock: StandingClock) -> None:
-    """The provider asks for each by name; a list goes by a label."""
+    """The provider gets each object by name, whereas our lists select by label."""
     server = serve()
     for path, item in (
         (METAL, infrastructure_machine("cp-1-metal", template="metal-0")),
@@ -219,14 +221,14 @@ def test_an_object_that_lost_its_label_is_still_compared(serve: Serve, clock: St
     assert not any("-metal" in one or "-config" in one for one in server.asked()[asked:]), "asked for once"
 
 
-def test_what_does_not_exist_counts_as_equal_as_in_the_provider(serve: Serve, clock: StandingClock) -> None:
+def test_missing_config_or_infrastructure_machine_counts_as_up_to_date(serve: Serve, clock: StandingClock) -> None:
     server = serve(**{METAL: [infrastructure_machine("other")], CONFIGS: []})
     seen = observer(server, clock).look()
     assert (outdated(seen), plane(seen).unknown) == ({}, ())
     assert {f"get metalmachines/{name}-metal" for name in NAMES} < set(server.asked())
 
 
-def test_nobody_asks_for_what_a_deleting_machine_was_made_from(serve: Serve, clock: StandingClock) -> None:
+def test_infrastructure_of_deleting_machine_is_not_fetched(serve: Serve, clock: StandingClock) -> None:
     server = serve(**{METAL: [infrastructure_machine(f"{name}-metal") for name in NAMES[1:]]})
     server.objects[f"{CAPI}/v1beta2/machines"][0]["metadata"]["deletionTimestamp"] = "2026-01-01T11:59:00Z"
     observer(server, clock).look()
@@ -237,7 +239,7 @@ def test_nobody_asks_for_what_a_deleting_machine_was_made_from(serve: Serve, clo
 
 
 def upgraded(server: Served, version: str, *, both: bool) -> None:
-    """Cluster API's kinds are served at another version; the old one goes, unless `both`."""
+    """Serve Cluster API's kinds at another version, and remove the old version unless `both` is set."""
     old = {path: items for path, items in server.objects.items() if path.startswith(f"{CAPI}/")}
     new = Served(homelab(version), version)
     new.close()
@@ -250,7 +252,7 @@ def upgraded(server: Served, version: str, *, both: bool) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("before", "after"), [("v1beta1", "v1beta2"), ("v1beta2", "v1beta1")])
-def test_another_served_version_is_followed_at_the_next_look(
+def test_change_of_served_api_version_is_followed_at_next_poll(
     before: str, after: str, serve: Serve, clock: StandingClock
 ) -> None:
     server = serve(before)
@@ -265,7 +267,7 @@ def test_another_served_version_is_followed_at_the_next_look(
     assert server.seen[-1].path.startswith(f"/apis/{CAPI}/{after}/")
 
 
-# what a look says of itself
+# snapshot metadata
 
 
 def looks(eye: Observer, *changed: Any) -> bool:
@@ -273,7 +275,7 @@ def looks(eye: Observer, *changed: Any) -> bool:
 
 
 @pytest.mark.thorough
-def test_whole_is_a_look_that_listed_every_kind(serve: Serve, clock: StandingClock) -> None:
+def test_snapshot_is_whole_only_when_poll_listed_every_kind(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     eye = observer(server, clock)
     assert looks(eye)
@@ -288,7 +290,7 @@ def test_whole_is_a_look_that_listed_every_kind(serve: Serve, clock: StandingClo
     assert looks(eye)
 
 
-def test_after_a_look_that_failed_no_part_of_it_passes_for_the_whole(serve: Serve, clock: StandingClock) -> None:
+def test_poll_that_reuses_lists_of_failed_poll_is_not_whole(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     eye = observer(server, clock)
     server.denied.add(("list", "machinesets"))
@@ -299,7 +301,7 @@ def test_after_a_look_that_failed_no_part_of_it_passes_for_the_whole(serve: Serv
     assert looks(eye, eye.kinds)
 
 
-def test_a_resource_version_that_went_back_is_said_for_good(serve: Serve, clock: StandingClock) -> None:
+def test_resource_version_regression_stays_in_all_later_snapshots(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     eye = observer(server, clock)
     assert eye.look().restored == ""
@@ -318,7 +320,7 @@ def test_required_conditions_are_read_of_every_machine(serve: Serve, clock: Stan
     assert {each.unmet for each in observer(serve(), clock).look().machines} == {()}
 
 
-def test_a_worker_of_an_unlabelled_set_is_a_stranger_and_not_ours(serve: Serve, clock: StandingClock) -> None:
+def test_worker_of_unlisted_machine_set_is_orphaned(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     server.objects[f"{CAPI}/v1beta2/machines"][5]["metadata"]["ownerReferences"] = owned_by("MachineSet", "set-9")
     seen = observer(server, clock).look()

@@ -1,4 +1,4 @@
-"""The live control plane against the configured `controlPlaneProvider`."""
+"""Checking the live control-plane kind against the configured `controlPlaneProvider`."""
 
 from io import StringIO
 from unittest.mock import Mock
@@ -26,14 +26,16 @@ def lab() -> Kubeadm:
 @pytest.mark.parametrize("configured", ["talos", "other"])
 @pytest.mark.parametrize("scope", ["all", "workers"])
 @pytest.mark.parametrize("readable", [True, False])
-def test_an_enforced_run_refuses_another_provider(lab: Kubeadm, configured: str, scope: str, readable: bool) -> None:
+def test_enforce_mode_refuses_mismatched_control_plane_provider(
+    lab: Kubeadm, configured: str, scope: str, readable: bool
+) -> None:
     lab.fails = {} if readable else {GET: Forbidden("no")}
     look = lab.look(controlPlaneProvider=configured, scope=scope)
     assert refused_by(look) == ["provider"]
     assert "controlPlaneProvider: kubeadm" in preflight(look, Ledger(), None, None).sentence
 
 
-def test_an_ungated_control_plane_ends_the_run_and_is_to_be_paused(lab: Kubeadm) -> None:
+def test_rollout_of_ungated_control_plane_fails_run_and_suggests_pausing(lab: Kubeadm) -> None:
     lab.outdate()
     look = lab.look(controlPlaneProvider="talos")
     verdict = decide(look, Scope.CONTROL_PLANE)
@@ -41,7 +43,7 @@ def test_an_ungated_control_plane_ends_the_run_and_is_to_be_paused(lab: Kubeadm)
     assert ["kubeadmcontrolplane homelab-cp" in command for command in verdict.commands] == [True]
 
 
-def test_watch_mode_needs_the_key_only_for_what_it_may_not_read(lab: Kubeadm) -> None:
+def test_watch_mode_refuses_provider_mismatch_only_if_control_plane_is_unreadable(lab: Kubeadm) -> None:
     watch = {"enforce": False, "controlPlaneProvider": "talos"}
     assert decision(lab.look(**watch)) == "converged"
     lab.fails = {GET: Forbidden("no")}
@@ -49,7 +51,7 @@ def test_watch_mode_needs_the_key_only_for_what_it_may_not_read(lab: Kubeadm) ->
     assert decision(lab.look(scope="workers", maxRemediations=2, **watch)) == "converged"
 
 
-def test_a_missing_grant_of_the_configured_provider_is_an_error(lab: Kubeadm) -> None:
+def test_missing_permission_for_configured_provider_raises_forbidden(lab: Kubeadm) -> None:
     lab.fails = {GET: Forbidden("no")}
     with pytest.raises(Forbidden):
         lab.look()
@@ -64,12 +66,12 @@ def test_preflight_asks_for_the_permissions_of_the_live_kind(lab: Kubeadm, denie
 
 
 @pytest.mark.parametrize("scope", ["all", "workers"])
-def test_remediation_is_refused(lab: Kubeadm, scope: str) -> None:
+def test_remediation_is_refused_for_kubeadm_control_plane(lab: Kubeadm, scope: str) -> None:
     assert refused_by(lab.look(enforce=False, scope=scope, maxRemediations=1)) == ["provider"]
 
 
 @pytest.mark.parametrize("enforce", [True, False])
-def test_the_workers_of_an_unsupported_kind_still_roll(lab: Kubeadm, enforce: bool) -> None:
+def test_workers_scope_works_with_unsupported_control_plane_kind(lab: Kubeadm, enforce: bool) -> None:
     lab.cluster["spec"]["controlPlaneRef"]["kind"] = "RKE2ControlPlane"
     lab.roll_workers(OLD)
     asked = {"enforce": enforce, "controlPlaneProvider": "other"}

@@ -35,7 +35,7 @@ CONFIGS = "bootstrap.cluster.x-k8s.io/v1alpha3/talosconfigs"
 
 
 def seen(lab: str, moment: str, path: str) -> list[Any]:
-    """The objects of one kind, at one version, at one moment."""
+    """Return the recorded objects of one kind and API version at one moment."""
     recording = RECORDINGS[lab]
     return [recording["objects"][path][key] for key in recording["moments"][moment]["seen"].get(path, ())]
 
@@ -46,7 +46,7 @@ def read(lab: str, moment: str, plural: str, version: str) -> list[Any]:
 
 
 def look(lab: str, moment: str, version: str = "v1beta2") -> Snapshot:
-    """What the guards would have seen at this moment."""
+    """Return the Snapshot that a poll would have produced at this recorded moment."""
     (cluster,) = read(lab, moment, "clusters", version)
     planes = [rows.control_plane_row(item, "v1alpha3") for item in seen(lab, moment, CONTROL_PLANES)]
     found = Rows(
@@ -66,7 +66,7 @@ def taken_at(lab: str, moment: str) -> datetime:
 
 
 @pytest.mark.parametrize("lab", RECORDINGS)
-def test_a_recording_says_what_it_is_of(lab: str) -> None:
+def test_recording_has_component_versions_and_distinct_timestamps(lab: str) -> None:
     about = RECORDINGS[lab]["recorded"]
     assert about["versions"].keys() == {"kubernetes", "cluster-api", "cabpt", "cacppt"}
     assert len({taken_at(lab, moment) for moment in RECORDINGS[lab]["moments"]}) > 1
@@ -109,7 +109,7 @@ def test_every_recorded_object_of_the_talos_providers_is_read(moment: str) -> No
 
 
 def count(lab: str, moment: str, scope: Scope) -> tuple[int, int, int, int, int]:
-    """(slots, machines, available, not ready, deleting) of one scope as the guards count them."""
+    """Return a scope's budget counts: (replicas, machines, available, not ready, deleting)."""
     snapshot = look(lab, moment)
     parameters = Parameters(cluster_name="homelab", scope=scope)
     (counts,) = budgets(Look(snapshot, Memory(started_at=snapshot.taken_at), parameters))
@@ -119,7 +119,7 @@ def count(lab: str, moment: str, scope: Scope) -> tuple[int, int, int, int, int]
 
 WHOLE = (3, 3, 3, 0, 0)
 SHOWN = {"deleting": (3, 3, 2, 1, 1), "gone": (3, 2, 2, 0, 0), "new-machine": (3, 3, 2, 1, 0), "rolled": WHOLE}
-"""What a moment of a roll says about its own scope; the other scope is whole meanwhile."""
+"""The expected counts of the scope being rolled out at each recorded moment. The other scope stays fully available."""
 
 
 ROLLS = [
@@ -137,7 +137,7 @@ def test_every_moment_was_recorded() -> None:
 
 
 @EACH_OF_A_ROLL
-def test_the_counts_are_what_the_moment_is_named_for(lab: str, moment: str, scope: Scope, shown: str) -> None:
+def test_machine_counts_match_each_recorded_rollout_moment(lab: str, moment: str, scope: Scope, shown: str) -> None:
     assert count(lab, moment, scope) == SHOWN[shown]
     other = Scope.WORKERS if scope is Scope.CONTROL_PLANE else Scope.CONTROL_PLANE
     if lab == "talos":
@@ -145,7 +145,7 @@ def test_the_counts_are_what_the_moment_is_named_for(lab: str, moment: str, scop
 
 
 @EACH_OF_A_ROLL
-def test_outdated_are_the_machines_of_the_old_version(lab: str, moment: str, scope: Scope, shown: str) -> None:
+def test_machines_with_old_version_are_outdated(lab: str, moment: str, scope: Scope, shown: str) -> None:
     snapshot = look(lab, moment)
     (pool,) = snapshot.pools_of(scope)
     label = "cluster.x-k8s.io/control-plane"
@@ -166,7 +166,7 @@ def test_a_machine_without_conditions_is_unknown_and_not_stale() -> None:
     assert not any(machine.stale or machine.node or machine.foreign for machine in parsed)
 
 
-def test_a_rolled_talos_cluster_has_two_whole_pools_and_no_stranger() -> None:
+def test_talos_cluster_after_rollout_has_two_finished_pools_and_no_orphans() -> None:
     snapshot = look("talos", "control-plane-rolled")
     assert [pool.kind for pool in snapshot.pools] == ["TalosControlPlane", "MachineDeployment"]
     assert not any(machine.foreign or machine.outdated or machine.stale for machine in snapshot.machines)

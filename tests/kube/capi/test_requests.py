@@ -1,4 +1,4 @@
-"""What one look asks the management cluster for, and what it keeps: by scope, from look to look."""
+"""The API requests of a poll by scope, and what is cached between polls."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -30,7 +30,7 @@ LABEL = "cluster.x-k8s.io/cluster-name=homelab"
 
 
 class Eye:
-    """An observer of two machines, and what it has asked."""
+    """An Observer of a two-machine cluster that records its requests."""
 
     def __init__(self, scope: Scope = Scope.ALL, required: str = "") -> None:
         self.cluster = Plain(cluster(), control_plane(), control_plane_machine(), machine(), machine_set())
@@ -43,7 +43,7 @@ class Eye:
         return self.observer.look()
 
     def asks(self, *changed: object) -> list[str]:
-        """The objects and lists that one look reads."""
+        """Poll once, and return the get and list requests that were made."""
         self.cluster.forgotten()
         self.observer.look(*changed)  # type: ignore[arg-type]
         read = [one for one in self.cluster.forgotten() if one.startswith(("get", "list"))]
@@ -61,11 +61,11 @@ class Eye:
         (Scope.WORKERS, [EVERY_LOOK[0], EVERY_LOOK[2], *WORKERS, *CHECKS]),
     ],
 )
-def test_a_scope_reads_what_it_judges_and_every_machine(scope: Scope, asked: list[str]) -> None:
+def test_each_scope_reads_its_own_kinds_and_all_machines(scope: Scope, asked: list[str]) -> None:
     assert Eye(scope).asks() == asked
 
 
-def test_the_next_look_reads_machines_what_has_changed_and_all_after_five_minutes() -> None:
+def test_later_polls_relist_machines_and_changed_kinds_and_everything_after_five_minutes() -> None:
     eye = Eye()
     everything = eye.asks()
     assert eye.asks() == EVERY_LOOK
@@ -78,7 +78,7 @@ def test_the_next_look_reads_machines_what_has_changed_and_all_after_five_minute
     assert eye.asks() == EVERY_LOOK
 
 
-def test_what_was_read_is_in_the_snapshot() -> None:
+def test_snapshot_reflects_fetched_objects_and_clock() -> None:
     eye = Eye(required="Settled")
     eye.cluster.objects[-2:] = [
         talos_config("cp-1-config", data="x"),
@@ -98,8 +98,8 @@ def test_infrastructure_that_may_not_be_read_leaves_the_control_plane_unknown() 
     assert [bool(pool.unknown) for pool in eye.look().pools] == [True, False]
 
 
-def test_what_a_machine_was_made_from_is_asked_for_by_name_until_it_is_being_deleted() -> None:
-    """A list goes by a label that it may have lost."""
+def test_unlabelled_config_and_infrastructure_are_fetched_by_name_unless_machine_is_deleting() -> None:
+    """Lists select by the cluster label, which an object may have lost."""
     eye = Eye()
     for item in eye.cluster.objects[-2:]:
         del item["metadata"]["labels"]
@@ -111,7 +111,7 @@ def test_what_a_machine_was_made_from_is_asked_for_by_name_until_it_is_being_del
     assert [one for one in eye.asks() if "cp-1-" in one] == []
 
 
-def test_a_control_plane_of_another_provider_is_not_read() -> None:
+def test_control_plane_of_unsupported_kind_is_not_read() -> None:
     eye = Eye()
     eye.cluster.objects[0]["spec"]["controlPlaneRef"]["kind"] = "RKE2ControlPlane"
     assert eye.asks() == [EVERY_LOOK[0], EVERY_LOOK[2], *WORKERS, *CHECKS]
@@ -119,7 +119,7 @@ def test_a_control_plane_of_another_provider_is_not_read() -> None:
     assert [pool.kind for pool in eye.look().pools] == ["MachineDeployment"]
 
 
-def test_a_control_plane_that_is_gone_is_no_pool_and_a_cluster_that_is_gone_ends_the_look() -> None:
+def test_missing_control_plane_is_skipped_and_missing_cluster_raises_not_found() -> None:
     eye = Eye()
     del eye.cluster.objects[1]
     assert [pool.kind for pool in eye.look().pools] == ["MachineDeployment"]
@@ -128,14 +128,14 @@ def test_a_control_plane_that_is_gone_is_no_pool_and_a_cluster_that_is_gone_ends
         eye.look()
 
 
-def test_the_kind_that_the_template_makes_is_read_before_there_is_a_machine_of_it() -> None:
-    """Else a kind that is not granted would be noticed hours later, by the first machine of it."""
+def test_infrastructure_kind_of_template_is_listed_before_any_machine_uses_it() -> None:
+    """Otherwise a missing permission would surface hours later, with the first machine of that kind."""
     eye = Eye()
     del eye.cluster.objects[2]
     assert "list metalmachines" in eye.asks()
 
 
-def test_an_owner_that_is_newer_than_its_list_is_listed_at_once() -> None:
+def test_owner_missing_from_cached_list_triggers_immediate_relist() -> None:
     eye = Eye()
     eye.look()
     eye.cluster.objects += [machine_set(name="set-2"), machine(name="w-2")]
@@ -147,7 +147,7 @@ def test_an_owner_that_is_newer_than_its_list_is_listed_at_once() -> None:
     assert eye.asks([MACHINE_SET]) == [*EVERY_LOOK, "list machinesets", "list machinedeployments"]
 
 
-def test_each_kind_is_watched_once_it_was_read_but_for_those_without_the_label() -> None:
+def test_each_listed_kind_with_cluster_label_is_watched_once() -> None:
     eye = Eye(Scope.WORKERS)
     eye.look()
     eye.cluster.forgotten()
@@ -180,8 +180,8 @@ def test_health_checks_are_found_without_the_label_of_the_cluster() -> None:
     assert [(one.name, one.machines) for one in eye.look().health_checks] == [("all", ("cp-1", "w-1"))]
 
 
-def test_the_first_looks_may_list_at_once_and_later_ones_owe_time() -> None:
-    """25 lists between two milestones, then nine a minute."""
+def test_initial_polls_list_in_a_burst_and_later_ones_are_rate_limited() -> None:
+    """The limit is a burst of 25 lists between two milestones, then nine a minute."""
     eye = Eye()
     for _ in range(19):
         eye.look()

@@ -1,4 +1,4 @@
-"""One object -> one row, the same from both API versions."""
+"""Parsing an API object into a row, with the same result for both API versions."""
 
 from datetime import timedelta
 
@@ -44,14 +44,16 @@ BOTH = pytest.mark.parametrize("version", VERSIONS)
         ({}, ""),
     ],
 )
-def test_either_mark_says_that_it_is_updated_in_place(version: str, annotations: dict[str, str], updating: str) -> None:
+def test_in_place_update_is_detected_from_either_annotation(
+    version: str, annotations: dict[str, str], updating: str
+) -> None:
     found = machine_row(machine(version, annotations=annotations), version).updating
     assert found.endswith(updating)
     assert bool(found) is bool(updating)
 
 
 @BOTH
-def test_addresses_are_what_can_be_asked_and_compared(version: str) -> None:
+def test_only_valid_ip_addresses_and_hostnames_are_kept(version: str) -> None:
     wire = machine(version)
     wire["status"]["addresses"] = [
         {"type": "ExternalIP", "address": "203.0.113.7"},
@@ -85,7 +87,7 @@ def test_a_required_condition_is_met_only_by_true(version: str) -> None:
 
 
 @BOTH
-def test_an_older_condition_does_not_meet_a_requirement(version: str) -> None:
+def test_legacy_condition_does_not_satisfy_required_condition(version: str) -> None:
     wire = before_the_upgrade(machine(version))
     assert machine_row(wire, version, ("NodeHealthy",)).unmet == ("NodeHealthy is missing",)
 
@@ -99,7 +101,7 @@ def test_absent_strategy_fields_stay_absent(version: str) -> None:
 
 
 @BOTH
-def test_min_ready_seconds_and_gates_make_ready_mean_more(version: str) -> None:
+def test_min_ready_seconds_and_readiness_gates_are_parsed(version: str) -> None:
     def row(gates: list[dict[str, str]], seconds: int | None) -> tuple[timedelta, bool]:
         wire = deployment(version)
         wire["spec"]["template"]["spec"]["readinessGates"] = gates
@@ -113,7 +115,7 @@ def test_min_ready_seconds_and_gates_make_ready_mean_more(version: str) -> None:
 
 
 @pytest.mark.parametrize("seconds", [-1, 2**31, 2**63, "90"])
-def test_seconds_that_kubernetes_cannot_hold_are_malformed(seconds: object) -> None:
+def test_out_of_range_or_non_integer_min_ready_seconds_is_malformed(seconds: object) -> None:
     wire = deployment("v1beta1", minReadySeconds=seconds)
     with pytest.raises(Malformed, match=r"MachineDeployment default/homelab-workers: spec\.minReadySeconds"):
         deployment_row(wire, "v1beta1")
@@ -126,7 +128,7 @@ def test_a_control_plane_without_a_version_is_malformed() -> None:
         control_plane_row(wire, "v1alpha3")
 
 
-def test_no_secret_of_a_talos_config_leaves_the_edge() -> None:
+def test_talos_config_row_contains_no_secret() -> None:
     wire = {
         "kind": "TalosConfig",
         "metadata": metadata("TalosConfig", "x"),
@@ -137,19 +139,19 @@ def test_no_secret_of_a_talos_config_leaves_the_edge() -> None:
 
 
 @BOTH
-def test_a_cluster_whose_probe_fails(version: str) -> None:
+def test_failed_remote_connection_probe_is_parsed_as_false(version: str) -> None:
     wire = cluster(version)
     status = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
     status["conditions"] = conditions(RemoteConnectionProbe=("False", "ProbeFailed"))
     assert cluster_row(wire, version).remote_connection is Ready.FALSE
 
 
-def test_an_empty_hold_is_a_hold() -> None:
+def test_empty_hold_annotation_still_holds_cluster() -> None:
     wire = {"kind": "Cluster", "metadata": metadata("Cluster", "homelab", annotations={"capi-rollout/hold": ""})}
     assert cluster_row(wire, "v1beta2").hold == ""
 
 
-def test_the_node_that_is_awaited_is_told_by_its_condition_or_by_the_summary() -> None:
+def test_awaited_node_message_comes_from_node_healthy_or_ready_summary() -> None:
     wire = machine()
     del wire["status"]["nodeRef"]
     ready, healthy = wire["status"]["conditions"] = conditions(Ready=("False", ""), NodeHealthy=("Unknown", ""))

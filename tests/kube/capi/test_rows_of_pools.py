@@ -1,4 +1,4 @@
-"""Every field of the row of a pool, and where the facts of a Cluster may stand."""
+"""Parsing every field of a pool's row, and the alternative locations of a Cluster's status fields."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -51,7 +51,7 @@ SET = PoolRow(
 
 
 @BOTH
-def test_a_machine_set(version: str) -> None:
+def test_machine_set_parses_to_expected_row(version: str) -> None:
     wire = machine_set(version, replicas=2)
     whole = replace(SET, template=machine_template(wire), ready=0)
     assert machine_set_row(wire, version) == whole
@@ -63,8 +63,8 @@ def test_a_machine_set(version: str) -> None:
 
 
 @BOTH
-def test_a_machine_deployment(version: str) -> None:
-    """It is paused by its own field too, which a MachineSet does not have."""
+def test_machine_deployment_parses_to_expected_row(version: str) -> None:
+    """Unlike a MachineSet, a MachineDeployment can also be paused through `spec.paused`."""
     wire = deployment(version, paused=True)
     if version == "v1beta2":
         wire["spec"]["rollout"]["after"] = "2026-01-01T12:00:00Z"
@@ -84,7 +84,7 @@ def test_a_machine_deployment(version: str) -> None:
     )
 
 
-def test_a_control_plane() -> None:
+def test_control_plane_parses_to_expected_row() -> None:
     wire = control_plane()
     assert control_plane_row(wire, "v1alpha3") == replace(
         SET,
@@ -105,15 +105,15 @@ def test_a_control_plane() -> None:
 
 
 @pytest.mark.parametrize("field", ["apiVersion", "kind", "name"])
-def test_a_control_plane_names_its_template_in_full(field: str) -> None:
+def test_incomplete_infrastructure_template_reference_is_malformed(field: str) -> None:
     wire = control_plane()
     del wire["spec"]["infrastructureTemplate"][field]
     with pytest.raises(Malformed, match=rf"homelab-cp: spec\.infrastructureTemplate\.{field} is missing$"):
         control_plane_row(wire, "v1alpha3")
 
 
-def test_everything_that_holds_the_control_plane_up_is_told_with_its_message_or_its_reason() -> None:
-    """Older providers name the same conditions differently. Two hundred characters are enough of each."""
+def test_each_blocking_control_plane_condition_is_reported_with_message_or_reason() -> None:
+    """Older providers name the same conditions differently. Each message is truncated to 200 characters."""
     wire = control_plane()
     both = ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy")
     names = [name for kind in both for name in (kind, f"{kind}Condition")]
@@ -130,7 +130,7 @@ def test_everything_that_holds_the_control_plane_up_is_told_with_its_message_or_
     assert control_plane_row(wire, "v1alpha3").state.held_up == ()
 
 
-def test_a_talos_config_and_an_infrastructure_machine_are_known_by_name() -> None:
+def test_talos_config_and_infrastructure_rows_are_keyed_by_name() -> None:
     config = talos_config("cp-1-config")
     assert talos_config_row(config, "v1alpha3") == ("cp-1-config", talos_fingerprints(config["spec"]))
     assert infrastructure_row(infrastructure_machine("cp-1-metal"), "v1alpha3") == (
@@ -165,7 +165,7 @@ def test_any_sign_of_an_initialized_control_plane_counts(
 
 
 @pytest.mark.parametrize(("field", "told"), [("kind", "homelab-cp"), ("name", "TalosControlPlane"), ("", "None")])
-def test_a_cluster_without_a_control_plane_names_none_and_half_a_reference_is_one(field: str, told: str) -> None:
+def test_control_plane_ref_is_none_if_absent_and_kept_if_partial(field: str, told: str) -> None:
     wire = cluster()
     wire["spec"]["controlPlaneRef"].pop(field, None)
     if not field:

@@ -1,4 +1,4 @@
-"""API object -> row -> Snapshot, whole: every fact of a machine, of a pool and of the Cluster, none left out."""
+"""End-to-end parsing from API objects to a Snapshot, covering every field of a machine, a pool and the Cluster."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -46,7 +46,7 @@ def rows(version: str, *machines: dict[str, Any], **more: Any) -> Rows:
 
 
 def dying(version: str) -> dict[str, Any]:
-    """A worker with something to say in every field."""
+    """Return a deleting worker Machine with non-default values in its status and annotations."""
     seen = {
         "Ready": ("False", "NotReady"),
         "NodeReady": ("Unknown", "NodeReadyUnknown"),
@@ -65,7 +65,7 @@ def dying(version: str) -> dict[str, Any]:
 
 
 @BOTH
-def test_a_machine(version: str) -> None:
+def test_snapshot_has_every_machine_field(version: str) -> None:
     assert assemble(rows(version, dying(version)), NOW).machines == (
         Machine(
             name="w-1",
@@ -106,7 +106,7 @@ def test_a_machine(version: str) -> None:
 
 
 @BOTH
-def test_a_machine_without_a_node_says_what_is_awaited(version: str) -> None:
+def test_machine_without_node_reports_awaited_node(version: str) -> None:
     wire = control_plane_machine(version)
     del wire["status"]["nodeRef"]
     where = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
@@ -118,7 +118,7 @@ def test_a_machine_without_a_node_says_what_is_awaited(version: str) -> None:
 
 
 @BOTH
-def test_the_pools(version: str) -> None:
+def test_snapshot_has_every_pool_field(version: str) -> None:
     md, cp = deployment(version), control_plane(replicas=5)
     for wire in (md, cp):
         wire["metadata"] |= {"deletionTimestamp": LATER, "annotations": PAUSED, "generation": 7}
@@ -162,7 +162,7 @@ def test_the_pools(version: str) -> None:
 
 
 @BOTH
-def test_the_cluster(version: str) -> None:
+def test_cluster_row_has_every_field(version: str) -> None:
     wire = cluster(version)
     wire["metadata"] |= {"deletionTimestamp": LATER, "annotations": {**PAUSED, "capi-rollout/hold": "x"}}
     where = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
@@ -185,7 +185,7 @@ def test_the_cluster(version: str) -> None:
     )
 
 
-def test_the_health_checks_with_the_machines_they_select() -> None:
+def test_snapshot_lists_health_checks_with_selected_machines() -> None:
     check = {"metadata": {"name": "all"}, "spec": {"clusterName": "homelab", "selector": {}}}
     found = rows("v1beta2", machine(), health_checks=(health_check_row(check, "v1beta2"),))
     assert assemble(found, NOW).health_checks == (HealthCheck("all", timedelta(minutes=10), ("w-1",)),)
@@ -200,7 +200,7 @@ def strange(**changes: Any) -> str:
     return found.foreign
 
 
-def test_a_machine_of_nobody_says_why() -> None:
+def test_orphaned_machine_has_reason() -> None:
     owner = {"apiVersion": "x", "kind": "KubeadmControlPlane", "name": "x", "uid": "x", "controller": True}
     assert strange() == "has no owner"
     assert "KubeadmControlPlane" in strange(owners=[owner])
@@ -214,8 +214,8 @@ def test_a_control_plane_machine_without_a_version_is_outdated() -> None:
     assert assemble(rows("v1beta2", wire), NOW).machines[0].outdated == ("version absent, wanted v1.35.0",)
 
 
-def test_machines_and_pools_come_by_name_and_each_has_the_reasons_of_its_own_set() -> None:
-    """The API server lists in no order that means anything."""
+def test_machines_and_pools_are_sorted_by_name_and_use_their_own_machine_set() -> None:
+    """The API server's list order is not meaningful."""
     deployments, sets, machines = [], [], []
     for name, kubernetes in (("b", "v1.34.0"), ("a", "v1.35.0")):
         deployments.append(deployment())
@@ -242,8 +242,8 @@ def test_machines_and_pools_come_by_name_and_each_has_the_reasons_of_its_own_set
     ]
 
 
-def test_nothing_stands_in_for_conditions_that_nobody_has() -> None:
-    """The note about an old Cluster API is for one that writes older conditions."""
+def test_no_legacy_conditions_note_when_machines_have_no_conditions() -> None:
+    """The note about an old Cluster API applies only if it writes legacy conditions."""
     bare = machine("v1beta1", seen={})
     bare["status"]["conditions"] = []
     assert assemble(rows("v1beta1"), NOW).notes == assemble(rows("v1beta1", bare), NOW).notes == ()

@@ -1,4 +1,4 @@
-"""Talos configurations that differ within a field: what is a change of it, and what is empty on one side only."""
+"""Comparing nested fields of Talos configurations: real changes, and values that are empty on one side only."""
 
 from typing import Any
 
@@ -22,7 +22,7 @@ def factory(**fields: Any) -> dict[str, Any]:
         (factory(extensions=[], bootloader="a"), factory(bootloader="b"), set()),
     ],
 )
-def test_a_part_that_is_empty_on_one_side_is_named_by_its_path_unless_its_field_has_changed_anyway(
+def test_value_empty_on_one_side_is_reported_by_path_unless_field_also_changed(
     have: dict[str, Any], want: dict[str, Any], apart: set[str]
 ) -> None:
     one, other = talos_fingerprints(have), talos_fingerprints(want)
@@ -38,13 +38,13 @@ def test_a_part_that_is_empty_on_one_side_is_named_by_its_path_unless_its_field_
         ([{}, {"name": "a"}], [{"name": "a"}], False),
     ],
 )
-def test_elements_of_a_list_are_typed_and_keep_their_places(have: Any, want: Any, equal: bool) -> None:
+def test_list_elements_ignore_empty_fields_but_keep_their_positions(have: Any, want: Any, equal: bool) -> None:
     one, other = (talos_fingerprints(factory(extensions=value)) for value in (have, want))
     assert (talos_differences(one, other) == []) is equal
 
 
 @pytest.mark.parametrize("other", [{"op": "remove"}, {"path": "/cluster"}, {"value": 2}])
-def test_every_part_of_a_patch_counts(other: dict[str, Any]) -> None:
+def test_change_of_patch_op_path_or_value_is_a_difference(other: dict[str, Any]) -> None:
     patch = {"op": "add", "path": "/machine", "value": 1}
     one, changed = (talos_fingerprints({"configPatches": [each]}) for each in (patch, patch | other))
     assert talos_differences(one, one) == []

@@ -1,4 +1,4 @@
-"""What makes the Talos provider and Cluster API replace a machine is what makes it outdated here."""
+"""A machine counts as outdated for the same changes that make the Talos provider or Cluster API replace it."""
 
 import json
 import re
@@ -52,14 +52,17 @@ DEEP_EQUAL: dict[str, tuple[dict[str, Any], dict[str, Any], bool]] = {
     "false and 0": (patch(False), patch(0), False),
     "true and 1": (patch(True), patch(1), False),
 }
-"""Two specs, and what `reflect.DeepEqual` answered when both were read into the TalosConfigSpec of
-cluster-api-bootstrap-provider-talos v0.6.12 (the raw values as an API server sends them: compact, keys sorted)."""
+"""Pairs of specs, with the result of `reflect.DeepEqual` on them.
+
+Both were decoded into the TalosConfigSpec of cluster-api-bootstrap-provider-talos v0.6.12, with raw values as an API
+server sends them: compact, keys sorted.
+"""
 
 EMPTY_LISTS = {
     "configPatches": ({**BASE, "configPatches": []}, BASE),
     "strategicPatches": ({**BASE, "strategicPatches": []}, BASE),
 }
-"""The same question; the answer was false: Go tells a list that is empty from one that is absent."""
+"""Pairs for which `reflect.DeepEqual` returned false, because Go distinguishes an empty list from an absent one."""
 
 
 def differences(have: Any, want: Any) -> list[str]:
@@ -67,14 +70,14 @@ def differences(have: Any, want: Any) -> list[str]:
 
 
 @pytest.mark.parametrize("case", DEEP_EQUAL)
-def test_a_talos_config_is_equal_where_the_provider_finds_it_equal(case: str) -> None:
+def test_talos_config_equality_matches_provider_deep_equal(case: str) -> None:
     have, want, equal = DEEP_EQUAL[case]
     assert (not differences(have, want), not differences(want, have)) == (equal, equal)
     assert only_empty_in_one(talos_fingerprints(have), talos_fingerprints(want)) == set()
 
 
 @pytest.mark.parametrize("case", EMPTY_LISTS)
-def test_an_empty_list_is_equal_here_and_known_to_be_a_change_for_the_provider(case: str) -> None:
+def test_empty_versus_absent_list_is_no_difference_but_is_flagged(case: str) -> None:
     one, other = (talos_fingerprints(spec) for spec in EMPTY_LISTS[case])
     assert talos_differences(one, other) == []
     assert only_empty_in_one(one, other) == only_empty_in_one(other, one) == {case}
@@ -82,19 +85,19 @@ def test_an_empty_list_is_equal_here_and_known_to_be_a_change_for_the_provider(c
 
 
 @pytest.mark.parametrize("empty", [{"imageFactory": {}}, {"imageFactory": {"extensions": [], "bootloader": ""}}])
-def test_an_empty_image_factory_is_one_too(empty: dict[str, Any]) -> None:
+def test_empty_versus_absent_image_factory_is_no_difference_but_is_flagged(empty: dict[str, Any]) -> None:
     one, other = talos_fingerprints({**BASE, **empty}), talos_fingerprints(BASE)
     assert talos_differences(one, other) == []
     assert only_empty_in_one(one, other)
 
 
-def test_every_field_of_the_configuration_counts() -> None:
+def test_image_factory_and_unknown_fields_count_as_differences() -> None:
     factory = {"imageFactory": {"extensions": ["siderolabs/drbd"], "overlay": {"name": "rpi"}}}
     assert len(differences({**BASE, **factory}, BASE)) == 1
     assert differences({**BASE, "fieldOfTomorrow": 1}, BASE)[0].startswith("controlPlaneConfig.fieldOfTomorrow ")
 
 
-def test_a_real_difference_is_no_question_of_empty_and_absent() -> None:
+def test_real_difference_is_not_flagged_as_empty_versus_absent() -> None:
     one, other = talos_fingerprints({**BASE, "configPatches": []}), talos_fingerprints(patch(1))
     assert len(talos_differences(one, other)) == 1
     assert only_empty_in_one(one, other) == set()
@@ -124,7 +127,7 @@ def test_raw_values_of_patches_are_equal_exactly_when_their_json_is(one: Any, ot
 
 
 @given(one=st.lists(JSON, max_size=3), other=st.lists(JSON, max_size=3))
-def test_patches_keep_their_places(one: list[Any], other: list[Any]) -> None:
+def test_patch_lists_are_compared_in_order(one: list[Any], other: list[Any]) -> None:
     def spec(values: list[Any]) -> dict[str, Any]:
         return {"configPatches": [{"op": "add", "path": "/m", "value": value} for value in values]}
 
@@ -132,7 +135,7 @@ def test_patches_keep_their_places(one: list[Any], other: list[Any]) -> None:
 
 
 @given(spec=st.dictionaries(st.sampled_from(["configPatches", "hostname", "imageFactory", "data"]), JSON))
-def test_whatever_it_holds_no_value_leaves(spec: dict[str, Any]) -> None:
+def test_fingerprints_contain_no_configuration_values(spec: dict[str, Any]) -> None:
     found = talos_fingerprints({**spec, "data": "SECRET", "strategicPatches": ["SECRET"]})
     assert "SECRET" not in repr(found)
     assert all(len(value) == 32 for value in found.values.values())
@@ -142,7 +145,7 @@ def test_whatever_it_holds_no_value_leaves(spec: dict[str, Any]) -> None:
 
 
 def changed(version: str, *path: str, to: Any) -> list[str]:
-    """Words about a template whose field at the path is another one."""
+    """Return the differences reported after setting the template field at `path`, or removing it if `to` is None."""
     have, want = deployment(version), deployment(version)
     spec = want["spec"]["template"]["spec"]
     for key in path[:-1]:
@@ -177,36 +180,36 @@ BOTH = pytest.mark.parametrize("version", ["v1beta2", "v1beta1"])
 
 @pytest.mark.parametrize("path", ROLLS)
 @BOTH
-def test_a_field_that_rolls_is_one_difference(version: str, path: tuple[str, ...]) -> None:
+def test_change_of_rollout_triggering_field_is_one_difference(version: str, path: tuple[str, ...]) -> None:
     assert len(changed(version, *path, to=ROLLS[path])) == 1
 
 
-def test_verify_goes_by_the_same_fields() -> None:
+def test_verify_uses_same_rollout_triggering_fields() -> None:
     assert {path[3:] for path in templates.ROLLS} == {path for path, value in ROLLS.items() if value}
 
 
 @pytest.mark.parametrize("path", IN_PLACE)
 @BOTH
-def test_a_field_that_is_updated_in_place_is_none(version: str, path: tuple[str, ...]) -> None:
+def test_field_updated_in_place_is_not_a_difference(version: str, path: tuple[str, ...]) -> None:
     assert changed(version, *path, to=IN_PLACE[path]) == []
 
 
 @pytest.mark.parametrize(("path", "group"), [(("infrastructureRef",), INFRASTRUCTURE),
                                              (("bootstrap", "configRef"), BOOTSTRAP)])  # fmt: skip
 @BOTH
-def test_the_group_of_a_reference_rolls(version: str, path: tuple[str, ...], group: str) -> None:
+def test_changed_api_group_of_reference_is_a_difference(version: str, path: tuple[str, ...], group: str) -> None:
     key, value = ("apiGroup", f"x.{group}") if version == "v1beta2" else ("apiVersion", f"x.{group}/v1alpha3")
     assert len(changed(version, *path, key, to=value)) == 1
 
 
 @pytest.mark.parametrize(("path", "group"), [(("infrastructureRef",), INFRASTRUCTURE),
                                              (("bootstrap", "configRef"), BOOTSTRAP)])  # fmt: skip
-def test_the_version_and_the_namespace_of_a_reference_do_not(path: tuple[str, ...], group: str) -> None:
+def test_changed_api_version_or_namespace_of_reference_is_not_a_difference(path: tuple[str, ...], group: str) -> None:
     assert changed("v1beta1", *path, "apiVersion", to=f"{group}/v1beta7") == []
     assert changed("v1beta1", *path, "namespace", to="other") == []
 
 
-def test_a_difference_says_both_sides_and_groups_only_where_they_matter() -> None:
+def test_difference_shows_both_values_and_api_group_only_if_it_differs() -> None:
     assert changed("v1beta2", "infrastructureRef", "name", to="metal-2") == [
         "infrastructure MetalMachineTemplate metal-1, wanted MetalMachineTemplate metal-2"
     ]
@@ -221,7 +224,7 @@ def test_a_difference_says_both_sides_and_groups_only_where_they_matter() -> Non
     ]
 
 
-def test_a_field_that_one_side_lacks_is_absent() -> None:
+def test_missing_field_is_reported_as_absent() -> None:
     bare, full = deployment(), deployment()
     del bare["spec"]["template"]["spec"]["version"]
     full["spec"]["template"]["spec"] |= {"failureDomain": "rack-2", "bootstrap": {"dataSecretName": "a"}}
@@ -232,7 +235,7 @@ def test_a_field_that_one_side_lacks_is_absent() -> None:
     assert template_differences(want, have) == tuple(f"{name} {value}, wanted absent" for name, value in fields.items())
 
 
-def test_a_difference_between_talos_configs_shows_eight_characters_of_each_side() -> None:
+def test_talos_config_difference_shows_eight_hash_characters_per_side() -> None:
     (told,) = differences({**BASE, "data": "a"}, {**BASE, "data": "b"})
     assert re.fullmatch(r"controlPlaneConfig\.data [0-9a-f]{8}, wanted [0-9a-f]{8}", told)
     assert re.fullmatch(
@@ -244,7 +247,7 @@ def test_both_versions_of_one_template_are_equal() -> None:
     assert machine_template(deployment("v1beta1")) == machine_template(deployment("v1beta2"))
 
 
-def test_an_origin_is_name_kind_and_group_or_not_known() -> None:
+def test_cloned_from_needs_both_name_and_groupkind_annotations() -> None:
     wire = infrastructure_machine("cp-1-metal")
     origin = cloned_from(wire)
     assert origin is not None

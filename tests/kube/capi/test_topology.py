@@ -1,4 +1,4 @@
-"""Under a ClusterClass one run carries the whole upgrade."""
+"""With a ClusterClass, a single run covers the whole topology upgrade."""
 
 import pytest
 
@@ -12,7 +12,7 @@ PREFIX = "topology.cluster.x-k8s.io/"
 
 @pytest.fixture(params=["v1beta2", "v1beta1"])
 def lab(request: pytest.FixtureRequest) -> Kubeadm:
-    """The topology asks for NEW, and no pool has it yet."""
+    """Return a cluster whose topology requests version NEW, which no pool has yet."""
     lab = Kubeadm(request.param)
     lab.cluster["spec"]["topology"] = {
         "version": NEW,
@@ -57,14 +57,14 @@ def test_the_run_permits_workers_that_the_topology_changes_later(lab: Kubeadm) -
 
 
 @pytest.mark.parametrize("control_plane", [OLD, NEW])
-def test_no_worker_goes_while_its_upgrade_is_pending(lab: Kubeadm, control_plane: str) -> None:
+def test_no_worker_permit_while_its_topology_upgrade_is_pending(lab: Kubeadm, control_plane: str) -> None:
     """Cluster API would not create the replacement."""
     lab.set_control_plane_version(control_plane)
     lab.roll_workers(OLD)
     assert (permitted(lab.look()), decision(lab.look())) == ([], "roll")
 
 
-def test_workers_follow_between_two_steps_of_a_chained_upgrade(lab: Kubeadm) -> None:
+def test_workers_are_permitted_between_steps_of_chained_upgrade(lab: Kubeadm) -> None:
     lab.cluster["spec"]["topology"]["version"] = "v1.39.0"
     lab.cluster["metadata"]["annotations"] = {"topology.internal.cluster.x-k8s.io/upgrade-step": "v1.38.0"}
     lab.set_control_plane_version("v1.38.0")
@@ -94,7 +94,7 @@ def test_a_topology_that_is_not_applied_is_not_converged(lab: Kubeadm) -> None:
 
 
 @pytest.mark.parametrize(("first_version", "expected"), [(OLD, "set-3"), (NEW, "set-1")])
-def test_one_deployment_is_permitted_and_one_without_its_version_does_not_block_it(
+def test_one_deployment_is_permitted_and_pending_deployment_does_not_block_it(
     lab: Kubeadm, first_version: str, expected: str
 ) -> None:
     lab.cluster["spec"]["topology"]["version"] = "v1.36.0"

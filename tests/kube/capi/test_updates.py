@@ -40,19 +40,19 @@ def test_a_running_update_names_what_it_waits_for(annotations: dict[str, str], m
     assert (row.update_failed, row.update_changed_at) == (False, datetime(2026, 1, 1, 11, tzinfo=UTC))
 
 
-def test_a_failure_keeps_the_message() -> None:
+def test_failed_update_keeps_condition_message() -> None:
     row = read(MARKED | HOOK, "True", reason="InPlaceUpdateFailed", message="UpdateMachine hook failed")
     assert (row.update_failed, row.updating) == (True, "InPlaceUpdateFailed: UpdateMachine hook failed")
 
 
 @pytest.mark.parametrize(("at", "updated"), [(CREATED, False), ("2026-01-01T10:00:01Z", False), (LATER, True)])
-def test_the_first_value_of_updating_is_not_the_end_of_an_update(at: str, updated: bool) -> None:
+def test_initial_updating_condition_is_not_mistaken_for_finished_update(at: str, updated: bool) -> None:
     row = read({}, "False", "v1.34.0", lastTransitionTime=at)
     assert (row.updating, row.update_changed_at is not None, bool(row.old_kubelet)) == ("", updated, updated)
 
 
 @pytest.mark.parametrize(("kubelet", "old"), [("v1.9.0", True), ("v1.35.0+rke2r1", False), ("v1.36.0", False)])
-def test_only_an_older_kubelet_counts(kubelet: str, old: bool) -> None:
+def test_kubelet_is_reported_as_old_only_below_machine_version(kubelet: str, old: bool) -> None:
     assert read({}, "False", kubelet).old_kubelet == (kubelet if old else "")
 
 
@@ -82,7 +82,9 @@ NODE = [check("Ready", "Unknown", timeoutSeconds=300), check("Ready", "False", t
         ("v1beta1", {"unhealthyConditions": [check("Ready", "Unknown", timeout="5m0s")]}, 300),
     ],
 )
-def test_the_shortest_timeout_that_a_reboot_can_reach(version: str, spec: dict[str, Any], seconds: int | None) -> None:
+def test_health_check_timeout_is_shortest_that_a_reboot_can_trigger(
+    version: str, spec: dict[str, Any], seconds: int | None
+) -> None:
     item = {"kind": "MachineHealthCheck", "metadata": metadata("MachineHealthCheck", "check"), "spec": spec}
     expected = None if seconds is None else timedelta(seconds=seconds)
     assert health_check_row(item, version).unhealthy_timeout == expected

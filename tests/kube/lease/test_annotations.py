@@ -1,4 +1,6 @@
-"""What outlives a pod is declared on the field, survives its own writing, and fits into the Lease at any size."""
+"""Run state in Lease annotations: each field declares whether it persists, round-trips, and fits at
+any cluster size.
+"""
 
 import json
 import typing
@@ -31,7 +33,7 @@ HINTS = get_type_hints(Memory)
 
 
 def filled(hint: Any, number: int = 1) -> Any:
-    """Some value of this type that is not its default, another one for another number."""
+    """Return a non-default value of this type, which varies with `number`."""
     origin, inner = get_origin(hint), get_args(hint)
     if origin in (typing.Union, UnionType):
         return filled(next(each for each in inner if each is not type(None)), number)
@@ -70,18 +72,18 @@ def default(field: "Field[Any]") -> Any:
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_every_field_says_whether_it_lasts(name: str) -> None:
+def test_every_run_state_field_declares_whether_it_is_persisted(name: str) -> None:
     assert isinstance(FIELDS[name].metadata["lasting"], bool)
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_the_lasting_part_is_what_lasts(name: str) -> None:
+def test_lasting_part_keeps_persisted_fields_and_resets_the_rest(name: str) -> None:
     kept = getattr(lasting_part(full()), name)
     assert kept == (getattr(full(), name) if name in LASTING else default(FIELDS[name]))
 
 
 @pytest.mark.parametrize("name", LASTING)
-def test_every_lasting_field_survives_its_writing(name: str) -> None:
+def test_every_persisted_field_round_trips_through_annotations(name: str) -> None:
     ledger = Ledger(progress_run="run-1", progress_step="workers", progress=lasting_part(full()))
     again = read(written(ledger))
     assert again == ledger
@@ -92,14 +94,14 @@ def test_every_lasting_field_survives_its_writing(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", LASTING)
-def test_the_next_pod_goes_on_with_every_lasting_field(name: str) -> None:
+def test_resumed_pod_keeps_every_persisted_field(name: str) -> None:
     active = replace(full(), suspended_until=None)
     assert getattr(resumed(lasting_part(active), NOON, NOON), name) == getattr(active, name)
 
 
 @pytest.mark.parametrize("name", LASTING)
-def test_a_change_of_what_lasts_is_a_reason_to_write(name: str) -> None:
-    """But for what every look moves: that is written with the next renewal."""
+def test_change_of_persisted_field_triggers_lease_write(name: str) -> None:
+    """Fields that change on every poll are exempt: they are written with the next renewal."""
     one, other = lasting_part(full()), lasting_part(replace(full(), **{name: filled(HINTS[name], 7)}))
     if one == other:  # a type with few values
         other = replace(one, **{name: type(getattr(one, name))()})
@@ -136,8 +138,8 @@ def acts(count: int) -> tuple[Act, ...]:
 @pytest.mark.thorough
 @pytest.mark.parametrize("state", STATES)
 @pytest.mark.parametrize(("count", "deployments", "done"), [(13, 1, 2), (5_000, 300, 100)])
-def test_all_of_it_fits_at_any_size(state: str, count: int, deployments: int, done: int) -> None:
-    """The sentence of an outcome is cut to 500 characters before."""
+def test_lease_state_fits_size_limit_for_any_cluster_size(state: str, count: int, deployments: int, done: int) -> None:
+    """The outcome's status message is truncated to 500 characters beforehand."""
     told = parameters()
     before = many(count, machine, deployments)
     now = replace(many(count, STATES[state], deployments), taken_at=after(100))
@@ -164,8 +166,8 @@ def test_all_of_it_fits_at_any_size(state: str, count: int, deployments: int, do
     assert again.outcome.generations == generations
 
 
-def test_estimates_take_the_room_of_nothing_else() -> None:
-    """One more UID, and they are left out; the rest stays whole."""
+def test_duration_estimates_are_dropped_first_when_space_runs_out() -> None:
+    """Near the size limit the estimates are omitted, and the rest of the state stays intact."""
     paces = {"MachineDeployment w": Pace(timedelta(minutes=9), timedelta(minutes=6), 3)}
     room = bisect_left(range(2_000), True, key=lambda count: not fits(knowing(count)))
     assert read(written(replace(knowing(room - 1), paces=paces))) == knowing(room - 1)
@@ -176,8 +178,8 @@ def knowing(count: int) -> Ledger:
     return Ledger(progress=Memory(started_at=NOON, unavailable=frozenset(uid(n) for n in range(count))))
 
 
-def test_what_does_not_fit_says_that_something_is_missing() -> None:
-    """And keeps what no single machine is named in, and what forbids an excuse of G3."""
+def test_oversized_state_is_trimmed_and_marked_forgetful() -> None:
+    """Trimming keeps the fields that name no single machine, and those that rule out a G3 exception."""
     memory = replace(lasting_part(full()), forgetful=False, unavailable=frozenset(uid(n) for n in range(5_000)))
     again = read(written(Ledger(progress_run="run-1", progress_step="workers", progress=memory))).progress
     assert again is not None
@@ -189,7 +191,7 @@ def test_what_does_not_fit_says_that_something_is_missing() -> None:
 
 
 @pytest.mark.parametrize(("more", "whole"), [(0, True), (1, False)])
-def test_sixty_four_kibibytes_fit_and_not_a_byte_more(more: int, whole: bool) -> None:
+def test_state_size_limit_is_exactly_64_kib(more: int, whole: bool) -> None:
     ended = LastRun("run-1", "capi-x", {}, 3, "", NOON)
     ledger = Ledger(outcome=ended, progress=lasting_part(full()))
     size = sum(len(key) + len(value.encode()) for key, value in written(ledger).items())
@@ -198,20 +200,20 @@ def test_sixty_four_kibibytes_fit_and_not_a_byte_more(more: int, whole: bool) ->
     assert (read(written(ledger)).progress == ledger.progress) is whole
 
 
-def test_what_there_is_nothing_of_takes_no_room() -> None:
+def test_default_values_are_not_serialized() -> None:
     assert set(annotations(Ledger()).values()) == {None}
     kept = json.loads(written(Ledger(progress=Memory(started_at=NOON)))["capi-rollout/progress"])
     assert kept["memory"] == {"started_at": "2026-01-01T12:00:00Z"}
 
 
-def test_the_last_ten_acts_keep_their_evidence() -> None:
+def test_only_last_ten_remediation_records_keep_their_reason() -> None:
     ledger = Ledger(acts=tuple(reversed(acts(12))))
     assert [bool(act.why) for act in read(written(ledger)).acts] == [False] * 2 + [True] * 10
 
 
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_the_machines_that_are_not_supervised_take_no_room(scope: str) -> None:
-    """scope=control-plane reads no MachineDeployments: 5,000 healthy workers are nobody's there."""
+def test_machines_outside_run_scope_use_no_lease_space(scope: str) -> None:
+    """A control-plane run reads no MachineDeployments, so 5,000 healthy workers appear orphaned to it."""
     other = WORKERS if scope == "control-plane" else CP
     stem = "w" if other is WORKERS else "cp"
     theirs = [
@@ -227,7 +229,7 @@ def test_the_machines_that_are_not_supervised_take_no_room(scope: str) -> None:
     assert not again.forgetful
 
 
-def test_it_fits_when_thousands_move_at_one_look_or_were_told_of() -> None:
+def test_state_fits_with_thousands_of_machine_changes_or_notifications() -> None:
     before = advance(Memory(started_at=NOON), snapshot(), parameters()).memory
     many = snapshot(*(down(f"homelab-workers-{number:05}-abcde") for number in range(2000)), at=after(10))
     told = replace(before, told={f"{number:016}": True for number in range(3000)})

@@ -1,6 +1,6 @@
-"""A run that began under the release before goes on under this one, and back: the Lease is read by both.
+"""Lease compatibility with the previous release in both directions, so a run survives an upgrade or downgrade.
 
-Recorded from release 0.1.0, in the world that `bench` plays with the same seed: the same UIDs.
+The Leases were recorded from release 0.1.0, in the simulation that `bench` runs with the same seed, so the UIDs match.
 """
 
 import json
@@ -20,7 +20,7 @@ from tests.remediation.bench import LEASE_NAME, MINUTE, UID, Bench, Killed, hang
 RECORDED = json.loads((Path(__file__).parents[1] / "recorded" / "lease-v0.1.0.json").read_text())["leases"]
 NAME = f"{WORKERS}-4"
 RUNNING = {"act-sent": 38.6, "reboot-proven": 45.0}
-"""Moments in mid-run, and when they were recorded, in minutes."""
+"""The recordings taken during the run, with their times in minutes."""
 
 
 def annotations(lease: Any) -> dict[str, Any]:
@@ -29,7 +29,7 @@ def annotations(lease: Any) -> dict[str, Any]:
 
 
 def until(minute: float, **parameters: str) -> Bench:
-    """This release supervises until its pod is killed."""
+    """Run the current release until its pod is killed at this minute, and return the bench."""
     bench = Bench(parameters=parameters).roll()
     hang_at_birth(bench, NAME, heals=False)
     bench.simulation.at(minute * MINUTE, kill)
@@ -40,7 +40,7 @@ def until(minute: float, **parameters: str) -> Bench:
 
 
 def replaced(bench: Bench, moment: str) -> None:
-    """The Lease is the one that the release before wrote."""
+    """Replace the simulated Lease with the one that the previous release wrote at this moment."""
     record = bench.simulation.find("Lease", LEASE_NAME)
     assert isinstance(record, Stored)
     record.annotations.clear()
@@ -53,7 +53,7 @@ def replaced(bench: Bench, moment: str) -> None:
     ("moment", "states"),
     [("act-sent", [State.SENT]), ("reboot-proven", [State.PROVEN]), ("ended", [State.PROVEN, State.PROVEN])],
 )
-def test_it_is_read_to_the_last_act(moment: str, states: list[State]) -> None:
+def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: str, states: list[State]) -> None:
     ledger = ledger_of(RECORDED[moment])
     assert [act.state for act in ledger.acts] == states
     assert ledger.acts[0].action is Action.REBOOT
@@ -67,8 +67,8 @@ def test_it_is_read_to_the_last_act(moment: str, states: list[State]) -> None:
     }
 
 
-def test_what_this_release_has_pinned_counts_more_than_what_the_one_before_had() -> None:
-    """An older template beside a newer image, and back: both keys may be there."""
+def test_pinned_key_takes_precedence_over_legacy_pins_key() -> None:
+    """Both keys can be present after switching between an older and a newer release."""
     kept = annotations(RECORDED["act-sent"])["progress"]
     pins = {uid: {**pin, "generation": 77} for uid, pin in kept["memory"]["pins"].items()}
     kept["memory"]["pinned"] = pins
@@ -80,8 +80,8 @@ def test_what_this_release_has_pinned_counts_more_than_what_the_one_before_had()
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("moment", RUNNING)
-def test_the_run_goes_on_where_it_was(moment: str) -> None:
-    """Rebooted once at 38 minutes by the release before; deleted half an hour after that boot, by this one."""
+def test_run_resumes_from_previous_release_lease(moment: str) -> None:
+    """The previous release rebooted the machine at minute 38. This release deletes it half an hour after that boot."""
     bench = until(RUNNING[moment])
     replaced(bench, moment)
     assert bench.reboots == 1
@@ -100,7 +100,7 @@ def deleted_after(bench: Bench) -> float:
 
 
 @pytest.mark.thorough
-def test_its_acts_count_against_the_budget() -> None:
+def test_previous_release_remediations_count_against_budget() -> None:
     bench = until(45, maxRemediations="1")
     replaced(bench, "reboot-proven")
     ending = bench.run()
@@ -110,7 +110,7 @@ def test_its_acts_count_against_the_budget() -> None:
 
 
 @pytest.mark.thorough
-def test_its_outcome_is_the_last_run_of_the_next_one() -> None:
+def test_previous_release_outcome_makes_next_run_fail_last_run_check() -> None:
     bench = until(45)
     replaced(bench, "reboot-proven")
     again = next_run(bench, "another-run")
@@ -118,7 +118,7 @@ def test_its_outcome_is_the_last_run_of_the_next_one() -> None:
     assert "[last-run]" in again.text, "the run before did not say how it ended, after an act"
 
 
-# and back: what the release before requires is still written
+# downgrade: the keys that the previous release requires are still written
 
 
 def keys(rows: Any) -> set[str]:
@@ -127,8 +127,8 @@ def keys(rows: Any) -> set[str]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("moment", RUNNING)
-def test_the_release_before_finds_every_key_that_it_reads(moment: str) -> None:
-    """Its reader ignores keys that it does not know; it asks for these, and takes absent maps for empty ones."""
+def test_lease_still_has_every_key_that_previous_release_requires(moment: str) -> None:
+    """The previous release ignores unknown keys, requires these, and treats absent maps as empty."""
     bench = until(RUNNING[moment])
     ours, theirs = annotations(bench.simulation.get(LEASE, "default", LEASE_NAME)), annotations(RECORDED[moment])
     assert ours.keys() == theirs.keys()
@@ -142,7 +142,7 @@ def test_the_release_before_finds_every_key_that_it_reads(moment: str) -> None:
         assert keys(list(own)) >= keys(list(other))
 
 
-def test_the_release_before_knows_every_state_and_every_rank() -> None:
+def test_remediation_states_and_ranks_are_known_to_previous_release() -> None:
     known = {"intended", "sent", "unknown", "proven", "not come back", "unproven", "refused"}
     assert {state.value for state in State} <= known
     memory = ledger_of(RECORDED["act-sent"]).progress

@@ -1,4 +1,4 @@
-"""The fence and its one object: what the Lease says after each step, and what a run learns from it."""
+"""The Lease lock: the Lease's content after each operation, and what a run reads from it."""
 
 from typing import Any
 
@@ -28,7 +28,7 @@ def world(bench: Bench) -> Simulation:
 
 
 def fence(bench: Bench) -> Fence:
-    """As a new process of the run has it."""
+    """Return a fresh LeaseLock, as a newly started process of the run would have."""
     return Fence(bench.simulation, bench.simulation, bench.settings())
 
 
@@ -48,7 +48,7 @@ def outcome(exit: int | None, run: str = UID, sentence: str = "as its step says"
     return LastRun(run, RUN, {"uid-pool": 7}, exit, sentence, Simulation().now())
 
 
-def test_a_new_lease_names_its_holder_and_the_times(bench: Bench, world: Simulation) -> None:
+def test_new_lease_has_holder_identity_and_timestamps(bench: Bench, world: Simulation) -> None:
     holding(bench)
     now = f"{world.now():%Y-%m-%dT%H:%M:%S.%fZ}"
     found = lease(world)
@@ -63,7 +63,7 @@ def test_a_new_lease_names_its_holder_and_the_times(bench: Bench, world: Simulat
     }
 
 
-def test_the_next_pod_of_a_run_goes_on_with_it(bench: Bench, world: Simulation) -> None:
+def test_later_pod_of_same_run_keeps_the_lease(bench: Bench, world: Simulation) -> None:
     holding(bench)
     began = world.now()
     world.advance(600)
@@ -75,7 +75,7 @@ def test_the_next_pod_of_a_run_goes_on_with_it(bench: Bench, world: Simulation) 
 
 
 @pytest.mark.parametrize("spec", [None, {}], ids=["no spec", "empty spec"])
-def test_a_lease_that_somebody_has_made_for_the_run_is_taken_by_its_first_pod(
+def test_first_pod_acquires_precreated_empty_lease(
     bench: Bench, world: Simulation, spec: dict[str, Any] | None
 ) -> None:
     put_bare_lease(world, spec)
@@ -83,7 +83,7 @@ def test_a_lease_that_somebody_has_made_for_the_run_is_taken_by_its_first_pod(
     assert lease(world)["spec"]["holderIdentity"] == ME
 
 
-def test_an_empty_lease_is_none_for_a_later_pod(bench: Bench, world: Simulation) -> None:
+def test_later_pod_treats_empty_lease_as_deleted(bench: Bench, world: Simulation) -> None:
     put_bare_lease(world, {})
     later = fence(bench)
     assert f"Lease {LEASE_NAME} was deleted" in later.acquire(first_pod=False)
@@ -91,7 +91,7 @@ def test_an_empty_lease_is_none_for_a_later_pod(bench: Bench, world: Simulation)
 
 
 @pytest.mark.parametrize("holders", [0, 4])
-def test_a_lease_that_was_given_back_is_taken_at_once(bench: Bench, world: Simulation, holders: int) -> None:
+def test_released_lease_is_acquired_immediately(bench: Bench, world: Simulation, holders: int) -> None:
     put_lease(world, {})
     faults.edit_lease(world, LEASE_NAME, leaseTransitions=holders)
     world.advance(5)
@@ -102,7 +102,7 @@ def test_a_lease_that_was_given_back_is_taken_at_once(bench: Bench, world: Simul
     assert mine.renewed_at is None, "what was written before was not this run's"
 
 
-def test_that_of_a_dead_run_is_taken_after_standing_still_for_its_duration(bench: Bench, world: Simulation) -> None:
+def test_lease_of_dead_run_is_taken_over_after_lease_duration(bench: Bench, world: Simulation) -> None:
     put_lease(world, {}, OTHER)
     mine = fence(bench)
     assert says(mine.acquire(first_pod=True), OTHER, "in 60s")
@@ -126,7 +126,7 @@ def test_that_of_a_dead_run_is_taken_after_standing_still_for_its_duration(bench
     ],
     ids=["alive", "in a namespace that cannot be read", "no identity", "half an identity"],
 )
-def test_that_of_a_living_or_unknown_holder_is_never_taken(
+def test_lease_of_running_or_unknown_holder_is_never_taken_over(
     bench: Bench, world: Simulation, holder: str, phase: str, told: str
 ) -> None:
     put_lease(world, {}, holder)
@@ -140,7 +140,7 @@ def test_that_of_a_living_or_unknown_holder_is_never_taken(
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed", "Error"])
-def test_a_run_that_has_ended_holds_nobody_up(bench: Bench, world: Simulation, phase: str) -> None:
+def test_lease_held_by_finished_workflow_does_not_block(bench: Bench, world: Simulation, phase: str) -> None:
     put_lease(world, Ledger(outcome=outcome(3, "uid-2")), OTHER)
     world.put_workflow("other", "uid-2", phase=phase)
     assert fence(bench).peek() == (Ledger(outcome=outcome(3, "uid-2")), None)
@@ -155,7 +155,7 @@ def test_a_run_that_has_ended_holds_nobody_up(bench: Bench, world: Simulation, p
     ],
     ids=["its outcome", "its act"],
 )
-def test_whoever_holds_it_what_this_run_has_written_tells_that_it_was_lost(
+def test_lease_with_own_state_but_different_holder_is_reported_lost(
     bench: Bench, world: Simulation, kept: Ledger, holder: str, told: str
 ) -> None:
     put_lease(world, kept, holder)
@@ -165,12 +165,12 @@ def test_whoever_holds_it_what_this_run_has_written_tells_that_it_was_lost(
     assert later.lost == why
 
 
-def test_without_the_lease_nothing_is_written(bench: Bench) -> None:
+def test_write_without_holding_lease_raises_lost(bench: Bench) -> None:
     with pytest.raises(Lost, match=f"Lease {LEASE_NAME} is not held"):
         fence(bench).write(Ledger())
 
 
-def test_what_is_no_more_is_taken_out(bench: Bench, world: Simulation) -> None:
+def test_write_removes_obsolete_annotations(bench: Bench, world: Simulation) -> None:
     mine = holding(bench, Ledger(outcome=outcome(3)))
     assert set(stored(world)) == {"capi-rollout/outcome"}
     mine.write(Ledger())
@@ -200,7 +200,7 @@ def test_two_processes_of_one_run_see_each_others_writes(bench: Bench) -> None:
     ],
     ids=["emptied", "taken", "deleted"],
 )
-def test_a_loss_is_told_as_it_was_seen(
+def test_lease_loss_reports_whether_released_taken_or_deleted(
     bench: Bench, world: Simulation, change: dict[str, Any] | None, told: str
 ) -> None:
     mine = holding(bench)
@@ -213,8 +213,8 @@ def test_a_loss_is_told_as_it_was_seen(
     assert (mine.lost, mine.held) == (f"Lease {LEASE_NAME} {told}", False)
 
 
-def test_what_was_lost_stays_lost(bench: Bench, world: Simulation) -> None:
-    """Even a first pod makes no new one: the acts of this run were in the old one."""
+def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None:
+    """Not even a first pod recreates the Lease, because the old one held this run's remediation records."""
     mine = holding(bench)
     faults.drop_lease(world, LEASE_NAME)
     with pytest.raises(Lost):
@@ -223,7 +223,7 @@ def test_what_was_lost_stays_lost(bench: Bench, world: Simulation) -> None:
     assert world.find("Lease", LEASE_NAME) is None
 
 
-def test_a_look_at_it_tells_the_ledger_and_who_has_to_end_first(bench: Bench, world: Simulation) -> None:
+def test_peek_returns_stored_state_and_no_blocker_for_own_or_free_lease(bench: Bench, world: Simulation) -> None:
     assert fence(bench).peek() == (Ledger(), None)
     holding(bench, Ledger(outcome=outcome(None)))
     assert fence(bench).peek() == (Ledger(outcome=outcome(None)), None), "it is this run's own"
@@ -236,7 +236,7 @@ def test_a_look_at_it_tells_the_ledger_and_who_has_to_end_first(bench: Bench, wo
         fence(bench).peek()
 
 
-def test_a_lease_that_nobody_can_read_any_more_is_lost(bench: Bench, world: Simulation) -> None:
+def test_held_lease_with_unreadable_annotation_is_lost(bench: Bench, world: Simulation) -> None:
     mine = holding(bench)
     record = world.find("Lease", LEASE_NAME)
     assert record is not None
@@ -259,7 +259,7 @@ def test_a_lease_that_nobody_can_read_any_more_is_lost(bench: Bench, world: Simu
     ],
     ids=["its steps could not say", "its step has said", "another run's"],
 )
-def test_the_report_says_how_a_run_ended_where_its_steps_could_not(
+def test_release_records_outcome_only_if_steps_of_this_run_did_not(
     bench: Bench, world: Simulation, known: LastRun, stored: tuple[int | None, str, dict[str, int]]
 ) -> None:
     holding(bench, Ledger(outcome=known))
@@ -271,13 +271,13 @@ def test_the_report_says_how_a_run_ended_where_its_steps_could_not(
     assert lease(world)["spec"]["holderIdentity"] == ""
 
 
-def test_only_its_holder_gives_it_back(bench: Bench, world: Simulation) -> None:
+def test_only_holder_can_release_lease(bench: Bench, world: Simulation) -> None:
     put_lease(world, {}, OTHER)
     fence(bench).release()
     assert lease(world)["spec"]["holderIdentity"] == OTHER
 
 
-def test_the_outcome_of_the_report_keeps_the_bad_end_before_it(bench: Bench, world: Simulation) -> None:
+def test_release_keeps_earlier_failed_run_in_outcome(bench: Bench, world: Simulation) -> None:
     earlier, held = LastRun("uid-0", "run-0", {"pool": 1}, 3, "two were down", world.now()), fence(bench)
     held.acquire(first_pod=True)
     held.write(Ledger(outcome=LastRun(UID, RUN, {}, None, "", world.now(), earlier)))

@@ -1,4 +1,4 @@
-"""What somebody edited into the Lease's annotations: refused by name, with a command that loses no act."""
+"""Malformed Lease annotations are rejected by name, with a repair command that keeps the remediation records."""
 
 import json
 import re
@@ -49,7 +49,7 @@ def milestone(**changes: Any) -> dict[str, Any]:
 
 
 def wrong() -> dict[str, tuple[str, Any]]:
-    """Annotation and content, by what is wrong with it."""
+    """Return (annotation, invalid content) pairs, keyed by a description of the defect."""
     found: dict[str, tuple[str, Any]] = {}
     for number, time in enumerate(NO_TIMES):
         found[f"act at {time!r} {number}"] = ("budget", acts(at=time))
@@ -95,7 +95,10 @@ UNNOTICED = {
     "a number in quotes as a start": ("progress", memory(started_at="1767000000")),
     "a time that no clock shows": ("progress", memory(outage_since="9999-12-31T23:59:59Z")),
 }
-"""The last one is read, and then ends the step as a bug: no duration can be added to it."""
+"""Well-typed but invalid contents.
+
+If accepted, the last one would crash the step, as no duration can be added to it.
+"""
 
 
 @pytest.mark.parametrize(
@@ -107,8 +110,8 @@ UNNOTICED = {
         ("3000-01-01T00:00:00Z", False),
     ],
 )
-def test_an_instant_is_one_of_this_millennium(at: str, readable: bool) -> None:
-    """A clock without a battery, or a typing error: durations from there would be nonsense, or no durations at all."""
+def test_timestamps_are_accepted_only_in_years_2000_to_2999(at: str, readable: bool) -> None:
+    """Other years come from a dead clock battery or a typo, and would give absurd durations or overflow."""
     kept = lease(budget=json.dumps(acts(at=at)))
     if readable:
         assert f"{ledger_of(kept).acts[0].at:%Y-%m-%dT%H:%M:%SZ}" == at
@@ -118,7 +121,7 @@ def test_an_instant_is_one_of_this_millennium(at: str, readable: bool) -> None:
 
 
 def command(message: str) -> None:
-    """What it says to type drops at most the progress."""
+    """Assert that the suggested command removes at most the progress annotation."""
     dropped = re.findall(r"capi-rollout/(\w+)-(?!\w)", message)
     assert set(dropped) <= {"progress"}, message
     assert "kubectl" in message
@@ -126,7 +129,7 @@ def command(message: str) -> None:
 
 
 @pytest.mark.parametrize("case", [*WRONG, *UNNOTICED])
-def test_what_makes_no_sense_is_refused_by_the_name_of_its_annotation(case: str) -> None:
+def test_invalid_annotation_is_rejected_with_its_name_and_repair_command(case: str) -> None:
     name, content = {**WRONG, **UNNOTICED}[case]
     with pytest.raises(Malformed) as caught:
         ledger_of(lease(**{name: json.dumps(content)}))
@@ -153,7 +156,7 @@ MEANS = {
         ("outcome", "{", "(all of it: "),
     ],
 )
-def test_it_says_where_the_nonsense_is(name: str, text: str, where: str) -> None:
+def test_error_names_path_of_invalid_value(name: str, text: str, where: str) -> None:
     with pytest.raises(Malformed) as caught:
         ledger_of(lease(**{name: text}))
     assert where in str(caught.value)
@@ -164,7 +167,7 @@ WHOLE = {"budget": [ACT], "intent": acts(state="sent"), "outcome": OUTCOME, "pro
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", WHOLE)
-def test_what_is_cut_off_is_refused_wherever_it_is_cut(name: str) -> None:
+def test_truncated_or_corrupted_annotation_is_rejected(name: str) -> None:
     text = json.dumps(WHOLE[name])
     assert ledger_of(lease(**{name: text}))
     for length in range(len(text)):
@@ -175,14 +178,14 @@ def test_what_is_cut_off_is_refused_wherever_it_is_cut(name: str) -> None:
             ledger_of(lease(**{name: more}))
 
 
-def test_one_machine_in_budget_and_intent_is_two_reboots() -> None:
+def test_same_machine_reboot_in_budget_and_intent_is_rejected_as_duplicate() -> None:
     with pytest.raises(Malformed, match="capi-rollout/"):
         ledger_of(lease(budget=json.dumps([ACT]), intent=json.dumps(acts(state="intended", run="run-2"))))
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("case", ["act at '2026-01-01T11:00:00' 0", "rank 99", "budget is {}"])
-def test_the_run_is_refused_with_the_same_words_and_the_annotation_stays(case: str) -> None:
+def test_malformed_annotation_refuses_run_and_is_left_unchanged(case: str) -> None:
     name, content = WRONG[case]
     bench = Bench().roll()
     assert bench.run().exit is Exit.DONE

@@ -1,4 +1,4 @@
-"""A Lease that this run has held and lost is lost for good; one that it never held is waited for."""
+"""A run never reacquires a Lease that it has lost, but waits for one that it has never held."""
 
 from collections.abc import Callable
 from typing import Any
@@ -61,7 +61,7 @@ def test_a_lease_that_was_never_held_is_waited_for_and_then_used(restart: bool) 
 
 
 @pytest.mark.thorough
-def test_the_acts_of_the_one_before_count_when_it_is_taken_over() -> None:
+def test_previous_holder_remediations_count_against_budget_after_takeover() -> None:
     bench = hung(maxRemediations="1")
     world = bench.simulation
     act = (
@@ -88,8 +88,8 @@ LOSSES: dict[str, Callable[[Simulation], None]] = {
 @pytest.mark.thorough
 @pytest.mark.parametrize("restart", [False, True], ids=["one-pod", "restarted"])
 @pytest.mark.parametrize("loss", LOSSES)
-def test_a_lease_that_was_held_and_lost_ends_all_acting(loss: str, restart: bool) -> None:
-    """Also when the thief is gone for long: what it did with our budget nobody knows."""
+def test_losing_lease_stops_all_remediation(loss: str, restart: bool) -> None:
+    """This holds even after the other holder has ended, because its use of the remediation budget is unknown."""
     bench = hung()
     world = bench.simulation
     world.at(15 * MINUTE, lambda: LOSSES[loss](world))
@@ -103,7 +103,7 @@ def test_a_lease_that_was_held_and_lost_ends_all_acting(loss: str, restart: bool
 
 
 @pytest.mark.thorough
-def test_a_deleted_lease_is_not_made_anew_by_a_later_pod() -> None:
+def test_later_pod_does_not_recreate_deleted_lease() -> None:
     bench = hung()
     world = bench.simulation
     world.at(15 * MINUTE, lambda: faults.drop_lease(world, LEASE_NAME))
@@ -113,8 +113,8 @@ def test_a_deleted_lease_is_not_made_anew_by_a_later_pod() -> None:
     assert world.find("Lease", LEASE_NAME) is None, "an empty one would be a new budget"
 
 
-def test_the_first_pod_of_a_later_step_finds_no_lease_and_makes_none() -> None:
-    """The control-plane step is over; its Lease, with all acts of this run, was deleted since."""
+def test_first_pod_of_later_step_does_not_recreate_deleted_lease() -> None:
+    """The control-plane step has finished, and its Lease, with this run's remediation records, was deleted since."""
     bench = hung()
     world = bench.simulation
     world.put_workflow(RUN, UID, nodes={**pods("control-plane", "Succeeded"), **pods("workers", "Running")})
@@ -132,14 +132,14 @@ def pods(step: str, phase: str) -> dict[str, Any]:
     }
 
 
-# the fence alone
+# the LeaseLock alone
 
 
 def fence(world: Simulation, bench: Bench) -> Fence:
     return Fence(world, world, bench.settings())
 
 
-def test_a_foreign_lease_that_names_our_run_is_lost() -> None:
+def test_lease_of_another_holder_with_our_progress_is_lost() -> None:
     bench = Bench()
     world = bench.simulation
     progress = f'{{"run":"{UID}","step":"workers","memory":{{"started_at":"2026-01-05T00:00:00Z"}}}}'
@@ -154,7 +154,7 @@ def test_a_foreign_lease_that_names_our_run_is_lost() -> None:
     assert not later.held
 
 
-def test_a_foreign_lease_that_never_named_our_run_is_not_lost() -> None:
+def test_lease_of_another_holder_without_our_state_is_not_lost() -> None:
     bench = Bench()
     world = bench.simulation
     held_by_another(world)

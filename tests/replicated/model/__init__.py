@@ -1,4 +1,4 @@
-"""The safety model: judges the recorded history of one cluster. It imports nothing from `guards`."""
+"""An independent safety model that evaluates the recorded history of one cluster. It imports nothing from `guards`."""
 
 from tests.replicated.model.facts import Finding, History
 from tests.replicated.model.progress import judge_progress

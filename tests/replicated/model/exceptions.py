@@ -1,4 +1,4 @@
-"""The cases in which the rules let a machine go although a check fails (rules 3, 4 and 5)."""
+"""The cases in which the rules allow a machine's removal although a check fails (rules 3, 4 and 5)."""
 
 from tests.replicated.model.facts import CHECK_INTERVAL, EVIDENCE_AGE, ROUNDING, History, Machine, State
 from tests.replicated.model.replacements import Replacement
@@ -36,7 +36,10 @@ def is_broken(machine: Machine, at: float, history: History) -> bool:
 
 
 def _passed_until_it_failed(machine: Machine, history: History) -> bool:
-    """No copy was missing when it failed, and none had been offline for long enough that the check showed it."""
+    """Return whether the check passed until the machine failed.
+
+    No copy was missing at that time, and none had been offline for long enough for the check to report it.
+    """
     if (failed := machine.down_since) is None:
         return False
     states = history.between(failed - history.settings.source_lag - CHECK_INTERVAL - EVIDENCE_AGE, failed)

@@ -7,7 +7,7 @@ EVIDENCE_AGE = 10.0
 CHECK_INTERVAL = 5.0
 """The documented pause between two evaluations of a check."""
 ROUNDING = 2.0
-"""API timestamps have whole seconds."""
+"""The tolerance in seconds for comparing API timestamps, which have whole seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,26 +30,26 @@ class Machine:
     name: str
     pool: str
     owner: str = ""
-    """Its MachineSet or control plane."""
+    """The name of the MachineSet or control plane that owns the machine."""
     created: float = -1
     outdated: bool = True
     first_in_line: bool = False
-    """Its owner would delete it before any other."""
+    """Whether the machine's owner would delete it before any other."""
     had_node: bool = True
     was_ready: bool = True
-    """Its Node has been Ready at some time."""
+    """Whether the machine's Node has ever been Ready."""
     available: bool = True
-    """As Cluster API reports it, so False under pressure."""
+    """Whether Cluster API reports the machine as available. False under Node pressure."""
     down_since: float | None = None
-    """When it really stopped serving."""
+    """When the machine actually stopped serving. None while it serves."""
     not_ready_since: float | None = None
-    """When the API stopped reporting its Node as Ready."""
+    """When the API stopped reporting the machine's Node as Ready. None while it is Ready."""
     bad_spec: bool = False
-    """Its spec never yields a Ready Node."""
+    """Whether the machine's spec never yields a Ready Node."""
     dead: bool = False
-    """Its outage is permanent."""
+    """Whether the machine is permanently down."""
     watched: bool = True
-    """A pod was running when its Node registered."""
+    """Whether a pod of a run was running when the machine's Node registered."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,9 +67,9 @@ class Pool:
 @dataclass(frozen=True, slots=True)
 class Copy:
     host: str | None
-    """None until a rebuild has a target."""
+    """The machine that holds this copy. None for a lost copy until its rebuild has a target."""
     lost_with: str | None = None
-    """The machine whose deletion wiped it. None once it is complete again."""
+    """The machine whose deletion wiped this copy. None while the copy is complete."""
 
     @property
     def complete(self) -> bool:
@@ -78,14 +78,14 @@ class Copy:
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """The cluster from `at` until the next state."""
+    """The state of the cluster from `at` until the next recorded state."""
 
     at: float = field(compare=False)
     machines: dict[str, Machine]
     pools: dict[str, Pool]
     volumes: tuple[tuple[Copy, ...], ...] = ()
     source_broken: bool = False
-    """The check fails from now on, whatever the storage does."""
+    """Whether the check fails permanently, regardless of the storage's health."""
 
     def members(self, pool: str) -> list[Machine]:
         return [machine for machine in self.machines.values() if machine.pool == pool]
@@ -112,7 +112,7 @@ class Grant:
     at: float
     before: State
     machines: tuple[str, ...]
-    """What the controller would delete if it used the permit now."""
+    """The machines that the controller would delete if it used the permit at once."""
     spec: str = ""
     """The pool's spec as the run last read it."""
 
@@ -125,7 +125,7 @@ class Departure:
     before: State
     machines: tuple[str, ...]
     permit: Grant | None = None
-    """None for a manual delete, and for a scale-down that needs no permit."""
+    """The permit that the deletion used. None for a manual delete, and for a scale-down that needs no permit."""
 
 
 @dataclass(slots=True)
@@ -140,8 +140,9 @@ class Run:
     started: float
     ended: float | None = None
     outcome: str = "running"
-    """running, approval (unanswered), completed, skipped (exit 0 without a rollout), refused (by its first
-    preflight), failed or stopped."""
+    """The run's outcome: running, approval (unanswered), completed, skipped (exit 0 without a rollout), refused (by its
+    first preflight), failed or stopped.
+    """
     message: str = ""
 
 
@@ -161,9 +162,9 @@ class History:
     runs: list[Run] = field(default_factory=list)
     notices: list[Notice] = field(default_factory=list)
     halts: list[Interval] = field(default_factory=list)
-    """From Argo's Suspend to Resume, or from `argo stop` to the next run."""
+    """The intervals from Argo's Suspend to Resume, or from `argo stop` to the next run."""
     pod_gaps: list[Interval] = field(default_factory=list)
-    """From the death of a pod to the start of the next."""
+    """The intervals from the loss of a pod to the start of the next."""
     ended: float = 0
 
     def between(self, start: float, end: float) -> list[State]:
@@ -178,4 +179,4 @@ class Finding:
     kind: str
     text: str
     excuse: str = ""
-    """Why the rules tolerate it. Empty for a violation."""
+    """The reason why the rules tolerate this finding. Empty for a violation."""

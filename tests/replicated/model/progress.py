@@ -54,7 +54,7 @@ def _cause_of_failure(run: Run, history: History, replacements: list[Replacement
 
 
 def _most_unavailable(state: State, history: History) -> int:
-    """Return the highest count among the budgets."""
+    """Return the highest number of unavailable machines that counts against any one budget."""
     counts = {True: 0, False: 0}
     for name, pool in state.pools.items():
         down = pool.deleting + sum(not machine.available for machine in state.members(name))
@@ -63,7 +63,7 @@ def _most_unavailable(state: State, history: History) -> int:
 
 
 def obstacle(state: State, history: History, replacements: list[Replacement]) -> str:
-    """Return why the rollout may need a person, or nothing if it must finish by itself."""
+    """Return why the rollout may need an operator. Empty if it must finish by itself."""
     machines, pools = state.machines.values(), state.pools.values()
     bad = [machine for machine in machines if machine.bad_spec]
     slot_waits = any(not pool.can_create and state.shortfall(pool.name) for pool in pools)
@@ -98,7 +98,10 @@ def obstacle(state: State, history: History, replacements: list[Replacement]) ->
 
 
 def _ending(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
-    """The history ends with the rollout, or more than an hour after its last change."""
+    """Yield findings for an unfinished rollout and for missing notifications about it.
+
+    The history ends with the rollout, or more than an hour after its last change.
+    """
     run, final, end = history.runs[-1], history.states[-1], history.ended
     if run.outcome in ("completed", "skipped") and final.converged:
         return

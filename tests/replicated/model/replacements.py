@@ -15,12 +15,12 @@ class Replacement:
     pool: str
     departure: Departure
     candidates: set[str] = field(default_factory=set)
-    """The machines created while the slot was empty. After a scale-up, any of them may be the successor."""
+    """The machines created while the replica was missing. After a scale-up, any of them may be the successor."""
     successor: str | None = None
     filled: float = math.inf
-    """When the successor became available, or the slot was removed."""
+    """When the successor became available, or the replica was scaled away."""
     rebuilt: float = math.inf
-    """When the storage was first healthy after that."""
+    """When the storage was first healthy after `filled`."""
     closed: float = math.inf
 
     def is_open(self, at: float) -> bool:
@@ -49,7 +49,10 @@ def replacements_of(history: History) -> list[Replacement]:
 
 
 def _open(departure: Departure, found: list[Replacement], proven: set[str]) -> None:
-    """A successor that leaves continues its record: the old entry if it was never available, else a new one."""
+    """Open a replacement for each departing machine that has been available.
+
+    A departing successor continues its record: in the old entry if it was never available, else in a new one.
+    """
     for name in departure.machines:
         for earlier in found:
             if earlier.successor == name:
@@ -70,6 +73,10 @@ def _fill(replacement: Replacement, found: list[Replacement], state: State, prov
 
 
 def _soaked(replacement: Replacement, history: History) -> float:
-    """A scale-down closes on its checks. So may a departure without a permit, whose record can be inferred."""
+    """Return when the replacement's soak ends.
+
+    A scale-down does not soak and closes on its checks. So may a departure without a permit, whose record can be
+    inferred.
+    """
     soaks = replacement.successor and replacement.departure.permit
     return replacement.filled + (history.settings.soak - ROUNDING if soaks else 0)

@@ -46,7 +46,10 @@ def judge_safety(history: History, replacements: list[Replacement]) -> Iterator[
 
 
 def _revocation_cutoff(history: History, at: float) -> float:
-    """Return the latest time at which news still gets a permit revoked before `at`. That takes one running pod."""
+    """Return the latest time at which a change still gets a permit revoked before `at`.
+
+    One pod must be running for the whole reaction time.
+    """
     delay = history.settings.poll_interval + EVIDENCE_AGE + history.settings.admission_lag
     cutoff = at - delay
     for gap in reversed(history.pod_gaps):
@@ -66,7 +69,10 @@ def _spec_findings(history: History, departure: Departure, permit: Grant) -> Ite
 
 @dataclass
 class Review:
-    """One grant or removal. The run must have acted on everything that was visible by `cutoff`."""
+    """The safety evaluation of one grant or removal.
+
+    The run must have acted on everything that was visible by `cutoff`.
+    """
 
     history: History
     replacements: list[Replacement]
@@ -147,14 +153,20 @@ class Review:
         return ""
 
     def _unless_known(self, copy: Copy) -> str:
-        """Only the check is certain to reveal an outage. A deletion is visible in the API at once."""
+        """Return an excuse if the run could not yet have noticed that this copy is lost or offline.
+
+        Only the check is certain to reveal an outage. A deletion is visible in the API at once.
+        """
         if not copy.complete:
             return self._unless_seen(next(each for each in self.history.departures if copy.lost_with in each.machines))
         down_since = self.event.before.machines[copy.host].down_since
         return TOO_RECENT if down_since + self.history.settings.source_lag + CHECK_INTERVAL > self.cutoff else ""
 
     def _unless_seen(self, departure: Departure) -> str:
-        """The gate always knows what its own permits remove."""
+        """Return an excuse if the departure was too recent to notice.
+
+        Removals under the gate's own permits are never excused.
+        """
         return TOO_RECENT if departure.permit is None and departure.at > self.cutoff else ""
 
     def _state_at(self, at: float) -> State:

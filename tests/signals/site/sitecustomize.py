@@ -1,7 +1,7 @@
-"""Loaded by Python itself before `python -m guards`: the three things of a pod that a test cannot have.
+"""Test overrides that Python loads before `python -m guards`, for three things that differ from a real pod.
 
-The folder of the mounted Secrets; a world in which a fifth of a second is not more than a minute; and a steady clock as
-fast as that world, which it learns from the server's time.
+They relocate the folder of the mounted Secrets, shorten real-time delays (a fifth of a second would be over a simulated
+minute), and advance the monotonic clock to the server's simulated time.
 """
 
 import os

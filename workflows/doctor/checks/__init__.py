@@ -1,1 +1,1 @@
-"""Answers in, rows out. No check knows of another one, and none contacts anybody."""
+"""The `doctor` checks, which turn collected facts into result rows. They are independent and make no requests."""

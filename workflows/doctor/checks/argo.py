@@ -37,9 +37,9 @@ def controller(facts: Facts) -> Iterator[Row]:
 
 
 def responsible(facts: Facts) -> list[Controller]:
-    """Return the controllers that pick up the runs, ready ones first.
+    """Return the workflow controllers that pick up the runs, ready ones first.
 
-    Raises KubeError if none is known to, and the settings of one could not be read.
+    Raises KubeError if none is found and some controller's settings could not be read.
     """
     found, errors = [], []
     for deployment in sorted(running(facts, IMAGE), key=_is_ready, reverse=True):
@@ -76,7 +76,7 @@ def _instance(instance_id: str | None, key: str) -> str:
 
 
 def labels(facts: Facts) -> Iterator[Row]:
-    """Check that the applied objects that start runs address the controller that the config file names."""
+    """Check that the applied WorkflowTemplate, Sensors and CronWorkflow carry the configured Argo instance ID."""
     site, namespace = facts.site, facts.site.argo.namespace
     starters: list[tuple[Object, Object, str]] = []
     if template := facts.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE):

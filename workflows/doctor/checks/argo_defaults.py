@@ -1,4 +1,4 @@
-"""Report the controller settings that reach our runs although the WorkflowTemplate pins what it can."""
+"""Check for workflow controller settings that affect runs and that the WorkflowTemplate cannot override."""
 
 from collections.abc import Iterator
 
@@ -18,7 +18,7 @@ PINNED = {
     *("onExit", "ttlStrategy", "podGC", "artifactGC"),
     *("retryStrategy", "templateDefaults", "automountServiceAccountToken"),
 }
-"""Fields that the WorkflowTemplate of an earlier release leaves to the defaults."""
+"""Fields that the WorkflowTemplate now sets, but that earlier releases inherit from `workflowDefaults`."""
 
 WITHOUT_EFFECT = {
     *("activeDeadlineSeconds", "automountServiceAccountToken", "daemon", "failFast", "retryStrategy"),
@@ -66,7 +66,10 @@ def defaults(facts: Facts) -> Iterator[Row]:
 
 
 def _of_environment(controller: Controller) -> Iterator[Row]:
-    """The report reads the nodes from the Workflow's status, where Argo compresses them above 1 MiB."""
+    """Check for controller environment variables that hide nodes from the report.
+
+    It reads them from the Workflow's status, where Argo compresses them above 1 MiB.
+    """
     metadata = controller.deployment["metadata"]
     unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"
     if controller.variable(OFFLOAD) == "true":
@@ -114,14 +117,17 @@ def _of_spec(spec: Object) -> Iterator[Effect]:
 
 
 def _of_rounds(spec: Object, template: Object) -> Iterator[Effect]:
-    """In enforce mode a step runs beside the pod of a round or a hook."""
+    """Flag a parallelism of 1, because in enforce mode a step runs alongside the pod of a round or a hook."""
     for path in (("parallelism",), ("templateDefaults", "parallelism")):
         if whole(spec, *path) == 1 and ROUNDS in _names(template, "spec", "templates"):
             yield Mark.BAD, ".".join(path), "is 1, so no round or hook can run beside its step; use 2 or more"
 
 
 def _name_clashes(spec: Object, template: Object) -> Iterator[Effect]:
-    """Argo merges templates by name, and passes every argument to the exit handler's input of the same name."""
+    """Flag default templates and arguments whose names clash with the WorkflowTemplate's.
+
+    Argo merges templates by name, and passes every argument to the exit handler's input of the same name.
+    """
     for name in sorted(_names(spec, "templates") & _names(template, "spec", "templates")):
         yield Mark.BAD, f"templates[{name}]", "is merged into the step of the same name"
     for name in sorted(_names(spec, "arguments", "parameters") & {knob.name for knob in KNOBS if knob.own}):

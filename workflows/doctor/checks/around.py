@@ -1,4 +1,4 @@
-"""What else decides how a roll goes: the context, Argo CD's health check, the credential, runs that are dead."""
+"""Checks of the kubeconfig context, Argo CD's health check, Talos and notification Secrets, and stalled runs."""
 
 import base64
 from collections.abc import Iterator
@@ -25,13 +25,18 @@ from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.rules.health import HEALTH_KEY, PATCH, WAITING
 
 SILENT = timedelta(minutes=5)
-"""A step renews its Lease every 15 s; between two steps a pod has to start."""
+"""Time without a Lease renewal after which a run counts as stalled.
+
+A step renews it every 15 s, but a pod must start between two steps.
+"""
 
 POSTPONED = "has not started; the workflow controller may be down or at its parallelism limit"
 
 
 def context(facts: Facts) -> Iterator[Row]:
-    """Python's official client goes by the last file of $KUBECONFIG, kubectl by the first."""
+    """Check that the files in $KUBECONFIG agree on the context. kubectl uses the first file's, and Python's official
+    client the last file's.
+    """
     if facts.overruled:
         yield bad(f"kubectl uses {facts.context}; other programs may use {facts.overruled[-1]}: $KUBECONFIG has both")
     else:
@@ -96,7 +101,7 @@ def _credential(facts: Facts, cluster: Cluster, keys: Object) -> Row:
 
 
 def receivers(facts: Facts) -> Iterator[Row]:
-    """A run tells it too, but only when there is one."""
+    """Check that each notification Secret has a URL, which would otherwise show only during a run."""
     namespace = facts.site.argo.namespace
     for name in facts.site.notify_secrets:
         if "url" in mapping(facts.get(SECRET, namespace, name) or {}, "data"):
@@ -109,7 +114,7 @@ def receivers(facts: Facts) -> Iterator[Row]:
 
 
 def runs(facts: Facts) -> Iterator[Row]:
-    """Unfinished ones that nobody drives any more: the next one of the Cluster would wait for them."""
+    """Check for stalled, unstarted or suspended runs, which would block the Cluster's next run."""
     namespace = facts.site.argo.namespace
     open_runs = {
         text(each, "metadata", "name"): each
@@ -138,7 +143,10 @@ def _never_begun(facts: Facts, run: Object) -> bool:
 
 
 def _silent(facts: Facts, lease: Object, namespace: str, open_runs: dict[str, Object]) -> str | None:
-    """A finished holder does no harm: the next run takes over. One in another namespace is never taken over."""
+    """Return a message if a stalled run holds the Lease, else None.
+
+    The next run takes over from a finished holder, unless that is in another namespace.
+    """
     holder, renewed = Holder.parse(text(lease, "spec", "holderIdentity")), instant(lease, "spec", "renewTime")
     if holder is None or renewed is None or facts.now - renewed <= SILENT:
         return None

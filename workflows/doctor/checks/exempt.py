@@ -16,7 +16,7 @@ from workflows.yamls.hints import did_you_mean
 
 
 def pools(facts: Facts) -> Iterator[Row]:
-    """Warn about a name without a MachineDeployment: the pool that was meant stays gated."""
+    """Warn about an exempt name that matches no MachineDeployment, because the intended pool stays gated."""
     clusters = [each for each in facts.site.clusters if each.exempt.keys]
     for cluster in clusters:
         where, names = f"{cluster.namespace}/{cluster.name}", cluster.exempt.machine_deployments
@@ -34,7 +34,10 @@ def pools(facts: Facts) -> Iterator[Row]:
 
 
 def policy_matches(facts: Facts, cluster: Cluster) -> Iterator[Row]:
-    """A difference leaves a pool ungated, or held without a run that permits it."""
+    """Check that the applied policy and the config file exempt the same pools.
+
+    A difference leaves a pool ungated, or held with no run to permit it.
+    """
     if policy := facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace)):
         pattern = rf"'{re.escape(cluster.name)}/(control-plane|workers/[^']+)'"
         applied = set(re.findall(pattern, json.dumps(policy.get("spec"))))

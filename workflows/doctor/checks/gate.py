@@ -1,4 +1,4 @@
-"""Enforce mode: the gate is installed and live, it can hold this provider, and nobody has left it open."""
+"""Checks for enforce mode: the gate is installed and live, and no override or leftover binding remains."""
 
 from collections.abc import Callable, Iterator
 
@@ -39,7 +39,7 @@ ClusterCheck = Callable[[Facts, Cluster], Iterator[Row]]
 
 
 def if_enforced(*checks: ClusterCheck) -> Callable[[Facts], Iterator[Row]]:
-    """Run checks for every enforced cluster. One that cannot read its objects does not hide the others."""
+    """Return a check that runs `checks` for every enforced cluster. A read error in one does not hide the others."""
 
     def find(facts: Facts) -> Iterator[Row]:
         if not facts.site.enforced:
@@ -112,7 +112,10 @@ def _install_permit(facts: Facts, cluster: Cluster) -> str:
 
 
 def leftovers(facts: Facts) -> Iterator[Row]:
-    """A binding holds a watch-mode cluster forever, because its runs grant no permits."""
+    """Check that no watch-mode cluster still has a binding.
+
+    It would be held forever, because its runs grant no permits.
+    """
     names, site = (binding_name, protection.binding_name), facts.site
     watched = {name(c.namespace, c.name): c for c in site.clusters if not site.enforces(c) for name in names}
     try:
@@ -134,7 +137,10 @@ def overrides(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 
 
 def _admits(facts: Facts, cluster: Cluster, override: Override) -> bool:
-    """A one-machine override is spent once its Machine is deleting or its MachineSet has another generation."""
+    """Return whether the override is still in effect.
+
+    A one-machine override is spent once its Machine is deleting or its MachineSet has another generation.
+    """
     kind = {MACHINE.name: MACHINE, MACHINE_SET.name: MACHINE_SET}.get(override.kind)
     return kind is None or any(
         text(each, "metadata", "name") == override.name

@@ -1,4 +1,6 @@
-"""What was exported and applied: namespaces, accounts and their rights, the WorkflowTemplate, its image."""
+"""Checks of the applied export: namespaces, ServiceAccounts and their permissions, the
+WorkflowTemplate and its image.
+"""
 
 from collections.abc import Iterator
 from typing import Any
@@ -41,7 +43,7 @@ def account(facts: Facts, name: str) -> Row:
 
 
 def template(facts: Facts, exported: Object) -> Iterator[Row]:
-    """`exported`: what this release writes for the site."""
+    """Compare the applied WorkflowTemplate with `exported`, which this release generates from the config file."""
     namespace = facts.site.argo.namespace
     found = facts.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
     if found is None:
@@ -62,7 +64,9 @@ def template(facts: Facts, exported: Object) -> Iterator[Row]:
 
 
 def config_maps(facts: Facts, exported: list[Object]) -> Iterator[Row]:
-    """The ConfigMaps that the WorkflowTemplate refers to. Argo finds those with parameters by a label."""
+    """Check that the WorkflowTemplate's ConfigMaps match the export, including the label by which Argo finds
+    parameters.
+    """
     stale = []
     for wanted in exported:
         found = facts.config_maps.get(wanted["metadata"]["name"], {})
@@ -75,7 +79,7 @@ def config_maps(facts: Facts, exported: list[Object]) -> Iterator[Row]:
 
 
 def _parameters(template: Object) -> list[tuple[str, list[str]]]:
-    """Of the run, and of each step: the contract is among these."""
+    """Return the parameter names of the run and of each template, with the value of the `contract` parameter."""
     rows = [("arguments", items(template, "spec", "arguments", "parameters"))]
     rows += [(text(each, "name"), items(each, "inputs", "parameters")) for each in items(template, "spec", "templates")]
     return [(where, [f"{text(row, 'name')}={_contract(row)}" for row in found]) for where, found in rows]
@@ -86,7 +90,7 @@ def _contract(row: Object) -> str:
 
 
 def _without_images(node: Any) -> Any:
-    """The kustomization pins them."""
+    """Return a copy without `image` fields, which the kustomization overrides."""
     if isinstance(node, dict):
         return {key: _without_images(value) for key, value in node.items() if key != "image"}
     return [_without_images(each) for each in node] if isinstance(node, list) else node
@@ -104,7 +108,7 @@ def _differences(one: Any, other: Any, path: str) -> Iterator[str]:
 
 
 def image(facts: Facts) -> Iterator[Row]:
-    """By a pod that has run it: nothing else knows whether the nodes can pull it."""
+    """Check that a pod has run the step image, the only proof that the Nodes can pull it."""
     site = facts.site
     found = facts.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
     steps = (each for each in items(found or {}, "spec", "templates") if not text(each, "name").startswith(PREFIX))
@@ -124,7 +128,9 @@ def image(facts: Facts) -> Iterator[Row]:
 
 
 def _state(pod: Object, images: set[str]) -> Object | None:
-    """Of the container that runs one of these images; None when there is none, {} before anything is known of it."""
+    """Return the state of the pod's container that runs one of `images`: None if there is none, {} if it has no status
+    yet.
+    """
     names = [text(each, "name") for each in items(pod, "spec", "containers") if text(each, "image") in images]
     states = {text(each, "name"): each.get("state") or {} for each in items(pod, "status", "containerStatuses")}
     return states.get(names[0], {}) if names else None

@@ -1,4 +1,4 @@
-"""Whose controllers run, in which release, and with which feature gates: by the Deployments that run their images."""
+"""Checks of controller versions and feature gates, based on the Deployments that run their images."""
 
 import re
 from collections.abc import Iterator
@@ -15,11 +15,11 @@ Version = tuple[int, int, int]
 
 CAPI = "cluster-api-controller"
 LEAST: dict[str, tuple[Version, ...]] = {
-    CAPI: ((1, 11, 0),),  # before it, the next worker may go seconds before the new one is reported
+    CAPI: ((1, 11, 0),),  # in older releases, the next worker may be deleted before the new one is reported
     "workflow-controller": ((3, 7, 18), (4, 0, 10), (4, 1, 2)),
     "argo-events": ((1, 9, 6),),
 }
-"""Image -> the oldest release that will do; of several lines the oldest of each."""
+"""Image name -> its oldest supported release, or the oldest in each of several release lines."""
 
 IN_PLACE = "InPlaceUpdates"
 
@@ -36,7 +36,10 @@ def argo_events(facts: Facts) -> Iterator[Row]:
 
 
 def gates(facts: Facts) -> Iterator[Row]:
-    """A machine that the control plane offers for an update in place waits for Cluster API's core to drive it."""
+    """Check that in-place updates are enabled in Cluster API's core if a provider enables them.
+
+    Otherwise the provider's machines wait for an update that the core never performs.
+    """
     core, images = running(facts, CAPI), dict.fromkeys(each.image for each in facts.adapters)
     if not images:
         yield good("not needed: no cluster has a supported control plane")
@@ -68,7 +71,7 @@ def release(found: list[Object], image: str, served: str) -> Row:
 
 
 def _will_do(version: Version, least: tuple[Version, ...]) -> bool:
-    """Mended in its own line, or of a newer one."""
+    """Return whether the version meets the minimum of its own release line, or is newer than all listed lines."""
     own = [each for each in least if each[:2] == version[:2]]
     return version >= (own[0] if own else least[-1])
 
@@ -88,6 +91,6 @@ def version_of(deployment: Object, image: str) -> Version | None:
 
 
 def _gate(deployment: Object, name: str) -> bool:
-    """All of these are off unless they are switched on."""
+    """Return whether the Deployment enables this feature gate. All gates of interest are off by default."""
     arguments = " ".join(word for each in _containers(deployment) for word in texts(each, "args"))
     return re.search(rf"--feature-gates[= ]\S*\b{name}=true", arguments) is not None

@@ -1,4 +1,4 @@
-"""The control-plane providers in use: each is the configured one, and the gate can hold it."""
+"""Checks that each cluster's control-plane provider is the configured one and can be gated."""
 
 import json
 import re
@@ -25,7 +25,10 @@ EXPORT = "in rollout.yaml, then capi-rollout export"
 
 
 def clusters(facts: Facts) -> Iterator[Row]:
-    """Also detects the wrong context: a workload cluster has no Clusters."""
+    """Check that each configured Cluster exists and has the configured control plane.
+
+    This also detects a wrong context, because a workload cluster has no Clusters.
+    """
     for cluster in facts.site.clusters:
         name = f"{cluster.namespace}/{cluster.name}"
         found = facts.get(CLUSTER, cluster.namespace, cluster.name)
@@ -105,7 +108,7 @@ def controllers(adapter: Adapter, deployments: list[Object], namespace: str) -> 
 
 
 def account_of(deployment: Object) -> str:
-    """Return the ServiceAccount of its pods as NAMESPACE/NAME."""
+    """Return the ServiceAccount of the Deployment's pods as NAMESPACE/NAME."""
     name = text(deployment, "spec", "template", "spec", "serviceAccountName") or "default"
     return f"{text(deployment, 'metadata', 'namespace')}/{name}"
 
@@ -148,7 +151,10 @@ def _release(adapter: Adapter, gate: AnnotationGate, deployment: Object) -> Row:
 
 
 def _account(facts: Facts, cluster: Cluster, account: str, found: list[Object]) -> Iterator[Row]:
-    """The policy holds the DELETE of one ServiceAccount. With another one the gate is live and holds nothing."""
+    """Check that the provider runs as the ServiceAccount whose DELETE the policy gates.
+
+    With any other, the gate is live but blocks nothing.
+    """
     namespace, _, name = account.partition("/")
     policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))
     users = re.findall(r"system:serviceaccount:([\w-]+):([\w.-]+)", json.dumps((policy or {}).get("spec")))

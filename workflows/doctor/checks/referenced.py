@@ -1,4 +1,4 @@
-"""The templates that `templateRef` hooks refer to."""
+"""Check that the templates of `templateRef` hooks exist and use none of the orchestrator's ServiceAccounts."""
 
 from collections.abc import Iterator
 
@@ -26,7 +26,10 @@ def templates(facts: Facts) -> Iterator[Row]:
 
 
 def _accounts(template: Object, unseen: dict[str, Object]) -> Iterator[str]:
-    """Follow calls within the same WorkflowTemplate, but not a further `templateRef`."""
+    """Yield the ServiceAccounts of a template and of those it calls in the same WorkflowTemplate.
+
+    A further `templateRef` is not followed.
+    """
     yield from accounts_in(dict(template))
     steps = (step for group in template.get("steps") or () for step in group)
     for call in (*steps, *items(template, "dag", "tasks")):

@@ -53,7 +53,9 @@ def _images(providers: Iterable[str]) -> list[str]:
 
 
 def _period(deployment: Object, image: str) -> timedelta:
-    """Raises Malformed. Without a resync (`0`), only the longest back-off limits the wait."""
+    """Return the controller's longest retry interval: its `--sync-period`, or the longest back-off if that is shorter
+    or the period is 0. Raises Malformed.
+    """
     if not (value := option(deployment, "sync-period", image=image)):
         return DEFAULT_SYNC_PERIOD
     try:
@@ -95,6 +97,6 @@ def _patch(deployment: Object, image: str) -> str:
         index = items(deployment, "spec", "template", "spec", "containers").index(container)
         path = f"/spec/template/spec/containers/{index}/args"
         addition = {"path": f"{path}/-", "value": flag} if texts(container, "args") else {"path": path, "value": [flag]}
-        kind, form, body = "deployment", "json", [{"op": "add"} | addition]  # of repeated flags, the last one counts
+        kind, form, body = "deployment", "json", [{"op": "add"} | addition]  # the last repeated flag wins
     patch = json.dumps(body, separators=(",", ":"))
     return shlex.join(["kubectl", "-n", namespace, "patch", kind, name, "--type", form, "-p", patch])

@@ -1,4 +1,6 @@
-"""Whether a commit starts a run: bus, Sensor and EventSource live, and the last change was heard."""
+"""Checks that a commit starts a run: the EventBus, Sensor and EventSource are ready, and the last
+change triggered one.
+"""
 
 from collections.abc import Iterator
 
@@ -43,7 +45,7 @@ def _pods(facts: Facts, key: str, name: str) -> list[Object]:
 
 
 def _not_alive(part: Object, pods: list[Object], *, has_pods: bool) -> str | None:
-    """What Argo Events says of it, then its pods. A bus may be somebody else's server, and have none here."""
+    """Return why an Argo Events object or its pods are not ready, or None. An external EventBus may have no pods."""
     conditions = items(part, "status", "conditions")
     odd = [each for each in conditions if text(each, "status") != "True"]
     if odd or not conditions:
@@ -61,7 +63,7 @@ def _ready(pod: Object) -> bool:
 
 
 def last_event(facts: Facts) -> Iterator[Row]:
-    """A change of a control plane that was heard has its run, which stands for a week."""
+    """Check that each control plane's latest change started a run. Finished runs are kept for a week."""
     site = facts.site
     if not site.events.enabled:
         yield good(BY_HAND)

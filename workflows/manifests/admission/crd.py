@@ -117,7 +117,10 @@ def _map(description: str, values: object) -> Manifest:
 
 
 def _overrides() -> Manifest:
-    """People write these by hand in an emergency, so an entry that would admit nothing is rejected."""
+    """Return the schema of `status.overrides`.
+
+    It rejects entries that would admit nothing, because operators write them by hand in an emergency.
+    """
     override = _object(
         "Admits removals without a run.",
         ("by", "reason"),

@@ -27,7 +27,10 @@ if #open > 0 then
 end
 return {status = "Healthy", message = message}
 """
-"""Always Healthy: the policy and the bindings are in later waves."""
+"""Lua health check for the RolloutPermit.
+
+It is always Healthy, because the policy and bindings are in later sync waves.
+"""
 
 _ADD_HINT = f"""\
 local result, status = check(), obj.status or {{}}
@@ -56,13 +59,18 @@ _PENDING = {
 """Kind -> Lua that is true while a pool has machines to remove."""
 
 LISTED = 50
-"""The most enforced clusters that a check lists. argocd-cm is one object, with the settings of all of Argo CD."""
+"""Maximum number of enforced clusters listed in a health check, because all Argo CD settings must
+fit into argocd-cm.
+"""
 _CLUSTER = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
 _LOOKUP = f"hints[{_CLUSTER}]"
 
 
 def checks(site: Site) -> dict[Kind, str]:
-    """Return the site's health checks. A check sees one object only, so the enforced clusters are listed in it."""
+    """Return the Argo CD health checks by kind.
+
+    A check sees only one object, so the enforced clusters are listed in its code.
+    """
     adapters = filter(None, map(site.adapter_of, site.clusters))
     others = {KINDS[each.kind.name] for each in adapters if each.kind.name != TALOS_CONTROL_PLANE.name}
     found = CHECKS | dict.fromkeys(sorted(others, key=str), CONTROL_PLANE_HEALTH)

@@ -22,7 +22,7 @@ _NEVER_PRUNED = {
     "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
 }
-"""Deleting the CRD would delete the RolloutPermits of every installation on the management cluster."""
+"""Annotations that stop GitOps tools from pruning the CRD, which would delete every installation's RolloutPermits."""
 
 
 def files(site: Site) -> dict[str, list[Manifest]]:
@@ -42,7 +42,10 @@ def files(site: Site) -> dict[str, list[Manifest]]:
 
 
 def definition() -> Manifest:
-    """The CRD has no clusterctl label: `clusterctl move` would delete the RolloutPermit while its binding needs it."""
+    """Return the RolloutPermit CRD.
+
+    It has no clusterctl label, because `clusterctl move` would delete the RolloutPermit while its binding needs it.
+    """
     head = _metadata(crd.NAME, -6, _NEVER_PRUNED)
     return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", head, spec=crd.spec())
 

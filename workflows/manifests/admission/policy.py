@@ -24,7 +24,7 @@ from workflows.manifests.metadata import Manifest
 PERMIT_API = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
 SPELLED_OUT = 20
-"""Beyond so many clusters, expressions name only the exceptions."""
+"""Number of clusters above which CEL expressions list only the exceptions instead of every cluster."""
 
 _DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 _REVISION = "machinedeployment.clusters.x-k8s.io/revision"
@@ -76,7 +76,7 @@ oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Updating').map(c,
   .filter(p, !variables.updates.exists(t,
     (has(p.grantedAt) && t >= timestamp(p.grantedAt)) || (has(p.at) && t >= timestamp(p.at))))""",
 }
-"""CEL, evaluated lazily."""
+"""The policy's CEL variables by name, which the API server evaluates lazily."""
 
 _CONTROL_PLANE = """\
 // A control-plane machine needs a permit to leave etcd or to start an in-place update.
@@ -118,12 +118,15 @@ class GatedDelete:
 
     cluster: str
     service_account: str
-    """NAMESPACE/NAME."""
+    """The provider's ServiceAccount, as NAMESPACE/NAME."""
     hook: str
     remediates_itself: bool
 
     def expression(self, clusters: str) -> str:
-        """CEL: the provider deletes a Machine for a rollout or a scale-down. On teardown it removes the hook first."""
+        """Return CEL that matches the provider's DELETE of a Machine for a rollout or scale-down.
+
+        A teardown does not match, because the provider removes the hook first.
+        """
         clauses = [
             clusters,
             f"request.userInfo.username == 'system:serviceaccount:{self.service_account.replace('/', ':')}'",
@@ -141,7 +144,10 @@ def _provider_deletes(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -
 
 
 def _is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
-    """CEL. The policy matches only `clusters`, so a long list can be replaced by the rest of them."""
+    """Return CEL that tests whether the cluster is in `names`.
+
+    The policy matches only `clusters`, so a long list is replaced by its negated complement.
+    """
     if len(names) > max(SPELLED_OUT, len(clusters) / 2):
         others = sorted(set(clusters) - set(names))
         return f"!({_is_one_of(others, clusters)})" if others else "true"

@@ -1,1 +1,1 @@
-"""Who applies what: every Application, Flux Kustomization and HelmRelease of a tree, and the folders nobody names."""
+"""Find the appliers in a GitOps tree: Applications, Flux Kustomizations, HelmReleases and unreferenced folders."""

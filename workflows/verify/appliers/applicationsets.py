@@ -1,4 +1,4 @@
-"""ApplicationSets of Argo CD: the Applications they make. A path with an open value means every folder that fits."""
+"""Expand Argo CD ApplicationSets into Applications. A path with an unresolved value covers every matching folder."""
 
 import json
 from collections.abc import Iterator
@@ -18,13 +18,16 @@ from workflows.yamls.located import Node, Place
 
 Keys = tuple[str | int, ...]
 Options = tuple[Keys, Node]
-"""Where something is in a template, and what."""
+"""A source option in an ApplicationSet template: its key path and its node."""
 CHANGING = ("kustomize", "directory", "plugin", "helm")
-"""What a source may say about the way its objects are made."""
+"""The keys of an Application source that affect how its manifests are rendered."""
 
 
 def applications(item: Object, context: Context) -> Iterator[Applier]:
-    """What is not known of the set is an error where it may change machines, else noted in the context."""
+    """Return an applier for each Application that the ApplicationSet generates.
+
+    Unresolved parts of the set are errors if they may change machines; otherwise they are noted in the context.
+    """
     made = list(_made(item, context))
     if not any(each.judged for applier, _ in made for each in applier.objects):
         unknown = dict.fromkeys(each for _, open_ in made for each in _unknown(item, open_))
@@ -46,7 +49,7 @@ def _made(item: Object, context: Context) -> Iterator[tuple[Applier, list[Option
             open_ = _open_options(one)
             its = _application(item, _without(one, open_))
             applier = application(its, context, sign or its.name)
-            if OPEN.search(applier.realm):  # which clusters it is, each set chooses by itself
+            if OPEN.search(applier.realm):  # each set selects its own clusters
                 applier.realm = f"{applier.realm} of {item.name}"
             if (anywhere := OPEN.search(applier.namespace)) or sign:
                 applier.guess = f"{item.name} {number} {anywhere and sign}"
@@ -65,7 +68,10 @@ def _generate(item: Object) -> str:
 
 
 def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
-    """With what of the set is not known: the same for each of its Applications, and told once."""
+    """Add the set's unresolved parts to the applier as `unread` findings, if it has objects that verify checks.
+
+    The findings are identical for each Application of the set, so they are reported once.
+    """
     if any(each.judged for each in applier.objects):
         unread = [
             finding("unread", item, place, f"{text}, and verify does not follow it", next=_generate(item))
@@ -76,14 +82,14 @@ def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
 
 
 def _sources(template: Node) -> Iterator[Keys]:
-    """Where they are in it."""
+    """Yield the key path of each source in the template."""
     yield "spec", "source"
     for number, _ in enumerate(template.items("spec", "sources")):
         yield "spec", "sources", number
 
 
 def _open_options(template: Node) -> list[Options]:
-    """What a source does to its objects, where a value of it stays open."""
+    """Return the rendering options of the template's sources that contain an unresolved value."""
     found = [
         ((*keys, key), node) for keys in _sources(template) for key in CHANGING if (node := template.at(*keys, key))
     ]
@@ -104,13 +110,13 @@ def _application(item: Object, template: Node) -> Object:
 
 
 def _template(template: Node, generator: Node) -> Node:
-    """A generator may have a template of its own, over the set's."""
+    """Return the set's template, merged with the generator's own template if it has one."""
     own = next((each.at("template") for each in generator.entries().values() if each.at("template")), None)
     return _over(template, own) if own is not None else template
 
 
 def _over(below: Node, above: Node) -> Node:
-    """What is empty replaces nothing: Argo CD's own commands write such templates."""
+    """Merge `above` over `below`, ignoring empty values, which Argo CD's own commands write into templates."""
     if not isinstance(above.value, dict) or not isinstance(below.value, dict):
         return above if above.value else below
     merged = {key: _over(below.value[key], node) if key in below.value else node for key, node in above.value.items()}
@@ -118,7 +124,7 @@ def _over(below: Node, above: Node) -> Node:
 
 
 def _opened(template: Node, context: Context) -> Iterator[tuple[str, Node]]:
-    """(sign, template) with each path that an open value may mean."""
+    """Yield (path, template) for each folder that matches an unresolved source path, else ("", template)."""
     for keys in _sources(template):
         path = template.text(*keys, "path")
         context.anywhere |= path.startswith("{{") and context.is_ours(template.text(*keys, "repoURL"))

@@ -1,7 +1,7 @@
-"""The Argo CDs whose settings are in a tree, and which of them applies something.
+"""Find the Argo CD instances configured in a tree, and which instance applies a given object.
 
-There is one for each ConfigMap argocd-cm. What else sets something (a patch of it, values of its chart, the object of
-its operator) is taken to be installed where it is nearest.
+There is one instance per argocd-cm ConfigMap. Other settings (a patch of the ConfigMap, Helm values, the operator's
+resource) are attributed to the instance that is nearest in the tree.
 """
 
 import os
@@ -18,7 +18,7 @@ SETTINGS = "argocd-cm"
 
 
 class Spot:
-    """Where something stands, by all the paths that say so."""
+    """A location in the tree, given by all associated paths, for comparing proximity."""
 
     def __init__(self, paths: Iterable[str]) -> None:
         found = [PurePath(os.path.splitext(path)[0]) for path in paths]
@@ -26,7 +26,7 @@ class Spot:
         self._names = {name for path in found for name in path.parts}
 
     def nearness(self, other: "Spot") -> tuple[int, int]:
-        """Folders in common, then names: argocd/north and apps/north.yaml belong together."""
+        """Return the number of shared folders, then of shared names, so that argocd/north is near apps/north.yaml."""
         return len(self._folders & other._folders), len(self._names & other._names)
 
 
@@ -37,7 +37,7 @@ def _spot(applier: Applier, item: Object) -> Spot:
 @dataclass(eq=False)
 class ArgoCd:
     by: Applier
-    """Who applies its ConfigMap."""
+    """The applier of this instance's argocd-cm ConfigMap."""
     config: Object
 
     @cached_property
@@ -46,12 +46,12 @@ class ArgoCd:
 
     @property
     def files(self) -> set[str]:
-        """Files whose settings are in the ConfigMap as it is applied, or would be."""
+        """Return the files that contribute settings to the applied ConfigMap."""
         return self.by.files if any(build.folders for build in self.by.builds) else {self.config.path}
 
 
 class ArgoCds:
-    """Those of one tree."""
+    """The Argo CD instances configured in one tree."""
 
     def __init__(self, appliers: list[Applier], documents: list[Node], written: list[Object]) -> None:
         self._found: dict[tuple[ArgoCd | None, str], list[Node]] = {}
@@ -61,10 +61,10 @@ class ArgoCds:
         self._documents = [each for each in documents if each.place.path not in claimed]
 
     def of(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
-        """The one that applies the item; None stands for one whose ConfigMap is not in the tree.
+        """Return the instances that may apply the item. None represents one whose ConfigMap is not in the tree.
 
-        Where the tree does not say which, all that may: a setting too many harms nobody, and one that is missing stops
-        a sync for ever.
+        If the tree is ambiguous, return all candidates: an extra setting is harmless, but a missing one blocks a sync
+        forever.
         """
         if len(self.known) < 2:
             return [*self.known] or [None]
@@ -77,7 +77,7 @@ class ArgoCds:
         return [*_best(self.known, fit)]
 
     def settings(self, one: ArgoCd | None, key: str) -> list[Node]:
-        """A setting of it wherever it is written. What is applied comes first."""
+        """Return every definition of a setting for this instance, starting with its applied ConfigMap."""
         if (one, key) not in self._found:
             if one is None:
                 found = settings_of(self._documents, key)
@@ -93,7 +93,7 @@ class ArgoCds:
 
 
 def _best(known: list[ArgoCd], fit: Callable[[ArgoCd], tuple[int, ...]]) -> list[ArgoCd]:
-    """All that fit as well as the best one."""
+    """Return all instances that tie for the best `fit` score."""
     fits = {each: fit(each) for each in known}
     best = max(fits.values())
     return [each for each, its in fits.items() if its == best]
@@ -104,12 +104,12 @@ def _is_config(item: Object) -> bool:
 
 
 def _configs(applier: Applier, patches: list[Object]) -> list[Object]:
-    """Its ConfigMaps, or patches of one that it takes from where verify does not look."""
+    """Return the applier's argocd-cm ConfigMaps, or else its patches of one from a source that verify does not read."""
     return [*filter(_is_config, applier.objects)] or [item for item in patches if item.path in applier.files]
 
 
 def settings_of(documents: list[Node], key: str) -> list[Node]:
-    """A setting of Argo CD wherever it is written: ConfigMap, patch, values of its chart."""
+    """Return every definition of an Argo CD setting in the documents: ConfigMaps, patches and Helm values."""
     return [each for node in documents for each in _values(node, key)]
 
 

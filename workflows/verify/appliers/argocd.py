@@ -1,4 +1,4 @@
-"""Applications of Argo CD: one or several sources, each a kustomization, a chart, or a folder of files."""
+"""Read Argo CD Applications. Each source is a kustomization, a Helm chart or a folder of plain files."""
 
 import os
 import re
@@ -24,31 +24,34 @@ from workflows.yamls.located import Node
 from workflows.yamls.reading import TooMany
 
 SKIPPED = "+argocd:skip-file-rendering"
-"""In a comment of a file that Argo CD is to leave out."""
+"""The comment marker that makes Argo CD skip a file."""
 ITSELF = ("https://kubernetes.default.svc", "in-cluster")
-"""The cluster in which Argo CD runs, as a destination; so is none."""
+"""Destinations that mean the cluster in which Argo CD runs. An empty destination means the same."""
 OVERLAID = (
     *("namespace", "namePrefix", "nameSuffix", "commonLabels", "commonAnnotations"),
     *("patches", "components", "replicas"),
 )
-"""What Argo CD writes into the kustomization, under the same names; its images are not a matter of machines."""
+"""Kustomize options that Argo CD writes into the kustomization under the same key.
+
+`images` is omitted because it does not affect machines.
+"""
 CHOICES = 1_000
-"""Patterns that the braces of one stand for."""
+"""The maximum number of patterns that the braces in one pattern may expand to."""
 _EITHER = re.compile(r"(\{[^{}]*\})")
 
 
 def application(item: Object, context: Context, sign: str = "") -> Applier:
-    """What the Application applies; what it applies from elsewhere is noted in the context."""
+    """Return the applier for an Application. Sources outside the tree are noted in the context."""
     spec = item.root.at("spec") or item.root
     builds = [build for source in _sources(spec) if (build := _build(item, source, spec, context)) is not None]
     target = spec.text("destination", "server") or spec.text("destination", "name")
     label, namespace = f"Application {item.name}", spec.text("destination", "namespace")
-    realm = "" if target in ITSELF else f"{target} {sign}" if "{{" in target else target  # any cluster, if it is open
+    realm = "" if target in ITSELF else f"{target} {sign}" if "{{" in target else target  # unresolved: any cluster
     return Applier(label, Engine.ARGO_CD, _without_replaced(builds), item, namespace, realm, sign=sign)
 
 
 def _without_replaced(builds: list[Build]) -> list[Build]:
-    """Of an object that several sources have, Argo CD takes the last one, and people use that."""
+    """Keep only the last definition of an object that several sources define, as Argo CD does. Users rely on this."""
     last = {item.key: number for number, build in enumerate(builds) for item in build.objects}
     return [
         replace(build, objects=[item for item in build.objects if last[item.key] == number])
@@ -57,7 +60,7 @@ def _without_replaced(builds: list[Build]) -> list[Build]:
 
 
 def _sources(spec: Node) -> list[Node]:
-    """`sources` wins over `source`, as in Argo CD; a dry source is what a hydrator renders."""
+    """Return the Application's sources: `sources`, else `source` as in Argo CD, else the hydrator's dry source."""
     single = spec.at("source") or spec.at("sourceHydrator", "drySource")
     return spec.items("sources") or ([single] if single else [])
 
@@ -68,7 +71,7 @@ def _build(item: Object, source: Node, spec: Node, context: Context) -> Build | 
         context.elsewhere.append(Elsewhere(item, f"chart {chart.value}", chart, _manifests(item)))
         return None
     if not path:
-        return None  # only referred to, for its values
+        return None  # a `ref` source, used only for values files
     at = source.value["path"]
     if source.text("targetRevision") in MOVING and (gone := context.gone(item, at, url)):
         return gone
@@ -89,7 +92,7 @@ def _build(item: Object, source: Node, spec: Node, context: Context) -> Build | 
 
 
 def _over(under: Node, above: Node) -> Node:
-    """A JSON merge patch, which is how files of a folder override the options of a source."""
+    """Apply a JSON merge patch, which is how .argocd-source files override the options of a source."""
     if not isinstance(above.value, dict):
         return above
     known = under.entries()
@@ -112,7 +115,10 @@ def _read(item: Object, source: Node, spec: Node, folder: str, context: Context)
 
 
 def _kind(source: Node, folder: str, context: Context) -> str:
-    """What Argo CD takes the folder for: what the source has options for, else what is in it; files, if that is not."""
+    """Return the source type as Argo CD detects it: from the source's options, else from the folder's content.
+
+    The caller reads plain files if the folder has no such kustomization or chart.
+    """
     for kind in ("kustomize", "helm", "directory"):
         if any(each.value for each in source.entries(kind).values()):
             return kind
@@ -127,7 +133,7 @@ def _overlay(source: Node, folder: str, context: Context) -> Overlay | None:
 
 
 def _directory(item: Object, source: Node, folder: str, context: Context) -> Build:
-    """Files as they are. Twice the same object in them: Argo CD applies the last one, and warns."""
+    """Build a directory source from plain files. For a duplicate object, Argo CD applies the last one and warns."""
     how = folder, *(source.text("directory", key) for key in ("recurse", "include", "exclude"))
     if how not in context.folders:
         context.folders[how] = _read_files(how, context)
@@ -142,7 +148,10 @@ def _directory(item: Object, source: Node, folder: str, context: Context) -> Bui
 
 
 def _refused(path: str, context: Context) -> Iterator[Finding]:
-    """Argo CD fills in no template, and stops at a file that looks like manifests and holds something else."""
+    """Yield errors for a file that looks like a manifest but is invalid.
+
+    Argo CD fails on it and renders no templates.
+    """
     found = [replace(each, level=Level.ERROR) for each in context.sources.problems.get(path, [])]
     for document in context.sources.documents(path) or []:
         lacks = [key for key in ("apiVersion", "kind") if not document.text(key)]
@@ -171,7 +180,7 @@ def _read_files(how: tuple[str, ...], context: Context) -> Build:
 
 
 def _fits(pattern: str, path: str) -> bool:
-    """A star also stands for folders here, and `{a,b}` for either."""
+    """Return whether the path matches an Argo CD glob, in which `*` also matches `/` and `{a,b}` matches either."""
     parts = [part[1:-1].split(",") if part[:1] == "{" else [part] for part in _EITHER.split(pattern)]
     if prod(map(len, parts)) > CHOICES:
         raise TooMany(f"{CHOICES:,} choices in one pattern")
@@ -193,7 +202,7 @@ def _release(item: Object, source: Node, spec: Node, folder: str, context: Conte
 
 
 def _setting(parameter: Node) -> str:
-    """To helm a comma ends a value, so Argo CD escapes it; not in `{a,b}`, which is a list."""
+    """Return a Helm parameter as `name=value`, with commas escaped as Argo CD does, except in a `{a,b}` list."""
     value = parameter.text("value")
     if not _EITHER.fullmatch(value):
         value = re.sub(r"(?<!\\),", r"\\,", value)
@@ -201,7 +210,10 @@ def _setting(parameter: Node) -> str:
 
 
 def _values_file(name: str, folder: str, spec: Node, context: Context) -> str | None:
-    """`$ref/path` is a path of the source that is called ref, `/path` one of the same repository."""
+    """Resolve the path of a Helm values file. Return None if it is outside the tree.
+
+    `$ref/path` is relative to the source named ref, and `/path` to the root of the same repository.
+    """
     if name[:1] not in ("$", "/"):
         return os.path.normpath(f"{folder}/{name}")
     ref, _, path = name.removeprefix("$").partition("/")

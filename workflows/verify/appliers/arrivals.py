@@ -1,7 +1,7 @@
-"""Applications, Kustomizations and HelmReleases as they come into a cluster: who they are, and what they apply.
+"""Trace Applications, Kustomizations and HelmReleases from the roots down to everything that they apply.
 
-One file may come into several clusters, changed by each one's patches, beside other ConfigMaps; and what an applier
-applies may be an applier again. So each arrival is read for itself, from those that nobody applies downwards.
+One file may reach several clusters, each with its own patches and ConfigMaps, and an applier may apply further
+appliers. Each occurrence (an Arrival) is therefore read separately, starting from those that no other applier applies.
 """
 
 import json
@@ -19,18 +19,18 @@ from workflows.yamls.located import Place
 from workflows.yamls.reading import TooMany
 
 MOST = 20_000
-"""Arrivals of one tree: a hundred clusters with two hundred applications each."""
+"""The maximum number of applier occurrences in one tree: 100 clusters with 200 applications each."""
 
 
 @dataclass(frozen=True, eq=False)
 class Arrival:
     item: Object
     around: list[Object]
-    """What comes with it."""
+    """The objects that are applied together with the item."""
     home: str = ""
-    """Where nobody applies it: the folder of the cluster it belongs to, if there are several."""
+    """For a root applier, the folder of the cluster that it belongs to, if there are several clusters."""
     start: str = ""
-    """And what a person applies to begin with it: a file, or the folder of a kustomization."""
+    """For a root applier, the file or kustomization folder that a user applies manually to create it."""
 
     @property
     def place(self) -> Place:
@@ -42,7 +42,7 @@ class Arrival:
 
 
 Brought = list[tuple[Applier, list[Arrival]]]
-"""Appliers, each with those that it brings."""
+"""A list of appliers, each paired with the child appliers that it applies."""
 
 
 def is_applier(item: Object) -> bool:
@@ -50,7 +50,10 @@ def is_applier(item: Object) -> bool:
 
 
 def named(first: list[Applier], context: Context) -> list[Applier]:
-    """Appliers that objects of the tree say. `first`: everything as it is when nobody has changed it on the way."""
+    """Return the appliers that objects in the tree define.
+
+    `first` holds all objects before any applier patches them.
+    """
     arrivals = [
         Arrival(item, each.objects, *_begins(each, item)) for each in first for item in each.objects if is_applier(item)
     ]
@@ -65,7 +68,7 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
     trees: dict[Arrival, list[tuple[Applier, Arrival]]] = {}
     reached: set[Place] = set()
     for start in sorted(arrivals, key=lambda each: each.place in brought):
-        if start.place not in brought or start.place not in reached:  # some apply each other, in a circle
+        if start.place not in brought or start.place not in reached:  # appliers can form a cycle
             trees[start] = list(reader.reach(start))
             reached |= {each.place for _, each in trees[start]}
     context.elsewhere = reader.elsewhere(each for found in trees.values() for _, each in found)
@@ -81,19 +84,19 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
 
 
 def _begins(first: Applier, item: Object) -> tuple[str, str]:
-    """Its home, and what a person applies."""
+    """Return the item's home folder, and the file or kustomization folder that a user applies manually."""
     return (first.folder, first.folder) if first.builds[0].folders else (os.path.dirname(item.path), item.path)
 
 
 class _Reader:
-    """Reads each arrival once."""
+    """A cache that reads each applier occurrence (Arrival) only once."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._read: dict[tuple[int, int], tuple[Arrival, Brought, list[Elsewhere]]] = {}
 
     def read(self, arrival: Arrival) -> Brought:
-        """Raises TooMany."""
+        """Return the arrival's appliers with their children. Raises TooMany."""
         key = id(arrival.item.root), id(arrival.around)
         if key not in self._read:
             if len(self._read) == MOST:
@@ -107,9 +110,9 @@ class _Reader:
         return self._read[key][1]
 
     def reach(self, start: Arrival) -> Iterator[tuple[Applier, Arrival]]:
-        """The appliers of an arrival, and of all that they bring, in the cluster into which they bring it.
+        """Yield the appliers of an arrival and of all its descendants, each with its destination cluster.
 
-        What applies itself is there once.
+        An applier that applies itself is yielded once.
         """
         seen = set[tuple[Place, str, str]]()
         ahead = [(start, frozenset((start.place,)), "")]

@@ -1,4 +1,4 @@
-"""What the readers of appliers ask: files, folders, builders, and the objects that are known."""
+"""Shared state for reading appliers: files, folders, builders and known objects."""
 
 import os
 from collections.abc import Iterator
@@ -18,32 +18,32 @@ from workflows.verify.sources import Sources
 from workflows.yamls.located import Node
 
 MOVING = ("", "HEAD", "main", "master")
-"""Revisions that are what is verified, or become it when it is merged."""
+"""Revisions that refer to the verified tree, either now or after it is merged."""
 OWN = "flux-system"
-"""The name of the source that `flux bootstrap` makes: this repository."""
+"""The name of the source that `flux bootstrap` creates for this repository."""
 
 
 @dataclass
 class Context:
     sources: Sources
     paths: list[str]
-    """Files that may hold manifests, those of charts left out."""
+    """Files that may contain manifests, excluding chart files."""
     files: list[str]
     """All YAML, JSON and Jsonnet files."""
     places: Places
     builder: Builder
     flux_builder: Builder
-    """Flux lets files come from anywhere in the repository."""
+    """The builder for Flux, which allows files from anywhere in the repository."""
     charts: Charts
     known: list[Object]
-    """Every object that may say where something comes from, or what a value is."""
+    """All objects that may define a source or supply a value."""
     folder: str
-    """The one that is verified."""
+    """The folder being verified."""
     elsewhere: list[Elsewhere] = field(default_factory=list)
     folders: dict[tuple[str, ...], Build] = field(default_factory=dict)
-    """(folder, how it is read) -> what Argo CD makes of its files."""
+    """Cached builds of Argo CD directory sources, by (folder, recurse, include, exclude)."""
     anywhere: bool = False
-    """Whether an ApplicationSet may apply any folder of the tree: its path begins with a value from elsewhere."""
+    """Whether an ApplicationSet may apply any folder of the tree, because its path starts with an unresolved value."""
     _indexes: dict[int, tuple[list[Object], dict[tuple[str, ...], list[Object]]]] = field(default_factory=dict)
 
     def _named(self, items: list[Object], entry: Node) -> list[Object]:
@@ -52,9 +52,10 @@ class Context:
         return self._indexes[id(items)][1].get((entry.text("kind"), entry.text("name")), [])
 
     def referred(self, entry: Node, by: Object, around: list[Object]) -> Object | None:
-        """The ConfigMap or Secret that an entry of `by` means: what comes with it, else what is written nearest to it.
+        """Return the ConfigMap or Secret that an entry of `by` refers to, or None.
 
-        A tree of several clusters has one of the name for each.
+        Objects in `around` are preferred, then the nearest file, because a multi-cluster tree has one of that name per
+        cluster.
         """
         named = self._named(around, entry) or self._named(self.known, entry)
         found = [item for item in named if item.namespace in ("", by.namespace)]
@@ -62,18 +63,20 @@ class Context:
 
     @cached_property
     def repositories(self) -> dict[tuple[str, str], str]:
-        """(kind, name) of a source of Flux -> its address."""
+        """Return the URL of each Flux source, by (kind, name)."""
         found = (item for item in self.known if item.group == FLUX_SOURCE)
         return {(item.kind, item.name): item.root.text("spec", "url") for item in found}
 
     @cached_property
     def pinned(self) -> set[tuple[str, str]]:
-        """(kind, name) of sources of Flux that may have folders which this branch has not."""
+        """Return the (kind, name) of the Flux sources that may have folders that this branch lacks."""
         return {(item.kind, item.name) for item in self.known if item.group == FLUX_SOURCE and _has_others(item)}
 
     @cached_property
     def ignores(self) -> dict[tuple[str, str], str]:
-        """(kind, name) of a source of Flux -> what it leaves out; nothing where those of several clusters differ."""
+        """Return each Flux source's `spec.ignore` by (kind, name), omitting sources for which it differs between
+        clusters.
+        """
         patched = {item.root.place: item for item in reversed(self.known) if item.group == FLUX_SOURCE}
         found = grouped(((item.kind, item.name), item.root.text("spec", "ignore")) for item in patched.values())
         return {source: candidates[0] for source, candidates in found.items() if len(set(candidates)) == 1}
@@ -85,15 +88,15 @@ class Context:
 
     @property
     def remotes(self) -> set[str]:
-        """Addresses that are this repository; empty when nothing in the tree names it as git does."""
+        """Return this repository's git remotes that the tree refers to. Empty if it refers to none."""
         return self.places.remotes & self._addresses
 
     def is_ours(self, url: str) -> bool:
-        """Whether a repository is the one that is verified. Where git does not know it, its paths decide."""
+        """Return whether the URL may be the verified repository. True if no remote is known, so that paths decide."""
         return not url or "{{" in url or not self.remotes or address(url) in self.remotes
 
     def gone(self, item: Object, at: Node, url: str) -> Build | None:
-        """A path of this repository, known by its address, at which there is nothing: the applier stops at it."""
+        """Return a failed Build if the URL is this repository and the path does not exist in it, else None."""
         path = str(at.value)
         if address(url) not in self.remotes or "{{" in path or not self.places.lacks(path):
             return None
@@ -101,7 +104,7 @@ class Context:
         return Build(os.path.normpath(path), problems=[finding("build", item, at.place, text)])
 
     def values(self, by: Object, files: list[tuple[Node, str | None]], next: str, *, optional: bool) -> list[str]:
-        """The texts of files with values for a chart, each given as (entry, file). What is not here is noted."""
+        """Return the text of each Helm values file, given as (entry, path). Missing files are noted in `elsewhere`."""
         texts = []
         for entry, path in files:
             if path and (text := self.sources.text(path)) is not None:
@@ -111,7 +114,7 @@ class Context:
         return texts
 
     def there(self, components: Node, folder: str) -> Node:
-        """Those that are not missing."""
+        """Return the kustomize components that exist."""
         found = [each for each in components.items() if self.kustomized(os.path.normpath(f"{folder}/{each.value}"))]
         return Node(found, components.place)
 
@@ -119,7 +122,7 @@ class Context:
         return self.sources.kustomization(folder) is not None
 
     def walked(self, folder: str) -> list[str]:
-        """The manifests that Argo CD and Flux find below a folder: neither stops at a name that begins with a dot."""
+        """Return the manifests below a folder, including hidden folders, which Argo CD and Flux both read."""
         return self.sources.manifests(self._below.get(folder, []))
 
     @cached_property
@@ -136,20 +139,20 @@ class Context:
 
 
 def _has_others(source: Object) -> bool:
-    """It stays at one commit, follows another branch, or takes in other repositories."""
+    """Return whether a Flux source pins a commit, follows another branch or includes other repositories."""
     stays = any(source.root.at("spec", "ref", key) for key in ("tag", "semver", "commit", "name"))
     aside = source.name != OWN and source.root.text("spec", "ref", "branch") not in MOVING
     return stays or aside or bool(source.root.items("spec", "include"))
 
 
 def _nearness(one: str, other: str) -> tuple[int, int]:
-    """Folders that two files have in common, then how few the first one has."""
+    """Return a proximity sort key: the number of shared folders, then the negated depth of the first file."""
     above = set(PurePath(one).parents)
     return len(above.intersection(PurePath(other).parents)), -len(above)
 
 
 def _repo_urls(item: Object) -> Iterator[str]:
-    """Of an Application, or of what a set makes."""
+    """Yield the repository URLs of an Application or of an ApplicationSet's template."""
     for spec in (("spec",), ("spec", "template", "spec")):
         yield item.root.text(*spec, "source", "repoURL")
         yield from (each.text("repoURL") for each in item.root.items(*spec, "sources"))

@@ -1,4 +1,4 @@
-"""Flux: Kustomizations, with what they write into a kustomization or make of plain files, and HelmReleases."""
+"""Read Flux Kustomizations, including the kustomization that Flux edits or generates, and HelmReleases."""
 
 import os
 from dataclasses import replace
@@ -23,7 +23,7 @@ WRITTEN = {
     **{"targetNamespace": "namespace"},
     **{key: key for key in ("namePrefix", "nameSuffix", "images", "patches", "patchesJson6902", "components")},
 }
-"""Key of its spec -> that of the kustomization it is written into."""
+"""Maps a Flux Kustomization's spec keys to the kustomization.yaml keys that Flux writes them to."""
 
 
 def is_kustomization(item: Object) -> bool:
@@ -31,7 +31,7 @@ def is_kustomization(item: Object) -> bool:
 
 
 def kustomization(item: Object, around: list[Object], context: Context) -> Applier:
-    """`around`: what comes into the cluster with it."""
+    """Return the applier for a Flux Kustomization. `around` holds the objects that are applied together with it."""
     path = item.root.text("spec", "path") or "."
     builds = _builds(item, path, around, context)
     namespace, realm = item.root.text("spec", "targetNamespace"), _kubeconfig(item)
@@ -39,7 +39,7 @@ def kustomization(item: Object, around: list[Object], context: Context) -> Appli
 
 
 def _kubeconfig(item: Object) -> str:
-    """Stands for the cluster it leads to: a Secret or ConfigMap of its own namespace."""
+    """Return the name of the kubeconfig Secret or ConfigMap, which identifies the target cluster. Empty if none."""
     to = item.root.at("spec", "kubeConfig")
     name = (to.text("secretRef", "name") or to.text("configMapRef", "name")) if to else ""
     return f"{item.namespace}/{name}" if name and item.namespace else name
@@ -50,7 +50,7 @@ def _source(item: Object) -> tuple[str, str]:
 
 
 def _builds(item: Object, path: str, around: list[Object], context: Context) -> list[Build]:
-    """An error where this repository has no such path; what comes from another one is noted in the context."""
+    """Build the Kustomization's path. A missing path is an error; one in another repository is noted in the context."""
     source = _source(item)
     url, named = context.repositories.get(source, ""), item.root.at("spec", "path")
     if named and source not in context.pinned and (build := context.gone(item, named, url)):
@@ -64,7 +64,10 @@ def _builds(item: Object, path: str, around: list[Object], context: Context) -> 
 
 
 def _is_ours(item: Object, path: str, context: Context) -> bool:
-    """Whether its source is this repository; where neither git nor the tree says so, its path decides."""
+    """Return whether the item's source is this repository.
+
+    If git and the tree do not show it, infer it from the path.
+    """
     kind, name = source = _source(item)
     url = context.repositories.get(source)
     if url and context.remotes and kind == "GitRepository":
@@ -103,14 +106,14 @@ def _built_from(item: Object, folder: str, around: list[Object], context: Contex
 
 def _overlay(item: Object) -> Overlay:
     overlay = {to: node for key, to in WRITTEN.items() if (node := item.root.at("spec", key))}
-    if strategic := item.root.at("spec", "patchesStrategicMerge"):  # objects here, texts in a kustomization
+    if strategic := item.root.at("spec", "patchesStrategicMerge"):  # Flux has objects here, kustomize has strings
         inline = [Node({"patch": each}, each.place) for each in strategic.items()]
         overlay["patches"] = Node([*item.root.items("spec", "patches"), *inline], strategic.place)
     return overlay
 
 
 def _generated(item: Object, folder: str, context: Context) -> Node:
-    """The kustomization that Flux writes where there is none: all files, and folders that have one of their own."""
+    """Return the kustomization that Flux generates for a folder without one: all files and kustomized subfolders."""
     depth = len(PurePath(f"./{item.root.text('spec', 'path')}").parts)
     root, ignore = os.path.normpath(folder + "/.." * depth), context.ignores.get(_source(item), "")
     there = (path for path in context.walked(folder) if path.endswith(YAML))
@@ -142,7 +145,7 @@ def _substitute(item: Object, build: Build, around: list[Object], context: Conte
 
 
 def release(item: Object, around: list[Object], context: Context) -> Applier:
-    """A HelmRelease; a chart that is not in the tree is noted in the context."""
+    """Return the applier for a HelmRelease. A chart outside the tree is noted in the context."""
     namespace = item.root.text("spec", "targetNamespace") or item.namespace
     chart = item.root.at("spec", "chart", "spec") or item.root.at("spec", "chartRef") or item.root
     source = chart.text("sourceRef", "kind"), chart.text("sourceRef", "name")
@@ -163,7 +166,7 @@ def release(item: Object, around: list[Object], context: Context) -> Applier:
 
 
 def _release(item: Object, namespace: str, chart: Node, around: list[Object], context: Context) -> Release:
-    """Files of values are named from the root of the repository, other than Argo CD has it."""
+    """Return the Helm release with its values. Unlike in Argo CD, values files are relative to the repository root."""
     files = [(each, context.places.file(str(each.value))) for each in chart.items("valuesFiles")]
     texts = context.values(item, files, _rendered(item), optional=chart.text("ignoreMissingValuesFiles") == "True")
     for entry in item.root.items("spec", "valuesFrom"):
@@ -181,7 +184,9 @@ def _release(item: Object, namespace: str, chart: Node, around: list[Object], co
 
 
 def _looked_at(item: Object, kind: str, url: str) -> str:
-    """A repository can be verified by itself; of another source, what is in the cluster can be listed."""
+    """Return a command that inspects an external source: clone and verify it if it is git, else
+    list it in the cluster.
+    """
     if kind == "GitRepository" and url:
         return f'built=$(mktemp -d) && git clone -- {shell.word(url)} "$built" && capi-rollout verify "$built"'
     namespace = shell.name(item.namespace or "flux-system", "NAMESPACE")

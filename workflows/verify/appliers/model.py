@@ -1,4 +1,4 @@
-"""An applier: one thing that puts objects into the cluster, and the objects it puts there."""
+"""The Applier model: something that applies objects to a cluster, together with those objects."""
 
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -11,38 +11,41 @@ from workflows.yamls.located import Node
 
 
 class Engine(StrEnum):
-    """Whose habits order what is applied."""
+    """The GitOps tool whose ordering rules govern an applier."""
 
     ARGO_CD = "Argo CD"
     FLUX = "Flux"
     HELM = "Flux, with Helm"
     UNKNOWN = "nobody in this tree"
-    """Taken for Argo CD, whose waves are written into the objects themselves."""
+    """No known tool. It is treated as Argo CD, whose sync waves are annotations on the objects themselves."""
 
 
 @dataclass(eq=False)
 class Applier:
-    """One Application (one that an ApplicationSet makes, too), Flux Kustomization or HelmRelease, or a folder."""
+    """An Application (also a generated one), Flux Kustomization, HelmRelease or folder that applies objects."""
 
     label: str
     engine: Engine
     builds: list[Build]
     by: Object | None = None
-    """The object that says so; None for a folder or kustomization that no object of this tree names."""
+    """The object that defines this applier. None for a folder or kustomization that no object refers to."""
     namespace: str = ""
-    """Where objects go that name none."""
+    """The default namespace for objects that specify none."""
     realm: str = ""
-    """Appliers of two realms may put things into two clusters; those of one realm do not."""
+    """An identifier of the destination cluster. Equal realms mean one cluster; different realms may mean two."""
     seat: str = ""
-    """The realm in which the object stands that says so: there its controller runs."""
+    """The realm (cluster) that holds the defining object, and in which its controller runs."""
     reached: bool = True
-    """False: others of this tree apply the machines, and nobody applies this."""
+    """False if nothing applies this applier, while other appliers in the tree apply the machines."""
     sign: str = ""
-    """Tells apart what one ApplicationSet makes."""
+    """A discriminator between the Applications that one ApplicationSet generates."""
     home: str = ""
-    """The folder in which the applier of appliers stands that it all begins with: there is one for each cluster."""
+    """The folder of the root applier from which this one descends. Each cluster has one."""
     guess: str = ""
-    """Where a set leaves its folder or namespace open: it is known to meet only appliers with the same guess."""
+    """A group key, set if an ApplicationSet leaves the folder or namespace unresolved.
+
+    Only appliers with the same key are known to overlap.
+    """
 
     @cached_property
     def objects(self) -> list[Object]:
@@ -66,12 +69,15 @@ class Applier:
 
     @property
     def identity(self) -> str:
-        """The same before and after a change of its content. Plain files are told apart by their names alone."""
+        """Return an identifier that is stable across content changes.
+
+        All plain folders share one; file names separate them.
+        """
         return "folder" if self.label.startswith("folder ") else f"{self.label} {self.sign} {self.home}"
 
     @property
     def by_flux(self) -> Object | None:
-        """The Flux object, where it is one."""
+        """Return the defining Flux object, or None if this is not a Flux applier."""
         return self.by if self.engine in (Engine.FLUX, Engine.HELM) else None
 
     @property
@@ -81,24 +87,24 @@ class Applier:
 
     @property
     def suspended(self) -> bool:
-        """Whether somebody has turned it off, as one does to put another one in its place."""
+        """Return whether the Flux object is suspended, as is usual when another one replaces it."""
         return self.by_flux is not None and self.by_flux.root.text("spec", "suspend") == "True"
 
     def key(self, item: Object) -> tuple[str, str, str, str]:
-        """What the object is for the API server when this applier has put it there."""
+        """Return the object's (group, kind, namespace, name), with this applier's default namespace filled in."""
         group, kind, namespace, name = item.key
         return group, kind, namespace or self.namespace, name
 
 
 def _is_local(item: Object) -> bool:
-    """kustomize keeps such an object to itself."""
+    """Return whether the object is marked local-config, which kustomize omits from its output."""
     mark = item.annotation("config.kubernetes.io/local-config")
     return mark is not None and str(mark.value).lower() != "false"
 
 
 @dataclass
 class Elsewhere:
-    """Something that is applied from where verify does not look."""
+    """Content that is applied from a source that verify does not read."""
 
     by: Object
     what: str

@@ -1,7 +1,7 @@
-"""Parameters of an ApplicationSet: what its generators give, as far as the tree says it, and templates filled with it.
+"""Evaluate ApplicationSet generators from the tree, and fill templates with the resulting parameters.
 
-Lists, and folders and files of git are expanded, and their products and merges. A generator that asks somebody else (a
-cluster, a forge) leaves its values open.
+List, git directory and git file generators are expanded, also within matrix and merge. A generator that queries an
+external system (a cluster, a git host) leaves its values unresolved.
 """
 
 import os
@@ -15,9 +15,9 @@ from workflows.yamls.located import Node, Place
 from workflows.yamls.reading import TooMany
 
 Values = dict[str, Any]
-"""Parameters of one Application, nested."""
+"""The nested parameters of one generated Application."""
 MOST = 5_000
-"""Applications of one set."""
+"""The maximum number of Applications in one ApplicationSet."""
 OPEN = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 _FIELD = re.compile(r"\{\{-?\s*\.?([\w.\[\]-]+)\s*-?\}\}")
 _NOTHING = Node({}, Place("", 0))
@@ -25,14 +25,14 @@ _INDEXED = re.compile(r"\{\{-?\s*index \.([\w.]+) (\d+)\s*-?\}\}")
 
 
 def values_of(generator: Node, known: Values, context: Context) -> list[Values]:
-    """One entry for each Application; a generator whose values are not in the tree has one, with nothing in it."""
+    """Return the parameters of each generated Application, or one empty entry if the values are not in the tree."""
     selector = generator.at("selector")
     found = _generated(generator, known, context)
     return [each for each in found if selector is None or not each or _selects(selector, each)]
 
 
 def _selects(selector: Node, values: Values) -> bool:
-    """A generator's own filter: labels, which are the values."""
+    """Return whether the values match the generator's label selector."""
     wanted = [(key, "In", [node]) for key, node in selector.entries("matchLabels").items()]
     wanted += [(e.text("key"), e.text("operator"), e.items("values")) for e in selector.items("matchExpressions")]
     return all(_holds(_at(values, key), operator, [node.value for node in among]) for key, operator, among in wanted)
@@ -44,7 +44,7 @@ def _holds(seen: Any, operator: str, among: list[Any]) -> bool:
 
 
 def _generated(generator: Node, known: Values, context: Context) -> list[Values]:
-    """`known`: what the generator before it in a matrix gives; it may stand anywhere in this one."""
+    """Return a generator's unfiltered entries. `known` holds the values of the preceding matrix generator."""
     generator = generator.scalars(partial(filled, values=known))
     if (entries := generator.at("list")) is not None:
         return _listed(entries, context)
@@ -61,7 +61,7 @@ def _generated(generator: Node, known: Values, context: Context) -> list[Values]
 
 
 def _listed(entries: Node, context: Context) -> list[Values]:
-    """Elements, and those in a text of their own, which may come from another generator."""
+    """Return a list generator's `elements` and `elementsYaml`. The latter may come from another generator."""
     text = entries.at("elementsYaml")
     if text is not None and OPEN.search(str(text.value)):
         return [{}]
@@ -80,7 +80,10 @@ def _directories(git: Node, context: Context) -> Iterator[Values]:
 
 
 def _files(git: Node, context: Context) -> Iterator[Values]:
-    """What each mapping in a file says, with the path of the file; which may be there for that alone."""
+    """Yield each mapping in the git generator's files, with the file's path parameters.
+
+    An empty file yields only those.
+    """
     wanted, unwanted = _patterns(git.items("files"))
     for file in context.files:
         path = next(filter(None, (context.places.path_of(file, each) for each in wanted)), None)
@@ -92,7 +95,7 @@ def _files(git: Node, context: Context) -> Iterator[Values]:
 
 
 def _patterns(entries: list[Node]) -> list[list[str]]:
-    """Of what is wanted, and of what is not."""
+    """Return two lists of path patterns: included and excluded."""
     return [
         [entry.text("path") for entry in entries if (entry.text("exclude") == "True") is excluded]
         for excluded in (False, True)
@@ -113,7 +116,7 @@ def _extended(values: Values, generator: Node) -> Values:
 
 
 def _product(generators: list[Node], context: Context) -> list[Values]:
-    """The second one may use the values of the first, which win."""
+    """Return the product of a matrix's generators. The second may use the first one's values, which take precedence."""
     found: list[Values] = [{}]
     for generator in generators:
         before, found = found, []
@@ -129,7 +132,7 @@ def bounded(found: Sized) -> None:
 
 
 def _merged(merge: Node, context: Context) -> list[Values]:
-    """The first generator's entries, each with those of the others that have the same keys."""
+    """Return the first generator's entries, each merged with the other generators' entries that match its mergeKeys."""
     keys = [str(each.value) for each in merge.items("mergeKeys")]
     first, *others = [values_of(generator, {}, context) for generator in merge.items("generators")] or [[]]
     for other in others:
@@ -145,7 +148,7 @@ def _joined(values: Values, others: list[Values], keys: list[str]) -> Values:
 
 
 def _over(below: Values, above: Values) -> Values:
-    """Mappings that both have are put over each other, too."""
+    """Merge `above` over `below` recursively."""
     inner = {
         key: _over(below[key], each)
         for key, each in above.items()
@@ -170,7 +173,7 @@ def _value(match: re.Match[str], values: Values, path: str) -> str:
 
 
 def _at(values: Any, path: str) -> Any:
-    """`a.b`, `a[0]`; a key with dots in it, too."""
+    """Look up a path such as `a.b` or `a[0]`, or a literal key with dots. Return None if it is absent."""
     if isinstance(values, dict) and path in values:
         return values[path]
     here = values

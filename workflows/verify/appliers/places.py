@@ -1,4 +1,4 @@
-"""Where a path of the repository is in the tree that is verified: at its root, above it, or below it."""
+"""Map repository paths to the verified folder, which may be at, above or below the repository root."""
 
 import os
 import re
@@ -6,11 +6,14 @@ from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
 UPWARDS = 8
-"""Folders above the given one in which the repository may begin, where git does not say it."""
+"""The number of parent folders to try as the repository root if git does not report it."""
 
 
 class Places:
-    """`top`: the root of the repository, where it is known; `remotes`: addresses it is fetched from."""
+    """A resolver from repository paths to local folders.
+
+    `top` is the repository root, if known; `remotes` are its URLs.
+    """
 
     def __init__(self, folder: str, paths: Iterable[str], top: str | None, remotes: Iterable[str]) -> None:
         self._real = os.path.realpath(folder)
@@ -20,7 +23,7 @@ class Places:
         self._roots = [top, *above] if top else above
         self.remotes = {address(each) for each in remotes}
         self._at: dict[str, str] = {}
-        """Real path of a folder with files, at or below this one -> as it is written from here."""
+        """Maps the real path of each folder with files, at or below the verified one, to its path as given."""
         for at in {os.path.dirname(path) or "." for path in paths}:
             while (real := self._place(at)) not in self._at:
                 self._at[real] = at
@@ -30,7 +33,7 @@ class Places:
         return os.path.normpath(f"{self._real}/{os.path.relpath(path, self._folder)}")
 
     def find(self, path: str) -> str | None:
-        """The folder of this tree that the repository has at this path."""
+        """Return the local folder for a repository path, or None."""
         for root in self._roots:
             at = os.path.normpath(f"{root}/{path}")
             if found := self._at.get(at) or self._at.get(os.path.realpath(at)):
@@ -39,16 +42,19 @@ class Places:
         return ends[0] if len(ends) == 1 else None
 
     def file(self, path: str) -> str | None:
-        """The file of this tree that the repository may have at this path."""
+        """Return the local path for a file's repository path, or None if its folder is unknown.
+
+        The file may not exist.
+        """
         folder = self.find(os.path.dirname(path) or ".")
         return os.path.normpath(f"{folder}/{os.path.basename(path)}") if folder else None
 
     def lacks(self, path: str) -> bool:
-        """Whether the repository has nothing at all at the path; no where its root is not known."""
+        """Return whether the path is missing from the repository. False if the repository root is unknown."""
         return self._top is not None and not os.path.lexists(f"{self._top}/{path}")
 
     def matching(self, pattern: str) -> list[tuple[str, str]]:
-        """(path in the repository, folder) of the folders that fit."""
+        """Return (repository path, local folder) for each folder that matches the pattern."""
         for root in self._roots:
             found = [(os.path.relpath(real, root), at) for real, at in self._at.items()]
             if those := sorted((path, at) for path, at in found if fits(path, pattern)):
@@ -56,19 +62,19 @@ class Places:
         return []
 
     def path_of(self, file: str, pattern: str) -> str | None:
-        """The path in the repository of a file that fits the pattern, as git has it: `*` also stands for folders."""
+        """Return the file's repository path if it matches the pattern, else None. As in git, `*` also matches `/`."""
         paths = (os.path.relpath(self._place(file), root) for root in self._roots)
         return next((path for path in paths if fnmatchcase(path, os.path.normpath(pattern))), None)
 
 
 def fits(path: str, pattern: str) -> bool:
-    """As Go's path.Match: a star stays within one name."""
+    """Return whether the path matches the pattern as in Go's path.Match, where `*` does not match `/`."""
     names, wanted = path.split("/"), os.path.normpath(pattern).replace("[^", "[!").split("/")
     return len(names) == len(wanted) and all(map(fnmatchcase, names, wanted))
 
 
 def address(url: str) -> str:
-    """One form of the ways in which one repository is written: host/owner/name."""
+    """Normalize a repository URL to host/owner/name."""
     scheme, _, rest = url.rpartition("://")
     rest = re.sub(r"^[^@/]*@", "", rest)
     rest = re.sub(r"^([^/:]+):\d+/", r"\1/", rest) if scheme else rest.replace(":", "/")

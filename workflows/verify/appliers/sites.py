@@ -1,10 +1,12 @@
-"""To which management cluster the roots of a tree go: appliers that a person applies by hand, and no file says where.
+"""Infer the management cluster of each root applier, which a user applies manually to an unstated cluster.
 
-Two folders with roots are two clusters. Roots that lie side by side go to one, unless that cannot be: each of them
-defines something that a cluster has once. Then each file goes to the first cluster that has nothing of what it brings.
+Roots in different folders belong to different clusters. Roots in one folder share a cluster, unless they each define an
+object that a cluster has only once. In that case each file is assigned to the first cluster that has none of its
+objects.
 
-Machines are no such sign. A copy of a cluster's folder in which one pool has kept its name is met more often than two
-management clusters with nothing but a pool in common; and one file that two roots apply is mostly one root too many.
+Duplicate machine pools do not imply separate clusters: a copied cluster folder with one pool left unrenamed is more
+common than two management clusters that share only a pool. Likewise, one file applied by two roots usually means a
+redundant root.
 """
 
 from collections.abc import Iterator
@@ -16,26 +18,26 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import APPLIERS, Key, Object
 
 ONCE = {*APPLIERS, *((kind.group, kind.name) for kind in (CLUSTER, WORKFLOW_TEMPLATE_KIND)), ("", "ConfigMap")}
-"""Kinds of what nobody defines a second time for one cluster; of ConfigMaps only that of Argo CD."""
+"""Kinds whose objects are never defined twice for one cluster. Among ConfigMaps, this holds only for argocd-cm."""
 Brought = dict[tuple[str, Key], str]
-"""(realm, object) -> where it is defined: a kustomization, or a file."""
+"""Maps (realm, object key) to the kustomization or file that defines the object."""
 
 
 @dataclass(frozen=True, eq=False)
 class Root:
     item: Object
     home: str
-    """Its folder."""
+    """The folder of the root applier."""
     start: str
-    """What a person applies: its file, or the folder of its kustomization."""
+    """The file or kustomization folder that a user applies manually."""
     appliers: list[Applier]
-    """Itself, and all that it brings."""
+    """The root applier and all its descendants."""
     brings: bool
-    """Whether there are others among them."""
+    """Whether the root applies other appliers."""
 
 
 def sites(roots: list[Root]) -> dict[Root, str]:
-    """A sign of the cluster that each one goes to; "" where nothing tells clusters apart."""
+    """Return an identifier of each root's management cluster, or "" if the clusters cannot be distinguished."""
     several = _are_several(roots)
     groups: dict[str, dict[str, list[Root]]] = {}
     for root in roots:
@@ -49,13 +51,16 @@ def sites(roots: list[Root]) -> dict[Root, str]:
 
 
 def _are_several(roots: list[Root]) -> bool:
-    """Whether two have one name, or those that bring others lie in several folders."""
+    """Return whether the roots span clusters: two share a name, or roots with child appliers are in several folders."""
     keys = {root.item.key for root in roots}
     return len(keys) < len(roots) or len({root.home for root in roots if root.brings}) > 1
 
 
 def _signs(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
-    """Start -> sign. The first cluster keeps that of the folder, so that one more changes nothing for it."""
+    """Return a cluster identifier for each start path in one folder.
+
+    The first cluster uses the folder's name, so that adding a cluster does not change its identifier.
+    """
     if len(starts) == 1:
         return dict.fromkeys(starts, home)
     brought = {start: dict(_brought(roots)) for start, roots in sorted(starts.items())}
@@ -80,7 +85,7 @@ def _brought(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
 
 
 def _contradict(brought: list[Brought]) -> bool:
-    """Whether one thing is defined in two places by two of them."""
+    """Return whether two roots define the same once-per-cluster object in different places."""
     seen: Brought = {}
     for each in brought:
         once = {key: place for key, place in each.items() if _is_there_once(key[1])}

@@ -1,7 +1,7 @@
-"""Flux's `postBuild`: `${NAME}` and `${NAME:=default}` in the text of every object, replaced before it is applied.
+"""Flux `postBuild` substitution of `${NAME}` and `${NAME:=default}` in every object before it is applied.
 
-As fluxcd/pkg/envsubst does it, which is not quite what a shell does: an empty value takes the default, whatever stands
-before that, `$$` is a dollar, and what is not a variable stops the whole Kustomization.
+This follows fluxcd/pkg/envsubst, which differs from a shell: an empty value takes the default with any operator, `$$`
+is a literal dollar, and an invalid variable fails the whole Kustomization.
 """
 
 import re
@@ -14,27 +14,27 @@ from workflows.yamls.reading import plain_value
 
 _ARGUMENT = r"(?:[^$}]|\$(?!\{))"
 _VARIABLE = re.compile(rf"\$\$|\$\{{(\w+)(?:(\^\^?|,,?)|(:[=?+-]|=)({_ARGUMENT}*)|(//?|##?|%%?|:)({_ARGUMENT}+))?\}}")
-"""A dollar, or an innermost variable: name, case, default sign and default, function and its argument."""
+"""Matches `$$` or an innermost variable. Groups: name, case operator, default operator, default, function, argument."""
 NESTED = 5
-"""Variables in the default of a variable."""
+"""The maximum nesting depth of variables within defaults."""
 _DOLLAR, _OPEN = "\0", "\1"
-"""Stand for a `$` that is text, and for that of a variable that stays open, while others are replaced."""
+"""Placeholders during substitution for a literal `$` and for the `$` of an unresolved variable."""
 _OFF = "kustomize.toolkit.fluxcd.io/substitute"
 
 Source = tuple[Node, Object | None]
-"""An entry of `substituteFrom`, and the object it means where that is in the tree."""
+"""A `substituteFrom` entry and the object that it refers to, or None if that is not in the tree."""
 
 
 class Variables:
-    """`values`: name -> text. `unknown`: sources of more values that cannot be seen."""
+    """The postBuild variables of a Flux Kustomization: known `values` by name, and `unknown` (unreadable) sources."""
 
     def __init__(self, kustomization: Node, sources: Iterable[Source] = ()) -> None:
         self.values: dict[str, str] = {}
         self.unknown: list[str] = []
         self.guessed: set[str] = set()
-        """Variables in objects that are judged, which an unknown source may set to something else."""
+        """Variables used in verified objects that an unreadable source may set to another value."""
         self.broken: list[Node] = []
-        """Texts at which Flux stops."""
+        """Strings with invalid variable syntax, on which Flux fails."""
         self.unset: dict[str, Node] = {}
         """Variables without a value or a default, and where each is first used."""
         for entry, found in sources:
@@ -49,7 +49,7 @@ class Variables:
 
     def put_into(self, item: Object) -> Object:
         marks = [item.root.text("metadata", which, _OFF) for which in ("labels", "annotations")]
-        if "disabled" in marks or not (self.values or self.unknown):  # without any variable Flux leaves all as it is
+        if "disabled" in marks or not (self.values or self.unknown):  # Flux skips this without variables
             return item
         before = set(self.guessed)
         root = item.root.scalars(self._filled)
@@ -58,7 +58,10 @@ class Variables:
         return Object(root, item.names)
 
     def _filled(self, node: Node) -> Node:
-        """Flux puts the text into the YAML and reads that again: a number in quotes is a number then."""
+        """Substitute the variables in a scalar.
+
+        Flux reparses the YAML afterwards, so a quoted number becomes a number.
+        """
         if not isinstance(node.value, str) or "$" not in node.value:
             return node
         text = node.value
@@ -98,7 +101,7 @@ def _changed(value: str, function: str, argument: str) -> str:
         old, _, new = argument.partition("/")
         return value.replace(old, new) if function == "//" else value.replace(old, new, 1)
     ends = [end for end, _ in enumerate(value, 1)]
-    if len(function) == 2:  # the longest that fits, not the shortest
+    if len(function) == 2:  # longest match instead of shortest
         ends.reverse()
     if function[0] == "#":
         return next((value[end:] for end in ends if fnmatchcase(value[:end], argument)), value)

@@ -1,4 +1,4 @@
-"""Folders and kustomizations that no object of the tree names, as somebody may apply them."""
+"""Appliers for folders and kustomizations that no object in the tree refers to, but that a user may apply."""
 
 import os
 from collections import Counter
@@ -11,7 +11,7 @@ from workflows.verify.objects import grouped
 
 
 def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> list[Applier]:
-    """Kustomizations that nobody uses, and files that nobody lists, as somebody may apply them."""
+    """Return an applier for each unreferenced kustomization and each group of unlisted files."""
     found = [Applier(f"kustomization {each}", Engine.UNKNOWN, [context.builder.build(each)]) for each in roots]
     for folder, paths in _groups(context, loose, top).items():
         items = [item for path in paths for item in context.sources.objects(path)]
@@ -21,8 +21,11 @@ def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> l
 
 
 def _groups(context: Context, paths: list[str], top: str) -> dict[str, list[str]]:
-    """Files that may be applied together: all of them, but for folders that have an object of another one's, or that
-    hold such folders. They are sites of their own."""
+    """Group the files that may be applied together, by folder.
+
+    All files form one group, except folders that duplicate another folder's object or that contain such folders. Those
+    are treated as separate sites.
+    """
     parts = ((os.path.relpath(path, top).partition("/"), path) for path in paths)
     below = grouped((os.path.normpath(f"{top}/{first}") if deeper else top, path) for (first, deeper, _), path in parts)
     known = {folder: _identities(context, each) for folder, each in below.items()}

@@ -1,4 +1,4 @@
-"""What `kustomize build` would make of a folder, or at what it would stop, with the place of every value.
+"""A reimplementation of `kustomize build` and its errors that keeps the file and line of every value.
 
-kustomize itself keeps no places. The tests compare with the real one, on trees made at random.
+kustomize itself keeps no locations. The tests compare both on randomly generated trees.
 """

@@ -1,4 +1,4 @@
-"""What one kustomization, folder or chart makes, and what is wrong with it."""
+"""The result of building one kustomization, folder or chart: its objects and its problems."""
 
 from dataclasses import dataclass, field, replace
 
@@ -10,12 +10,12 @@ from workflows.verify.objects import Object
 from workflows.yamls.located import Node, Place
 
 Overlay = dict[str, Node]
-"""What an Application or a Flux Kustomization writes into the kustomization before it is built, by key."""
+"""Fields that an Application or Flux Kustomization writes into the kustomization before the build, by key."""
 
 
 @dataclass
 class Build:
-    """What one kustomization, folder or chart makes."""
+    """The objects and problems that result from building one kustomization, folder or chart."""
 
     folder: str
     objects: list[Object] = field(default_factory=list)
@@ -23,19 +23,21 @@ class Build:
     """ksops generators, the inherited ones included."""
     moves: list[Move] = field(default_factory=list)
     problems: list[Finding] = field(default_factory=list)
-    """What would make kustomize stop, and what is not followed."""
+    """Findings for errors that would fail kustomize, and for features that verify cannot evaluate."""
     folders: set[str] = field(default_factory=set)
-    """Kustomizations that it is made of."""
+    """The folders of all kustomizations in this build."""
     files: set[str] = field(default_factory=set)
-    """Everything that is read for it."""
+    """All files that the build reads."""
     partial: bool = False
-    """Whether more objects come from where verify does not look."""
+    """Whether further objects come from sources that verify does not read."""
     prints: str = ""
-    """The command that shows it, where `kustomize build` of the folder does not."""
+    """The command that prints this build, if `kustomize build` of the folder does not."""
     _added: set[int] = field(default_factory=set, compare=False)
 
     def add(self, other: "Build") -> None:
-        """All of it but the objects, once each: a base may come by many ways."""
+        """Merge everything but the objects from another build, without duplicates: a base may be included several
+        times.
+        """
         self.generators += [each for each in other.generators if id(each) not in self._added]
         self.moves += [each for each in other.moves if id(each) not in self._added]
         self.problems += [each for each in other.problems if id(each) not in self._added]
@@ -46,11 +48,11 @@ class Build:
 
     def stop(self, place: Place, text: str) -> None:
         own = place.path in self.files and not self.prints
-        command = f"kustomize build {shell.path(self.folder)}" if own else ""  # else it is to be mended where it stands
+        command = f"kustomize build {shell.path(self.folder)}" if own else ""  # default: open the file in an editor
         self.problems.append(finding("build", place.path, place, text, next=command))
 
     def misfit(self, place: Place, error: NoFit, text: str = "") -> None:
-        """Stop, unless what is missing may come from elsewhere."""
+        """Record a build error, unless it is about a missing object that may come from an unread source."""
         if not (isinstance(error, Absent) and self.partial):
             self.stop(place, f"{text}{error}")
 

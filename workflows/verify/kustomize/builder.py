@@ -1,6 +1,7 @@
-"""Builds kustomizations of a tree: resources, generators, components, then the transformers, in kustomize's order.
+"""Build kustomizations in kustomize's order: resources, generators, components, then transformers.
 
-Custom resources only: that is all the rules are about. What is not followed here is a finding, never ignored.
+Only custom resources are modelled, since the rules check nothing else. An unsupported feature produces a finding and is
+never ignored.
 """
 
 from collections.abc import Callable
@@ -19,7 +20,10 @@ from workflows.yamls.located import Node
 
 
 class Builder:
-    """`restricted`: files have to be in or below the folder of their kustomization, as kustomize has it unless told."""
+    """A builder of kustomizations.
+
+    If `restricted`, files must be in or below their kustomization's folder, as by default.
+    """
 
     def __init__(self, sources: Sources, *, restricted: bool = True) -> None:
         self.sources = sources
@@ -30,7 +34,7 @@ class Builder:
     def build(
         self, folder: str, overlay: Overlay | None = None, content: Node | None = None, prints: str = ""
     ) -> Build:
-        """Of a folder with a kustomization, or with one that is made up for it. `prints`: the command that shows it."""
+        """Build a folder's kustomization, or `content` if given. `prints` is the command that prints the same build."""
         alone = overlay is None
         if alone and folder in self._built:
             return self._built[folder]
@@ -39,14 +43,16 @@ class Builder:
         content = content or self._content(folder, build, "Kustomization")
         if content is not None:
             self._accumulate(folder, _with(content, overlay or {}), build)
-            self._try(build, content, transforms.apart)  # operations may have given two of them one name
+            self._try(build, content, transforms.apart)  # JSON patches may have produced duplicate names
         self._open.pop()
         if alone:
             self._built[folder] = build
         return build
 
     def transformed(self, build: Build, content: Node) -> Build:
-        """Objects that come from no kustomization, with what one would do to them."""
+        """Apply a kustomization's transformers to a build that did not come from kustomize, and
+        return the new build.
+        """
         made = replace(build, objects=list(build.objects), problems=list(build.problems))
         self._transform(build.folder, content, made)
         return made
@@ -110,7 +116,7 @@ class Builder:
             self._open.pop()
 
     def _folder(self, path: str, entry: Node, build: Build) -> bool:
-        """Whether a folder can be entered; why not is said."""
+        """Return whether the path is a usable kustomization folder, and record a build error if not."""
         if not self.sources.kustomizations(path):
             build.stop(entry.place, f"{entry.value} is neither a file nor a kustomization folder in this tree")
             return False
@@ -200,7 +206,7 @@ class Builder:
 
 
 def _with(content: Node, overlay: Overlay) -> Node:
-    """Lists go behind those that are there, mappings over them, everything else instead of it."""
+    """Merge the overlay into the kustomization: append lists, merge mappings and replace everything else."""
     result = dict(content.value)
     for key, node in overlay.items():
         old = result.get(key)

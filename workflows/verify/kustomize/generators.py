@@ -1,4 +1,4 @@
-"""ConfigMaps and Secrets that a kustomization makes, and ksops generators."""
+"""kustomize's ConfigMap and Secret generators, and ksops generators."""
 
 import os
 import re
@@ -15,13 +15,13 @@ EXEC = "config.kubernetes.io/function"
 KINDS = {"configMapGenerator": "ConfigMap", "secretGenerator": "Secret"}
 _VARIABLE = re.compile(r"^[ \t]*([\w.-]+)=([^\r\n]*)", re.MULTILINE)
 MOST = 50_000
-"""Objects of one build. Each level that takes a base twice, under two prefixes, doubles them."""
+"""The maximum number of objects in one build. Each level that includes a base under two prefixes doubles the count."""
 HASHED = "-<hash>"
-"""Ends the name of an object whose name kustomize makes from its content."""
+"""A placeholder for the content hash that kustomize appends to a generated object's name."""
 
 
 def sources(entry: Node) -> Iterator[tuple[Node, str, str]]:
-    """(entry, key or "", file) of everything that a generator reads: `files` and `envs`."""
+    """Yield (entry, key, file) for each of a generator's `files` and `envs`. The key is empty for an env file."""
     for each in entry.items("files"):
         key, _, file = str(each.value).rpartition("=")
         yield each, key or os.path.basename(file), file
@@ -30,7 +30,10 @@ def sources(entry: Node) -> Iterator[tuple[Node, str, str]]:
 
 
 def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str], str] = lambda file: "") -> Object:
-    """`read` gives a file. Flux takes variables and values from ConfigMaps; a Secret's stay out. Raises NoFit."""
+    """Return the generated ConfigMap or Secret. Raises NoFit.
+
+    `read` returns a file's text. It is used only for ConfigMaps, from which Flux takes variables and values.
+    """
     literals = [(each, *str(each.value).partition("=")[::2]) for each in entry.items("literals")]
     keys = [key for _, key, _ in literals] + [key for _, key, _ in sources(entry) if key]
     if again := next((key for key in keys if keys.count(key) > 1), None):
@@ -51,7 +54,7 @@ def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str]
 
 
 def taken_in(items: list[Object], made: Object, behavior: str) -> list[Object]:
-    """With a generated object created, merged into the one there is, or put in its place. Raises NoFit."""
+    """Return the items with a generated object added, merged or replaced according to `behavior`. Raises NoFit."""
     same = [item for item in items if identities(item) & identities(made)]
     if behavior in ("merge", "replace"):
         if len(same) != 1:
@@ -70,7 +73,7 @@ def _onto(item: Object, made: Object, behavior: str) -> Object:
 
 
 def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
-    """The entries of a ksops generator and the files they mean, beside the generator's own file."""
+    """Yield each file entry of a ksops generator with its path, resolved relative to the generator's file."""
     folder = os.path.dirname(generator.path) or "."
     lists = [generator.root, *generator.root.items("secretFrom")]
     for entry in (item for each in lists for key in ("files", "envs", "binaryFiles") for item in each.items(key)):
@@ -78,7 +81,10 @@ def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
 
 
 def appended(there: dict[Identity, Object], more: list[Object]) -> list[tuple[Object, str]]:
-    """Add the objects to the index. Return those that it has already, and from where. Raises TooMany."""
+    """Add the objects to the index, and return the duplicates with a message on where each was first defined.
+
+    Raises TooMany.
+    """
     if len(there) + len(more) > MOST:
         raise TooMany(f"{MOST:,} objects in one build")
     twice = []

@@ -1,4 +1,4 @@
-"""What of a kustomization is not followed: an error where it could change an object that is judged."""
+"""Report kustomize features that verify cannot evaluate. They are errors if they could change a verified object."""
 
 import os
 
@@ -12,21 +12,23 @@ from workflows.verify.sources import Sources
 from workflows.yamls.located import Node
 
 CANNOT_FOLLOW = ("vars", "transformers")
-"""They may change any field of any object."""
+"""Unsupported kustomization keys that may change any field of any object."""
 ADD_UNSEEN = ("helmCharts", "helmChartInflationGenerator")
-"""They add objects that are in no file of the tree."""
+"""Kustomization keys that add objects that are in no file of the tree."""
 CONFIGURED = {
     **{key: key for key in ("namePrefix", "nameSuffix", "namespace", "commonAnnotations", "replicas")},
     **dict.fromkeys(("commonLabels", "labels", "templateLabels"), "labels"),
 }
-"""Key of a configuration -> the key of the kustomization that it turns on other fields than kustomize's own. What is
-left out changes no field of a machine: images, and where variables are looked for."""
+"""Maps a key in a `configurations` file to the kustomization key that it extends to further fields.
+
+Keys that cannot change a machine's fields are omitted: images and variable references.
+"""
 RENAMES = ("namePrefix", "nameSuffix")
-"""With `nameReference` they change what refers to a renamed object, too."""
+"""Kustomization keys that rename objects. With `nameReference`, they also change references to those objects."""
 
 
 def unfollowed(sources: Sources, folder: str, content: Node, build: Build) -> None:
-    """Say what may change, or add to, what the build has made so far."""
+    """Record a finding for each unsupported feature that may change or add to the build's objects."""
     objects = [each for each in build.objects if each.judged]
     judged = few([str(each) for each in objects])
     targets = [each for entry in content.items("replacements") for each in _targets(sources, folder, entry)]
@@ -49,7 +51,7 @@ def unfollowed(sources: Sources, folder: str, content: Node, build: Build) -> No
 
 
 def _targets(sources: Sources, folder: str, entry: Node) -> list[Node]:
-    """Of a replacement, or of those in its file; one that may be anything where there are none."""
+    """Return the targets of a replacement, inline or from its file. Without any, return one that matches everything."""
     path = entry.text("path")
     documents = (sources.documents(os.path.normpath(f"{folder}/{path}")) if path else None) or [entry]
     entries = [each for document in documents for each in document.items() or [document]]

@@ -4,15 +4,15 @@ from workflows.yamls.located import Node
 
 
 class NoFit(Exception):
-    """kustomize would stop here. The text says why."""
+    """Raised where kustomize would fail. The message gives the reason."""
 
 
 class Absent(NoFit):
-    """What is meant is not among the objects; it may be among those that come from elsewhere."""
+    """Raised if a target object is missing from the build. It may come from a source that verify does not read."""
 
 
 def merged(below: Node, patch: Node) -> Node | None:
-    """The value with the patch on it; None when the patch deletes it. Raises NoFit."""
+    """Apply a strategic merge patch to a value. Return None if the patch deletes it. Raises NoFit."""
     if not isinstance(patch.value, dict):
         if patch.value is not None and below.value is not None and _said(patch) != _said(below):
             raise NoFit(f"the patch has {_said(patch)} at line {patch.place.line}, the object has {_said(below)}")
@@ -37,14 +37,14 @@ def merged(below: Node, patch: Node) -> Node | None:
 
 
 def _in_quotes(patch: Node) -> Node:
-    """kustomize keeps the quotes that are there: a number becomes text."""
+    """Convert a scalar to a string, as kustomize does when it patches a quoted value."""
     if patch.value is None or isinstance(patch.value, str | list):
         return patch
     return Node(str(patch.value).lower(), patch.place, '"')
 
 
 def _new(patch: Node) -> Node | None:
-    """What a patch adds where nothing was: itself, without what only takes away."""
+    """Return the value that a patch adds for a new key: the patch without its nulls and delete directives."""
     return None if patch.value is None else merged(Node(None, patch.place), patch)
 
 

@@ -1,4 +1,4 @@
-"""JSON6902 patches, as kustomize's library (evanphx/json-patch 4) applies them. Places are kept."""
+"""JSON6902 patches, as kustomize's library (evanphx/json-patch 4) applies them. Source locations are kept."""
 
 from typing import Any
 
@@ -8,11 +8,11 @@ from workflows.yamls.located import Node
 from workflows.yamls.reading import TooMany
 
 COPIED = 100_000
-"""Values of one operation. Each copy of something into itself doubles it."""
+"""The maximum number of values that one operation may copy. Each copy of a value into itself doubles its size."""
 
 
 def operated(target: Node, operations: Node) -> Node:
-    """The object after the operations. Raises NoFit."""
+    """Apply JSON6902 operations to an object and return the result. Raises NoFit."""
     for operation in operations.value:
         target = _one(target, operation)
     return target
@@ -49,7 +49,7 @@ def _pointer(path: str) -> list[str]:
 
 
 def _get(node: Node, path: list[str]) -> Node:
-    """A missing key of the last mapping is null there, as that library has it."""
+    """Return the node at the path. A missing last key gives null, as in evanphx/json-patch."""
     for i, key in enumerate(path):
         if isinstance(node.value, list):
             node = node.value[_index(node, key)]
@@ -61,7 +61,7 @@ def _get(node: Node, path: list[str]) -> Node:
 
 
 def _index(node: Node, key: str, more: int = 0) -> int:
-    """Negative ones count from the end. `more`: one behind the last is a place to add at."""
+    """Parse a list index; negative ones count from the end. `more=1` also allows the position after the last item."""
     size = len(node.value) + more
     try:
         index = int(key)
@@ -73,7 +73,10 @@ def _index(node: Node, key: str, more: int = 0) -> int:
 
 
 def _set(node: Node, path: list[str], value: Node | None, *, add: bool = False) -> Node:
-    """A copy of the node with the value at the path; None removes it. That library replaces what is absent, too."""
+    """Return a copy of the node with the value set at the path, or removed if it is None.
+
+    As in evanphx/json-patch, `replace` also works on an absent key.
+    """
     key, *rest = path
     if isinstance(node.value, list):
         return _set_item(node, key, rest, value, add)
@@ -104,7 +107,7 @@ def _set_item(node: Node, key: str, rest: list[str], value: Node | None, add: bo
 
 
 def _same(one: Node, other: Node) -> bool:
-    """Equal as JSON: 1 is not true."""
+    """Return whether two nodes are equal as JSON, where 1 differs from true."""
     return bool(_typed(one.plain()) == _typed(other.plain()))
 
 

@@ -1,4 +1,4 @@
-"""The files that a kustomization names: which may be read, what has to be in them, and what is wrong with them."""
+"""Read and validate the files that a kustomization refers to."""
 
 import json
 import os
@@ -17,7 +17,7 @@ _SEPARATOR = re.compile(r"^---[ \t]+[^#\s]", re.MULTILINE)
 
 
 class Reader:
-    """`restricted`: files have to be in or below the folder of their kustomization, as kustomize has it unless told."""
+    """A reader of a kustomization's files. If `restricted`, they must be in or below its folder, as by default."""
 
     def __init__(self, sources: Sources, *, restricted: bool) -> None:
         self.sources = sources
@@ -34,7 +34,7 @@ class Reader:
         return os.path.normpath(f"{folder}/{text}") if not text.startswith("/") else text
 
     def resource(self, folder: str, path: str, entry: Node, build: Build) -> list[Object] | None:
-        """The objects of a file; None when there is no such file."""
+        """Return the objects in a resource file, or None if the file does not exist."""
         if path.endswith(FILES) and not self.contained(folder, path, entry, build):
             return []
         documents = self.sources.documents(path)
@@ -52,7 +52,7 @@ class Reader:
         return [Object(as_text(each.root, "annotations")) for each in items]
 
     def contained(self, folder: str, path: str, entry: Node, build: Build) -> bool:
-        """Whether the file may be read; why not is said."""
+        """Return whether the load restrictions allow the file, and record a build error if not."""
         if self._restricted and not contains(os.path.realpath(folder), os.path.realpath(path)):
             build.stop(entry.place, f"{path} is not in or below {folder}, as kustomize wants files (folders may be)")
             return False
@@ -73,7 +73,7 @@ class Reader:
     def _use(self, path: str, entry: Node, build: Build) -> None:
         build.files.add(path)
         for problem in self.sources.problems.get(path, []):
-            if problem.level is Level.WARNING:  # elsewhere it were only somebody's template
+            if problem.level is Level.WARNING:  # only a warning in other files, which may be templates
                 build.stop(entry.place, f"{entry.value} {problem.text}")
 
     def patch_documents(self, folder: str, entry: Node, build: Build) -> list[Node]:
@@ -88,7 +88,7 @@ class Reader:
             )
             return []
         if inline is not None and isinstance(inline.value, dict | list):
-            return [inline]  # as older Kustomizations of Flux have it
+            return [inline]  # the format of older Flux Kustomizations
         if inline is not None:
             _as_json(str(inline.value).lstrip(), inline.place, build)
             return self.sources.inline(inline)
@@ -109,7 +109,7 @@ class Reader:
 
 
 def _is_url(file: str, entry: Node, build: Build, level: Level) -> bool:
-    """kustomize downloads such a file; verify reports it."""
+    """Return whether the file is a URL, and report it as unread if so. kustomize would download it."""
     if remote := file.startswith(("http://", "https://")):
         build.unread(entry.place, f"{file} is not on this disk, and is not read", level)
     return remote
@@ -120,9 +120,9 @@ def _is_inline(entry: Node) -> bool:
 
 
 def _as_json(patch: str, place: Place, build: Build) -> None:
-    """kustomize takes a patch for JSON where it begins with a bracket, and `[{op: add}]` is YAML alone.
+    """Record a build error if a patch starts with `[` but is not JSON, such as `[{op: add}]`.
 
-    Behind an empty line a file of them is YAML, too.
+    kustomize parses such a patch as JSON. A patch file that starts with an empty line is parsed as YAML.
     """
     if patch.startswith("["):
         try:
@@ -141,7 +141,7 @@ def contains(folder: str, path: str) -> bool:
 
 
 def _validated(documents: list[Node], entry: Node, build: Build) -> None:
-    """What kustomize wants of every document of a resource."""
+    """Record a build error for each resource document that is not an object with a kind and a name."""
     for document in [item for each in documents for item in _items(each)]:
         lacks = _lacks(document)
         if lacks and document.value:
@@ -149,7 +149,7 @@ def _validated(documents: list[Node], entry: Node, build: Build) -> None:
 
 
 def _items(document: Node) -> list[Node]:
-    """What a List holds, or the document itself."""
+    """Return the items of a List, or else the document itself."""
     whole = document.text("kind").endswith("List") and isinstance(document.nearest("items")[0].value, list)
     return document.items("items") if whole else [document]
 

@@ -1,4 +1,4 @@
-"""Whom the `target:` of a patch means."""
+"""Match objects against the `target:` of a kustomize patch."""
 
 import re
 from typing import Any
@@ -23,7 +23,7 @@ CLUSTER_SCOPED = frozenset(
         *(("", kind) for kind in ("ComponentStatus", "Namespace", "Node", "PersistentVolume")),
     }
 )
-"""(group, kind) that kustomize gives no namespace. It knows no custom resource without one."""
+"""The (group, kind) pairs that kustomize treats as cluster-scoped. It treats all custom resources as namespaced."""
 _TERM = re.compile(
     r"\s*(?:(?P<no>!)\s*(?P<absent>[\w./-]+)|(?P<key>[\w./-]+)\s*"
     r"(?:(?P<sign>==|=|!=)\s*(?P<value>[\w.-]*)|(?P<set>in|notin)\s*\((?P<values>[^()]*)\))?)\s*"
@@ -31,16 +31,19 @@ _TERM = re.compile(
 
 _SLOW = re.compile(r"\)[*+?{]|\\[1-9]")
 _REPEATED = re.compile(r"[*+{]")
-"""Go's engine takes any expression in one pass; Python's can be kept busy for ever by a stranger's."""
+"""Matches repetition operators, to reject slow patterns. Go's regex engine is linear, but Python's can hang."""
 
 
 def effective(item: Object, namespace: str) -> str:
-    """The namespace that kustomize takes an object to be in."""
+    """Return the object's effective namespace according to kustomize."""
     return "_non_namespaceable_" if (item.group, item.kind) in CLUSTER_SCOPED else namespace or "default"
 
 
 def selects(target: Node, item: Object) -> bool:
-    """Anchored regular expressions, absent ones mean any. Raises NoFit at a selector that cannot be read."""
+    """Return whether a patch target selects the object. Raises NoFit for an invalid selector.
+
+    Fields are anchored regular expressions, and an absent field matches everything.
+    """
     first = item.names[0] if item.names else (item.namespace, item.name)
     fields = {
         "group": [item.group],
@@ -49,7 +52,7 @@ def selects(target: Node, item: Object) -> bool:
         "name": [first[1], item.name],
         "namespace": [effective(item, first[0]), effective(item, item.namespace)],
     }
-    meant = [_matches(target.text(field), seen) for field, seen in fields.items()]  # each one has to be readable
+    meant = [_matches(target.text(field), seen) for field, seen in fields.items()]  # validates every pattern
     metadata = {which: item.root.entries("metadata", which) for which in ("labels", "annotations")}
     return all(meant) and all(
         _labelled(target.text(f"{which[:-1]}Selector"), pairs) for which, pairs in metadata.items()

@@ -1,4 +1,4 @@
-"""What a kustomization does to objects: patch them, move, rename, label, annotate. Objects in, objects out."""
+"""kustomize's transformers as pure functions on objects: patch, set the namespace, rename, label and annotate."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -10,15 +10,15 @@ from workflows.verify.objects import Object
 from workflows.yamls.located import Node
 
 OUTSIDE_OF_ANY = frozenset(("ServerClass", "Server", "Environment", "ClusterIssuer"))
-"""Custom resources without a namespace, of which a namespace that kustomize gives is dropped by the API server."""
+"""Cluster-scoped custom resources. The API server drops the namespace that kustomize sets on them."""
 NOT_RENAMED = frozenset(("CustomResourceDefinition", "APIService", "Namespace"))
 SCALED = frozenset(("Deployment", "ReplicationController", "ReplicaSet", "StatefulSet"))
-"""Kinds that `replicas:` knows."""
+"""The kinds that a kustomization's `replicas:` can scale."""
 
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """`namespace:` took an object out of the namespace that its author wrote."""
+    """A record that a kustomization's `namespace:` overrode an object's explicit namespace."""
 
     item: Object
     to: Node
@@ -28,7 +28,7 @@ Identity = tuple[str, str, str, str, str]
 
 
 def identities(item: Object) -> set[Identity]:
-    """What kustomize knows an object by: (group, version, kind, namespace, name), now and before it was changed."""
+    """Return the object's current and earlier kustomize identities: (group, version, kind, namespace, name)."""
     return {_identity(item, *each) for each in (*item.names, (item.namespace, item.name))}
 
 
@@ -43,9 +43,10 @@ def _identity(item: Object, namespace: str, name: str) -> Identity:
 def patched(
     items: list[Object], target: Node | None, patch: Node, options: Node | None = None, *, texts: bool = False
 ) -> list[Object]:
-    """All objects, those that the patch means changed or, by `$patch: delete`, gone. Raises NoFit.
+    """Apply a patch and return all objects, without those that `$patch: delete` removes. Raises NoFit.
 
-    `texts`: labels and annotations of the patch are read as text first, null too, as kustomize does with a target.
+    If `texts` is true, the patch's labels and annotations, including null, are first converted to strings, as kustomize
+    does with a target.
     """
     if isinstance(patch.value, list):
         return _operated(items, target, patch)
@@ -61,7 +62,7 @@ def patched(
 
 
 def apart(items: list[Object]) -> list[Object]:
-    """Raises NoFit when two objects have become one."""
+    """Return the items unchanged, or raise NoFit if two have the same identity."""
     seen = set[Identity]()
     for item in items:
         if identity(item) in seen:
@@ -71,7 +72,7 @@ def apart(items: list[Object]) -> list[Object]:
 
 
 def as_text(root: Node, *fields: str) -> Node:
-    """kustomize writes annotations as text, whatever they were: `-1` in quotes, and null as "null"."""
+    """Convert the values of the given metadata fields to strings, as kustomize does: -1 to "-1", and null to "null"."""
     metadata = dict(root.entries("metadata"))
     for which in fields:
         if pairs := root.entries("metadata", which):
@@ -118,7 +119,9 @@ def _merged(item: Object, patch: Node, options: Node | None) -> Object | None:
 
 
 def _without_identity(patch: Node, kept: tuple[str, ...]) -> Node:
-    """A patch says whom it means by these fields; it does not set them unless it is allowed to."""
+    """Remove the patch's apiVersion, kind, namespace and name, which only select its target, unless `kept` allows a
+    change.
+    """
     fixed = {"apiVersion"} | (set() if "allowKindChange" in kept else {"kind"})
     content = {key: node for key, node in patch.value.items() if key not in fixed}
     if metadata := patch.entries("metadata"):
@@ -129,9 +132,9 @@ def _without_identity(patch: Node, kept: tuple[str, ...]) -> Node:
 
 
 def moved(items: list[Object], namespace: Node) -> tuple[list[Object], list[Move]]:
-    """Every object in the namespace. References inside custom resources stay as they are, as with kustomize.
+    """Set the namespace on every object, and return the objects and the overridden namespaces.
 
-    Raises NoFit when two become one.
+    As in kustomize, references inside custom resources are not changed. Raises NoFit if two objects collide.
     """
     result, moves = [], []
     for item in items:
@@ -154,7 +157,10 @@ def renamed(item: Object, prefix: str, suffix: str) -> Object:
 
 
 def scaled(items: list[Object], replica: Node) -> list[Object]:
-    """Raises NoFit when nothing that kustomize can scale has the name: a MachineDeployment is no such thing."""
+    """Apply one `replicas:` entry.
+
+    Raises NoFit if no scalable object has the name; MachineDeployments are not scalable.
+    """
     wanted, count = replica.text("name"), replica.entries().get("count", Node(0, replica.place))
     meant = [item for item in items if item.kind in SCALED and wanted in {name for *_, name in identities(item)}]
     if not meant:

@@ -1,1 +1,1 @@
-"""The rules: pure functions over located objects, each yielding what is wrong."""
+"""The rules of verify: pure functions that take the parsed tree and yield findings."""

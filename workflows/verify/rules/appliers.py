@@ -1,6 +1,7 @@
-"""Who applies what: what verify cannot see of it, what nobody applies, and what two do.
+"""Rules about appliers: content that verify cannot read, objects that are never applied, and objects applied twice.
 
-`namespace:` moves every object, also those that name another namespace on purpose; kustomize's own does the same.
+A further rule covers `namespace:`, which moves every object as in kustomize, even one that deliberately names another
+namespace.
 """
 
 import os
@@ -24,9 +25,9 @@ OTHERS = frozenset(
         ("fluxcd.controlplane.io", "ResourceSet"),
     }
 )
-"""Kinds that apply something too, and that verify does not follow: of k3s, of Fleet, of the Flux operator."""
+"""Applier kinds that verify does not follow: those of k3s, Fleet and the Flux operator."""
 OURS = "capi-rollout"
-"""In the name of everything that belongs to the orchestrator, its Roles above all."""
+"""A substring of the name of every orchestrator object, in particular its Roles."""
 
 
 def namespaces(tree: Tree) -> Iterator[Finding]:
@@ -54,7 +55,7 @@ def unread(tree: Tree) -> Iterator[Finding]:
 
 
 def elsewhere(tree: Tree) -> Iterator[Finding]:
-    """What is applied from where verify does not look: one warning for each kind of applier, or there were hundreds."""
+    """Yield warnings for content applied from outside the tree, one per applier kind to avoid hundreds."""
     others = [Elsewhere(item, "what it makes", item.root) for item in tree.written if (item.group, item.kind) in OTHERS]
     for kind, several in grouped((each.by.kind, each) for each in (*tree.elsewhere, *others)).items():
         first = several[0]
@@ -79,7 +80,10 @@ def unlisted(tree: Tree) -> Iterator[Finding]:
 
 
 def ignored(tree: Tree) -> Iterator[Finding]:
-    """What builds on this disk alone. Who applies by hand may keep secrets there; charts are fetched."""
+    """Yield an error for each build that needs git-ignored files.
+
+    Exceptions are chart files, which are fetched, and the secret inputs of a manually applied build.
+    """
     if not tree.in_git(tree.folder):
         return
     for applier in tree.subjects:
@@ -94,14 +98,14 @@ def ignored(tree: Tree) -> Iterator[Finding]:
 
 
 def twice(tree: Tree) -> Iterator[Finding]:
-    """Two appliers would write over each other for ever, and the later one decides."""
+    """Yield an error for objects that are applied twice. Two appliers would overwrite each other forever."""
     seen: dict[tuple[str, Key], tuple[Applier, Object]] = {}
     both: dict[tuple[str, str], list[tuple[Applier, Object, Applier, Object]]] = {}
     for applier, item in ((applier, item) for applier, item in tree.judged if item.judged and not applier.suspended):
         first, earlier = seen.setdefault((_where(applier), applier.key(item)), (applier, item))
         if first is not applier:
             both.setdefault((first.identity, applier.identity), []).append((first, earlier, applier, item))
-        elif earlier is not item and applier.label.startswith("folder "):  # within a kustomization it is an error
+        elif earlier is not item and applier.label.startswith("folder "):  # in a kustomization, this is a build error
             place = earlier.root.place
             text = f"is also in {place.path}:{place.line}, must be defined once: the last one applied wins"
             yield finding("twice", item, item.root.place, text)
@@ -110,7 +114,7 @@ def twice(tree: Tree) -> Iterator[Finding]:
 
 
 def _where(applier: Applier) -> str:
-    """Two folders that no object of the tree names may be meant for two clusters."""
+    """Return a key for the applier's target cluster. Each unreferenced folder may be meant for a different cluster."""
     return applier.label if applier.by is None else applier.realm + applier.guess
 
 

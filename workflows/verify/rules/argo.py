@@ -1,4 +1,4 @@
-"""The orchestrator's own objects, as people keep them: the lock, and what starts a run."""
+"""Rules for the orchestrator's own manifests in the tree: the WorkflowTemplate's mutex and the triggers of a run."""
 
 import json
 from collections.abc import Iterator
@@ -45,7 +45,7 @@ def _per_cluster(entry: Node) -> bool:
 
 
 def md_upsert(tree: Tree) -> Iterator[Finding]:
-    """A run is started by a change of the control plane only."""
+    """Yield an error for each trigger on MachineDeployment changes. Only a control-plane change may start a run."""
     why = "only the control plane triggers runs; submit a run for a MachineDeployment change"
     for item in [item for _, item in tree.judged if item.is_a(EVENT_SOURCE)]:
         if found := item.root.at("spec", "resource", OLD_EVENT):
@@ -59,7 +59,7 @@ def md_upsert(tree: Tree) -> Iterator[Finding]:
 
 
 def _watches_workers(tree: Tree, applier: Applier, dependency: Node) -> bool:
-    """Each management cluster has an EventSource of the name."""
+    """Return whether a Sensor dependency watches MachineDeployments, by the EventSource of its management cluster."""
     sources = tree.meant(applier, dependency.text("eventSourceName"), lambda item: item.is_a(EVENT_SOURCE))
     return any(
         source.root.text("spec", "resource", dependency.text("eventName"), "resource") == MACHINE_DEPLOYMENT.plural

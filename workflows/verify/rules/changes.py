@@ -1,4 +1,4 @@
-"""What a commit changes that must not change: the tree as it is against the tree as it was."""
+"""Detect changes to immutable templates by comparing the tree with an earlier commit."""
 
 from collections.abc import Iterator
 
@@ -15,19 +15,25 @@ TEMPLATES = {
     *(each.bootstrap_template for each in ADAPTERS if each.immutable_bootstrap),
 }
 METADATA = "spec.template.metadata"
-"""Of any template; Cluster API's contract fixes spec.template.spec."""
+"""The path that may change in any template. Cluster API's contract makes only spec.template.spec immutable."""
 DATA = "Metal3DataTemplate"
-"""What Metal3 gives a machine beside its image. Its webhook refuses changes of metaData and networkData."""
+"""The Metal3 template for a machine's data. Its webhook rejects changes to metaData and networkData."""
 IN_PLACE = {
     "Metal3MachineTemplate": ("spec.nodeReuse", "spec.template.spec.automatedCleaningMode"),
     DATA: ("spec.clusterName", "spec.templateReference"),
 }
-"""Kind -> more fields that its provider lets a person change. Metal3's controller copies both onto what it has made,
-and nodeReuse is how it rolls without a spare machine."""
+"""Further fields that the provider allows to change, by kind.
+
+Metal3's controller copies both machine template fields to existing machines, and nodeReuse lets it roll out without a
+spare machine.
+"""
 
 
 def immutable(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
-    """A changed template is refused by its webhook; without one, old and new machines would differ silently."""
+    """Yield an error for each template changed in place.
+
+    Its webhook rejects the change; without a webhook, old and new machines would differ silently.
+    """
     for (_, item), (_, old) in both(tree, before):
         if change := refused(item, old):
             field, place = change
@@ -36,7 +42,7 @@ def immutable(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 
 def refused(item: Object, old: Object) -> tuple[str, Place] | None:
-    """The first field of a template that its webhook lets nobody change, and its place."""
+    """Return the path and location of the first changed immutable field of a template, or None."""
     if not any(map(item.is_a, TEMPLATES)) and not item.is_machine_template and item.kind != DATA:
         return None
     allowed = (METADATA, *IN_PLACE.get(item.kind, ()))
@@ -44,20 +50,20 @@ def refused(item: Object, old: Object) -> tuple[str, Place] | None:
 
 
 def differences(item: Object, old: Object) -> Iterator[tuple[str, Place]]:
-    """Path and place of each field of the spec that differs."""
+    """Yield the path and location of each spec field that differs between two objects."""
     return _differences(item.root.at("spec"), old.root.at("spec"), "spec", item.place("spec"))
 
 
 def diff(since: str, place: Place) -> str:
-    from_there = "" if since == "HEAD" else "--merge-base "  # what is on that branch since is not asked for
+    from_there = "" if since == "HEAD" else "--merge-base "  # ignore later commits on the base branch
     return f"git diff {from_there}{shell.word(since)} -- {shell.path(place.path)}"
 
 
 def both(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Applied]]:
-    """Objects that are in both trees: of the same applier and file, else those that have moved.
+    """Yield (new, old) for each object in both trees, matched by applier and file, or else by name if it has moved.
 
-    Two sites may have objects of one name; neither is compared with the other's. A namespace that only now is written
-    out makes no other object.
+    Objects with the same name in two sites are not compared with each other. Making a namespace explicit does not
+    create a different object.
     """
     was = {_where(*each): each for each in before.applied}
     is_ = {_where(*each) for each in tree.applied}
@@ -75,7 +81,7 @@ def _where(applier: Applier, item: Object) -> tuple[str, str, Key]:
 
 
 def _differences(new: Node | None, old: Node | None, field: str, place: Place) -> Iterator[tuple[str, Place]]:
-    """Path and place of each difference; values stay untold, for they may be secret."""
+    """Yield the path and location of each difference. Values are omitted because they may be secret."""
     if new is None or old is None or type(new.value) is not type(old.value):
         both_absent = (new is None or new.value is None) and (old is None or old.value is None)
         if not both_absent:

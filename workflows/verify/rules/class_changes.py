@@ -1,8 +1,8 @@
-"""Which pools of a ClusterClass a commit rolls.
+"""Determine which pools of a ClusterClass-based Cluster a commit rolls out.
 
-Cluster API copies the templates of a class for each pool, and makes a new copy when their spec differs at all, also
-when a template is changed in place. A new name with the same content rolls nothing. A new version rolls one pool after
-the other, unless the Cluster allows more (reconcileReferencedTemplate, computeMachineDeploymentVersion).
+Cluster API copies a class's templates for each pool, and makes a new copy whenever their spec differs, even after an
+in-place change. Renaming a template without changing it starts no rollout. A new version rolls out one pool at a time,
+unless the Cluster allows more (reconcileReferencedTemplate, computeMachineDeploymentVersion).
 """
 
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ CONCURRENCY = "topology.cluster.x-k8s.io/upgrade-concurrency"
 
 @dataclass(frozen=True)
 class Seen:
-    """A Cluster as it is in one of the two trees."""
+    """A Cluster in either the old or the new tree."""
 
     tree: Tree
     applier: Applier
@@ -36,14 +36,16 @@ class Seen:
         return pool.at("failureDomain") or (of_class and of_class.at("failureDomain")) or Node(None, pool.place)
 
     def template(self, pool: Node, part: str) -> tuple[Reference | None, Object | None]:
-        """What the class refers to, and that itself, as far as they are in the tree."""
+        """Return the ClusterClass's template reference for a pool and the template itself, each None if not in the
+        tree.
+        """
         found = topology.class_of(self.tree, self.applier, self.cluster)
         reference = templates_of(found).get((pool.text("class"), part)) if found else None
         return reference, topology.there(self.tree, self.applier, reference) if reference else None
 
 
 def rolling(now: Seen, was: Seen) -> Iterator[tuple[Object, Place]]:
-    """Each pool that rolls, and where that is said."""
+    """Yield each pool that the change rolls out, with the location of the cause."""
     earlier = {pool.text("name"): pool for pool in topology.pools_of(was.cluster) if pool.text("replicas") != "0"}
     for pool in topology.pools_of(now.cluster):
         old = earlier.get(pool.text("name"))
@@ -66,7 +68,10 @@ def _reasons(now: Seen, pool: Node, was: Seen, old: Node) -> Iterator[Place]:
 def _other_template(
     reference: Reference | None, template: Object | None, old_reference: Reference | None, old: Object | None
 ) -> Iterator[Place]:
-    """Where they differ; where one of them is not in the tree, another name stands for other content."""
+    """Yield the location of a template change that causes a rollout.
+
+    If a template is not in the tree, a new name counts.
+    """
     if reference is None or old_reference is None:
         return
     renamed = (reference.kind, reference.name) != (old_reference.kind, old_reference.name)
@@ -74,5 +79,5 @@ def _other_template(
     place = next(places, None)
     if renamed and place:
         yield reference.place
-    elif template and old and place and not refused(template, old):  # what is refused rolls nothing
+    elif template and old and place and not refused(template, old):  # a rejected change starts no rollout
         yield place

@@ -17,7 +17,7 @@ from workflows.verify.tree import Tree, name_of
 
 
 def run_values(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Mapping[str, str]:
-    """Return the parameters of a cluster's runs; none if its management cluster gets no WorkflowTemplate."""
+    """Return the parameters of a cluster's runs. Empty if its management cluster has no WorkflowTemplate."""
 
     def find(kind: Kind, name: str) -> dict[str, object] | None:
         named = tree.around(applier, name_of).get(name, [])
@@ -30,7 +30,7 @@ def run_values(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Ma
 
 
 def is_exempt(tree: Tree, applier: Applier, item: Object, pool: Object) -> bool:
-    """`item` is the pool itself, or the Cluster whose topology describes it."""
+    """Return whether runs exempt the pool. `item` is the pool itself, or the Cluster whose topology describes it."""
     cluster = item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
     keys = run_values(tree, applier, item.namespace or applier.namespace, cluster).get("exempt", "").split(",")
     if item.is_a(CLUSTER):  # the topology controller appends a random suffix to the name

@@ -1,6 +1,6 @@
-"""Fields that nobody can change while their object exists: the API server refuses it, and the commit is never applied.
+"""Detect changes to immutable fields, which the API server rejects, so that the commit is never applied.
 
-Templates are immutable as a whole: those are a matter of `changes`.
+Templates, which are immutable as a whole, have a separate rule.
 """
 
 from collections.abc import Iterator
@@ -22,9 +22,9 @@ class Fixed:
     kind: Kind
     field: tuple[str, ...]
     version: str = ""
-    """Of the API, where only one has it."""
+    """The API version to which this entry is limited. Empty for all versions."""
     may_change: bool = False
-    """It may get another value, and not be taken away."""
+    """Whether the field's value may change, so that only its removal is rejected."""
 
 
 FIXED = (
@@ -35,9 +35,9 @@ FIXED = (
     Fixed(CLUSTER, ("spec", "topology"), may_change=True),
     *(Fixed(each.kind, field, each.version) for each in ADAPTERS for field in each.immutable),
 )
-"""By the webhooks of Cluster API 1.10 and 1.14 (internal/webhooks, core/webhooks/admission)."""
+"""The fields that the webhooks of Cluster API 1.10 and 1.14 protect (internal/webhooks, core/webhooks/admission)."""
 REBASE = "unsafe.topology.cluster.x-k8s.io/disable-update-class-name-check"
-"""The annotation with which a Cluster may get a topology later."""
+"""The annotation that allows adding a topology to an existing Cluster."""
 DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
 SELECTOR = ("spec", "selector", "matchLabels")
 LABELS = ("spec", "template", "metadata", "labels")
@@ -66,7 +66,10 @@ def _refused(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str
 
 
 def _other_templates(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str]]:
-    """Only what bootstraps the machines of a class may become something else (ClusterClassesAreCompatible)."""
+    """Yield each ClusterClass template whose kind changed.
+
+    Only bootstrap templates may (ClusterClassesAreCompatible).
+    """
     if item.is_a(CLUSTER_CLASS):
         before = templates_of(old)
         for which, now in templates_of(item).items():
@@ -77,7 +80,10 @@ def _other_templates(item: Object, old: Object, since: str) -> Iterator[tuple[Pl
 
 
 def _lost(item: Object, old: Object) -> Iterator[tuple[Place, str]]:
-    """No webhook refuses another selector, but machines keep the labels that they were made with."""
+    """Yield each new selector label that existing machines lack.
+
+    No webhook rejects it, but machines keep their labels.
+    """
     if not item.is_a(MACHINE_DEPLOYMENT):
         return
     has = {CLUSTER_LABEL: old.root.text("spec", "clusterName"), DEPLOYMENT_LABEL: old.name}

@@ -1,4 +1,4 @@
-"""A misspelt API group or kind, or a field of another API version, would pass every other rule."""
+"""Detect a misspelt API group or kind, or a field of another API version, which would pass every other rule."""
 
 from collections.abc import Iterator
 from difflib import get_close_matches, ndiff
@@ -13,9 +13,12 @@ from workflows.verify.tree import Tree
 
 KINDS = {kind.name: kind for kind in JUDGED}
 ALIKE = 0.87
-"""A letter or two. Other projects have kinds of the same names, in groups that are further away."""
+"""The similarity above which an API group counts as a typo: a letter or two.
+
+Other projects have kinds with the same names, but in less similar groups.
+"""
 KUBERMATIC = "cluster.k8s.io/v1alpha1"
-"""As near as a slip, and real."""
+"""Kubermatic's API version, which is valid although it looks like a typo of Cluster API's."""
 MOVED = (
     *(
         (new.kind, new.version, old.infrastructure_path, new.infrastructure_path)
@@ -46,13 +49,18 @@ def misspelt(tree: Tree) -> Iterator[Finding]:
 
 @lru_cache(1024)
 def _nearest_kind(group: str, written: str) -> str | None:
-    """Up to two letters added or dropped. Real kinds of one group differ by more."""
+    """Return the checked kind that differs by at most two added or dropped letters, or None.
+
+    Real kinds differ by more.
+    """
     names = (kind.name for kind in JUDGED if kind.group == group)
     return next((name for name in names if sum(each[0] in "+-" for each in ndiff(written, name.lower())) <= 2), None)
 
 
 def _means(item: Object, kind: Kind) -> bool:
-    """Only the version or only the group, another group of Cluster API, or nearly the right one."""
+    """Return whether apiVersion is a likely mistake for the kind's: incomplete, another Cluster API
+    group, or a typo.
+    """
     group = (item.group or item.version).lower()
     sibling = f".{group}".endswith(f".{CLUSTER.group}")
     return group in kind.versions or sibling or bool(get_close_matches(group, [kind.group], cutoff=ALIKE))

@@ -1,7 +1,7 @@
-"""Whether the control plane waits for MachineDeployments that, on a Kubernetes minor update, wait for it.
+"""Detect a sync deadlock: the control plane waits for MachineDeployments that wait for it in a minor upgrade.
 
-Argo CD applies the next wave when everything in this one is healthy, and its built-in check calls a MachineDeployment
-healthy when it is Running. Flux waits where `wait` or `healthChecks` say so.
+Argo CD applies the next wave when the current one is healthy, and its built-in check requires a MachineDeployment to be
+Running. Flux waits if `wait` or `healthChecks` is set.
 """
 
 from collections.abc import Iterator
@@ -44,7 +44,7 @@ def _flux_waits(tree: Tree, of_workers: Applier, of_control_plane: Applier) -> I
         return
     own = [each for each in by.root.items("spec", "healthCheckExprs") if each.text("kind") == MACHINE_DEPLOYMENT.name]
     if any(each.text("current").lower() == "true" for each in own):
-        return  # current whatever it says
+        return  # the expression always reports healthy
     checked = any(each.text("kind") == MACHINE_DEPLOYMENT.name for each in by.root.items("spec", "healthChecks"))
     if checked or by.root.text("spec", "wait") == "True":
         place = by.place("spec", "healthChecks" if checked else "wait")
@@ -55,7 +55,10 @@ def _flux_waits(tree: Tree, of_workers: Applier, of_control_plane: Applier) -> I
 def _argo_cd_waits(
     tree: Tree, applier: Applier, workers: Object, checks: dict[ArgoCd | None, Node | None]
 ) -> Iterator[Finding]:
-    """`checks`: the health check of each Argo CD that has been looked at."""
+    """Yield findings if Argo CD would wait for the workers.
+
+    `checks` caches the health check of each Argo CD instance.
+    """
     for argo_cd in tree.argo_cds.of(applier, workers):
         if argo_cd not in checks:
             checks[argo_cd] = _check(tree, argo_cd)
@@ -80,7 +83,10 @@ def _check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:
 
 
 def _of_old_kind(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
-    """All overrides in one text, as Argo CD before 2.0 had them and still reads them; a key may have wildcards."""
+    """Return the health checks in the pre-2.0 `resource.customizations` key, which Argo CD still reads.
+
+    Its entries may have wildcards.
+    """
     found = [
         (key, Node(check, text.place))
         for text in tree.argo_cds.settings(argo_cd, "resource.customizations")
@@ -88,11 +94,11 @@ def _of_old_kind(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
         for key, entry in document.entries().items()
         if fnmatchcase(OLD_ENTRY, key) and (check := entry.text("health.lua"))
     ]
-    found.sort(key=lambda each: each[0] != OLD_ENTRY)  # its own name wins
+    found.sort(key=lambda each: each[0] != OLD_ENTRY)  # an exact match takes precedence
     return [check for _, check in found]
 
 
 def _of_operator(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
-    """In the ArgoCD object of its operator."""
+    """Return the MachineDeployment health checks in the Argo CD operator's ArgoCD resource."""
     entries = (entry for found in tree.argo_cds.settings(argo_cd, "resourceHealthChecks") for entry in found.items())
     return [check for each in entries if each.text("kind") == MACHINE_DEPLOYMENT.name and (check := each.at("check"))]

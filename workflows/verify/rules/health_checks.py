@@ -1,4 +1,4 @@
-"""MachineHealthChecks that give up on a machine while it still boots: it is deleted, and the next one, and the next."""
+"""Detect MachineHealthChecks with a startup timeout so short that machines are repeatedly deleted while booting."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -12,7 +12,7 @@ from workflows.verify.rules import topology
 from workflows.verify.tree import Tree
 
 BOOT = timedelta(minutes=20)
-"""A server that is wiped, installed and started again takes 20 to 30 minutes where it is slow."""
+"""The minimum startup timeout. A slow server takes 20 to 30 minutes to be wiped, installed and restarted."""
 FIELDS = {
     "v1beta2": ("spec", "checks", "nodeStartupTimeoutSeconds"),
     "v1beta1": ("spec", "nodeStartupTimeout"),

@@ -1,4 +1,4 @@
-"""Secrets in a template of a chart, as far as they are written out. What helm fills in may come from anywhere."""
+"""Extract the literal values of Secrets from Helm templates. Templated values are ignored: their source is unknown."""
 
 import re
 from collections.abc import Iterator
@@ -11,10 +11,10 @@ from workflows.yamls.reading import NotYaml, documents
 SECRET = re.compile(r"""^kind: *["']?Secret\b""", re.MULTILINE)
 COMMENT = re.compile(r"\{\{-? ?/\*.*?(\*/ ?-?\}\}|\Z)", re.DOTALL)
 CONTROL = re.compile(r"^\{\{.*|^ *\{\{-? *(if|else|end|range|with|\$\w+ *:?=)(?!\w).*", re.MULTILINE)
-"""A line that prints nothing, or whose indentation is up to helm."""
+"""Matches a template line that prints nothing, or whose indentation helm determines."""
 CONSTANT = re.compile(r'\{\{-? *("[^"\n]*")( *\| *(b64enc|quote))* *-?\}\}')
 ENTRY = re.compile(r"^( *)[^\s#].*\n(?:\1 .*\n| *\n| *#.*\n)*", re.MULTILINE)
-"""A line with all that is indented below it."""
+"""Matches a line together with all lines indented below it."""
 
 
 def secrets_in(template: str, path: str) -> Iterator[Object]:
@@ -28,7 +28,10 @@ def secrets_in(template: str, path: str) -> Iterator[Object]:
 
 
 def _written_out(text: str, path: str, before: int) -> Node:
-    """A mapping without the values that hold an action. Entry by entry, for the whole is seldom YAML."""
+    """Parse a mapping, omitting values with template actions.
+
+    Entries are parsed singly: the whole is rarely valid YAML.
+    """
     found: dict[str, Node] = {}
     for entry in ENTRY.finditer(text):
         line = before + text.count("\n", 0, entry.start())

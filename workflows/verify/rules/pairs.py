@@ -1,4 +1,4 @@
-"""What must be applied before what, and what is applied with what."""
+"""Determine which objects must be applied before others, and how appliers order them."""
 
 from collections.abc import Iterator
 
@@ -11,12 +11,14 @@ from workflows.verify.tree import PLACEHOLDER, Applied, Tree
 from workflows.yamls.located import Node
 
 NO_POOL = "\0"
-"""Instead of a cluster's name: the object is not a MachineDeployment."""
+"""A sentinel that replaces the cluster name for objects that are not MachineDeployments."""
 
 
 def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
-    """(first, then): a bootstrap template before its MachineDeployments, these before their control plane."""
-    # A name that clusterctl has yet to fill in relates objects of one template only.
+    """Return ordered pairs: a bootstrap template before its MachineDeployments, and those before
+    their control plane.
+    """
+    # A name with an unfilled clusterctl variable links objects only within one template.
     found = ((first, then) for first, then in _pairs(tree) if first[0] is then[0] or PLACEHOLDER not in then[1].name)
     return (pair for pair in found if not any(applier.by_unseen_flux for applier, _ in pair))
 
@@ -32,7 +34,7 @@ def _pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
 
 
 def _workers_of(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
-    """Unknown is not another cluster: then the order is checked."""
+    """Return the MachineDeployments of a control plane's cluster, including any whose cluster is unknown."""
     cluster, pools = cluster_of_control_plane(tree, applier, item), tree.around(applier, _pool_of)
     names = (cluster, "") if cluster else pools.keys() - {NO_POOL}
     found = [each for name in names for each in pools.get(name, [])]
@@ -46,7 +48,7 @@ def _pool_of(item: Object) -> str:
 
 
 def cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str:
-    """By its label, or by the Cluster that refers to it; "" when nothing says it."""
+    """Return a control plane's cluster name, from its label or from the Cluster that refers to it. Empty if unknown."""
     named = tree.around(applier, _control_plane_of).get(item.name, [])
     owners = (owner.name for _, owner in named if any(each.means(item) for each in references_of(owner)))
     return cluster_of(item) or next(owners, "")
@@ -57,13 +59,16 @@ def _control_plane_of(item: Object) -> str:
 
 
 def wave(item: Object) -> int | None:
-    """Argo CD's sync wave; 0 when absent, None when it is not a number."""
+    """Return the object's Argo CD sync wave: 0 if absent, None if it is not a number."""
     written = item.annotation(SYNC_WAVE)
     return number(written) if written else 0
 
 
 def number(written: Node) -> int | None:
-    """An annotation that is a whole number; annotations are text, so it has to be in quotes."""
+    """Parse an annotation as an integer.
+
+    Return None if it is invalid or unquoted, since annotations must be strings.
+    """
     try:
         return int(written.value) if isinstance(written.value, str) else None
     except ValueError:

@@ -1,4 +1,4 @@
-"""MachineDeployments of one cluster that a commit rolls at once: each has a budget of its own in Cluster API."""
+"""Detect a commit that rolls out several MachineDeployments of one cluster, each with its own budget in Cluster API."""
 
 from collections.abc import Iterator
 
@@ -56,7 +56,7 @@ def _permit_of(item: Object) -> str:
 
 
 def rolls(item: Object, old: Object) -> list[tuple[str, ...]]:
-    """The fields that make a MachineDeployment roll."""
+    """Return the changed fields that trigger a rollout of the MachineDeployment."""
     if item.is_empty or old.is_empty:
         return []
     after, before = (each.root.text(*rollout_after_path(each.version)) for each in (item, old))

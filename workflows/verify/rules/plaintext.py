@@ -1,4 +1,4 @@
-"""Secrets that are in git unencrypted: as objects, patched in, or in files that a generator reads. Never shown."""
+"""Detect unencrypted Secrets in git: in objects, patches, or files that a generator reads. Values are never printed."""
 
 import base64
 import os
@@ -20,15 +20,17 @@ ELSEWHERE = re.compile(
     r"\$\{\w+(:?[=-][^}]*)?\}|\$\(\w+\)|<[^>]*>|\{\{.*\}\}|(vault:|ref\+|op://)\S+",
     re.DOTALL,
 )
-"""Filled in while it is applied: by Flux, Argo CD's vault plugin, templates, vals, bank-vaults, 1Password."""
+"""Matches placeholders filled at apply time by Flux, Argo CD's vault plugin, templates, vals,
+bank-vaults or 1Password.
+"""
 ENCRYPTED = re.compile(r"ENC\[|-----BEGIN (AGE ENCRYPTED FILE|PGP MESSAGE)-----|\$ANSIBLE_VAULT;")
 PUBLIC = re.compile(
     r"\s*(-----BEGIN (CERTIFICATE|PUBLIC KEY)-----[\w+/=\s]+-----END (CERTIFICATE|PUBLIC KEY)-----\s*)+"
     r"|((\S+ )?(ssh|ecdsa|sk)-\S+ AAAA[\w+/=]++(?> [^\n]*|)\s*+)+"
 )
-"""Certificates and keys that anybody may have."""
+"""Matches certificates and public keys, which are not secret."""
 KEPT = "--encrypted-regex '^(data|stringData)$'"
-"""Without it sops encrypts kind and name too, and nobody can apply the file."""
+"""The sops flag that encrypts only the data. Without it, kind and name are encrypted and the file cannot be applied."""
 ARGO_CD = "argocd.argoproj.io/secret-type"
 OPEN_TO_ARGO_CD = frozenset(
     {
@@ -37,13 +39,13 @@ OPEN_TO_ARGO_CD = frozenset(
         *("githubAppID", "githubAppInstallationID", "githubAppEnterpriseBaseUrl", "useAzureWorkloadIdentity"),
     }
 )
-"""Keys of a repository or cluster of Argo CD that are not secret."""
+"""Keys of an Argo CD repository or cluster Secret that are not sensitive."""
 NO_LOGIN = re.compile(r'([\s{}:,]|"tlsClientConfig"|"insecure"|true|false|"(caData|serverName)"\s*:\s*"[^"]*")*')
-"""The `config` of a cluster of Argo CD that only says whom to trust."""
+"""Matches the `config` of an Argo CD cluster Secret that has only TLS trust settings and no credentials."""
 USER = re.compile(r"://[^/@\s]*:[^/@\s]+@")
-"""A password in an address."""
+"""Matches a password in a URL."""
 ENTRY = re.compile(r"[\w.-]+=(.*)")
-"""A line of an environment file."""
+"""Matches a KEY=value line of an environment file."""
 RESOURCE_SET = "addons.cluster.x-k8s.io/resource-set"
 """The type of a Secret that holds the manifests of a ClusterResourceSet."""
 MUST = "unencrypted in git, must be encrypted and rotated"
@@ -61,7 +63,7 @@ def plaintext(tree: Tree) -> Iterator[Finding]:
         if (item.kind, item.group) == KSOPS or (item.kind, item.version) == ("SecretGenerator", "builtin"):
             yield from _generated(tree, item.root, str(item), seen, secrets)
         yield from _secret(tree, item, seen, written=True)
-    for _, item in tree.applied:  # what patches have put in
+    for _, item in tree.applied:  # catches values added by patches
         if not tree.charts.is_template(item.path):
             yield from _secret(tree, item, seen, written=False)
     for path in sorted(tree.templates):
@@ -70,7 +72,7 @@ def plaintext(tree: Tree) -> Iterator[Finding]:
 
 
 def _secret(tree: Tree, item: Object, seen: set[Place], *, written: bool) -> Iterator[Finding]:
-    """`seen`: values that were told already."""
+    """Yield an error if a Secret has plaintext values. `seen` holds the locations that are already reported."""
     if item.kind != "Secret" or item.group:
         return
     open_ = [(key, item.place(part, key)) for part in ("data", "stringData") for key in _open_keys(item, part)]
@@ -82,7 +84,10 @@ def _secret(tree: Tree, item: Object, seen: set[Place], *, written: bool) -> Ite
 
 
 def _encrypt(item: Object, place: Place) -> str:
-    """sops encrypts no file that it has encrypted before: what is open there goes out, and in again by sops."""
+    """Return the command that encrypts the Secret's file.
+
+    sops cannot encrypt a file twice, so in a sops file the plaintext is removed in an editor and added again with sops.
+    """
     file = shell.path(item.path)
     if item.root.at("sops"):
         return f"${{EDITOR:-vi}} +{place.line} {file} && sops {file}"
@@ -98,7 +103,7 @@ def _open_keys(item: Object, part: str) -> Iterator[str]:
 
 
 def _only_manifests(secret: Node, text: str) -> bool:
-    """Whether it is for a ClusterResourceSet, and all that it holds could be in git as files."""
+    """Return whether this is a ClusterResourceSet Secret that holds only manifests without plaintext secrets."""
     if secret.text("type") != RESOURCE_SET:
         return False
     try:
@@ -111,19 +116,19 @@ def _only_manifests(secret: Node, text: str) -> bool:
 
 
 def _is_secret(key: str, text: str, for_argo_cd: str) -> bool:
-    """`for_argo_cd`: what the Secret is to Argo CD, if anything."""
+    """Return whether a value is a plaintext secret. `for_argo_cd` is the Secret's Argo CD secret-type label, if any."""
     harmless = NO_LOGIN.fullmatch(text) if key == "config" else key in OPEN_TO_ARGO_CD and not USER.search(text)
     return not is_closed(text) and not (for_argo_cd and harmless)
 
 
 def is_closed(text: str) -> bool:
-    """Whether there is nothing secret in it, or nothing that can be read."""
+    """Return whether the text is safe in git: empty, a placeholder, encrypted or public."""
     known = ELSEWHERE.fullmatch(text.strip()) or ENCRYPTED.match(text) or PUBLIC.fullmatch(text)
     return not text.strip() or known is not None
 
 
 def _decoded(text: str) -> str:
-    """What is in `data`, where it is base64 of text."""
+    """Decode a base64 value from `data`. Return it unchanged if it does not decode to text."""
     try:
         return base64.b64decode(text, validate=True).decode()
     except ValueError:
@@ -151,30 +156,30 @@ def _generated(tree: Tree, entry: Node, what: str, seen: set[Place], reported: s
 
 
 def files_of(entry: Node) -> list[tuple[Node, str]]:
-    """(where it is named, file) of everything that an entry of a secretGenerator reads."""
+    """Return (node, path) for each file that a secretGenerator entry reads."""
     folder = os.path.dirname(entry.place.path) or "."
     return [(at, os.path.normpath(f"{folder}/{name}")) for at, _, name in sources(entry)]
 
 
 def _is_in_the_open(tree: Tree, file: str, *, environment: bool) -> bool:
-    """Whether a file is in git as anybody can read it."""
+    """Return whether the file has plaintext secrets in git."""
     try:
         text = tree.sources.files.text(file)
     except Unreadable:
-        return tree.is_open(file)  # no text: sops writes text
+        return tree.is_open(file)  # binary, so not encrypted by sops, which writes text
     if text is None or is_encrypted(text):
         return False
     return not all(map(is_closed, _values(text) if environment else [text])) and tree.is_open(file)
 
 
 def is_encrypted(text: str) -> bool:
-    """By sops: a whole file, or every value of an environment."""
+    """Return whether sops encrypted the text: as a whole file, or every value of an environment file."""
     whole = re.search(r"(?:^|[{,])\s*\"?sops\"?\s*:", text, re.MULTILINE) is not None
     return "ENC[" in text and (whole or all(not each or each.startswith("ENC[") for each in _values(text)))
 
 
 def _values(environment: str) -> Iterator[str]:
-    """A line that is not an entry counts as a whole."""
+    """Yield the values in an environment file. A line that is not KEY=value is yielded whole."""
     for line in map(str.strip, environment.splitlines()):
         if not line.startswith(("#", "sops_")):
             yield pair[1] if (pair := ENTRY.fullmatch(line)) else line

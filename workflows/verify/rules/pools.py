@@ -1,4 +1,4 @@
-"""Strategies and sizes, judged by the very functions that preflight asks of the live objects."""
+"""Validate the rollout strategy and size of pools, with the same functions that preflight uses on live objects."""
 
 import re
 from collections.abc import Iterator
@@ -37,7 +37,7 @@ BLANK_POOL = Pool(
     min_ready=timedelta(0),
     gated=False,
 )
-"""A pool, but for what a file says of its strategy and size."""
+"""A default Pool, to be completed with the strategy and size from a manifest."""
 
 
 def pools(tree: Tree) -> Iterator[Finding]:
@@ -56,7 +56,7 @@ def pools(tree: Tree) -> Iterator[Finding]:
 
 
 def _judged(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterator[Finding]:
-    """Runs accept any exempt pool, and in enforce mode an OnDelete MachineDeployment."""
+    """Yield a pool's findings. Runs accept any exempt pool, and in enforce mode an OnDelete MachineDeployment."""
     for found in _pool(pool):
         if found.rule == "malformed" or not is_exempt(tree, applier, item, pool):
             accepted = found.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT) and gated(tree, applier, item)
@@ -83,7 +83,7 @@ def _pool(item: Object) -> Iterator[Finding]:
 
 
 def written(item: Object) -> Pool:
-    """A MachineDeployment or control plane as far as its file says how it rolls. Raises Malformed."""
+    """Return a Pool with the strategy and size from a MachineDeployment or control plane manifest. Raises Malformed."""
     return replace(
         BLANK_POOL,
         scope=Scope.WORKERS if item.is_a(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE,

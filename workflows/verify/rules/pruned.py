@@ -1,4 +1,4 @@
-"""A pool that a commit takes out of what is applied: a new name is not a rolling update."""
+"""Detect pools and Clusters that a commit stops applying. Renaming a pool is not a rolling update."""
 
 from collections.abc import Iterator
 
@@ -14,12 +14,12 @@ PRUNES = {
     "ApplicationSet": ("spec", "template", "spec", "syncPolicy", "automated", "prune"),
     "Kustomization": ("spec", "prune"),
 }
-"""Kind of an applier -> where it says that it deletes what is no longer there."""
+"""The path of the prune setting for each applier kind."""
 KEPT = {
     True: ("kustomize.toolkit.fluxcd.io/prune", "disabled"),
     False: ("argocd.argoproj.io/sync-options", "Prune=false"),
 }
-"""Applied by Flux? -> the annotation and value that exempt an object from pruning."""
+"""The annotation and value that exempt an object from pruning, for Flux (True) and for Argo CD (False)."""
 DELETED = "and prunes: that deletes all its machines at once"
 OWNED = "but Argo CD prunes nothing that has an owner: it keeps its machines until you delete it"
 
@@ -43,7 +43,7 @@ def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object 
 
 
 def _realms(tree: Tree, applier: Applier, item: Object) -> list[str]:
-    """Where the object is applied. A file that has lost its applier is applied nowhere."""
+    """Return the realms (clusters) to which the object is applied. A file that has lost its applier counts for none."""
     named = (each for each in tree.around(applier, name_of).get(item.name, []) if each[1].key[:2] == item.key[:2])
     same = (other for other, each in named if same_namespace(other.key(each)[2], applier.key(item)[2]))
     return [other.realm for other in same if other.by or not applier.by]
@@ -54,7 +54,10 @@ def has_machines(item: Object) -> bool:
 
 
 def deletes(by: Object, item: Object) -> bool:
-    """Cluster API makes a Cluster the owner of its pools. Flux prunes owned objects; Argo CD does not."""
+    """Return whether pruning deletes the object.
+
+    A Cluster owns its pools; Flux prunes owned objects, Argo CD does not.
+    """
     return _prunes(by, item) and (by.kind == "Kustomization" or item.is_a(CLUSTER))
 
 

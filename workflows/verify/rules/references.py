@@ -1,4 +1,4 @@
-"""What an object refers to, and whether it is there."""
+"""Find the references between Cluster API objects, and check that their targets exist."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -20,7 +20,7 @@ INFRASTRUCTURE = (*TEMPLATE, "infrastructureRef")
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """`of` names, at `place`, an object that must exist."""
+    """A reference from the object `of`, at the location `place`, to an object that must exist."""
 
     of: Object
     place: Place
@@ -61,9 +61,9 @@ def referred(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
 
 
 def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
-    """What a ClusterClass makes its objects from: (class of a pool or "", what of it) -> reference.
+    """Return a ClusterClass's template references, by (pool class or "", role of the template).
 
-    v1beta1 has what belongs to a pool one level deeper, and `ref` instead of `templateRef`.
+    v1beta1 nests a pool's templates one level deeper, and uses `ref` instead of `templateRef`.
     """
     paths: dict[tuple[str, str], tuple[str | int, ...]] = {
         ("", "infrastructure"): ("spec", "infrastructure"),
@@ -83,12 +83,12 @@ def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
 
 
 def cluster_of(item: Object) -> str:
-    """Name of the Cluster an object belongs to; "" when it does not say."""
+    """Return the name of the object's Cluster. Empty if the object does not specify it."""
     return item.root.text("spec", "clusterName") or item.label(CLUSTER_LABEL)
 
 
 def _cluster_of(item: Object) -> Iterator[Reference]:
-    """Every place that names a Cluster, one for each name."""
+    """Yield one reference for each distinct Cluster name in the object."""
     seen = {""}
     for path in (("spec", "clusterName"), (*TEMPLATE, "clusterName"), ("metadata", "labels", CLUSTER_LABEL)):
         if (name := item.root.text(*path)) not in seen:
@@ -97,7 +97,7 @@ def _cluster_of(item: Object) -> Iterator[Reference]:
 
 
 def _reference(item: Object, *path: str | int) -> Iterator[Reference]:
-    """An ObjectReference (v1beta1) or a ContractVersionedObjectReference (v1beta2)."""
+    """Yield the reference at the path: an ObjectReference (v1beta1) or a ContractVersionedObjectReference (v1beta2)."""
     node = item.root.at(*path)
     if node is not None:
         group = node.text("apiGroup") or node.text("apiVersion").rpartition("/")[0]
@@ -106,7 +106,10 @@ def _reference(item: Object, *path: str | int) -> Iterator[Reference]:
 
 
 def references(tree: Tree) -> Iterator[Finding]:
-    """Skips appliers with an `unread` error: replacements or name references may rewrite their names."""
+    """Yield a finding for each dangling reference.
+
+    Appliers with an `unread` error are skipped, because replacements or name references may rewrite their names.
+    """
     opaque = {by for by in tree.subjects for each in by.problems if (each.rule, each.level) == ("unread", Level.ERROR)}
     for applier, item in tree.judged:
         for reference in () if applier in opaque else references_of(item):

@@ -1,4 +1,4 @@
-"""Encrypted Secrets: decrypted on the way into the cluster, by whoever applies them."""
+"""Check that the tool that applies each encrypted Secret also decrypts it."""
 
 from collections.abc import Iterator
 
@@ -17,7 +17,7 @@ KSOPS_FROM = "kustomize decrypts nothing, it must be in `secretFrom` of a ksops 
 
 
 def build(tree: Tree) -> Iterator[Finding]:
-    """Every encrypted Secret is decrypted by whoever applies it."""
+    """Yield a finding for each encrypted Secret that would not reach the cluster decrypted."""
     by_file = grouped((path, each) for each in tree.appliers for path in {item.path for item in each.objects})
     used, subjects = {item.root.place for each in tree.appliers for item in each.generators}, set(tree.subjects)
     named = {folder for each in tree.appliers if each.by for build in each.builds for folder in build.folders}
@@ -35,7 +35,7 @@ def build(tree: Tree) -> Iterator[Finding]:
 
 
 def _generated(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[Finding]:
-    """Only Flux decrypts what a secretGenerator reads."""
+    """Yield a finding for each encrypted secretGenerator input that is not decrypted. Only Flux can decrypt those."""
     if applier.by_unseen_flux or (applier.by_flux is not None and _decrypts(applier.by_flux)):
         return
     folders = sorted({folder for each in applier.builds for folder in each.folders} - skipped)
@@ -45,7 +45,7 @@ def _generated(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[Find
             if (text := tree.sources.text(file)) and is_encrypted(text):
                 how = "its Kustomization must have decryption.provider: sops" if applier.by_flux else KSOPS_FROM
                 message = f"{at.value} is included without being decrypted: {how}"
-                report = finding if applier.by else warning  # it may be Flux, from elsewhere
+                report = finding if applier.by else warning  # an external Flux may apply it
                 yield report("secret-build", f"secretGenerator {entry.text('name')}", at.place, message)
 
 
@@ -54,7 +54,7 @@ def _decrypts(by: Object) -> bool:
 
 
 def _not_decrypted(judged: set[Applier], item: Object, appliers: list[Applier]) -> Iterator[Finding]:
-    """Told where the file is, once: not with those that apply something else."""
+    """Yield errors for an encrypted Secret that is in no build, or whose own appliers do not decrypt it."""
     named = [each for each in appliers if each.by]  # a folder that merely lists the file too applies nothing
     subjects = [each for each in named or appliers if each in judged]
     if not appliers and judged:

@@ -21,7 +21,7 @@ class SideroPool:
     server_class: Object | None
     """None if it is not in the tree."""
     server_name: str
-    """Set if the machine template names one Server."""
+    """The Server's name if the machine template refers to a single one, else empty."""
 
     def takes(self, server: Object) -> bool | None:
         """Return whether the pool can be given this server; None if unknown, since labels may be set outside git."""

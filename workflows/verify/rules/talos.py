@@ -1,4 +1,4 @@
-"""Configurations of Talos, and whether their talosVersion fits the version of Kubernetes."""
+"""Find Talos configurations, and check that their talosVersion supports the Kubernetes version."""
 
 from collections.abc import Iterator
 
@@ -14,7 +14,7 @@ from workflows.yamls.located import Node
 
 
 def configurations(item: Object) -> list[Node]:
-    """The TalosConfig specs of an object."""
+    """Return the TalosConfig specs in an object."""
     if item.is_a(TALOS_CONFIG_TEMPLATE):
         found = [item.root.at("spec", "template", "spec")]
     elif item.is_a(TALOS_CONTROL_PLANE):
@@ -47,7 +47,7 @@ def _fit(item: Object, spec: Node, field: tuple[str, ...]) -> Iterator[Finding]:
     talos, kubernetes = minor(spec.text("talosVersion")), minor(item.root.text(*field))
     if talos is None or kubernetes is None:
         return
-    newest = max(SUPPORTED)  # a later Talos supports nothing older than that one does; how much newer is not known
+    newest = max(SUPPORTED)  # newer Talos versions have at least this minimum; their maximum is unknown
     if (known := SUPPORTED.get(min(talos, newest))) is None:
         return
     oldest, latest = known

@@ -1,4 +1,4 @@
-"""Patches of Talos configurations: each one can be read as one, and together they leave a valid configuration."""
+"""Validate Talos configuration patches, both individually and applied together."""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -31,7 +31,7 @@ def patches(tree: Tree) -> Iterator[Finding]:
 
 
 def _of_server(server: Object, pools: Sequence[sidero.SideroPool], chains: "_Chains") -> Iterator[Finding]:
-    """An error if the server's pool refuses its patches; a warning if only some of its possible pools do."""
+    """Yield a Server's patch findings: errors if its pool rejects them, warnings if only some possible pools do."""
     results = []
     for pool in pools:
         if (takes := pool.takes(server)) is not False:
@@ -67,7 +67,7 @@ class _Chains:
             yield from (level("talos-patch", set_by[id(node)], node.place, text) for node, text in found)
 
     def _documents(self, spec: Node) -> list[Node]:
-        """The documents that make up a configuration: its own `data`, configPatches, then strategicPatches."""
+        """Return a configuration's documents in order: its own `data`, configPatches, then strategicPatches."""
 
         def inline(entry: Node | None) -> list[Node]:
             return self._sources.try_inline(entry)[0] if entry and isinstance(entry.value, str) else []

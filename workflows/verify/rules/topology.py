@@ -1,7 +1,7 @@
-"""Pools that are made from a ClusterClass, as far as the Cluster, the class and its templates say how they roll.
+"""Derive the pools of a ClusterClass-based Cluster and their rollout settings from the Cluster, class and templates.
 
-What the Cluster says itself wins over its class, each `rollout` and each health check as a whole (Cluster API's
-topology controller, computeMachineDeployment).
+The Cluster's settings override those of its class, with each `rollout` and each health check replaced as a whole
+(Cluster API's topology controller, computeMachineDeployment).
 """
 
 from collections.abc import Iterator
@@ -19,12 +19,12 @@ from workflows.yamls.located import Node, written
 TOPOLOGY = ("spec", "topology")
 POOLS = ("workers", "machineDeployments")
 NO_SURGE = {"rollingUpdate": {"maxSurge": 0}}
-"""Stands for a strategy that no template of the tree says: that is not a matter of its size."""
+"""A valid placeholder strategy for when the tree does not determine one, so that the size can still be checked."""
 HEALTH = ("healthCheck", "machineHealthCheck")
 ON = ("enabled", "enable")
-"""Each in v1beta2 and v1beta1."""
+"""The key that enables a health check. As in HEALTH, the v1beta2 name comes first and the v1beta1 name second."""
 NO_MACHINES = {"infrastructureCluster", "machinePoolClass"}
-"""What a patch of a class may be for, and no pool of ours rolls."""
+"""ClusterClass patch targets that do not affect the control plane or MachineDeployments."""
 
 
 def pools_of(cluster: Object) -> list[Node]:
@@ -39,7 +39,7 @@ def class_of(tree: Tree, applier: Applier, cluster: Object) -> Object | None:
 
 
 def pool_class(cluster_class: Object | None, pool: Node) -> Node | None:
-    """What the class says of a pool."""
+    """Return the ClusterClass's MachineDeployment class for a pool, or None."""
     classes = cluster_class.root.items("spec", *POOLS) if cluster_class else []
     return next((each for each in classes if each.text("class") == pool.text("class")), None)
 
@@ -49,7 +49,7 @@ def there(tree: Tree, applier: Applier, reference: Reference) -> Object | None:
 
 
 def made_from(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """The templates in the tree that say how its machines are configured."""
+    """Yield the Cluster's control-plane and bootstrap templates that are in the tree."""
     found = class_of(tree, applier, cluster)
     used = {("", "controlPlane"), *((pool.text("class"), "bootstrap") for pool in pools_of(cluster))}
     for which, reference in templates_of(found).items() if found else ():
@@ -58,7 +58,10 @@ def made_from(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]
 
 
 def unseen(tree: Tree, applier: Applier, cluster: Object) -> Iterator[str]:
-    """Why verify cannot say all of how the pools roll. Patches are not followed: an extension may make them."""
+    """Yield the reasons why the pools cannot be fully verified.
+
+    Patches are not evaluated: an extension may supply them.
+    """
     found = class_of(tree, applier, cluster)
     if found is None:
         yield "that is not in this tree"
@@ -70,13 +73,15 @@ def unseen(tree: Tree, applier: Applier, cluster: Object) -> Iterator[str]:
 
 
 def _touches_machines(patch: Node) -> bool:
-    """An external one may touch anything."""
+    """Return whether a ClusterClass patch may affect machines. An external patch always may."""
     matches = [each.entries("selector", "matchResources") for each in patch.items("definitions")]
     return not matches or any(not each.keys() <= NO_MACHINES for each in matches)
 
 
 def deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """Without a strategy of the Cluster or its class it is Cluster API's default."""
+    """Yield the MachineDeployments of a Cluster's topology, with the strategy of the Cluster, its
+    class or the default.
+    """
     cluster_class = class_of(tree, applier, cluster)
     for pool in pools_of(cluster):
         known = pool_class(cluster_class, pool)
@@ -85,12 +90,12 @@ def deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Objec
             found = Node(None, pool.value["rollout"].place)
         if found is None and cluster_class and known:
             found = _strategy(known, cluster_class.version) or Node(None, pool.place)
-        if found is not None:  # else the class is not in this tree, and that is said (`unread`)
+        if found is not None:  # else the class is missing, which the `unread` rule reports
             yield deployment(cluster, pool, found)
 
 
 def control_plane(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """Its size is the Cluster's, its strategy that of the template."""
+    """Yield the control plane of a Cluster's topology, with the Cluster's replicas and the template's strategy."""
     replicas = cluster.root.at(*TOPOLOGY, "controlPlane", "replicas")
     found = class_of(tree, applier, cluster)
     reference = templates_of(found).get(("", "controlPlane")) if found else None
@@ -115,7 +120,7 @@ def _nested(path: tuple[str, ...], content: Node) -> Node:
 
 
 def health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """That of the control plane exists only where the class says what its machines are."""
+    """Yield the MachineHealthChecks of a Cluster's topology. The control plane's requires `machineInfrastructure`."""
     found = class_of(tree, applier, cluster)
     parts: list[tuple[str, Node | None, Node | None]] = [
         (pool.text("name"), pool, pool_class(found, pool)) for pool in pools_of(cluster)
@@ -141,7 +146,7 @@ def _strategy(pool: Node, version: str) -> Node | None:
 
 
 def deployment(cluster: Object, pool: Node, strategy: Node) -> Object:
-    """The MachineDeployment that Cluster API makes of a pool."""
+    """Return the MachineDeployment that Cluster API creates for a topology pool."""
     content = _nested(deployment_strategy_path(cluster.version)[1:], strategy)
     replicas = pool.at("replicas") or Node(None, pool.place)
     spec = Node({"replicas": replicas, **content.value}, replicas.place)
@@ -149,7 +154,7 @@ def deployment(cluster: Object, pool: Node, strategy: Node) -> Object:
 
 
 def _made(cluster: Object, kind: Kind, name: str, version: str, spec: Node) -> Object:
-    """As it would be written out, with the places of what is known."""
+    """Return a synthetic object for a part of the Cluster's topology, keeping the source locations in `spec`."""
     metadata = {"name": f"{cluster.name}-{name}", "namespace": cluster.namespace}
     head = written({"apiVersion": version, "kind": kind.name, "metadata": metadata}, spec.place)
     return Object(Node({**head.value, "spec": spec}, spec.place))

@@ -1,8 +1,8 @@
-"""In which order things are applied.
+"""Check that templates, MachineDeployments and the control plane are applied in that order.
 
-Argo CD applies wave by wave. It knows no health of a bootstrap template or a TalosControlPlane, so their waves pass
-after two seconds; what the wave of a MachineDeployment waits for is the matter of `health`. Two Applications have no
-order. Flux applies the objects of one Kustomization at once, and orders several by `dependsOn`.
+Argo CD applies wave by wave. It has no health check for a bootstrap template or a TalosControlPlane, so their waves
+pass after two seconds; the `health-override` rule covers the wave of a MachineDeployment. Separate Applications are
+unordered. Flux applies the objects of one Kustomization at once, and orders Kustomizations by `dependsOn`.
 """
 
 from collections.abc import Iterator
@@ -42,7 +42,7 @@ def _in_order(tree: Tree, first: Applied, then: Applied) -> Iterator[Finding]:
 
 def _wave_order(first: Object, then: Object) -> Iterator[Finding]:
     early, late = wave(first), wave(then)
-    if early is None or late is None or early < late:  # kinds of one wave have no order of their own
+    if early is None or late is None or early < late:  # these kinds are unordered within one wave
         return
     if first.annotation(SYNC_WAVE) is None:
         text = f"has no sync wave, which means 0, must be earlier than {late}, the wave of {then}: {_why(then)}"

@@ -1,2 +1,4 @@
-"""kind without a registry and without GitHub, for `scripts/test --kind`: what they would serve is made of Debian's
-packages and Go modules. `images` makes the images, `releases` the manifests, engine.sh runs Docker."""
+"""Offline support for `scripts/test --kind`, without a registry or GitHub.
+
+Images and release manifests are built from Debian packages and Go modules. engine.sh runs Docker.
+"""

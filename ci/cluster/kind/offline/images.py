@@ -14,10 +14,10 @@ from ci.cluster.settings import BIN, CACHE, ROOT, pins
 from ci.image import oci
 
 FETCHED = CACHE / "kind"
-"""By fetch.sh."""
+"""The folder with the downloads of fetch.sh."""
 NODE = "localhost/kind-node:offline"
 ARGO = {"workflow-controller": "workflow-controller", "argoexec": "argoexec", "argocli": "argo"}
-"""Image -> program."""
+"""The binary in each Argo image, by image name."""
 HAPROXY = "kindest/haproxy:v20230606-42a2262b"
 """The default of Cluster API's Docker backend."""
 IPTABLES = re.compile(
@@ -28,7 +28,10 @@ IPTABLES = re.compile(
 
 
 def python_base() -> None:
-    """Debian with Python under the name that the Containerfile asks for. Its pip finds the wheels in a folder."""
+    """Build a Debian image with Python, named as the Containerfile's base.
+
+    Its pip installs from a local wheel folder.
+    """
     (name,) = re.findall(r"^FROM (\S+)", (ROOT / "ci/image/Containerfile").read_text(), re.MULTILINE)
     settings = ["ENV PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels"]
     commit(name, "python", {"wheels": FETCHED / "wheels"}, "cp -r /from/wheels /", settings)
@@ -56,7 +59,7 @@ def node() -> None:
 
 
 def programs() -> Iterator[tuple[str, str, str]]:
-    """Of each image: its name, our program, and where its pods expect that."""
+    """Yield (image reference, local binary, path in the image) for each image that the node needs."""
     asked = docker.shows("kubeadm", "config", "images", "list", "--kubernetes-version", pins()["K8S_VERSION"])
     for reference, program in re.findall(r"^(\S+/(etcd|kube-[a-z-]+):\S+)$", asked, re.MULTILINE):
         yield reference, program, f"usr/local/bin/{program}"
@@ -76,13 +79,15 @@ def archive(folder: Path, reference: str, program: str, path: str) -> None:
                 for each in (each for each in debian if IPTABLES.fullmatch(each.name)):
                     layer.addfile(each, debian.extractfile(each) if each.isfile() else None)
         layer.addfile(link)
-    user = "0" if path.startswith("usr/") else "65532"  # Kubernetes' own run as root
+    user = "0" if path.startswith("usr/") else "65532"  # Kubernetes components run as root
     config = {"Entrypoint": [f"/{path}"], "User": user}
     oci.write(folder / f"{program}.tar", reference, [oci.Layer.of(folder / "layer")], config)
 
 
 def commit(name: str, system: str, folders: dict[str, Path], command: str, settings: list[str]) -> None:
-    """Run a command in a fetched Debian that sees the folders below /from; what it leaves is the image of that name."""
+    """Build an image by running a command in a fetched Debian, with the folders mounted below
+    /from, and committing it.
+    """
     base = docker.shows("docker", "import", str(FETCHED / f"{system}.tar")).strip()
     volumes = (f"--volume={folder}:/from/{inside}:ro" for inside, folder in folders.items())
     docker.shows("docker", "run", "--name", system, "--stop-signal=SIGRTMIN+3", *volumes, base, *command.split())

@@ -1,7 +1,7 @@
-"""The releases of Argo and of the providers as files, rendered from their Go modules.
+"""Render the release manifests of Argo and the Cluster API providers from their Go modules.
 
-cert-manager's programs are not published modules. It is stood in for by its two kinds, which is all that clusterctl
-looks for, and by certificates of our own.
+cert-manager's programs are not published as modules. It is replaced by its two CRDs, which are all that clusterctl
+checks, and by self-signed certificates.
 """
 
 import base64
@@ -40,7 +40,7 @@ def argo_manifest(folder: Path) -> Path:
 
 
 def clusterctl_config(folder: Path) -> Path:
-    """A local repository of every provider, and the configuration that names them."""
+    """Write a local repository for each provider and a clusterctl config that lists them. Return the config's path."""
     kinds = write(folder / "cert-manager/v1.0.0/cert-manager.yaml", map(definition, ("Issuer", "Certificate")))
     config = {
         "providers": [repository(provider, folder) for provider in capi.PROVIDERS],
@@ -51,13 +51,13 @@ def clusterctl_config(folder: Path) -> Path:
 
 
 def repository(provider: capi.Provider, folder: Path) -> Object:
-    """Write LABEL/VERSION/ of one provider; its entry in the configuration."""
+    """Write one provider's LABEL/VERSION/ folder and return its entry for the clusterctl config."""
     version = pins()[provider.pin]
     objects = provider.published()
     manager = only("Deployment", objects)
     container = manager["spec"]["template"]["spec"]["containers"][0]
     container |= {"image": image_of(provider), "imagePullPolicy": "Never"}
-    # A busy machine must not end a manager: the machines of a lab are in the memory of one.
+    # Host load must not restart a manager: one of them holds the in-memory machines.
     container["args"] = [each for each in container["args"] if "leader-elect" not in each]
     container.pop("livenessProbe", None)
     label = manager["metadata"]["labels"][pulled.LABEL]
@@ -69,7 +69,7 @@ def repository(provider: capi.Provider, folder: Path) -> Object:
 
 
 def certified(objects: list[Object], folder: Path) -> list[Object]:
-    """With what cert-manager would add: the Secret of the Certificate, and trust in it wherever a webhook is called."""
+    """Return the objects plus what cert-manager would add: the Certificate's Secret, and each webhook's caBundle."""
     asked = only("Certificate", objects)
     data = self_signed(asked["spec"]["dnsNames"][0], folder)
     for client in (client for each in objects for client in render.webhook_clients(each)):
@@ -79,7 +79,7 @@ def certified(objects: list[Object], folder: Path) -> list[Object]:
 
 
 def self_signed(host: str, folder: Path) -> dict[str, str]:
-    """As the data of a Secret."""
+    """Return a new self-signed certificate and key for the host, as the data of a TLS Secret."""
     key, certificate = folder / "tls.key", folder / "tls.crt"
     request = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=webhook -addext subjectAltName=DNS:{host}"
     docker.shows(*request.split(), "-keyout", str(key), "-out", str(certificate))
@@ -87,7 +87,7 @@ def self_signed(host: str, folder: Path) -> dict[str, str]:
 
 
 def definition(kind: str) -> Object:
-    """A kind of cert-manager that takes any field."""
+    """Return a stub CRD for a cert-manager kind that accepts any field."""
     plural = f"{kind.lower()}s"
     anything = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     return {

@@ -17,43 +17,45 @@ Release = tuple[int, int, int]
 
 @dataclass(frozen=True, slots=True)
 class AnnotationGate:
-    """The provider sets the Machine's etcd-leaving annotation before it does anything else."""
+    """The gate type for a provider that sets the Machine's etcd-leaving annotation before any other removal step."""
 
     releases: tuple[Release, Release]
-    """The first release that does so, and the first one of which that is no longer known."""
+    """The range of provider releases known to set the annotation first: the first such release, and
+    the exclusive end.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class DeleteGate:
-    """The provider deletes the Machine first, and removes its etcd member in a pre-terminate hook.
+    """The gate type for a provider that deletes the Machine first and removes its etcd member in a pre-terminate hook.
 
     Never use it for a provider that leaves etcd first: a rejected DELETE would leave the machine without its member.
     """
 
     hook: str
-    """The hook's annotation on a Machine."""
+    """The annotation key of the provider's pre-terminate hook on a Machine."""
     service_account: str
-    """NAMESPACE/NAME in a default installation."""
+    """The NAMESPACE/NAME of the provider's ServiceAccount in a default installation."""
 
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """What a control-plane object says by itself. It holds no configuration, which may contain secrets."""
+    """The facts read from a control-plane object alone. They exclude its configuration, which may contain secrets."""
 
     version: str
     infrastructure: Reference
-    """The template of its infrastructure machines."""
+    """The infrastructure template of the control plane's machines."""
     etcd_healthy: bool = False
     held_up: tuple[str, ...] = ()
     blocked: str = ""
-    """These three as in guards.core.model.Pool."""
+    """The provider's reason for not scaling. Like `etcd_healthy` and `held_up`, see guards.core.model.Pool."""
     config: Fingerprints | None = None
     """The bootstrap configuration that its machines should have, if the adapter compares it."""
     rollout_after: datetime | None = None
     stale: str = ""
     """Why the provider's conditions may describe an earlier generation."""
     rolling_out: bool = False
-    """The provider reports machines that are not up to date."""
+    """Whether the provider reports machines that are not up to date."""
     external_etcd: bool = False
 
 
@@ -68,18 +70,18 @@ class Member:
     has_node: bool = False
     failure_domain: str = ""
     annotations: frozenset[str] = frozenset()
-    """Their keys."""
+    """The keys of the Machine's annotations."""
     conditions: Mapping[str, Condition] = field(default_factory=dict)
     """The v1beta2 conditions by type."""
     origin: Reference | None = None
-    """The template of its infrastructure machine; None if that is not known."""
+    """The template that the Machine's infrastructure machine was cloned from. None if unknown."""
     config: Fingerprints | None = None
-    """Its bootstrap configuration; None if that is not known."""
+    """The fingerprints of the Machine's bootstrap configuration. None if unknown."""
     deleting_since: datetime | None = None
     hooks_since: datetime | None = None
-    """When its deletion reached the pre-terminate hooks, if Cluster API records that."""
+    """The time at which the Machine's deletion reached the pre-terminate hooks, if Cluster API records it."""
     drain_limited: bool = False
-    """It has a drain timeout."""
+    """Whether the Machine has a drain timeout."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,22 +100,22 @@ class ControlPlane:
     state: State
     members: Sequence[Member]
     now: datetime
-    """By the API server's clock."""
+    """The time of the poll on the API server's clock."""
     failure_domains: Sequence[str] = ()
     paused: str = ""
     """The control plane or its Cluster as `Kind name`, if one is paused."""
     events: Mapping[str, MachineEvent] | None = None
-    """Machine name -> its `explaining_event`. None if events cannot be read."""
+    """The event that `explaining_event` asked for, by Machine name. None if events cannot be read."""
 
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """What the provider will do. The fields after `notes` are those of guards.core.model.Pool."""
+    """An adapter's prediction of what the provider will do. The fields after `notes` match guards.core.model.Pool."""
 
     outdated: Mapping[str, tuple[str, ...]]
-    """Machine name -> why the provider replaces it."""
+    """The reasons why the provider will replace each Machine, by name."""
     notes: tuple[str, ...] = ()
-    """Lines for the log."""
+    """Informational messages for the log."""
     unknown: tuple[str, ...] = ()
     removal_order: tuple[str, ...] = ()
     expendable: tuple[str, ...] | None = None
@@ -123,12 +125,12 @@ class Assessment:
 
 @dataclass(frozen=True, kw_only=True)
 class Adapter(ABC):
-    """One control-plane kind at one API version."""
+    """The base class of adapters, each of which reads one control-plane kind at one API version."""
 
     provider: str
-    """Its value of `controlPlaneProvider` in rollout.yaml. Several API versions may share one."""
+    """The adapter's `controlPlaneProvider` value in rollout.yaml. Several API versions may share one."""
     kind: Kind
-    """With exactly one version."""
+    """The control-plane kind, with exactly one API version."""
     bootstrap: Kind
     bootstrap_template: Kind
     compares_origins: bool
@@ -138,28 +140,28 @@ class Adapter(ABC):
     version_path: Path = ("spec", "version")
     replicas_path: Path = ("spec", "replicas")
     config_path: Path
-    """The bootstrap configuration of its machines. A change replaces them."""
+    """The path of the machines' bootstrap configuration. A change to it replaces them."""
     rollout_after_path: Path = ()
     never_rolls: tuple[Path, ...] = ()
-    """Fields whose change replaces no machine, although they are in the configuration."""
+    """The paths of configuration fields whose change replaces no machine."""
     may_roll: tuple[Path, ...] = ()
-    """Fields whose change replaces machines or not, depending on what exists. `plan` cannot evaluate them."""
+    """The paths of fields whose change may replace machines, depending on live state. `plan` cannot evaluate them."""
     immutable: tuple[Path, ...] = ()
     """Fields whose change the provider's webhook rejects."""
     immutable_bootstrap: bool = False
-    """The webhook of `bootstrap_template` rejects changes."""
+    """Whether the webhook of `bootstrap_template` rejects changes."""
     image: str
-    """Its controller's image, without registry, path and tag."""
+    """The name of the provider's controller image, without registry, path and tag."""
     gate: AnnotationGate | DeleteGate | None
     """Where the admission policy intercepts a removal; None if it cannot."""
     remediable: bool
     """Whether runs may reboot and delete the Cluster's machines, which needs the Talos API."""
     remediates_itself: bool = False
-    """The provider deletes Machines that fail a MachineHealthCheck. The gate lets those through."""
+    """Whether the provider deletes Machines that fail a MachineHealthCheck. The gate admits those deletes."""
     event: str
-    """Prefix of its event names in the EventSource."""
+    """The prefix of this kind's event names in the EventSource."""
     labelled: bool = True
-    """The trigger finds its Cluster by the cluster-name label; otherwise by the owner reference."""
+    """Whether the trigger finds the Cluster by the cluster-name label instead of the owner reference."""
 
     @property
     def version(self) -> str:
@@ -167,7 +169,10 @@ class Adapter(ABC):
 
     @property
     def template(self) -> Kind:
-        """The kind from which a ClusterClass creates it. Its spec.template has the same paths."""
+        """Return the template kind from which a ClusterClass creates the control plane.
+
+        Its spec.template has the same paths.
+        """
         name = f"{self.kind.name}Template"
         return Kind(name, self.kind.group, pluralized(name), self.kind.versions)
 
@@ -195,4 +200,4 @@ class Adapter(ABC):
 
     @abstractmethod
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        """Tell which machines are outdated and which goes next, as the provider does."""
+        """Determine which machines are outdated and which is removed next, using the provider's logic."""

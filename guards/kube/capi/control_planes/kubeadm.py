@@ -32,7 +32,7 @@ _EXTERNAL_ETCD = (*_CONFIG, "clusterConfiguration", "etcd", "external")
 
 @dataclass(frozen=True, kw_only=True)
 class Kubeadm(Adapter):
-    """KCP's comparison of configurations is not repeated here: it writes the result to each Machine as UpToDate."""
+    """The adapter for KubeadmControlPlane. It reads KCP's UpToDate condition instead of comparing configurations."""
 
     def read(self, item: Object) -> State:
         found = by_type(item, NEW[self.version])
@@ -68,7 +68,10 @@ class Kubeadm(Adapter):
 
 
 def _differences(member: Member, control_plane: ControlPlane) -> tuple[str, ...]:
-    """The version and rollout.after are compared here too, because the condition follows a reconcile later."""
+    """Return why KCP will replace the Machine. Empty if it is up to date.
+
+    The version and rollout.after are also compared here, because the UpToDate condition lags by one reconcile.
+    """
     wanted, verdict = control_plane.state, member.conditions.get("UpToDate", MISSING)
     if member.version != wanted.version:
         return (f"version {member.version or 'absent'}, wanted {wanted.version}",)
@@ -92,14 +95,20 @@ def _doubts(control_plane: ControlPlane) -> Iterator[str]:
 
 
 def _is_expendable(member: Member, control_plane: ControlPlane) -> bool:
-    """KCP leaves the machine that it deletes out of its preflight checks."""
+    """Return whether the Machine has at least two peers, and their etcd members are healthy or etcd is external.
+
+    KCP excludes the machine that it deletes from its preflight checks.
+    """
     peers = [each for each in control_plane.members if each is not member]
     healthy = all(each.conditions.get(_ETCD_MEMBER, MISSING).status is Ready.TRUE for each in peers)
     return len(peers) >= 2 and not control_plane.state.stale and (healthy or control_plane.state.external_etcd)
 
 
 def _removal_order(control_plane: ControlPlane, outdated: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
-    """Only the first name is certain: replacements change the failure domains' sizes."""
+    """Yield the Machine names in KCP's removal order.
+
+    Only the first is certain: replacements resize the failure domains.
+    """
     left = [each for each in control_plane.members if not each.deleting]
     left.sort(key=lambda each: (each.created_at, each.name))
     while left:

@@ -9,7 +9,7 @@ from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
 
 ADAPTERS: tuple[Adapter, ...] = (TALOS_COMMUNITY, TALOS, KUBEADM, KUBEADM_V1BETA1)
-"""For each kind, the preferred API version comes first."""
+"""All supported adapters, with each kind's preferred API version first."""
 
 DEFAULT, OTHER = TALOS.provider, "other"
 PROVIDERS = (*dict.fromkeys((DEFAULT, *(each.provider for each in ADAPTERS))), OTHER)
@@ -41,7 +41,7 @@ Providers share one API group, so a version that the group serves may lack a kin
 """
 
 POOL_KINDS = KINDS | {MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT}
-"""By the kind of a guards.core.model.Pool."""
+"""All pool kinds by name, as used in the `kind` of a guards.core.model.Pool."""
 
 
 def pool_kind(kind: str, provider: str) -> Kind:

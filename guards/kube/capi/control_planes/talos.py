@@ -19,7 +19,10 @@ CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")
 
 @dataclass(frozen=True, kw_only=True)
 class Talos(Adapter):
-    """The provider writes no UpToDate condition, so its comparison is repeated here. It removes in default order."""
+    """The adapter for TalosControlPlane, whose provider removes machines in the default order.
+
+    The provider writes no UpToDate condition, so its comparison is reimplemented here.
+    """
 
     reference_fields: tuple[str, ...] = ("apiVersion", "kind", "name")
     """The required fields of the infrastructure template's reference."""
@@ -55,7 +58,10 @@ def _etcd_healthy(item: Object) -> bool:
 
 
 def _held_up(item: Object) -> Iterator[str]:
-    """Not done while one is False; the first stops the provider too. Their types end in "Condition", or do not."""
+    """Yield the control plane's health conditions that are False, with or without the type suffix "Condition".
+
+    The rollout is not done while one is False, and the etcd condition also stops the provider.
+    """
     for kind in ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy"):
         for name in (kind, f"{kind}Condition"):
             found = condition(item, ("status", "conditions"), name)
@@ -64,7 +70,10 @@ def _held_up(item: Object) -> Iterator[str]:
 
 
 def _differences(member: Member, wanted: State) -> Iterator[str]:
-    """As the real provider compares: a missing TalosConfig or infrastructure machine counts as equal."""
+    """Yield how the Machine differs from the control plane's spec.
+
+    As in the provider, a missing TalosConfig or infrastructure machine counts as equal.
+    """
     if member.version != wanted.version:
         yield f"version {member.version or 'absent'}, wanted {wanted.version}"
     if member.origin is not None and member.origin != wanted.infrastructure:
@@ -74,7 +83,10 @@ def _differences(member: Member, wanted: State) -> Iterator[str]:
 
 
 def _empty_fields(control_plane: ControlPlane) -> str:
-    """`controlPlaneConfig.configPatches`: fields that only the provider tells apart, on some machine."""
+    """Return the config fields that are empty on one side and absent on the other, for any machine.
+
+    Only the provider treats this as a change. An example is `controlPlaneConfig.configPatches`.
+    """
     found: set[str] = set()
     wanted = control_plane.state.config
     for member in control_plane.members:

@@ -20,16 +20,22 @@ _CLEANUP_BEGUN = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
 _HOOK_STAGE, _DRAIN_STAGES = "WaitingForPreTerminateHook", ("DrainingNode", "WaitingForVolumeDetach")
 
 _SERVED_WITHIN = timedelta(minutes=3)
-"""Unless it holds for quorum, the provider releases the hook after 2 minutes and one retry."""
+"""The time within which the hook should be released.
+
+Unless it holds for quorum, the provider needs 2 minutes and a retry.
+"""
 _DELETED_WITHIN = timedelta(minutes=15)
-"""The same limit for the whole deletion, where Cluster API does not record when the hook was reached."""
+"""The time limit for the whole deletion, used if Cluster API does not record when the hook was reached."""
 _EVENT_CURRENT = timedelta(minutes=36)
-"""An event that keeps recurring is written again only every 30 minutes."""
+"""The time for which an event counts as current. A recurring event is rewritten only every 30 minutes."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TalosCommunity(Talos):
-    """Before v0.9 the hook is optional, and without it etcd is left before the DELETE: each Machine is checked."""
+    """The adapter for the community Talos provider, which checks each Machine for the pre-terminate hook.
+
+    Before v0.9 the hook is optional, and without it the member leaves etcd before the DELETE.
+    """
 
     @property
     def granted(self) -> tuple[Kind, ...]:
@@ -94,7 +100,10 @@ def _stage(member: Member, control_plane: ControlPlane) -> tuple[DeletionStage |
 
 
 def _why_not_served(member: Member, control_plane: ControlPlane) -> str:
-    """The provider serves the oldest deletion only, and none while a deleting Machine lacks the hook."""
+    """Return why the provider is not processing this Machine's hook. Empty if it is.
+
+    The provider processes only the oldest deletion, and none while a deleting Machine lacks the hook.
+    """
     if control_plane.paused:
         return f"{control_plane.paused} is paused"
     deleting = sorted((each for each in control_plane.members if each.deleting), key=_deletion_order)
