@@ -16,7 +16,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, NoReturn
 
 if TYPE_CHECKING:
-    from guards.journal import Journal
+    from guards.output.journal import Journal
 
 NODE_NAME = "CAPI_ROLLOUT_NODE_NAME"
 ENDED_BY = (signal.SIGTERM, signal.SIGINT)
@@ -81,7 +81,7 @@ def _goodbye(journal: "Journal", number: int) -> int:
 
 
 def _journal() -> "Journal":
-    from guards.journal import Journal
+    from guards.output.journal import Journal
 
     # Only the WorkflowTemplate sets this variable, so it identifies a workflow pod.
     return Journal.of_pod(os.environ) if NODE_NAME in os.environ else Journal()

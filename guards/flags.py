@@ -22,8 +22,8 @@ from guards.parameters import (
     KNOBS,
     ROUND_KNOBS,
     BackstopParameters,
-    Knob,
     Parameters,
+    ParameterSpec,
     RoundParameters,
 )
 
@@ -100,7 +100,7 @@ def read_command(argv: list[str], environment: Mapping[str, str]) -> Command:
     return Command(verb, parameters, given["kubeconfig"], given["context"])
 
 
-def _fields(knobs: tuple[Knob, ...]) -> set[str]:
+def _fields(knobs: tuple[ParameterSpec, ...]) -> set[str]:
     return {knob.field for knob in knobs}
 
 
@@ -177,7 +177,7 @@ def _in_snake_case(part: dict[str, Any]) -> dict[str, Any]:
     return {to_snake(key): _in_snake_case(value) if key == "source" else value for key, value in part.items()}
 
 
-def _read(texts: Mapping[str, str], model: type[Model], knobs: tuple[Knob, ...]) -> Model:
+def _read(texts: Mapping[str, str], model: type[Model], knobs: tuple[ParameterSpec, ...]) -> Model:
     contract = texts.get("contract", CONTRACT)
     if contract != CONTRACT:
         raise BadInput(
@@ -231,7 +231,7 @@ def _sentence(detail: Mapping[str, object]) -> str:
     return f"{label}: {expected}{seen}"
 
 
-_KNOB: dict[str, Knob] = {knob.name: knob for knob in _FLAGS}
+_KNOB: dict[str, ParameterSpec] = {knob.name: knob for knob in _FLAGS}
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -13,13 +13,13 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
-from guards.canary import parse_canary
-from guards.check_specs import decode
-from guards.durations import parse_duration
-from guards.hooks import parse_hooks
-from guards.preconditions import parse_probes, valid_waiver
-from guards.stages import Stage
-from guards.windows import parse_windows
+from guards.shared.canary import parse_canary
+from guards.shared.check_specs import decode
+from guards.shared.durations import parse_duration
+from guards.shared.hooks import parse_hooks
+from guards.shared.preconditions import parse_probes, valid_waiver
+from guards.shared.stages import Stage
+from guards.shared.windows import parse_windows
 
 CONTRACT = "1"
 """Version of the contract between WorkflowTemplate and image: parameter names, verbs, output files."""
@@ -383,7 +383,7 @@ class RoundParameters(BaseModel):
 
 
 @dataclass(frozen=True, slots=True)
-class Knob:
+class ParameterSpec:
     """The specification of one parameter. `default` is in workflow syntax, or None if a value is required."""
 
     name: str
@@ -403,7 +403,7 @@ class Knob:
         return ENV_PREFIX + self.field.upper()
 
 
-def _knobs(model: type[BaseModel]) -> tuple[Knob, ...]:
+def _knobs(model: type[BaseModel]) -> tuple[ParameterSpec, ...]:
     rows = []
     for field, info in model.model_fields.items():
         choices: tuple[str, ...] = ()
@@ -411,7 +411,7 @@ def _knobs(model: type[BaseModel]) -> tuple[Knob, ...]:
             choices = tuple(info.annotation)
         extra: Any = info.json_schema_extra or {}
         rows.append(
-            Knob(
+            ParameterSpec(
                 name=to_camel(field),
                 field=field,
                 default=None if info.is_required() else str(info.default),

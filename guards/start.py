@@ -7,23 +7,23 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from guards.check_specs import SECRETS_FOLDER, decode
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.flags import BadInput, Command, read_command
-from guards.journal import Journal
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.connect import connect
 from guards.kube.argo.progress import NODE_ID, count_as_one
 from guards.kube.errors import NotConfigured
-from guards.naming import NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
-from guards.notify import Receiver
+from guards.output.journal import Journal
 from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters, RoundParameters
 from guards.probes.context import Tools
-from guards.rounds import run_round
+from guards.runner.notifier import Receiver
+from guards.runner.rounds import run_round
+from guards.shared.check_specs import SECRETS_FOLDER, decode
+from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
+from guards.shared.suspension import WAIT
 from guards.steps import Environment, run_step
-from guards.suspension import WAIT
 from guards.talos.ports import TalosMachines
 
 if TYPE_CHECKING:
@@ -56,7 +56,7 @@ def _client(command: Command, stop: threading.Event) -> Client:
 def _step(command: Command, client: Client, journal: Journal, stop: threading.Event) -> int:
     parameters = command.parameters
     if isinstance(parameters, BackstopParameters):
-        from guards.backstop import run_backstop
+        from guards.runner.backstop import run_backstop
 
         return int(run_backstop(client, client, journal, parameters).exit)
     if isinstance(parameters, RoundParameters):

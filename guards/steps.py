@@ -7,21 +7,16 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
-from guards.check_specs import Check
-from guards.core.ledger import Ledger, figures, has_ended, is_under_way
-from guards.core.look import Look
-from guards.core.memory import Memory, WorkflowState
+from guards.core.lease_state import LeaseState, figures, has_ended, is_under_way
 from guards.core.model import Snapshot
+from guards.core.poll import Poll
 from guards.core.readings import Reading
+from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import cannot_judge
-from guards.core.rollout.fold import advance
 from guards.core.rollout.preflight import preflight, refused_too_soon, step_may_begin, without_gate
+from guards.core.run_state import RunState, WorkflowState
 from guards.core.verdict import Decision, Result
-from guards.durations import format_duration
 from guards.exits import Exit
-from guards.gatekeeper import why_not_live
-from guards.hooks import CALL, Phase, encode_call, hooks_of
-from guards.journal import Journal
 from guards.kube.access import CLUSTER, MACHINE, READ, WORKFLOW, Kind
 from guards.kube.api.permissions import (
     is_unlisted,
@@ -38,25 +33,30 @@ from guards.kube.capi.events import announce_end
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import text
-from guards.kube.lease.fence import FINISHED, Fence, Unreadable
+from guards.kube.lease.lock import FINISHED, LeaseLock, Unreadable
 from guards.kube.ports import Clock, ManagementCluster
-from guards.lease_session import LeaseSession, NoLease, release
-from guards.naming import triggered_workflow
-from guards.notify import Notifier, Receiver, tell_end
+from guards.output.journal import Journal
 from guards.parameters import Parameters, Remediate, Scope
-from guards.preconditions import parse_probes
 from guards.probes.context import Tools
 from guards.probes.prober import Prober
-from guards.revocation import revoke_all
-from guards.run import Poller, supervise
-from guards.semaphore import ENFORCED
-from guards.stages import CONCLUDE
-from guards.standby import WaitSession, own_workflow, stand_by, waiting_scope
-from guards.suspension import WAIT
+from guards.runner.gatekeeper import why_not_live
+from guards.runner.loop import Poller, supervise
+from guards.runner.notifier import Notifier, Receiver, tell_end
+from guards.runner.revocation import revoke_all
+from guards.runner.session import LeaseSession, NoLease, release
+from guards.runner.standby import WaitSession, own_workflow, stand_by, waiting_scope
+from guards.shared.check_specs import Check
+from guards.shared.durations import format_duration
+from guards.shared.hooks import CALL, Phase, encode_call, hooks_of
+from guards.shared.naming import triggered_workflow
+from guards.shared.preconditions import parse_probes
+from guards.shared.semaphore import ENFORCED
+from guards.shared.stages import CONCLUDE
+from guards.shared.suspension import WAIT
 from guards.talos.ports import BadCredential, NoCredential, TalosMachines
 
 if TYPE_CHECKING:
-    from guards.remediate import Remediator
+    from guards.runner.remediator import Remediator
 
 
 @dataclass(frozen=True)
@@ -80,7 +80,7 @@ class Environment:
     """The tools that precondition probes need besides the API. A probe that lacks its tool never passes."""
 
 
-LOOK_AGAIN = timedelta(seconds=10)
+POLL_AGAIN = timedelta(seconds=10)
 GATE_TRIES = 8
 """Number of gate probes, 5 s apart. Admission discovers a new parameter kind within 30 s."""
 UNLISTED = (
@@ -94,33 +94,33 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     _introduce(environment, parameters, f"{mode}, read-only preflight check")
     environment.journal.count({ENFORCED: int(parameters.enforce)})
     poller = _poller(environment, parameters)
-    snapshot = _first_look(environment, parameters, poller)
+    snapshot = _first_poll(environment, parameters, poller)
     leased = _has_lease(environment, parameters, poller, ["get"])
     state = _workflow_state(environment, parameters, poller)
-    look = advance(Memory(started_at=snapshot.taken_at, workflow=state), snapshot, parameters)
+    poll = advance(RunState(started_at=snapshot.taken_at, workflow=state), snapshot, parameters)
     while True:
-        ledger, holder = _peek(environment, parameters, poller) if leased else (Ledger(), None)
-        newer = poller.reachable(partial(_newer_run, environment, parameters, look.snapshot))
-        result = preflight(look, ledger, newer, holder)
-        awaited = refused_too_soon(look, ledger)
+        ledger, holder = _peek(environment, parameters, poller) if leased else (LeaseState(), None)
+        newer = poller.reachable(partial(_newer_run, environment, parameters, poll.snapshot))
+        result = preflight(poll, ledger, newer, holder)
+        awaited = refused_too_soon(poll, ledger)
         if result.exit is not Exit.REFUSED or not awaited:
-            return _with_live_gate(environment, look, result)
-        if why := cannot_judge(look):
+            return _with_live_gate(environment, poll, result)
+        if why := cannot_judge(poll):
             return Result(Exit.TIMED_OUT, why, Decision.REFUSED)
-        environment.journal.say(look.now, f"{awaited}: polling again")
-        poller.wait(LOOK_AGAIN)
-        look = advance(look.memory, poller.look(), parameters)
+        environment.journal.say(poll.now, f"{awaited}: polling again")
+        poller.wait(POLL_AGAIN)
+        poll = advance(poll.memory, poller.poll(), parameters)
 
 
-def _with_live_gate(environment: Environment, look: Look, result: Result) -> Result:
+def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Result:
     """Return the preflight result, or a failure if the gate is not live in enforce mode.
 
     Both a rollout and a refusal without pause commands rely on the gate.
     """
-    if not look.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
+    if not poll.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
-    why = why_not_live(environment.cluster, environment.clock, look.parameters, tries=GATE_TRIES)
-    return without_gate(look, why) if why else result
+    why = why_not_live(environment.cluster, environment.clock, poll.parameters, tries=GATE_TRIES)
+    return without_gate(poll, why) if why else result
 
 
 def run_control_plane(environment: Environment, parameters: Parameters) -> Result:
@@ -141,7 +141,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     _introduce(environment, parameters, "watches while the run waits, grants no permit")
     poller = _poller(environment, parameters)
     workflow = own_workflow(poller)
-    first, ledger = _first_look(environment, parameters, poller), _peek(environment, parameters, poller)[0]
+    first, ledger = _first_poll(environment, parameters, poller), _peek(environment, parameters, poller)[0]
     if stored := poller.reachable(lambda: _stored_result(environment, parameters, WAIT, ledger)):
         return stored
     under_way, receiver = is_under_way(ledger, parameters.workflow_uid), environment.receiver
@@ -186,16 +186,16 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
         announce_end(environment.cluster, environment.clock, parameters, result)
     failed += release(environment.cluster, environment.clock, parameters, result)
     ledger = _kept(environment, parameters)
-    environment.journal.count(figures(ledger or Ledger(), parameters.workflow_uid))
+    environment.journal.count(figures(ledger or LeaseState(), parameters.workflow_uid))
     if environment.receiver is not None:
         failed += tell_end(environment.clock, environment.receiver, parameters, result, ledger)
     return replace(result, sentence=result.sentence + failed)
 
 
-def _kept(environment: Environment, parameters: Parameters) -> Ledger | None:
+def _kept(environment: Environment, parameters: Parameters) -> LeaseState | None:
     """Return the state stored in the Lease, or None if it cannot be read."""
     try:
-        return Fence(environment.cluster, environment.clock, parameters).peek()[0]
+        return LeaseLock(environment.cluster, environment.clock, parameters).peek()[0]
     except (KubeError, Unreadable):
         return None
 
@@ -253,7 +253,7 @@ def _poller(environment: Environment, parameters: Parameters) -> Poller:
     return Poller(observer, environment.clock, environment.journal, prober)
 
 
-def _first_look(environment: Environment, parameters: Parameters, poller: Poller) -> Snapshot:
+def _first_poll(environment: Environment, parameters: Parameters, poller: Poller) -> Snapshot:
     """Check the permissions, then return the first snapshot.
 
     Infrastructure machine kinds are known only after polling, so a missing permission for one is reported on its pool.
@@ -262,7 +262,7 @@ def _first_look(environment: Environment, parameters: Parameters, poller: Poller
         poller.reachable(lambda: _permitted(environment, [WORKFLOW], parameters.workflow_namespace, ["get"]))
     poller.reachable(lambda: _complain(_missing_reads(environment.cluster, parameters)))
     poller.reachable(lambda: _complain(missing_on_permit(environment.cluster, parameters)))
-    return poller.look()
+    return poller.poll()
 
 
 def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[str]:
@@ -294,8 +294,8 @@ def _has_lease(environment: Environment, parameters: Parameters, poller: Poller,
     return True
 
 
-def _peek(environment: Environment, parameters: Parameters, poller: Poller) -> tuple[Ledger, str | None]:
-    return poller.reachable(Fence(environment.cluster, environment.clock, parameters).peek)
+def _peek(environment: Environment, parameters: Parameters, poller: Poller) -> tuple[LeaseState, str | None]:
+    return poller.reachable(LeaseLock(environment.cluster, environment.clock, parameters).peek)
 
 
 def _permitted(environment: Environment, kinds: Iterable[Kind], namespace: str, verbs: Iterable[str] = READ) -> None:
@@ -315,15 +315,15 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
     _introduce(environment, parameters, f"{_may_do(parameters, disabled)}, waits for {scope}")
     poller = _poller(environment, parameters)
     in_workflow = bool(parameters.workflow_uid)
-    first = _first_look(environment, parameters, poller)
+    first = _first_poll(environment, parameters, poller)
     leased = _has_lease(environment, parameters, poller, ["get", "create", "update"] if in_workflow else ["get"])
     if not first.pools_of(scope) and parameters.scope is Scope.ALL and scope is Scope.WORKERS:
         return Result(Exit.DONE, f"Cluster {first.cluster.name} has no MachineDeployment: no workers to wait for")
-    ledger = _peek(environment, parameters, poller)[0] if leased else Ledger()
+    ledger = _peek(environment, parameters, poller)[0] if leased else LeaseState()
     if stored := poller.reachable(lambda: _stored_result(environment, parameters, scope, ledger)):
         return stored
     if not is_under_way(ledger, parameters.workflow_uid):  # a run that has started skips these checks
-        refused = step_may_begin(Look(first, Memory(started_at=first.taken_at), parameters), ledger)
+        refused = step_may_begin(Poll(first, RunState(started_at=first.taken_at), parameters), ledger)
         if refused:
             return refused
     if not in_workflow:
@@ -361,7 +361,7 @@ def _workflow_state(environment: Environment, parameters: Parameters, poller: Po
     )
 
 
-def _stored_result(environment: Environment, parameters: Parameters, step: str, ledger: Ledger) -> Result | None:
+def _stored_result(environment: Environment, parameters: Parameters, step: str, ledger: LeaseState) -> Result | None:
     """Return the result that an earlier pod of this step stored in the Lease before it died, or None."""
     last = ledger.outcome
     if last is None or last.exit is None or not has_ended(ledger, parameters.workflow_uid):
@@ -373,7 +373,7 @@ def _stored_result(environment: Environment, parameters: Parameters, step: str, 
 
 def _remediator(environment: Environment, poller: Poller, session: LeaseSession) -> "Remediator":
     """Check the delete permission if needed and create the Remediator. Steps that only monitor never import it."""
-    from guards.remediate import Remediator
+    from guards.runner.remediator import Remediator
 
     assert environment.talos is not None
     parameters = session.parameters
@@ -413,7 +413,7 @@ def _why_it_only_watches(environment: Environment, parameters: Parameters) -> st
 
 
 def _credential_problem(environment: Environment, parameters: Parameters) -> str | None:
-    from guards.remediate import credential_problem
+    from guards.runner.remediator import credential_problem
 
     assert environment.talos is not None
     return credential_problem(environment.talos, environment.clock.now(), parameters)

@@ -38,7 +38,7 @@ def test_core_imports_only_allowlisted_modules_without_io() -> None:
 
 @pytest.mark.thorough
 def test_step_imports_no_cli_or_simulator_dependencies() -> None:
-    step = "guards.__main__, guards.start, guards.remediate, guards.talos.client"
+    step = "guards.__main__, guards.start, guards.runner.remediator, guards.talos.client"
     loaded = set(python("-c", f"import sys, {step}; print(*sys.modules)").stdout.split())
     assert {"guards.steps", "guards.talos.client", "urllib3"} <= loaded
     assert not loaded & {"hera", "typer", "rich", "kubernetes", "pathspec", "workflows", "guards.simulator"}
@@ -47,7 +47,7 @@ def test_step_imports_no_cli_or_simulator_dependencies() -> None:
 @pytest.mark.thorough
 def test_watch_only_step_does_not_import_remediation_code() -> None:
     loaded = set(python("-c", "import sys, guards.start; print(*sys.modules)").stdout.split())
-    assert loaded & {"guards.steps", "guards.remediate", "grpclib", "cryptography"} == {"guards.steps"}
+    assert loaded & {"guards.steps", "guards.runner.remediator", "grpclib", "cryptography"} == {"guards.steps"}
 
 
 def test_signals_are_handled_before_the_libraries_are_loaded() -> None:

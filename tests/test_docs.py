@@ -10,7 +10,7 @@ import pytest
 import typer
 
 from guards.exits import Exit
-from guards.rules import GATE, PRECONDITIONS, RULES
+from guards.shared.rules import GATE, PRECONDITIONS, RULES
 from workflows.cli import app
 
 ROOT = Path(__file__).parents[1]

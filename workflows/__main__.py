@@ -29,7 +29,7 @@ def _command() -> None:
     # Imported here, because Ctrl-C prints a traceback until `main` runs.
     import typer
 
-    from guards.cli_hints import PROGRAM
+    from guards.shared.cli_hints import PROGRAM
     from workflows.cli import app
     from workflows.terminal import program
 

@@ -13,6 +13,7 @@ from workflows.exporter.command import export
 from workflows.gate import command as gate
 from workflows.init.command import EXAMPLES as INIT_EXAMPLES
 from workflows.init.command import init
+from workflows.pause.command import BRAKE_EXAMPLES, RELEASE_EXAMPLES, brake, release
 from workflows.plan.command import EXAMPLES as PLAN_EXAMPLES
 from workflows.plan.command import plan
 from workflows.rehearse.command import EXAMPLES as REHEARSE_EXAMPLES
@@ -20,7 +21,6 @@ from workflows.rehearse.command import WithFaults, rehearse
 from workflows.report.command import EXAMPLES as REPORT_EXAMPLES
 from workflows.report.command import report
 from workflows.status import command as status
-from workflows.status.brake import BRAKE_EXAMPLES, RELEASE_EXAMPLES, brake, release
 from workflows.submission.command import EXAMPLES as SUBMIT_EXAMPLES
 from workflows.submission.command import submit
 from workflows.terminal.console import Debug, reported
@@ -102,7 +102,7 @@ def schema(
 ) -> None:
     """Print the JSON schema of rollout.yaml (the default) or of `status -o json`."""
     from workflows import site
-    from workflows.status import document
+    from workflows.live import document
 
     typer.echo((site if of is Schema.SITE else document).schema(), nl=False)
 

@@ -8,15 +8,16 @@ from pathlib import Path
 
 import typer
 
-from guards import exits, rules
-from guards.hooks import VALUES
-from guards.parameters import ASKED, KNOBS, Knob
+from guards import exits
+from guards.parameters import ASKED, KNOBS, ParameterSpec
+from guards.shared import rules
+from guards.shared.hooks import VALUES
 from workflows import site
 from workflows.cli import app
 from workflows.doctor.catalogue import CHECKS
 from workflows.library.page import python_api
+from workflows.live import document
 from workflows.site.manual import config_reference
-from workflows.status import document
 from workflows.terminal.manual import cli_reference
 from workflows.verify import findings
 
@@ -88,7 +89,7 @@ def _knobs(kind: str) -> str:
     return f"| {kind} | Default | Flag | Environment | Description |\n|---|---|---|---|---|\n"
 
 
-def _row(knob: Knob) -> tuple[str, str]:
+def _row(knob: ParameterSpec) -> tuple[str, str]:
     default = "required" if knob.default is None else f"`{knob.default}`" if knob.default else "empty"
     choices = f" One of {', '.join(f'`{choice}`' for choice in knob.choices)}." if knob.choices else ""
     return knob.name, f"{default} | `{knob.flag}` | `{knob.env}` | {knob.help}{choices}"

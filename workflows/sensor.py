@@ -8,10 +8,10 @@ generation, so a second create fails with AlreadyExists.
 import os
 from collections.abc import Iterator
 
+from guards.kube.argo.triggered import ARGUMENTS, triggered_run
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.naming import CLUSTER_LABEL, run_metadata
 from guards.parameters import Scope
-from guards.triggered import ARGUMENTS, triggered_run
+from guards.shared.naming import CLUSTER_LABEL, run_metadata
 from workflows.manifests import events
 from workflows.manifests.metadata import EVENT_SOURCE, SENSOR, SYNC_WAVE, Manifest, metadata
 from workflows.manifests.sizes import ENVIRONMENT, numbered, packed
@@ -53,7 +53,7 @@ WORKFLOW_NAME = (
     "-{{ .Input.body.metadata.uid | trunc 8 }}"
     "-g{{ .Input.body.metadata.generation | int64 }}"
 )
-"""The Sprig equivalent of guards.naming.triggered_workflow. Without `int64`, Go would print 1.234567e+06."""
+"""The Sprig equivalent of guards.shared.naming.triggered_workflow. Without `int64`, Go would print 1.234567e+06."""
 
 KEYS = {
     "clusterName": "body.metadata.labels." + CLUSTER_LABEL.replace(".", r"\."),

@@ -7,13 +7,13 @@ from typing import Any
 from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
-from guards import suspension
-from guards.durations import parse_duration
-from guards.hooks import CALL, Phase
-from guards.naming import RUN_KEPT, WORKFLOW_TEMPLATE, instance_labels, run_metadata
-from guards.parameters import ASKED, SCOPES, Knob, Scope
-from guards.semaphore import ENFORCED
-from guards.stages import CONCLUDE
+from guards.parameters import ASKED, SCOPES, ParameterSpec, Scope
+from guards.shared import suspension
+from guards.shared.durations import parse_duration
+from guards.shared.hooks import CALL, Phase
+from guards.shared.naming import RUN_KEPT, WORKFLOW_TEMPLATE, instance_labels, run_metadata
+from guards.shared.semaphore import ENFORCED
+from guards.shared.stages import CONCLUDE
 from workflows.manifests import hooks, scopes
 from workflows.manifests.expressions import TOLERATED, output_of, pasted
 from workflows.manifests.isolated import Script, Step, Steps, Suspend, WorkflowTemplate, isolated
@@ -177,7 +177,7 @@ def _workflow_template(site: Site) -> WorkflowTemplate:
     )
 
 
-def _argument(knob: Knob, site: Site) -> Parameter:
+def _argument(knob: ParameterSpec, site: Site) -> Parameter:
     """Return a parameter of the template.
 
     `argo lint` and Argo Server reject `onExit` if a parameter has neither `value` nor `valueFrom`. So a required one

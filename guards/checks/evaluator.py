@@ -4,7 +4,6 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from guards.check_specs import Check, ObjectCheck, PrometheusCheck
 from guards.checks import objects, prometheus
 from guards.checks.credentials import Secrets
 from guards.checks.expression import CelMissing, Expression
@@ -12,7 +11,8 @@ from guards.checks.outcome import SEEN_LIMIT, TIMEOUT, Outcome, State, Unusable
 from guards.checks.session import WorkloadCluster, session
 from guards.kube.api.endpoint import Connection
 from guards.kube.errors import KubeError
-from guards.text import printable
+from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck
+from guards.shared.text import printable
 
 
 @dataclass

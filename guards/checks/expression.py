@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import Any
 
 from guards.kube.ports import Object
-from guards.text import printable
+from guards.shared.text import printable
 
 _FIELD = re.compile(r"(?<![\w.])object((?:\.[A-Za-z_]\w*\b(?!\())+)")
 _STATUS_CODE = re.compile(r"^[A-Z_]+: (ERROR: )?(<input>:)?")

@@ -4,11 +4,11 @@ import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from guards.check_specs import Check
 from guards.checks.outcome import SEEN_LIMIT, Outcome, State
 from guards.core.readings import INTERVAL, Reading, after
 from guards.kube.ports import Clock
-from guards.text import printable
+from guards.shared.check_specs import Check
+from guards.shared.text import printable
 
 
 @dataclass

@@ -1,6 +1,5 @@
 """Evaluate an expression over the objects of a cluster, one page in memory at a time."""
 
-from guards.check_specs import ObjectCheck
 from guards.checks.expression import Expression
 from guards.checks.outcome import Outcome, State, counted
 from guards.kube.access import Kind
@@ -8,6 +7,7 @@ from guards.kube.api.client import Client
 from guards.kube.api.transport import TooLarge
 from guards.kube.errors import Forbidden, Invalid, NotFound, NotServed
 from guards.kube.ports import Object
+from guards.shared.check_specs import ObjectCheck
 
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
 

@@ -8,14 +8,14 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
-from guards.check_specs import PrometheusCheck
 from guards.checks.credentials import Secrets, basic, bearer, written
 from guards.checks.outcome import LIMITS, RESPONSE_BYTES, TIMEOUT, Outcome, State, Unusable, counted
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.strict import parse
 from guards.kube.api.transport import Response, TooLarge, Transport
 from guards.kube.errors import Unreachable
-from guards.text import printable
+from guards.shared.check_specs import PrometheusCheck
+from guards.shared.text import printable
 
 _INCOMPLETE = re.compile("partial|warning|limited|truncated|error", re.IGNORECASE)
 """Names of the fields and headers that mark an incomplete result: `warnings` (Prometheus, Thanos, Mimir), `isPartial`

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from guards.check_specs import admin_secret
 from guards.checks.credentials import Secrets, from_kubeconfig
 from guards.checks.outcome import LIMITS, Unusable
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection
 from guards.kube.errors import KubeError, Unreachable
-from guards.naming import talosconfig_key
+from guards.shared.check_specs import admin_secret
+from guards.shared.naming import talosconfig_key
 
 TOO_MUCH = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
 """Cluster-wide permissions that reveal a kubeconfig as more than read-only."""

@@ -8,15 +8,15 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Any, Self, TypeVar
 
-from guards.check_specs import Check
 from guards.core.outcomes import Probed
 from guards.core.permits import Gate
 from guards.core.readings import Reading
-from guards.naming import HOLD_ANNOTATION
 from guards.parameters import Role, Scope
-from guards.values import Deletion
-from guards.values import Ready as Ready
-from guards.values import Reference as Reference
+from guards.shared.check_specs import Check
+from guards.shared.naming import HOLD_ANNOTATION
+from guards.shared.values import Deletion
+from guards.shared.values import Ready as Ready
+from guards.shared.values import Reference as Reference
 
 T = TypeVar("T")
 

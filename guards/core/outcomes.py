@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
-from guards.preconditions import Probe
-from guards.rules import RuleId
+from guards.shared.preconditions import Probe
+from guards.shared.rules import RuleId
 
 
 class Status(StrEnum):

@@ -37,7 +37,7 @@ class Replacement:
     name: str
     """The Machine that opened the record. If that is unknown: its successor, or a name for the vacant replica."""
     pool: str
-    """The `guards.canary.pool_key` of the pool."""
+    """The `guards.shared.canary.pool_key` of the pool."""
     cause: Cause
     opened_at: datetime
     departed: str = ""

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from guards.hooks import Phase
-from guards.stages import Stage
+from guards.shared.hooks import Phase
+from guards.shared.stages import Stage
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,7 +15,7 @@ class Round:
     number: int
     machine: str
     pool: str
-    """The `guards.canary.pool_key` of the pool."""
+    """The `guards.shared.canary.pool_key` of the pool."""
     stage: Stage
     since: datetime | None = None
     """When the stage began, by the API server's clock. A finished round keeps neither this nor `stages` and `calls`."""
@@ -24,7 +24,7 @@ class Round:
     stages: tuple[Stage, ...] = ()
     """The stages that get their own node in the Workflow."""
     calls: Mapping[Phase, str] = field(default_factory=dict)
-    """The hooks of the current stage, from `guards.hooks.encode_call`."""
+    """The hooks of the current stage, from `guards.shared.hooks.encode_call`."""
     abandoned: str = ""
     """The reason why the round ended before its replacement was complete. Empty if it was not abandoned."""
 

@@ -6,9 +6,9 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 
 from guards.exits import Exit
-from guards.naming import PAUSE_CLUSTER, PAUSED_ANNOTATION
-from guards.rules import RuleId
-from guards.text import cut, printable
+from guards.shared.naming import PAUSE_CLUSTER, PAUSED_ANNOTATION
+from guards.shared.rules import RuleId
+from guards.shared.text import cut, printable
 
 
 class Decision(StrEnum):
@@ -106,7 +106,7 @@ class Approval:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The decision for one poll. If `exit` is None, the step waits and polls again within `look_within`."""
+    """The decision for one poll. If `exit` is None, the step waits and polls again within `poll_within`."""
 
     exit: Exit | None
     sentence: str
@@ -115,7 +115,7 @@ class Verdict:
     """
     findings: tuple[Finding, ...] = ()
     """Additional findings to log for this poll."""
-    look_within: timedelta = timedelta(seconds=30)
+    poll_within: timedelta = timedelta(seconds=30)
     counts: tuple[str, ...] = ()
     """The machine counts, as one line per budget."""
     relist: bool = False

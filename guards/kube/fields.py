@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from guards.kube.errors import Malformed
 from guards.kube.ports import Object
-from guards.labels import Selector
+from guards.shared.labels import Selector
 
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)")
 MAX_REPLICAS = 10_000

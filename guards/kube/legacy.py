@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Any
 
 from guards.core.history import Dropped, Ended, Event, MachineChanged, Reported, State, Waiting
-from guards.core.ledger import LastRun
+from guards.core.lease_state import LastRun
 
 _BRAKE = re.compile(r"\.? Brake: (?:(.+?) \(release with (?:.+?\)\.|.*$)|.*$)")
 _COUNTS = re.compile(

@@ -6,8 +6,8 @@ from guards.kube.errors import Invalid, NotFound, NotServed
 from guards.kube.fields import instant, items, mapping, required, text, whole
 from guards.kube.ports import ManagementCluster, Object
 from guards.kube.replacements import parse_records, record_fields, timestamp
-from guards.naming import GATE_DISABLED, GATE_LABEL, GATE_LIVE, GATES_DELETE, GATES_SPEC, permit_name
-from guards.text import printable
+from guards.shared.naming import GATE_DISABLED, GATE_LABEL, GATE_LIVE, GATES_DELETE, GATES_SPEC, permit_name
+from guards.shared.text import printable
 
 MESSAGE_LIMIT = 1_000
 _PROBE = {"probe": True, "currentSets": {}}

@@ -15,8 +15,8 @@ from guards.kube.capi.templates import machine_template
 from guards.kube.errors import Conflict, KubeError, NotFound
 from guards.kube.fields import mapping, required, whole
 from guards.kube.ports import ManagementCluster, Object
-from guards.naming import CLUSTER_LABEL
 from guards.parameters import Parameters, Scope
+from guards.shared.naming import CLUSTER_LABEL
 
 T = TypeVar("T")
 

@@ -20,10 +20,10 @@ from guards.kube.capi.drains import drain_timeout
 from guards.kube.errors import KubeError
 from guards.kube.fields import annotation, at, items, owner, required, selector, string_map, text, whole
 from guards.kube.ports import Object
-from guards.naming import CLUSTER_LABEL
-from guards.preconditions import Probe, parse_probes
 from guards.probes.context import SECONDS, Context
-from guards.text import printable
+from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.preconditions import Probe, parse_probes
+from guards.shared.text import printable
 
 BUDGET = Kind("PodDisruptionBudget", "policy", "poddisruptionbudgets", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))

@@ -12,7 +12,7 @@ from guards.kube.errors import NotServed
 from guards.kube.ports import Object
 from guards.probes import metal3, sidero
 from guards.probes.context import Context
-from guards.text import printable
+from guards.shared.text import printable
 
 READERS: dict[tuple[str, str], Callable[[Context, Mapping[Pool, Object]], Inventory]] = {
     (INFRASTRUCTURE, "MetalMachineTemplate"): sidero.inventory,

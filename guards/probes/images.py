@@ -13,10 +13,10 @@ from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
 from guards.kube.fields import items, mapping, text
 from guards.kube.ports import Object
-from guards.preconditions import is_waived
 from guards.probes.context import SECONDS, Context
 from guards.probes.image_lookup import look_up
-from guards.text import printable
+from guards.shared.preconditions import is_waived
+from guards.shared.text import printable
 
 REMEMBERED = timedelta(minutes=10)
 """How long an image that was found, or that needs credentials, is not requested again."""

@@ -14,8 +14,8 @@ from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.consumers import claim, is_deleting, key, machine_of, wants_host
 from guards.probes.context import Context
-from guards.text import printable
-from guards.values import Ready, Reference
+from guards.shared.text import printable
+from guards.shared.values import Ready, Reference
 
 _NODE_REUSE = f"{INFRASTRUCTURE}/node-reuse"
 _PAUSED, _DETACHED = "baremetalhost.metal3.io/paused", "baremetalhost.metal3.io/detached"

@@ -13,9 +13,9 @@ from guards.core.outcomes import Outcome, Probed, Status
 from guards.kube.errors import Forbidden, KubeError, Malformed, Unauthenticated, Unreachable, WentBack
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters
-from guards.preconditions import Probe, is_waived
 from guards.probes.context import Context, Evaluate, Tools
-from guards.text import printable
+from guards.shared.preconditions import Probe, is_waived
+from guards.shared.text import printable
 
 RECHECK = timedelta(minutes=2)
 """How often an unmet precondition is evaluated again while no pool or machine changes."""

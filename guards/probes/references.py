@@ -13,7 +13,7 @@ from guards.kube.fields import instant, items, mapping, text
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.context import Context
-from guards.text import printable
+from guards.shared.text import printable
 
 _METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")
 

@@ -11,7 +11,7 @@ from guards.kube.fields import at, flag, mapping, required, text, texts
 from guards.kube.ports import Object
 from guards.probes.consumers import claim, is_deleting, key, machine_of, wants_host
 from guards.probes.context import Context
-from guards.text import printable
+from guards.shared.text import printable
 
 T = TypeVar("T")
 

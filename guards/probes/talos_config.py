@@ -17,10 +17,10 @@ from guards.kube.fields import items, text, texts
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.context import Context
+from guards.shared.text import printable
 from guards.talos.causes import FAILED_TEST, cause
 from guards.talos.talosctl import Base, Talosctl, Unavailable, session
 from guards.talos.versions import minor
-from guards.text import printable
 
 _TYPES = {"init": "controlplane", "controlplane": "controlplane", "worker": "worker", "join": "worker", "": "worker"}
 _CONTRACT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")

@@ -7,7 +7,7 @@ Source: sidero-community/cluster-api-control-plane-provider-talos, controllers/{
 
 from datetime import datetime, timedelta
 
-from guards.naming import UPDATE_IN_PROGRESS
+from guards.shared.naming import UPDATE_IN_PROGRESS
 from guards.simulator import stored
 from guards.simulator.admission import ETCD_HOOK, ETCD_LEAVING
 from guards.simulator.conditions import HELD

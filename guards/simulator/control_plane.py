@@ -6,7 +6,7 @@ Node, etcd and the end of the boot sequence, but not for Ready, so the control-p
 Source: cluster-api-control-plane-provider-talos v0.5.12, controllers/{upgrade,scale,taloscontrolplane_controller}.go.
 """
 
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator.admission import ETCD_LEAVING
 from guards.simulator.deletion import delete, remove_node
 from guards.simulator.lifecycle import provision, stamp

@@ -8,7 +8,7 @@ Source: core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupda
 
 import hashlib
 
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator.admission import DESIRED_REPLICAS
 from guards.simulator.deletion import delete
 from guards.simulator.lifecycle import provision, stamp

@@ -120,7 +120,7 @@ class Etcd:
 
     # Leadership and quorum tracking
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Elect a leader if there is none, and record the first loss of quorum."""
         voters = self.voters
         if not self.has_quorum:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Invalid
 from guards.kube.ports import Object
-from guards.naming import permit_name
+from guards.shared.naming import permit_name
 from guards.simulator import stored
 from guards.simulator.state import State
 from guards.simulator.stored import Stored

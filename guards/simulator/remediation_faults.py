@@ -5,7 +5,7 @@ from functools import partial
 
 from guards.core.evidence import NoAnswer
 from guards.exits import Exit
-from guards.naming import HOLD_ANNOTATION, SKIP_REMEDIATION, UPDATE_IN_PROGRESS, lease_name
+from guards.shared.naming import HOLD_ANNOTATION, SKIP_REMEDIATION, UPDATE_IN_PROGRESS, lease_name
 from guards.simulator import faults
 from guards.simulator.fault import Fault, Stage, hang_at_birth
 from guards.simulator.records import RebootFault

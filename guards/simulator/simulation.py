@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from guards.kube.access import EVENT, INFRASTRUCTURE, READ, RUN_RULES, Kind, Rule, cluster_rules, pluralized, rules_for
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
-from guards.naming import attention_lease_name, lease_name, permit_name
+from guards.shared.naming import attention_lease_name, lease_name, permit_name
 from guards.simulator import deletion, gaps, permits, stored, wire_community
 from guards.simulator.records import MachineRecord, Record
 from guards.simulator.render import render

@@ -137,7 +137,7 @@ class SimulatedTalos:
         if isinstance(machine, Unanswered):
             return machine
         etcd = self._world.etcd
-        etcd.look()
+        etcd.poll()
         own = etcd.member_of(machine)
         if own is None or not own.up:
             return _silent(address, NoAnswer.UNREACHABLE, "its etcd does not answer")

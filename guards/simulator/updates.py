@@ -3,7 +3,7 @@
 The extension reports success as soon as Talos has accepted the configuration, before the reboot that this causes.
 """
 
-from guards.naming import PENDING_HOOKS, UPDATE_IN_PROGRESS, UPDATE_MACHINE
+from guards.shared.naming import PENDING_HOOKS, UPDATE_IN_PROGRESS, UPDATE_MACHINE
 from guards.simulator.lifecycle import RETRY, observe, reboot
 from guards.simulator.records import MachineRecord, Template
 from guards.simulator.state import State

@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
-from guards.naming import NUDGE_ANNOTATION
+from guards.shared.naming import NUDGE_ANNOTATION
 from guards.simulator import lifecycle, permits
 from guards.simulator.community import add_hooks, reconcile_community
 from guards.simulator.control_plane import reconcile_control_plane
@@ -76,7 +76,7 @@ class World(State):
         for trigger in due:
             self._triggers.remove(trigger)
             trigger[1]()
-        self.etcd.look()
+        self.etcd.poll()
         for action in self.each_event:
             action()
         return False
@@ -150,12 +150,12 @@ class World(State):
     @property
     def etcd_quorum_lost(self) -> bool:
         """True if the simulated etcd has lost quorum at any time."""
-        self.etcd.look()
+        self.etcd.poll()
         return self.etcd.loss is not None
 
     def etcd_lost_by(self, *uids: str) -> bool:
         """Return whether a client's reboots and deletes (of the Machines `uids`, if given) cost etcd its quorum."""
-        self.etcd.look()
+        self.etcd.poll()
         return self.etcd.lost_by(uids)
 
     def down_now(self, scope: str) -> int:

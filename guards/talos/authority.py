@@ -22,13 +22,13 @@ async def looked_at(connection: Connection, first: Unanswered) -> Unanswered:
 
     Return it unchanged if that is inconclusive.
     """
-    async with Connection(connection.address, connection.port, _unverified(), connection.limits) as look:
+    async with Connection(connection.address, connection.port, _unverified(), connection.limits) as poll:
         try:
-            await look.open()
+            await poll.open()
             wants: bool | None = False
         except Exception as error:
             wants = asks_for_a_certificate(error) or None
-        found = _judge(look.certificate, wants)
+        found = _judge(poll.certificate, wants)
     return unanswered(connection, *found) if found else first
 
 

@@ -8,9 +8,9 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError, StreamTerminatedError
 
 from guards.core.evidence import NoAnswer, Unanswered
+from guards.shared.text import printable
 from guards.talos.connection import HANDSHAKE, Connection, NotHttp2, NotSent
 from guards.talos.methods import Nonsense
-from guards.text import printable
 
 _NOT_FOR_US = frozenset({Status.PERMISSION_DENIED, Status.UNAUTHENTICATED})
 _NOT_DONE = _NOT_FOR_US | {Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}

@@ -10,6 +10,7 @@ from typing import TypeVar
 from google.protobuf.empty_pb2 import Empty
 
 from guards.core.evidence import Answer, EtcdView, Member
+from guards.shared.text import printable
 from guards.talos.connection import Connection
 from guards.talos.cosi_pb2 import GetRequest, MachineStatusSpec
 from guards.talos.methods import (
@@ -23,7 +24,6 @@ from guards.talos.methods import (
     Nonsense,
 )
 from guards.talos.talos_pb2 import CPUStat, EtcdMember, EtcdMemberAlarm, EtcdMemberListRequest
-from guards.text import printable
 
 T = TypeVar("T")
 

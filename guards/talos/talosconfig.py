@@ -16,9 +16,9 @@ from pathlib import Path
 import yaml
 
 from guards.core.evidence import Credential
+from guards.shared.text import printable
 from guards.talos.certificate import from_pem, values
 from guards.talos.ports import BadCredential, NoCredential
-from guards.text import printable
 
 
 @dataclass(frozen=True, slots=True)

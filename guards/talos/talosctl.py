@@ -11,8 +11,8 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 
+from guards.shared.text import printable
 from guards.talos.versions import minor
-from guards.text import printable
 
 SWITCH = "CAPI_ROLLOUT_TALOSCTL"
 """Environment variable: the program to use instead of `talosctl`, or `off`."""

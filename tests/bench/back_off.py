@@ -16,7 +16,7 @@ from threading import Event
 
 from ci.cluster import capi, network, pods, processes
 from ci.cluster.settings import KUBECONFIG
-from guards.naming import permit_name
+from guards.shared.naming import permit_name
 from tests.bench.gate import seconds
 from tests.bench.table import Row
 from tests.cluster.gate.lab import CLUSTER, CP, Lab, version

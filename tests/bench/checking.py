@@ -5,7 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from importlib import import_module
 
-from guards.check_specs import decode
+from tests.bench.poll import peak
+
 from guards.checks import session
 from guards.checks.evaluator import Evaluator
 from guards.checks.outcome import State
@@ -13,7 +14,7 @@ from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters
-from tests.bench.look import peak
+from guards.shared.check_specs import decode
 
 PATIENCE = 300
 """The timeout in seconds. It is generous, so that a busy host does not fail the memory measurement."""
@@ -31,7 +32,7 @@ def main(url: str, checks: str, times: str, *modules: str) -> None:
     with ThreadPoolExecutor(len(evaluators)) as threads:
         for _ in range(int(times)):
             outcomes = [threads.submit(each) for each in evaluators]
-            observer.look(observer.kinds)
+            observer.poll(observer.kinds)
             assert {each.result().state for each in outcomes} == {State.PASSING}, [each.result() for each in outcomes]
     client.close()
     print(peak())

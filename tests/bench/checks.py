@@ -6,13 +6,13 @@ import sys
 from collections.abc import Iterator
 from contextlib import closing
 
-from guards.check_specs import Check, ObjectCheck, PrometheusCheck, encode
+from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode
 from tests.bench.homelab import homelab
 from tests.bench.management import Management
 from tests.bench.table import ROOT, Row, Sizes
 from tests.kube.api.faulty import Faulty, reply
 
-REMEDIATION = ("guards.remediate", "guards.talos.client")
+REMEDIATION = ("guards.runner.remediator", "guards.talos.client")
 HEALTHY = "object.status.robustness == 'healthy' && object.status.conditions.all(c, c.status == 'True')"
 
 

@@ -5,10 +5,10 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from guards.core.memory import Memory
+from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import decide
-from guards.core.rollout.fold import advance
-from guards.core.rollout.report import lines, progress
+from guards.core.rollout.messages.log_lines import lines, progress
+from guards.core.run_state import RunState
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.capi.observe import Observer
@@ -26,17 +26,17 @@ def main(url: str) -> None:
     parameters = Parameters.model_validate({"clusterName": "homelab"})
     client = Client(Connection("bench", "default", lambda: Endpoint(url)))
     observer = Observer(client, client, parameters)
-    found = {"idle": peak(), "first": computed(observer.look, 1), "next": computed(observer.look, 1)}
-    snapshot = observer.look()
+    found = {"idle": peak(), "first": computed(observer.poll, 1), "next": computed(observer.poll, 1)}
+    snapshot = observer.poll()
     odd = [machine for machine in snapshot.machines if machine.foreign or machine.outdated]
     assert not odd, odd[0]
-    memory = advance(Memory(started_at=snapshot.taken_at), snapshot, parameters).memory
+    memory = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).memory
 
     def judge() -> None:
         again = replace(snapshot)  # a fresh copy, with nothing cached
-        look = advance(memory, again, parameters)
-        lines(decide(look, Scope.WORKERS))
-        progress(look)
+        poll = advance(memory, again, parameters)
+        lines(decide(poll, Scope.WORKERS))
+        progress(poll)
 
     found["decision"] = computed(judge, 15)
     client.close()

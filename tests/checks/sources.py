@@ -6,9 +6,9 @@ from typing import Any
 
 import yaml
 
-from guards.check_specs import Check, ObjectCheck, PrometheusCheck
 from guards.checks.evaluator import Evaluator
 from guards.kube.api.endpoint import Connection, Endpoint
+from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck
 from tests.kube.api.faulty import Faulty, Reply, Request, reply
 from tests.kube.api.test_tls import context
 from tests.talos.pki import Authority

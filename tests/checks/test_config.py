@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from guards.check_specs import SECRETS_FOLDER, Check, decode
+from guards.shared.check_specs import SECRETS_FOLDER, Check, decode
 from workflows import template
 from workflows.manifests import rbac
 from workflows.manifests.applied import applied_values

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from guards.check_specs import Check, ObjectCheck, PrometheusCheck, decode, encode
 from guards.checks.expression import Expression, why_invalid
+from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode, encode
 
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
 STATUS = {"ready": True, "phase": "Ready", "count": 3, "none": None, "at": "2026-11-24T11:59:00Z"}

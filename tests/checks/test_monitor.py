@@ -2,9 +2,9 @@
 
 import threading
 
-from guards.check_specs import Check, PrometheusCheck
 from guards.checks.monitor import Monitor
 from guards.checks.outcome import Outcome, State
+from guards.shared.check_specs import Check, PrometheusCheck
 from tests.checks.test_expressions import NOW
 from tests.kube.served import StandingClock
 

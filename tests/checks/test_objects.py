@@ -6,9 +6,9 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from guards.check_specs import ObjectCheck
 from guards.checks.credentials import mounted
 from guards.checks.outcome import State
+from guards.shared.check_specs import ObjectCheck
 from tests.checks.sources import KEY, KUBECONFIGS, TOKEN, Source, b64, listing, volume, volumes
 from tests.kube.api.faulty import Faulty, failure, reply, reset
 from tests.talos.pki import Authority

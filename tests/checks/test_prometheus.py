@@ -6,10 +6,10 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from guards.check_specs import PrometheusCheck, decode
 from guards.checks import prometheus
 from guards.checks.outcome import State
 from guards.kube.api.transport import Response
+from guards.shared.check_specs import PrometheusCheck, decode
 from tests.checks.sources import AUTHORITY, TOKEN, Source
 from tests.kube.api.faulty import reply
 

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from guards.check_specs import PrometheusCheck
 from guards.checks import prometheus
 from guards.checks.outcome import Outcome, State
 from guards.kube.errors import Unreachable
+from guards.shared.check_specs import PrometheusCheck
 from tests.checks.sources import AUTHORITY
 from tests.checks.test_recipes import CHECKS
 from tests.kube.api.faulty import Faulty, reply

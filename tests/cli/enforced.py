@@ -36,7 +36,7 @@ class Enforced(Cluster):
 
     def outdated(self, name: str) -> list[str]:
         """Return the names of a pool's outdated machines in deletion order."""
-        snapshot = poller(self.person).look()
+        snapshot = poller(self.person).poll()
         return [m.name for pool in snapshot.pools if pool.name == name for m in in_order(snapshot, pool)]
 
     def permit(self, pool: str) -> None:

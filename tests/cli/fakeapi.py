@@ -121,9 +121,9 @@ def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
             """
             self.send_response(200)
             self.end_headers()
-            for look in range(10_000):
+            for poll in range(10_000):
                 with api.news:
-                    api.news.wait_for(lambda least=look: api.looks > least or api.closed, timeout=5)
+                    api.news.wait_for(lambda least=poll: api.looks > least or api.closed, timeout=5)
                     if api.closed:
                         return
                 try:

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from guards.check_specs import Check, PrometheusCheck, encode
 from guards.checks.monitor import Monitor
 from guards.checks.outcome import Outcome, State
 from guards.core.verdict import Result
-from guards.journal import Journal
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.suspensions import node_for
+from guards.output.journal import Journal
+from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.steps import Environment, run_step
 from tests.cli.enforced import FIRST, Enforced
 from tests.cli.simulated import TEMPLATE

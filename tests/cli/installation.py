@@ -11,7 +11,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import yaml
 
-from guards.naming import triggered_workflow
+from guards.shared.naming import triggered_workflow
 from guards.simulator import Simulation
 from tests.cli.fakeapi import not_found, status
 from tests.signals.management import Management

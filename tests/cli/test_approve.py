@@ -11,16 +11,16 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.journal import Journal
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.suspensions import approved, node_for
+from guards.output.journal import Journal
 from guards.simulator import faults
 from guards.steps import Environment, run_step
 from tests.cli.conftest import ROOT
 from tests.cli.enforced import FIRST, Enforced
 from tests.gate.watched import inputs
 from tests.status.world import RUN, node, parameters, put, run
-from workflows.status.outcome import Follower
+from workflows.live.outcome import Follower
 
 pytestmark = pytest.mark.thorough
 

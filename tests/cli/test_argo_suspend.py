@@ -9,7 +9,7 @@ from tests.cli.enforced import FIRST, Enforced
 from tests.cli.guarded import set_spec, workflow
 from tests.cli.test_approve import suspend as wait_for_approval
 from tests.status.world import RUN, supervised
-from workflows.status.outcome import Follower
+from workflows.live.outcome import Follower
 
 pytestmark = pytest.mark.thorough
 

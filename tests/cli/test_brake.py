@@ -10,7 +10,7 @@ from guards.exits import Exit
 from guards.kube.access import MACHINE_DEPLOYMENT, MACHINE_SET, Kind
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
-from guards.naming import PAUSED_ANNOTATION
+from guards.shared.naming import PAUSED_ANNOTATION
 from tests.cli.conftest import Run
 from tests.cli.fakeapi import kubeconfig
 from tests.cli.simulated import Cluster

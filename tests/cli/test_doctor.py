@@ -12,7 +12,7 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.access import LEASE
-from guards.naming import run_metadata
+from guards.shared.naming import run_metadata
 from tests.cli.conftest import ROOT, Run
 from tests.cli.fakeapi import kubeconfig, not_found, status
 from tests.cli.installation import Installation

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.naming import PAUSED_ANNOTATION
+from guards.shared.naming import PAUSED_ANNOTATION
 from guards.simulator import permits
 from tests.cli.conftest import ROOT, Run
 from tests.cli.enforced import CP, FIRST, SECOND, Enforced

@@ -19,7 +19,7 @@ from guards.kube.access import Kind
 from guards.kube.errors import Unreachable
 from tests.cli.conftest import ROOT, Run
 from tests.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
-from workflows.status.outcome import Follower, result_of
+from workflows.live.outcome import Follower, result_of
 
 LOCK = "Waiting for capi-rollout/Mutex/default/homelab lock. Lock status: 0/1"
 NAME = "capi-homelab-x7k2p"

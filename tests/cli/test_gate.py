@@ -3,7 +3,7 @@
 import pytest
 from click.testing import Result
 
-from guards.naming import DELETE_MACHINE, HOLD_ANNOTATION
+from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION
 from guards.simulator import faults, permits
 from tests.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.status.world import RUN, supervised

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from guards.naming import DELETE_MACHINE, HOLD_ANNOTATION, PAUSED_ANNOTATION
+from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, PAUSED_ANNOTATION
 from guards.simulator import faults, permits
 from tests.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.cli.fakeapi import status

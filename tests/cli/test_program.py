@@ -8,13 +8,13 @@ import pytest
 import typer
 
 from guards import __version__
-from guards.cli_hints import cli_hint
 from guards.core.verdict import Finding
-from guards.naming import GATE_LIVE
+from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import GATE_LIVE
 from tests.cli.conftest import Run
 from workflows.__main__ import main
 from workflows.cli import app
-from workflows.status.gate_insights import split_commands
+from workflows.live.gate_insights import split_commands
 from workflows.terminal import program
 
 

@@ -15,7 +15,7 @@ from tests.cli.guarded import CHECKS, SEEN, apply, supervise
 from tests.cli.test_fleet import configure, states
 from tests.status.test_screens import SCHEMA
 from tests.status.world import RUN
-from workflows.status.document import Status
+from workflows.live.document import Status
 from workflows.status.follow import changes
 
 pytestmark = pytest.mark.thorough

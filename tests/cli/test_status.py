@@ -11,9 +11,9 @@ from click.testing import Result
 from jsonschema import Draft202012Validator
 from typer.testing import CliRunner
 
-from guards.core.ledger import LastRun, Ledger, Pace
+from guards.core.lease_state import LastRun, LeaseState, Pace
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.lease.ledger_annotations import annotations
+from guards.kube.lease.annotations import annotations
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.cli.fakeapi import kubeconfig
@@ -30,7 +30,7 @@ def on(cluster: Cluster, folder: Path) -> Type:
     return lambda *argv: CliRunner().invoke(app, argv, env={"KUBECONFIG": str(file)})
 
 
-def keep(cluster: Cluster, ledger: Ledger) -> None:
+def keep(cluster: Cluster, ledger: LeaseState) -> None:
     kept = {key: text for key, text in annotations(ledger).items() if text}
     metadata = {"name": "capi-rollout-homelab", "namespace": "default", "annotations": kept}
     with cluster.lock:
@@ -61,7 +61,7 @@ def test_plan_estimates_duration_from_the_previous_rollout(on: Type, cluster: Cl
     paces = {
         f"{kind} {name}": usual for kind, name in (("TalosControlPlane", CONTROL_PLANE), ("MachineDeployment", WORKERS))
     }
-    keep(cluster, Ledger(paces=paces))
+    keep(cluster, LeaseState(paces=paces))
     assert re.search(r"   about \d+m, based on the last rollout$", on("plan").stdout.splitlines()[0])
 
 
@@ -116,7 +116,7 @@ def test_runs_shows_submitter_and_time_per_machine_excluding_queue_time(on: Type
 
 
 def test_runs_lists_last_run_from_the_lease_after_its_workflow_is_deleted(on: Type, cluster: Cluster) -> None:
-    keep(cluster, Ledger(outcome=LastRun("uid", "capi-old", {}, 4, "no progress", cluster.person.now())))
+    keep(cluster, LeaseState(outcome=LastRun("uid", "capi-old", {}, 4, "no progress", cluster.person.now())))
     assert re.search("capi-old .* exit code 4: no progress", on("runs").stdout)
 
 

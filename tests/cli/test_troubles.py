@@ -51,7 +51,7 @@ def ended(folder: Path, api: FakeApi, monkeypatch: pytest.MonkeyPatch, request: 
             ended = line.startswith("report")
             found = workflow("Succeeded", node("report", "Succeeded")) if ended else workflow("Running")
             if line == "approve":
-                wait = Wait("approval", "waiting", key=f"{spec_id(poller(cluster.person).look())}:workers")
+                wait = Wait("approval", "waiting", key=f"{spec_id(poller(cluster.person).poll())}:workers")
                 found["status"]["nodes"] = {"0": node_for(wait, "", "Running")}
             put(cluster.person, found)
             monkeypatch.setenv("KUBECONFIG", str(kubeconfig(folder / "config", cluster.url)))

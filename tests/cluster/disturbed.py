@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from guards.naming import CLUSTER_LABEL, PAUSED_ANNOTATION, TALOS_FOLDER
 from guards.parameters import KNOBS
+from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION, TALOS_FOLDER
 from tests.cluster.management import Management, Object
 from tests.cluster.remediating import SECRET, variant, wait_for_line
 from tests.cluster.write_proxy import WriteProxy

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import yaml
 
 from guards.kube.access import pluralized
-from guards.naming import CLUSTER_LABEL
+from guards.shared.naming import CLUSTER_LABEL
 from tests.cluster.admission import GROUP, LEAVING, Answer, Gate
 from tests.cluster.api import Object
 from tests.cluster.management import wait_for

@@ -17,7 +17,7 @@ from guards.kube.access import (
     Rule,
     cluster_rules,
 )
-from guards.naming import lease_name
+from guards.shared.naming import lease_name
 from tests.cluster.management import SITE, Management
 from workflows.manifests import rbac
 from workflows.site import Site, load

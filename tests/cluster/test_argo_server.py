@@ -17,15 +17,15 @@ from tests.cluster.argo_server import NAME, Server, put, serving, store
 from tests.cluster.management import SITE, Management, Object, Run
 from workflows import RunError, submit, wait, workflow_template
 from workflows.cli import app
+from workflows.live.outcome import result_of
+from workflows.live.run import read_run
 from workflows.site import Argo, load
-from workflows.status.outcome import result_of
-from workflows.status.run import read_run
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 LASTS = "import time; time.sleep(600)"
 ENDS = (
-    "import datetime, guards.journal as j, guards.core.verdict as v;"
+    "import datetime, guards.output.journal as j, guards.core.verdict as v;"
     "end = j.Journal.of_pod(dict()).end(datetime.datetime.now(), v.Result(%d, %r, %r)); raise SystemExit(end.exit)"
 )
 WELL, BADLY = ENDS % (0, "all is well", "converged"), ENDS % (3, "two are down", "refused")

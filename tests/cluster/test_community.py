@@ -10,7 +10,7 @@ import pytest
 from ci.cluster.capi import CAPI, SIDERO
 from ci.cluster.settings import pins
 from guards.core.model import Snapshot
-from guards.core.rollout.done import is_outdated
+from guards.core.rollout.tracking.completion import is_outdated
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters
@@ -95,17 +95,17 @@ def test_image_factory_is_compared_with_the_talos_configs(lab: Lab) -> None:
 
     with lab.as_runner() as client:
         watching = observer(lab, client)
-        snapshot = watching.look()
+        snapshot = watching.poll()
         (pool,) = snapshot.pools
         assert (pool.provider, pool.etcd_healthy, pool.ungated) == ("talos-community", True, "")
         assert not is_outdated(snapshot, pool)
         control_plane = path_of(lab.exported("talos-control-plane.yaml"))
         set_image(control_plane, {"controlPlaneConfig": {"controlplane": {"imageFactory": IMAGE}}})
-        assert differences(watching.look()) == {"controlPlaneConfig.imageFactory"}
+        assert differences(watching.poll()) == {"controlPlaneConfig.imageFactory"}
         configs = f"/apis/bootstrap.cluster.x-k8s.io/v1beta1/namespaces/{lab.namespace}/talosconfigs"
         for each in lab.must("GET", configs)["items"]:
             set_image(path_of(each), {"imageFactory": IMAGE})
-        assert differences(watching.look(watching.kinds)) == set()
+        assert differences(watching.poll(watching.kinds)) == set()
 
 
 def test_etcd_quorum_hold_is_read_from_the_provider_event_with_the_exported_role(kubeconfig: Path) -> None:
@@ -129,9 +129,9 @@ def test_etcd_quorum_hold_is_read_from_the_provider_event_with_the_exported_role
         "series": {"count": 2, "lastObservedTime": deleted["deletionTimestamp"].replace("Z", ".000000Z")},
     }
     with lab.as_runner() as client:
-        assert [each.stage for each in observer(lab, client).look().pools[0].deletions] == ["unserved-hook", None, None]
+        assert [each.stage for each in observer(lab, client).poll().pools[0].deletions] == ["unserved-hook", None, None]
         lab.apply(event)
-        assert [each.stage for each in observer(lab, client).look().pools[0].deletions] == ["quorum-hold", None, None]
+        assert [each.stage for each in observer(lab, client).poll().pools[0].deletions] == ["quorum-hold", None, None]
 
 
 def test_policy_holds_only_the_first_step_of_the_providers_machine_removal(lab: Lab) -> None:
@@ -185,7 +185,7 @@ def test_running_observer_follows_a_crd_upgrade_to_the_community_provider(tmp_pa
         lab.install()
         with lab.as_runner() as client:
             watching = observer(lab, client)
-            snapshot = watching.look()
+            snapshot = watching.poll()
             assert (snapshot.pools[0].provider, is_outdated(snapshot, snapshot.pools[0])) == ("talos", False)
 
             lab.serve(newer.pop("TalosControlPlane"))
@@ -194,9 +194,9 @@ def test_running_observer_follows_a_crd_upgrade_to_the_community_provider(tmp_pa
             stored["controlPlaneConfig"]["controlplane"]["imageFactory"] = IMAGE
             change = {"spec": stored | {"machineTemplate": manifest["spec"]["machineTemplate"]}}
             until(partial(lab.send, "PATCH", path_of(manifest), change), 200)
-            snapshot = watching.look(watching.kinds)
+            snapshot = watching.poll(watching.kinds)
             assert (snapshot.pools[0].provider, bool(snapshot.pools[0].unknown)) == ("talos-community", True)
 
             lab.serve(*newer.values())
-            snapshot = watching.look()
+            snapshot = watching.poll()
             assert (snapshot.pools[0].unknown, differences(snapshot)) == ((), {"controlPlaneConfig.imageFactory"})

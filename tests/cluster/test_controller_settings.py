@@ -15,12 +15,12 @@ import yaml
 
 from ci.cluster import argo
 from ci.cluster.settings import ARGO_NAMESPACE, KUBECONFIG
-from guards.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
+from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
 from tests.cluster.management import SITE, Management, Object, Run, wait_for
 from workflows import export
+from workflows.live.outcome import result_of
 from workflows.manifests.metadata import BACKSTOP
 from workflows.site import Site, load
-from workflows.status.outcome import result_of
 
 pytestmark = pytest.mark.cluster("capi")
 

@@ -13,7 +13,7 @@ import yaml
 
 from ci.cluster import lab, lifecycle
 from ci.cluster.settings import KUBECONFIG
-from guards.naming import WORKFLOW_TEMPLATE, run_metadata, triggered_workflow
+from guards.shared.naming import WORKFLOW_TEMPLATE, run_metadata, triggered_workflow
 from tests.cluster.labs import ready
 from tests.cluster.management import TALOS_LAB, Management, Object, Run, played_well, wait_for, wait_for_lab
 from tests.cluster.recording import recording

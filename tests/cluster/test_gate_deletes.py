@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from guards.naming import GATES_DELETE
+from guards.shared.naming import GATES_DELETE
 from tests.cluster.admission import Answer, Gate, gated, path_of
 from tests.cluster.api import Object
 from tests.cluster.management import Management, wait_for

@@ -309,8 +309,8 @@ def test_suggested_close_command_removes_only_its_own_replacement_record(gate: G
     record = {"pool": "workers/w", "openedAt": THEN}
     status = permit("Machine") | {"replacements": {"w-1": record, "w-2": record}, "roster": {"workers/w": "w-3"}}
     gate.set_status(status)
-    look = SimpleNamespace(snapshot=SimpleNamespace(cluster=SimpleNamespace(name="a", namespace=gate.namespace)))
-    management.run("sh", "-c", commands.close(look, "w-1"))
+    poll = SimpleNamespace(snapshot=SimpleNamespace(cluster=SimpleNamespace(name="a", namespace=gate.namespace)))
+    management.run("sh", "-c", commands.close(poll, "w-1"))
     assert gate.must("GET", gate.status_path)["status"] == status | {"replacements": {"w-2": record}}
 
 

@@ -29,8 +29,8 @@ from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters
-from guards.preconditions import Probe
 from guards.probes.prober import Prober
+from guards.shared.preconditions import Probe
 from guards.simulator import LAB, Simulation
 from tests.cluster.admission import path_of, until
 from tests.cluster.api import Object
@@ -38,7 +38,7 @@ from tests.cluster.community import STRICT, TALOS_KINDS, Lab, crds_in
 from tests.cluster.test_community import Modules, management
 from tests.hosts.cases import CASES, Case
 from tests.hosts.racks import CP, NEW, WORKERS, Metal3, Rack, Sidero
-from workflows.doctor.look import _denied
+from workflows.doctor.collect import _denied
 from workflows.manifests import rbac
 from workflows.manifests.metadata import RUNNER
 from workflows.site import Site
@@ -137,7 +137,7 @@ class HostLab(Lab):
     def outcomes(self) -> tuple[Outcome, ...]:
         """Evaluate the probe as the runner. The Cluster API objects never change, so they are read once."""
         client, parameters = self.runner, Parameters(clusterName="homelab", clusterNamespace=self.namespace)
-        snapshot = self._snapshot = self._snapshot or Observer(client, client, parameters).look()
+        snapshot = self._snapshot = self._snapshot or Observer(client, client, parameters).poll()
         assert [bool(m.outdated) for m in snapshot.machines] == [True] * 5
         return Prober(client, parameters, [Probe.HOSTS]).with_results(snapshot).probed.outcomes[Probe.HOSTS]
 

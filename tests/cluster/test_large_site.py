@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.naming import UPDATE_IN_PROGRESS
+from guards.shared.naming import UPDATE_IN_PROGRESS
 from tests.authoring.fleets import fleet
 from tests.cluster.large_site import Server, exported
 from tests.cluster.private_api import private_api

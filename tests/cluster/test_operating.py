@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from guards.core.rollout.brake import pause_commands
-from guards.naming import CLUSTER_LABEL, PAUSED_ANNOTATION
+from guards.core.rollout.rules.pause_commands import pause_commands
+from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION
 from tests.cluster.labs import newer, ready, roll
 from tests.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording

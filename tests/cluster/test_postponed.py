@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from guards.naming import WORKFLOW_TEMPLATE, run_metadata
-from guards.triggered import triggered_run
+from guards.kube.argo.triggered import triggered_run
+from guards.shared.naming import WORKFLOW_TEMPLATE, run_metadata
 from tests.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 
 pytestmark = pytest.mark.cluster("capi")

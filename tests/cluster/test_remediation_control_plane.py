@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from guards.naming import HOLD_ANNOTATION
+from guards.shared.naming import HOLD_ANNOTATION
 from tests.cluster.management import Management, Object, wait_for, wait_for_lab
 from tests.cluster.played import Played, says
 from tests.cluster.recording import Recording, recording

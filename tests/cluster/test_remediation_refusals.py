@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, contextmanager
 
 import pytest
 
-from guards.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
+from guards.shared.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
 from tests.cluster.disturbed import lone_machine
 from tests.cluster.labs import newer, ready, roll
 from tests.cluster.management import Management, Object, Run, wait_for, wait_for_lab

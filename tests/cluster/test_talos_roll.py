@@ -12,8 +12,8 @@ from guards.kube.argo.history import history
 from tests.cluster.labs import newer, ready, roll
 from tests.cluster.management import Management, Object, Run, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording
+from workflows.live.run import read_run
 from workflows.report.slots import slots
-from workflows.status.run import read_run
 
 pytestmark = pytest.mark.cluster("capi")
 

@@ -11,7 +11,7 @@ from typing import Any
 from kubernetes import client, config
 
 from ci.cluster.events import MONITOR
-from guards.naming import triggered_workflow
+from guards.shared.naming import triggered_workflow
 from tests.cluster.management import SITE, Management, Object, Run, wait_for
 from workflows import export
 from workflows.site import Site, load

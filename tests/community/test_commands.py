@@ -5,17 +5,17 @@ from pathlib import Path
 import pytest
 
 from tests.status.world import reader, world
+from workflows.live.document import document
 from workflows.rehearse.blueprint import of_site
 from workflows.rehearse.own import Settings, commit_play
 from workflows.rehearse.play import perform
 from workflows.site import load
-from workflows.status.document import document
 from workflows.status.explain import explanation
 
 
 @pytest.mark.parametrize(("rule", "cause"), [("quorum-hold", "1 healthy members of 2"), ("unserved-hook", "provider")])
 def test_status_warns_of_a_deletion_blocked_by_quorum_or_an_unserved_hook(rule: str, cause: str) -> None:
-    now = reader(world(rule, 10)).look()
+    now = reader(world(rule, 10)).poll()
     (insight,) = (each for each in document(now).insights if each.rule == rule)
     assert (insight.level, "homelab-cp-1" in insight.what, cause in insight.what) == ("warning", True, True)
     assert insight.what in explanation(now)[0]

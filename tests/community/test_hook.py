@@ -2,10 +2,10 @@
 
 import pytest
 
-from guards.core.memory import Memory
-from guards.core.rollout.deletions import deletion_findings
-from guards.core.rollout.done import blocker
-from guards.core.rollout.fold import advance
+from guards.core.rollout.advance import advance
+from guards.core.rollout.messages.deletions import deletion_findings
+from guards.core.rollout.tracking.completion import blocker
+from guards.core.run_state import RunState
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
 from guards.simulator import LAB, Simulation, community_faults, etcd_faults, faults
@@ -28,9 +28,9 @@ def world() -> Simulation:
 
 def stages(world: Simulation, after: float = 0) -> dict[str, str]:
     world.advance(after)
-    snapshot = Observer(world, world, PARAMETERS).look()
-    look = advance(Memory(started_at=snapshot.taken_at), snapshot, PARAMETERS)
-    return {each.subject.removeprefix("Machine "): each.rule for each in deletion_findings(look)}
+    snapshot = Observer(world, world, PARAMETERS).poll()
+    poll = advance(RunState(started_at=snapshot.taken_at), snapshot, PARAMETERS)
+    return {each.subject.removeprefix("Machine "): each.rule for each in deletion_findings(poll)}
 
 
 def test_blocked_drain_keeps_being_reported_as_drain(world: Simulation) -> None:
@@ -118,6 +118,6 @@ def test_etcd_hook_fails_open_and_leaves_the_member_when_its_peer_is_unreachable
 def test_providers_failed_preflight_check_is_reported_as_the_blocker(world: Simulation) -> None:
     world.once(lambda: world.machine("cp-1") is None, lambda: etcd_faults.stop_etcd(world, "cp-3"))
     world.advance(5 * MINUTE)
-    snapshot = Observer(world, world, PARAMETERS).look()
+    snapshot = Observer(world, world, PARAMETERS).poll()
     assert len(snapshot.machines_of(Scope.CONTROL_PLANE)) == 2
     assert blocker(snapshot, snapshot.pools[0]) == "etcd cluster is not healthy: expected to have 2 members, got 1"

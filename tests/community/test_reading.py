@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from guards.core.model import Pool, Snapshot
-from guards.core.rollout.done import is_outdated
+from guards.core.rollout.tracking.completion import is_outdated
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
 from guards.simulator import LAB, Simulation
@@ -28,7 +28,7 @@ def differences(snapshot: Snapshot) -> set[str]:
 
 @pytest.mark.parametrize("provider", ["talos", COMMUNITY])
 def test_a_settled_control_plane_is_up_to_date_with_either_provider(provider: str) -> None:
-    snapshot = observed(provider=provider)[1].look()
+    snapshot = observed(provider=provider)[1].poll()
     assert control_plane(snapshot).provider == provider
     assert not is_outdated(snapshot, control_plane(snapshot))
 
@@ -45,27 +45,27 @@ def test_a_settled_control_plane_is_up_to_date_with_either_provider(provider: st
 def test_each_compared_field_outdates_the_machines(change: dict[str, str], field: str) -> None:
     world, observer = observed(provider=COMMUNITY)
     world.change(CP, **change)
-    assert differences(observer.look()) == {field}
+    assert differences(observer.poll()) == {field}
 
 
 def test_a_change_that_v1alpha3_hides_is_seen_at_the_first_poll_after_an_upgrade() -> None:
     world, observer = observed()
-    observer.look()
+    observer.poll()
     world.upgrade_provider()
     world.change(CP, extension="siderolabs/nvme-cli")
-    assert differences(observer.look()) == {"controlPlaneConfig.imageFactory"}
+    assert differences(observer.poll()) == {"controlPlaneConfig.imageFactory"}
 
 
 @pytest.mark.parametrize(
     "poll",
     [
-        pytest.param(lambda world, observer: observer.look(observer.kinds), id="everything is listed"),
-        pytest.param(lambda world, observer: world.advance(5) or observer.look(), id="the hook appears"),
+        pytest.param(lambda world, observer: observer.poll(observer.kinds), id="everything is listed"),
+        pytest.param(lambda world, observer: world.advance(5) or observer.poll(), id="the hook appears"),
     ],
 )
 def test_provider_upgrade_without_a_spec_change_is_detected(poll: Callable[[Simulation, Observer], Snapshot]) -> None:
     world, observer = observed()
-    observer.look()
+    observer.poll()
     world.upgrade_provider()
     assert control_plane(poll(world, observer)).provider == COMMUNITY
 
@@ -73,7 +73,7 @@ def test_provider_upgrade_without_a_spec_change_is_detected(poll: Callable[[Simu
 def test_a_newer_control_plane_is_never_compared_with_older_talos_configs() -> None:
     world, observer = observed()
     world.at_v1beta1 = {"TalosControlPlane"}
-    snapshot = observer.look()
+    snapshot = observer.poll()
     assert control_plane(snapshot).unknown
     assert is_outdated(snapshot, control_plane(snapshot))
 
@@ -83,6 +83,6 @@ def test_newer_talos_configs_are_read_at_the_version_of_an_older_control_plane()
     for record in (world.control_plane, *world.machines(world.control_plane)):
         record.template = type(record.template)("v1.35.0", "1", "metal-1", extension="hidden at v1alpha3")
     world.at_v1beta1 = {"TalosConfig"}
-    snapshot = observer.look()
+    snapshot = observer.poll()
     assert control_plane(snapshot).provider == "talos"
     assert not is_outdated(snapshot, control_plane(snapshot))

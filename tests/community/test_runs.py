@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from guards.naming import UPDATE_IN_PROGRESS
+from guards.shared.naming import UPDATE_IN_PROGRESS
 from guards.simulator import community_faults, faults
 from guards.simulator.admission import ETCD_HOOK
 from guards.simulator.community import OBSERVED_AT

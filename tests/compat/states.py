@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from guards.core.permits import MACHINE_SET, Permit
 from guards.kube.access import LEASE, ROLLOUT_PERMIT
 from guards.kube.permits import read_gate
-from guards.naming import lease_name, permit_name
+from guards.shared.naming import lease_name, permit_name
 from guards.simulator import permits
 from tests.gate.harness import Cluster
 from tests.gate.test_checks import Checked

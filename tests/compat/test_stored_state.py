@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from guards.canary import of_pool
-from guards.check_specs import Check, ObjectCheck, PrometheusCheck, decode
-from guards.core.ledger import Ledger
-from guards.core.memory import Memory
-from guards.kube.lease.fence import Holder
-from guards.kube.lease.ledger_annotations import ledger_of
+from guards.core.lease_state import LeaseState
+from guards.core.run_state import RunState
+from guards.kube.lease.annotations import lease_state_of
+from guards.kube.lease.lock import Holder
 from guards.kube.permits import parse_gate, permit_entry
+from guards.shared.canary import of_pool
+from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode
 from workflows.site import Site
 
 HERE = Path(__file__).parent
@@ -30,8 +30,8 @@ def stored(name: str) -> Any:
     return json.loads((HERE / f"stored/de0afab/{name}.json").read_text())
 
 
-def ledger(name: str) -> Ledger:
-    return ledger_of(stored(name)["Lease"])
+def ledger(name: str) -> LeaseState:
+    return lease_state_of(stored(name)["Lease"])
 
 
 def at(time: str, day: int = 5) -> datetime:
@@ -51,7 +51,7 @@ def values(record: object, names: str) -> tuple[Any, ...]:
 def test_every_stored_progress_key_has_a_field(name: str) -> None:
     """Unknown keys are ignored, so a renamed field would silently read as its default."""
     progress = json.loads(stored(name)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
-    assert progress["memory"].keys() - {field.name for field in fields(Memory)} == set()
+    assert progress["memory"].keys() - {field.name for field in fields(RunState)} == set()
 
 
 @pytest.mark.parametrize("name", STATES)

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable
 
-from guards.core.memory import Memory
 from guards.core.model import Snapshot
+from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import decide
-from guards.core.rollout.fold import advance
+from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
 from guards.parameters import Parameters, Scope
 
@@ -13,11 +13,11 @@ from guards.parameters import Parameters, Scope
 def watch(snapshots: Iterable[Snapshot], parameters: Parameters, scope: Scope) -> list[Verdict]:
     """Return the verdict of each poll, up to and including the one that ends the step."""
     verdicts: list[Verdict] = []
-    memory: Memory | None = None
+    memory: RunState | None = None
     for snapshot in snapshots:
-        look = advance(memory or Memory(started_at=snapshot.taken_at), snapshot, parameters)
-        memory = look.memory
-        verdicts.append(decide(look, scope))
+        poll = advance(memory or RunState(started_at=snapshot.taken_at), snapshot, parameters)
+        memory = poll.memory
+        verdicts.append(decide(poll, scope))
         if verdicts[-1].exit is not None:
             break
     return verdicts

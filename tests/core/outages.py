@@ -4,11 +4,11 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from guards.core.lasting import lasting_part, resumed
-from guards.core.memory import Memory
+from guards.core.checkpoint import lasting_part, resumed
 from guards.core.model import Machine, Ready, Snapshot
+from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import decide
-from guards.core.rollout.fold import advance
+from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
 from guards.parameters import Parameters, Scope
 from tests.core.builders import CLUSTER, CP, after, machine, old, parameters, snapshot
@@ -23,7 +23,7 @@ def cluster() -> tuple[Machine, ...]:
     return tuple(old(name) if name in ("cp-1", "w-1") else machine(name) for name in NAMES)
 
 
-def look(
+def make_poll(
     second: float,
     dark: Collection[str] = (),
     *,
@@ -45,12 +45,12 @@ class Step:
 
     parameters: Parameters = field(default_factory=parameters)
     scope: Scope = CP
-    memory: Memory | None = None
+    memory: RunState | None = None
     verdicts: list[Verdict] = field(default_factory=list)
 
     def see(self, *looks: Snapshot) -> "Step":
         for seen in looks:
-            found = advance(self.memory or Memory(started_at=seen.taken_at), seen, self.parameters)
+            found = advance(self.memory or RunState(started_at=seen.taken_at), seen, self.parameters)
             self.memory = found.memory
             self.verdicts.append(decide(found, self.scope))
         return self

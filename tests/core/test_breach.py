@@ -111,7 +111,7 @@ def test_g5_missing_replica_timer_resets_when_the_replica_appears() -> None:
 
 
 def test_g5_polls_again_within_ten_seconds_while_a_replica_is_missing() -> None:
-    assert watch(gap(0), parameters(), WORKERS)[0].look_within.total_seconds() == 10
+    assert watch(gap(0), parameters(), WORKERS)[0].poll_within.total_seconds() == 10
 
 
 @pytest.mark.parametrize("limit", ["1", "2"])

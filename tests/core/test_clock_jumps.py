@@ -6,10 +6,10 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.lasting import lasting_part, resumed
-from guards.core.memory import Handover, Memory, Milestone, Progress, Rank
+from guards.core.checkpoint import lasting_part, resumed
 from guards.core.model import Machine, Snapshot
-from guards.core.rollout.fold import advance
+from guards.core.rollout.advance import advance
+from guards.core.run_state import Handover, Milestone, Progress, Rank, RunState
 from guards.exits import Exit
 from guards.parameters import Scope
 from tests.core.builders import (
@@ -125,9 +125,9 @@ def test_run_with_a_jumping_clock_fails_at_the_announced_time() -> None:
 
 
 def test_each_clock_jump_resets_object_ages() -> None:
-    memory = Memory(started_at=NOON)
-    for look in (at(0, 0), at(10, 3_600), at(20, 0)):
-        memory = advance(memory, look, parameters()).memory
+    memory = RunState(started_at=NOON)
+    for poll in (at(0, 0), at(10, 3_600), at(20, 0)):
+        memory = advance(memory, poll, parameters()).memory
     assert memory.ages_since == after(20)
 
 
@@ -150,9 +150,9 @@ def test_clock_drift_of_up_to_thirty_seconds_is_not_a_jump(drift: int) -> None:
 GAPS = [0, 1, 59, 299, 300, 301, 3_600, 86_400, -1, -59, -3_600]
 
 
-def remembered() -> Memory:
+def remembered() -> RunState:
     seen = snapshot(deleting("cp-2", since=after(-10)), down("cp-4"), down("w-1"), old("w-2"), old("w-3"))
-    memory = advance(Memory(started_at=after(-900)), seen, parameters()).memory
+    memory = advance(RunState(started_at=after(-900)), seen, parameters()).memory
     return replace(
         memory,
         ages_since=after(-500),
@@ -182,7 +182,7 @@ def test_restart_adds_the_downtime_to_durations_up_to_five_minutes(gap: int) -> 
     kept, now = lasting_part(remembered()), after(gap)
     again = resumed(kept, NOON, now)
     credit = timedelta(seconds=min(max(gap, 0), 300))
-    own = [f.name for f in fields(Memory) if f.metadata["lasting"] and not f.metadata["server_time"]]
+    own = [f.name for f in fields(RunState) if f.metadata["lasting"] and not f.metadata["server_time"]]
     own.remove("ages_since")  # the origin of object ages, which may always move later
     own.remove("silent_since")  # no machine was queried meanwhile: see below
     assert again.ages_since is not None
@@ -197,7 +197,7 @@ def test_restart_adds_the_downtime_to_durations_up_to_five_minutes(gap: int) -> 
 def test_state_other_than_local_timestamps_is_unchanged_by_a_restart(gap: int) -> None:
     kept = lasting_part(remembered())
     again = resumed(kept, NOON, after(gap))
-    for field in fields(Memory):
+    for field in fields(RunState):
         if not instants(getattr(kept, field.name)) or field.metadata.get("server_time"):
             assert getattr(again, field.name) == getattr(kept, field.name), field.name
 
@@ -216,7 +216,7 @@ def test_object_ages_reset_after_a_long_or_negative_restart_gap(gap: int, anew: 
 def test_only_milestones_of_starting_or_down_machines_are_persisted() -> None:
     """A healthy machine's milestone can be observed again; for the others, the start time would be lost."""
     way, ready = Milestone("w-1", WORKERS, Rank.HAS_A_NODE, NOON), Milestone("w-2", WORKERS, Rank.READY, NOON)
-    kept = Memory(started_at=NOON, milestones={"way": way, "ready": ready, "fell": ready}, down_since={"fell": NOON})
+    kept = RunState(started_at=NOON, milestones={"way": way, "ready": ready, "fell": ready}, down_since={"fell": NOON})
     assert lasting_part(kept).milestones == {"way": way, "fell": ready}
 
 

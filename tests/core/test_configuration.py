@@ -4,23 +4,23 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.model import Machine, Snapshot, Strategy
-from guards.core.rollout.configuration import configuration, may_be_starting
-from guards.core.rollout.strategy import resolve, strategy_of
+from guards.core.poll import Poll, may_be_starting
+from guards.core.rollout.rules.requirements import configuration
+from guards.core.rollout.rules.strategy import resolve, strategy_of
+from guards.core.run_state import RunState
 from tests.core.builders import CLUSTER, CP, NOON, WORKERS, after, machine, old, parameters, pool, snapshot, starting
 from tests.messages import says
 
 OLD = tuple(old(f"{stem}-{n}") for stem in ("cp", "w") for n in (1, 2, 3))
 
 
-def look(seen: Snapshot, **changes: object) -> Look:
-    return Look(seen, Memory(started_at=NOON), parameters(**changes))
+def make_poll(seen: Snapshot, **changes: object) -> Poll:
+    return Poll(seen, RunState(started_at=NOON), parameters(**changes))
 
 
 def found(seen: Snapshot, **changes: object) -> list[str]:
-    return [str(finding) for finding in configuration(look(seen, **changes))]
+    return [str(finding) for finding in configuration(make_poll(seen, **changes))]
 
 
 def only(seen: Snapshot, **changes: object) -> str:
@@ -103,8 +103,8 @@ def test_all_paused_objects_in_scope_are_listed_in_order() -> None:
     pools = (pool(CP, paused=("TalosControlPlane homelab-cp",)), pool(WORKERS, paused=("MachineSet x", "MachineSet y")))
     seen = snapshot(machine("w-1", paused=True), machine("w-2"), pools=pools, cluster=replace(CLUSTER, paused=True))
     workers = ["MachineSet x", "MachineSet y", "Machine w-1"]
-    assert look(seen).paused == ("Cluster homelab", "TalosControlPlane homelab-cp", *workers)
-    assert look(seen, scope="workers").paused == ("Cluster homelab", *workers)
+    assert make_poll(seen).paused == ("Cluster homelab", "TalosControlPlane homelab-cp", *workers)
+    assert make_poll(seen, scope="workers").paused == ("Cluster homelab", *workers)
     assert says(found(seen, scope="workers")[1], "[paused]", "MachineSet x", "cluster.x-k8s.io/paused-")
 
 
@@ -128,7 +128,7 @@ def test_deployment_counts_as_a_parallel_rollout_only_with_machines_or_replicas(
 
 
 def test_only_an_up_to_date_machine_younger_than_the_timeout_may_be_starting() -> None:
-    seen = look(snapshot(), workersTimeout="60m")
+    seen = make_poll(snapshot(), workersTimeout="60m")
     assert may_be_starting(starting("w-4", after(-3599)), seen)
     assert not may_be_starting(starting("w-4", after(-3600)), seen)
     assert not may_be_starting(old("w-4", created_at=NOON), seen)

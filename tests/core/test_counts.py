@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from guards.core.memory import Memory, Rank, acted
 from guards.core.model import Machine
-from guards.core.rollout import counts
-from guards.core.rollout.counts import Counts, budgets
+from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import decide
-from guards.core.rollout.fold import advance
+from guards.core.rollout.rules import counts
+from guards.core.rollout.rules.counts import Counts, budgets
+from guards.core.run_state import Rank, RunState, acted
 from guards.core.wording import names
 from guards.exits import Exit
 from tests.core.builders import (
@@ -31,7 +31,7 @@ from tests.core.builders import (
 def counted(*machines: Machine, slots: int = 5, **told: str) -> dict[str, Counts]:
     """Return the counts of a first poll by budget label, with three control-plane replicas and `slots` workers."""
     seen = snapshot(*machines, pools=(pool(CP), pool(WORKERS, replicas=slots)))
-    return {counts.label: counts for counts in budgets(advance(Memory(started_at=NOON), seen, parameters(**told)))}
+    return {counts.label: counts for counts in budgets(advance(RunState(started_at=NOON), seen, parameters(**told)))}
 
 
 FOREIGN = machine("w-9", pool="", foreign="has no owner")
@@ -51,7 +51,7 @@ def test_each_scope_counts_its_own_replicas_and_machines() -> None:
 
 def test_recently_available_machine_with_stale_status_still_counts_as_available() -> None:
     before, now = snapshot(), snapshot(stale("w-1"), machine("w-2"), machine("w-3"), at=after(9))
-    memory = advance(Memory(started_at=NOON), before, parameters()).memory
+    memory = advance(RunState(started_at=NOON), before, parameters()).memory
     workers = budgets(advance(memory, now, parameters()))[1]
     assert (names(workers.available), workers.not_ready, workers.living) == ("w-1, w-2, w-3", (), 3)
 
@@ -78,7 +78,7 @@ def test_machine_list_names_the_first_eight_and_counts_the_rest(count: int, told
 def test_remediation_action_resets_the_timeout_of_its_own_scope_only() -> None:
     told = parameters(controlPlaneTimeout="15m")
     first, later = (snapshot(down("cp-1"), old("cp-2"), old("cp-3"), at=after(second)) for second in (0, 1000))
-    memory = advance(Memory(started_at=NOON), first, told).memory
+    memory = advance(RunState(started_at=NOON), first, told).memory
     rebooted = acted(memory, CP, after(950), "our reboot of cp-1")
     assert decide(advance(memory, later, told), CP).exit is Exit.TIMED_OUT
     assert decide(advance(rebooted, later, told), CP).exit is None
@@ -95,7 +95,7 @@ def test_each_budget_is_computed_only_once_per_poll(monkeypatch: pytest.MonkeyPa
 
     count = counts._count
     monkeypatch.setattr(counts, "_count", counting)
-    decide(advance(Memory(started_at=NOON), snapshot(down("w-1")), parameters()), CP)
+    decide(advance(RunState(started_at=NOON), snapshot(down("w-1")), parameters()), CP)
     assert counted == ["control-plane", "workers"]
 
 

@@ -6,8 +6,8 @@ from typing import get_args
 
 from guards import core
 from guards.core.rollout.decide import SUSTAINED
-from guards.core.rollout.sustained import Sustained
-from guards.rules import RULES, RuleId
+from guards.core.rollout.tracking.debounce import Sustained
+from guards.shared.rules import RULES, RuleId
 
 
 def test_every_rule_id_is_documented() -> None:

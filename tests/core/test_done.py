@@ -27,7 +27,7 @@ from tests.core.looks import last, rules, watch
 def test_completion_needs_three_healthy_polls_over_thirty_seconds() -> None:
     verdicts = watch([snapshot(at=after(s)) for s in (0, 15, 29, 30)], parameters(), CP)
     assert [v.exit for v in verdicts] == [None, None, None, Exit.DONE]
-    assert verdicts[0].look_within.total_seconds() == 10
+    assert verdicts[0].poll_within.total_seconds() == 10
 
 
 def test_completion_needs_three_polls_regardless_of_elapsed_time() -> None:
@@ -189,4 +189,4 @@ def test_control_plane_progress_keeps_the_workers_from_timing_out() -> None:
 def test_run_with_remediation_enabled_polls_at_least_every_minute(acts: str, seconds: int) -> None:
     asked = parameters(pollInterval="10m", maxRemediations=acts)
     verdict = last([snapshot(old("w-1"), machine("w-2"), machine("w-3"))], asked, WORKERS)
-    assert verdict.look_within == timedelta(seconds=seconds)
+    assert verdict.poll_within == timedelta(seconds=seconds)

@@ -119,7 +119,7 @@ def test_handover_also_excuses_the_missing_replica() -> None:
 
 def test_next_poll_is_scheduled_for_the_end_of_the_handover_grace_period() -> None:
     verdict = last([overlap(at=after(113))], parameters(), CP)
-    assert verdict.look_within.total_seconds() == 7
+    assert verdict.poll_within.total_seconds() == 7
     assert any("allowed until 12:02:00 UTC" in f.text for f in verdict.findings)
 
 

@@ -23,14 +23,14 @@ def new(name: str = "cp-4", **changes: object) -> Machine:
     return down(name, **{"created_at": after(-600), **changes})  # type: ignore[arg-type]
 
 
-def look(second: float, *machines: Machine, generation: int = 1) -> Snapshot:
+def make_poll(second: float, *machines: Machine, generation: int = 1) -> Snapshot:
     pools = (pool(CP, generation=generation), pool(WORKER_SCOPE))
     return snapshot(*machines, at=after(second), pools=pools)
 
 
 def pair(second: float, *, generation: int = 1, third: Machine | None = None, **starting: object) -> Snapshot:
     """Return a snapshot in which cp-2 has been deleting since noon while cp-4 is starting."""
-    return look(second, deleting("cp-2", since=NOON), new(**starting), third or old("cp-3"), generation=generation)
+    return make_poll(second, deleting("cp-2", since=NOON), new(**starting), third or old("cp-3"), generation=generation)
 
 
 @pytest.mark.parametrize("restart", [False, True], ids=["one-pod", "restarted"])
@@ -72,7 +72,7 @@ def test_restart_after_a_long_gap_does_not_extend_the_grace_period() -> None:
 
 
 def test_handover_first_seen_after_a_commit_counts_if_its_machine_is_the_newest() -> None:
-    run = Step().see(look(-5, old("cp-2"), new(**COMMITTED), old("cp-3"), generation=2))
+    run = Step().see(make_poll(-5, old("cp-2"), new(**COMMITTED), old("cp-3"), generation=2))
     assert run.see(pair(1, generation=2, **COMMITTED)).last.exit is None
     assert run.see(pair(121, generation=2, **COMMITTED)).last.exit is Exit.REFUSED
 
@@ -87,7 +87,7 @@ def test_handover_first_seen_after_a_commit_is_rejected_if_another_machine_is_ne
 @pytest.mark.parametrize("restart", [False, True], ids=["one-pod", "restarted"])
 @pytest.mark.parametrize("starting", [{}, COMMITTED], ids=["up-to-date", "after-a-commit"])
 def test_machine_that_was_ready_before_cannot_start_a_handover(starting: dict[str, object], restart: bool) -> None:
-    run = Step().see(look(-60, old("cp-2"), machine("cp-4", created_at=after(-600)), old("cp-3")))
+    run = Step().see(make_poll(-60, old("cp-2"), machine("cp-4", created_at=after(-600)), old("cp-3")))
     if restart:
         run.restart(-30)
     assert run.see(pair(1, **starting)).last.exit is Exit.REFUSED
@@ -115,7 +115,7 @@ def test_second_starting_machine_gets_only_the_remaining_grace_of_the_same_delet
     run = Step().see(pair(1), pair(20, ready=Ready.TRUE))
     jumped = [
         replace(
-            look(second, deleting("cp-2", since=NOON), machine("cp-4"), new("cp-5", created_at=after(15))),
+            make_poll(second, deleting("cp-2", since=NOON), machine("cp-4"), new("cp-5", created_at=after(15))),
             server_ahead=timedelta(seconds=-60),
         )
         for second in (60, 119, 120)
@@ -133,11 +133,11 @@ def test_recorded_handover_does_not_excuse_a_different_machine(change: dict[str,
 
 
 def test_next_handover_gets_its_own_record_and_grace_period() -> None:
-    run = Step().see(pair(1), pair(90), look(100, machine("cp-4", created_at=after(-600)), old("cp-3")))
+    run = Step().see(pair(1), pair(90), make_poll(100, machine("cp-4", created_at=after(-600)), old("cp-3")))
     second = [deleting("cp-3", since=after(700)), new("cp-5", created_at=after(200)), machine("cp-4")]
-    run.see(look(701, *second), look(819, *second))
+    run.see(make_poll(701, *second), make_poll(819, *second))
     assert set(run.exits) == {None}, run.last.sentence
-    assert run.see(look(820, *second)).last.exit is Exit.REFUSED
+    assert run.see(make_poll(820, *second)).last.exit is Exit.REFUSED
 
 
 def test_recorded_handover_does_not_excuse_a_third_unavailable_machine() -> None:
@@ -160,7 +160,9 @@ def test_handover_first_seen_after_its_grace_period_violates_the_budget() -> Non
 )
 def test_ready_but_updating_or_unmet_machine_is_not_excused_as_starting(why: dict[str, object], rule: str) -> None:
     """The machine has been Ready for a month, so it does not qualify for the exception for never-Ready machines."""
-    run = Step().see(*(look(s, deleting("cp-2", since=NOON), machine("cp-4", **why), old("cp-3")) for s in (1, 16, 31)))
+    run = Step().see(
+        *(make_poll(s, deleting("cp-2", since=NOON), machine("cp-4", **why), old("cp-3")) for s in (1, 16, 31))
+    )
     assert run.last.exit is Exit.REFUSED
     assert rule in rules(run.last)
     assert "G3" not in rules(run.last)
@@ -173,14 +175,14 @@ def out_of_sight(seen: Snapshot) -> Snapshot:
 def test_handover_stays_excused_while_the_workload_api_is_unreachable() -> None:
     """The next machine was created because cp-4 is Ready by now, which is reported only once connectivity returns."""
     run = Step().see(pair(1))
-    run.see(*(out_of_sight(look(s, new(), new("cp-5", node=""), old("cp-3"))) for s in (60, 300, 599)))
+    run.see(*(out_of_sight(make_poll(s, new(), new("cp-5", node=""), old("cp-3"))) for s in (60, 300, 599)))
     assert set(run.exits) == {None}, run.last.sentence
 
 
 def test_machine_that_failed_after_its_handover_is_not_excused_during_an_outage() -> None:
-    run = Step().see(pair(1), look(60, machine("cp-4"), machine("cp-5"), old("cp-3")))
+    run = Step().see(pair(1), make_poll(60, machine("cp-4"), machine("cp-5"), old("cp-3")))
     failed = down("cp-4", ready_since=after(100))
-    run.see(look(101, failed, machine("cp-5"), old("cp-3")))
+    run.see(make_poll(101, failed, machine("cp-5"), old("cp-3")))
     assert set(run.exits) == {None}
-    run.see(out_of_sight(look(200, failed, machine("cp-5"), new("cp-6", node=""))))
+    run.see(out_of_sight(make_poll(200, failed, machine("cp-5"), new("cp-6", node=""))))
     assert run.last.exit is Exit.REFUSED

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.ledger import LastRun, Ledger
-from guards.core.memory import Memory
+from guards.core.lease_state import LastRun, LeaseState
 from guards.core.model import Machine, Pool, Snapshot, Strategy
-from guards.core.rollout.fold import advance
-from guards.core.rollout.news import waiting
+from guards.core.rollout.advance import advance
+from guards.core.rollout.messages.notifications import waiting
 from guards.core.rollout.preflight import last_run
+from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
 from tests.core.builders import (
@@ -40,7 +40,7 @@ def second_pool(replicas: int, **spec: object) -> Pool:
     return pool(WORKERS, name="burst", uid="uid-burst", replicas=replicas, **spec)
 
 
-def poll(second: float, replicas: int, *machines: Machine, **spec: object) -> Snapshot:
+def make_poll(second: float, replicas: int, *machines: Machine, **spec: object) -> Snapshot:
     """Return a snapshot where one worker replacement uses up the budget, and `machines` form a second pool."""
     pools = (pool(CP), pool(WORKERS), second_pool(replicas, **spec))
     return snapshot(*ROLLING, *(replace(m, pool="burst") for m in machines), pools=pools, at=after(second))
@@ -70,7 +70,7 @@ def test_scaling_an_idle_pool_does_not_fail_the_run(case: str, restarts: bool, e
     step = Step(parameters(enforce=enforce), WORKERS)
     for number, (replicas, *machines) in enumerate(SCALING[case]):
         seconds = [100 * number + each for each in (0, 20, 40)]
-        step.see(*(poll(each, replicas, *machines, generation=number + 1, strategy=SURGE) for each in seconds))
+        step.see(*(make_poll(each, replicas, *machines, generation=number + 1, strategy=SURGE) for each in seconds))
         if restarts:
             step.restart(seconds[-1] + 10)
     assert set(step.exits) == {None}, step.verdicts
@@ -82,36 +82,41 @@ def test_scaling_an_idle_pool_does_not_fail_the_run(case: str, restarts: bool, e
     ids=["failed", "replaced", "gone"],
 )
 def test_machine_lost_by_an_idle_pool_still_counts_against_the_budget(machines: tuple[Machine, ...], rule: str) -> None:
-    polls = [poll(0, 2, A, B), *(poll(second, 3, *machines, generation=2) for second in (10, 30, 50))]
+    polls = [make_poll(0, 2, A, B), *(make_poll(second, 3, *machines, generation=2) for second in (10, 30, 50))]
     assert rules(last(polls, parameters(), WORKERS)) == {rule}
 
 
 def test_finished_scale_up_does_not_excuse_a_later_starting_machine() -> None:
-    polls = [poll(0, 1, A), poll(10, 2, A, B, generation=2), poll(20, 2, A, starting("c"), generation=2)]
+    polls = [make_poll(0, 1, A), make_poll(10, 2, A, B, generation=2), make_poll(20, 2, A, starting("c"), generation=2)]
     assert rules(last(polls, parameters(), WORKERS)) == {"G2"}
 
 
 def test_deletion_seen_before_the_replica_change_triggers_a_relist() -> None:
-    verdict = last([poll(0, 2, A, B), replace(poll(10, 2, A, going("b")), whole=False)], parameters(), WORKERS)
+    verdict = last(
+        [make_poll(0, 2, A, B), replace(make_poll(10, 2, A, going("b")), whole=False)], parameters(), WORKERS
+    )
     assert (verdict.exit, verdict.relist) == (None, True)
 
 
 def test_deleting_an_idle_pool_does_not_fail_the_run() -> None:
-    polls = [poll(0, 2, A, B), *(poll(second, 2, going("a"), deleting=True) for second in (10, 30, 50))]
+    polls = [make_poll(0, 2, A, B), *(make_poll(second, 2, going("a"), deleting=True) for second in (10, 30, 50))]
     assert last([*polls, snapshot(*ROLLING, at=after(60))], parameters(), WORKERS).exit is None
 
 
 @pytest.mark.parametrize("strategy", [SURGE, Strategy("OnDelete", None, None)], ids=["surge", "OnDelete"])
 def test_only_pools_that_replace_machines_need_a_safe_rollout_strategy(strategy: Strategy) -> None:
-    assert ask(poll(0, 2, A, B, strategy=strategy)).decision is Decision.ROLL
-    assert ask(poll(0, 0, strategy=strategy, unfinished=("no MachineSet yet",))).decision is Decision.ROLL
+    assert ask(make_poll(0, 2, A, B, strategy=strategy)).decision is Decision.ROLL
+    assert ask(make_poll(0, 0, strategy=strategy, unfinished=("no MachineSet yet",))).decision is Decision.ROLL
     assert ask(snapshot(*ROLLING, pools=(pool(CP, strategy=strategy), pool(WORKERS)))).decision is Decision.ROLL
 
 
 @pytest.mark.parametrize("generation", [1, 2], ids=["rollout.after", "a commit"])
 def test_idle_pool_is_validated_when_it_becomes_outdated(generation: int) -> None:
     def verdict(budget: str, **spec: object) -> set[str]:
-        polls = [poll(0, 2, A, B, strategy=SURGE), poll(10, 2, old("a"), old("b"), generation=generation, **spec)]
+        polls = [
+            make_poll(0, 2, A, B, strategy=SURGE),
+            make_poll(10, 2, old("a"), old("b"), generation=generation, **spec),
+        ]
         ended = last(polls, parameters(maxConcurrentUnavailable=budget), WORKERS)
         return rules(ended) if ended.exit else set()
 
@@ -121,16 +126,16 @@ def test_idle_pool_is_validated_when_it_becomes_outdated(generation: int) -> Non
 
 
 def test_replica_change_fails_the_run_once_the_pools_rollout_has_begun() -> None:
-    polls = [poll(0, 2, A, B), poll(10, 2, old("a"), B, generation=2), poll(20, 3, B, C, generation=3)]
+    polls = [make_poll(0, 2, A, B), make_poll(10, 2, old("a"), B, generation=2), make_poll(20, 3, B, C, generation=3)]
     assert rules(last(polls, parameters(maxConcurrentUnavailable="2"), WORKERS)) == {"replicas"}
 
 
 @pytest.mark.parametrize(("machine_of_it", "refused"), [(A, True), (old("a"), False)], ids=["scaled", "new template"])
 def test_autoscaler_change_does_not_count_as_acknowledging_a_failed_run(machine_of_it: Machine, refused: bool) -> None:
-    failed = advance(Memory(started_at=NOON), poll(0, 2, A, B), parameters())
+    failed = advance(RunState(started_at=NOON), make_poll(0, 2, A, B), parameters())
     ended = LastRun("earlier", "earlier", {each.uid: 1 for each in failed.pools}, int(Exit.TIMED_OUT), "stuck", NOON)
-    look = advance(Memory(started_at=NOON), poll(60, 1, machine_of_it, generation=2), parameters())
-    assert any(last_run(look, Ledger(outcome=ended, progress=failed.memory))) is refused
+    poll = advance(RunState(started_at=NOON), make_poll(60, 1, machine_of_it, generation=2), parameters())
+    assert any(last_run(poll, LeaseState(outcome=ended, progress=failed.memory))) is refused
 
 
 # pauses
@@ -139,15 +144,17 @@ PAUSED = {"paused": ("MachineDeployment burst", "MachineSet burst-1")}
 
 
 def test_paused_pool_does_not_count_as_a_parallel_rollout() -> None:
-    parked = poll(0, 2, old("a", paused=True), old("b"), **PAUSED)
+    parked = make_poll(0, 2, old("a", paused=True), old("b"), **PAUSED)
     assert ask(parked).decision is Decision.ROLL
-    look = advance(Memory(started_at=NOON), parked, parameters())
-    assert not list(waiting(look, last([parked], parameters(), WORKERS), WORKERS)), "nobody is paged"
-    assert rules(last([parked, poll(10, 2, old("a"), old("b"))], parameters(), WORKERS)) == {"parallel-deployments"}
+    poll = advance(RunState(started_at=NOON), parked, parameters())
+    assert not list(waiting(poll, last([parked], parameters(), WORKERS), WORKERS)), "nobody is paged"
+    assert rules(last([parked, make_poll(10, 2, old("a"), old("b"))], parameters(), WORKERS)) == {
+        "parallel-deployments"
+    }
 
 
 def test_a_paused_machine_set_does_not_pause_its_pool() -> None:
-    sentence = ask(poll(0, 2, old("a"), old("b"), paused=("MachineSet burst-1",))).sentence
+    sentence = ask(make_poll(0, 2, old("a"), old("b"), paused=("MachineSet burst-1",))).sentence
     assert "[parallel-deployments]" in sentence
     assert "[paused]" in sentence
 

@@ -5,12 +5,12 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.ledger import Ledger
-from guards.core.memory import Memory
+from guards.core.lease_state import LeaseState
 from guards.core.model import HealthCheck, Machine, MachineSet, Snapshot
-from guards.core.rollout.brake import pause_commands
-from guards.core.rollout.fold import advance
+from guards.core.rollout.advance import advance
 from guards.core.rollout.preflight import preflight
+from guards.core.rollout.rules.pause_commands import pause_commands
+from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from tests.core.builders import (
@@ -52,7 +52,7 @@ def step(**given: object) -> Step:
 
 
 def start(seen: Snapshot, **given: object) -> Result:
-    return preflight(advance(Memory(started_at=seen.taken_at), seen, parameters(**given)), Ledger(), None, None)
+    return preflight(advance(RunState(started_at=seen.taken_at), seen, parameters(**given)), LeaseState(), None, None)
 
 
 def done_at(*states: tuple[int, Machine]) -> int:

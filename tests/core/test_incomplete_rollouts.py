@@ -24,7 +24,7 @@ from tests.core.builders import (
     starting,
 )
 from tests.core.looks import last, rules, watch
-from tests.core.outages import NAMES, Step, look
+from tests.core.outages import NAMES, Step, make_poll
 from tests.core.test_preflight import ask
 
 UNREAD = {"unread": True, "ready": Ready.UNKNOWN, "ready_reason": ""}
@@ -220,13 +220,13 @@ def test_replica_change_with_too_many_machines_down_suggests_pause_commands() ->
 
 
 def unread(second: float, *names: str, **more: dict[str, object]) -> Snapshot:
-    return look(second, **{name.replace("-", "_"): UNREAD for name in names}, **more)
+    return make_poll(second, **{name.replace("-", "_"): UNREAD for name in names}, **more)
 
 
 @pytest.mark.parametrize("names", [NAMES, ("cp-2", "cp-3"), ("w-1",)], ids=len)
 @pytest.mark.parametrize("before", [True, False], ids=["seen-before", "first-look"])
 def test_conditions_of_an_older_cluster_api_are_tolerated_for_ten_minutes(names: tuple[str, ...], before: bool) -> None:
-    run = Step().see(*([look(0)] if before else []), *(unread(s, *names) for s in (10, 100, 300, 609)))
+    run = Step().see(*([make_poll(0)] if before else []), *(unread(s, *names) for s in (10, 100, 300, 609)))
     assert set(run.exits) == {None}, run.last.sentence
     assert "G4" in rules(run.last)
     assert run.see(unread(610, *names)).last.exit is Exit.TIMED_OUT
@@ -234,19 +234,27 @@ def test_conditions_of_an_older_cluster_api_are_tolerated_for_ten_minutes(names:
 
 def test_two_deletions_violate_the_budget_even_with_unreadable_conditions() -> None:
     gone = {**UNREAD, "deleting_since": NOON}
-    run = Step(scope=WORKERS).see(look(0), look(10, w_1=gone, w_2=gone, w_3=UNREAD))
+    run = Step(scope=WORKERS).see(make_poll(0), make_poll(10, w_1=gone, w_2=gone, w_3=UNREAD))
     assert run.last.exit is Exit.REFUSED
 
 
 def test_a_machine_without_any_condition_is_down() -> None:
-    run = Step(scope=WORKERS).see(look(0))
+    run = Step(scope=WORKERS).see(make_poll(0))
     bare = {"ready": Ready.UNKNOWN, "ready_reason": "", "ready_since": None, "node": "", "uid": "uid-new"}
     run.see(unread(10, *NAMES[:3], w_2=bare, w_3={**bare, "uid": "uid-newer"}))
     assert run.last.exit is Exit.REFUSED
 
 
 def test_run_continues_once_conditions_are_readable_again() -> None:
-    run = Step().see(look(0), unread(10, *NAMES), unread(300, *NAMES[2:]), look(400), look(430), look(461), look(700))
+    run = Step().see(
+        make_poll(0),
+        unread(10, *NAMES),
+        unread(300, *NAMES[2:]),
+        make_poll(400),
+        make_poll(430),
+        make_poll(461),
+        make_poll(700),
+    )
     assert set(run.exits) == {None}
 
 
@@ -280,7 +288,7 @@ def test_surplus_machines_trigger_a_relist_before_the_run_fails() -> None:
     new = [starting(f"w-{number}", after(9)) for number in (4, 5)]
     seen = snapshot(*(machine(f"w-{n}") for n in (1, 2, 3)), *new, at=after(10))
     first = last([snapshot(old("w-1")), replace(seen, whole=False)], parameters(), WORKERS)
-    assert (first.exit, first.relist, first.look_within) == (None, True, timedelta(0))
+    assert (first.exit, first.relist, first.poll_within) == (None, True, timedelta(0))
     assert last([snapshot(old("w-1")), replace(seen, whole=True)], parameters(), WORKERS).exit is Exit.REFUSED
 
 

@@ -5,12 +5,12 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.lasting import lasting_part
-from guards.core.ledger import (
-    Act,
+from guards.core.checkpoint import lasting_part
+from guards.core.lease_state import (
     Action,
     LastRun,
-    Ledger,
+    LeaseState,
+    RemediationRecord,
     State,
     pruned,
     refusals,
@@ -19,12 +19,12 @@ from guards.core.ledger import (
     with_act,
     withdrawn,
 )
-from guards.core.memory import Memory
-from guards.core.rollout.fold import advance
-from guards.kube.lease.ledger_annotations import annotations, ledger_of
+from guards.core.rollout.advance import advance
+from guards.core.run_state import RunState
+from guards.kube.lease.annotations import annotations, lease_state_of
 from tests.core.builders import NOON, WORKERS, down, old, parameters, pool, snapshot
 
-ACT = Act(
+ACT = RemediationRecord(
     action=Action.REBOOT,
     machine="w-1",
     uid="uid-w-1",
@@ -52,7 +52,7 @@ def seen(hours: float, generation: int = 1, *gone: str) -> object:
 def test_remediation_counts_against_the_budget_for_24_hours_or_the_same_generation(
     hours: float, generation: int, counts: bool
 ) -> None:
-    ledger = Ledger(acts=(replace(ACT, state=State.PROVEN),))
+    ledger = LeaseState(acts=(replace(ACT, state=State.PROVEN),))
     assert bool(spent(ledger, seen(hours, generation))) is counts  # type: ignore[arg-type]
 
 
@@ -72,12 +72,12 @@ def test_remediation_counts_against_the_budget_for_24_hours_or_the_same_generati
 def test_remediation_record_is_pruned_only_when_settled_old_and_no_longer_relevant(
     hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool
 ) -> None:
-    ledger = Ledger(acts=(replace(ACT, state=state),))
+    ledger = LeaseState(acts=(replace(ACT, state=state),))
     assert bool(pruned(ledger, seen(hours, generation, *gone), {f"uid-{name}" for name in gone}).acts) is kept  # type: ignore[arg-type]
 
 
 def test_same_remediation_action_cannot_be_recorded_twice_for_a_machine() -> None:
-    ledger = with_act(Ledger(), ACT)
+    ledger = with_act(LeaseState(), ACT)
     with pytest.raises(AssertionError, match="S-5"):
         with_act(ledger, replace(ACT, run="run-2"))
     assert with_act(ledger, replace(ACT, action=Action.DELETE)).acts[1].action is Action.DELETE
@@ -86,20 +86,20 @@ def test_same_remediation_action_cannot_be_recorded_twice_for_a_machine() -> Non
 def test_refused_actions_are_looked_up_per_machine() -> None:
     refused = [replace(ACT, uid=uid, state=State.REFUSED) for uid in ("uid-w-1", "uid-w-2")]
     done = replace(ACT, action=Action.DELETE, state=State.PROVEN)
-    assert refusals(Ledger(acts=(*refused, done)), "uid-w-1") == (refused[0],)
+    assert refusals(LeaseState(acts=(*refused, done)), "uid-w-1") == (refused[0],)
 
 
 def test_remediation_record_can_be_withdrawn_only_before_it_is_sent() -> None:
-    ledger = with_act(Ledger(), ACT)
+    ledger = with_act(LeaseState(), ACT)
     assert withdrawn(ledger, ACT).acts == ()
     with pytest.raises(AssertionError):
         withdrawn(ledger, replace(ACT, state=State.SENT))
 
 
 def test_lease_state_round_trips_through_annotations() -> None:
-    look = snapshot(down("w-1"), old("w-2"), old("w-3"))
-    memory = advance(Memory(started_at=NOON), look, parameters()).memory
-    ledger = Ledger(
+    poll = snapshot(down("w-1"), old("w-2"), old("w-3"))
+    memory = advance(RunState(started_at=NOON), poll, parameters()).memory
+    ledger = LeaseState(
         acts=(replace(ACT, state=State.PROVEN), replace(ACT, action=Action.DELETE, at=NOON + timedelta(hours=1))),
         outcome=LastRun("run-1", "capi-x", {"uid-workers": 1}, 3, "two machines are down", NOON),
         progress_run="run-1",
@@ -109,11 +109,11 @@ def test_lease_state_round_trips_through_annotations() -> None:
     written = {key: value for key, value in annotations(ledger).items() if value is not None}
     lease = {"kind": "Lease", "metadata": {"namespace": "default", "name": "capi-rollout-a", "annotations": written}}
     assert set(written) == {f"capi-rollout/{name}" for name in ("budget", "intent", "outcome", "progress")}
-    assert ledger_of(lease) == ledger
-    assert ledger_of({"kind": "Lease", "metadata": {}}) == Ledger()
+    assert lease_state_of(lease) == ledger
+    assert lease_state_of({"kind": "Lease", "metadata": {}}) == LeaseState()
 
 
 def test_settling_a_remediation_record_keeps_its_position() -> None:
-    ledger = with_act(with_act(Ledger(), ACT), replace(ACT, action=Action.DELETE))
+    ledger = with_act(with_act(LeaseState(), ACT), replace(ACT, action=Action.DELETE))
     after = settled(ledger, ACT, State.PROVEN)
     assert [act.state for act in after.acts] == [State.PROVEN, State.INTENDED]

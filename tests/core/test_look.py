@@ -4,18 +4,18 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.look import Look, allowed
-from guards.core.memory import Memory
+from guards.core.poll import Poll, allowed
+from guards.core.run_state import RunState
 from guards.parameters import SCOPES
 from tests.core.builders import CP, NOON, WORKERS, parameters, pool, snapshot
 
 
-def look(**told: str) -> Look:
-    return Look(snapshot(), Memory(started_at=NOON), parameters(**told))
+def make_poll(**told: str) -> Poll:
+    return Poll(snapshot(), RunState(started_at=NOON), parameters(**told))
 
 
 def test_each_scope_has_a_timeout_of_its_own() -> None:
-    asked = look(controlPlaneTimeout="45m", workersTimeout="60m")
+    asked = make_poll(controlPlaneTimeout="45m", workersTimeout="60m")
     assert asked.progress_timeout(CP) == timedelta(minutes=45)
     assert asked.progress_timeout(WORKERS) == timedelta(minutes=60)
 
@@ -23,6 +23,6 @@ def test_each_scope_has_a_timeout_of_its_own() -> None:
 @pytest.mark.parametrize(("members", "spared"), [(1, 1), (2, 1), (3, 1), (4, 1), (5, 2), (6, 2), (7, 3), (9, 4)])
 def test_control_plane_budget_is_capped_by_etcd_fault_tolerance(members: int, spared: int) -> None:
     pools = (pool(CP, replicas=members), pool(WORKERS, replicas=20))
-    asked = Look(snapshot(pools=pools), Memory(started_at=NOON), parameters(maxConcurrentUnavailable="4"))
+    asked = Poll(snapshot(pools=pools), RunState(started_at=NOON), parameters(maxConcurrentUnavailable="4"))
     assert allowed(asked, CP) == spared
     assert (allowed(asked, WORKERS), allowed(asked, *SCOPES)) == (4, 4)

@@ -6,9 +6,9 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.memory import Memory, Streak
 from guards.core.model import Machine, Ready, Snapshot
-from guards.core.rollout.fold import advance
+from guards.core.rollout.advance import advance
+from guards.core.run_state import RunState, Streak
 from tests.core.builders import (
     CLUSTER,
     CP,
@@ -25,10 +25,10 @@ from tests.core.builders import (
 )
 
 
-def taught(looks: Iterable[Snapshot], **known: object) -> Memory:
-    memory = replace(Memory(started_at=NOON), **known)  # type: ignore[arg-type]
-    for look in looks:
-        memory = advance(memory, look, parameters()).memory
+def taught(looks: Iterable[Snapshot], **known: object) -> RunState:
+    memory = replace(RunState(started_at=NOON), **known)  # type: ignore[arg-type]
+    for poll in looks:
+        memory = advance(memory, poll, parameters()).memory
     return memory
 
 
@@ -115,7 +115,7 @@ def test_cluster_and_pool_identities_are_pinned_at_the_first_poll() -> None:
 def test_machines_down_before_the_run_are_recorded_at_the_first_poll_with_connectivity() -> None:
     """A run may begin during an outage, when no machine's state is known."""
     dark = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
-    memory = advance(Memory(started_at=NOON), dark, parameters()).memory
+    memory = advance(RunState(started_at=NOON), dark, parameters()).memory
     assert memory.down_before == frozenset()
     ill = down("w-1")
     memory = advance(memory, snapshot(ill, machine("w-2"), machine("w-3"), at=after(30)), parameters()).memory

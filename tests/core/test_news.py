@@ -6,14 +6,14 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.ledger import Act, Action, State
-from guards.core.look import Look
-from guards.core.memory import Memory
+from guards.core.lease_state import Action, RemediationRecord, State
 from guards.core.model import Machine
-from guards.core.rollout.brake import pause_commands
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import decide
-from guards.core.rollout.fold import advance
-from guards.core.rollout.news import Event, Message, last_message, news
+from guards.core.rollout.messages.notifications import Event, Message, last_message, news
+from guards.core.rollout.rules.pause_commands import pause_commands
+from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Result, Verdict
 from guards.exits import Exit
 from guards.parameters import Scope
@@ -21,15 +21,17 @@ from tests.core.builders import NOON, after, deleting, old, parameters, snapshot
 from tests.messages import says
 
 ASKED = parameters(workflowNamespace="argo", workflowName="capi-x", workflowUid="uid-of-the-run")
-REBOOT = Act(Action.REBOOT, "w-1", "uid-w-1", NOON, "uid-of-the-run", "uid-workers", 1, State.SENT, why="it hangs")
+REBOOT = RemediationRecord(
+    Action.REBOOT, "w-1", "uid-w-1", NOON, "uid-of-the-run", "uid-workers", 1, State.SENT, why="it hangs"
+)
 
 
-def at(moment: datetime, *machines: Machine, memory: Memory | None = None) -> Look:
-    return advance(memory or Memory(started_at=NOON), snapshot(*machines, at=moment), ASKED)
+def at(moment: datetime, *machines: Machine, memory: RunState | None = None) -> Poll:
+    return advance(memory or RunState(started_at=NOON), snapshot(*machines, at=moment), ASKED)
 
 
-def told(look: Look, acts: Iterable[Act] = ()) -> list[Message]:
-    return list(news(look, decide(look, Scope.WORKERS), Scope.WORKERS, acts))
+def told(poll: Poll, acts: Iterable[RemediationRecord] = ()) -> list[Message]:
+    return list(news(poll, decide(poll, Scope.WORKERS), Scope.WORKERS, acts))
 
 
 def test_no_notification_is_sent_before_a_rollout_starts() -> None:
@@ -46,8 +48,8 @@ def test_start_notification_names_the_pool_cluster_and_run() -> None:
 def test_notification_id_is_stable_across_polls_and_differs_between_runs() -> None:
     first, later = told(at(NOON, old("w-1"))), told(at(after(60), old("w-1")))
     assert [each.id for each in first] == [each.id for each in later]
-    look = at(NOON, old("w-1"))
-    other = told(replace(look, parameters=ASKED.model_copy(update={"workflow_uid": "another"})))
+    poll = at(NOON, old("w-1"))
+    other = told(replace(poll, parameters=ASKED.model_copy(update={"workflow_uid": "another"})))
     assert other[0].id != first[0].id
 
 
@@ -81,12 +83,12 @@ def test_stall_after_a_new_milestone_gets_a_new_notification_id() -> None:
 
 
 def test_remediation_action_is_notified_once_after_sending_and_only_by_its_own_run() -> None:
-    look = at(NOON)
-    assert told(look, [replace(REBOOT, state=State.INTENDED), replace(REBOOT, run="another")]) == []
-    (message,) = told(look, [REBOOT])
+    poll = at(NOON)
+    assert told(poll, [replace(REBOOT, state=State.INTENDED), replace(REBOOT, run="another")]) == []
+    (message,) = told(poll, [REBOOT])
     assert message.event is Event.ACT
     assert says(message.text, "reboot of w-1", "12:00:00 UTC", "(sent)", "it hangs")
-    assert [each.id for each in told(look, [replace(REBOOT, state=State.PROVEN)])] == [message.id], "no second message"
+    assert [each.id for each in told(poll, [replace(REBOOT, state=State.PROVEN)])] == [message.id], "no second message"
 
 
 def test_failure_notification_keeps_the_reason_and_the_pause_commands() -> None:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from guards.core.look import Look
-from guards.core.rollout.news import waiting
+from guards.core.poll import Poll
+from guards.core.rollout.messages.notifications import waiting
 from guards.exits import Exit
 from tests.core.builders import CP, WORKERS, after, deleting, down, machine, old, parameters, snapshot
 from tests.core.looks import last, rules
@@ -32,7 +32,7 @@ def test_worker_violation_is_notified_at_once_and_fails_a_control_plane_run_at_i
     step = Step(parameters(scope="control-plane"), CP).see(seen)
     assert step.last.exit is None
     assert step.memory is not None
-    (message,) = waiting(Look(seen, step.memory, step.parameters), step.last, CP)
+    (message,) = waiting(Poll(seen, step.memory, step.parameters), step.last, CP)
     assert (message.urgent, "[G2]" in message.text) == (True, True)
     assert message.commands
     assert not any("taloscontrolplane" in command for command in message.commands)

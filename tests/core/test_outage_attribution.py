@@ -5,10 +5,15 @@ from datetime import datetime
 
 import pytest
 
-from guards.core.look import Look, is_available
-from guards.core.memory import Handover, Memory, Milestone, Rank, Streak
 from guards.core.model import Machine, Ready
-from guards.core.rollout.sight import counts_as_down, counts_as_ready, explained_by_outage, is_unreachable
+from guards.core.poll import Poll, is_available
+from guards.core.rollout.tracking.connectivity import (
+    counts_as_down,
+    counts_as_ready,
+    explained_by_outage,
+    is_unreachable,
+)
+from guards.core.run_state import Handover, Milestone, Rank, RunState, Streak
 from tests.core.builders import (
     CLUSTER,
     NOON,
@@ -25,14 +30,14 @@ from tests.core.builders import (
 from tests.core.test_memory_updates import taught
 
 UID = "uid-w-1"
-DARK = Memory(started_at=after(-900), outage_since=after(-60), good_at=after(-60))
+DARK = RunState(started_at=after(-900), outage_since=after(-60), good_at=after(-60))
 """The run state after the workload API has been unreachable for a minute."""
 WELL = replace(DARK, seen={UID: True})
 """The run state during the outage, in which this pod last saw w-1 available."""
 COMING_BACK = replace(DARK, sight=Streak(NOON, 1), unavailable=frozenset({UID}))
 
 
-def on_the_way(rank: Rank) -> Memory:
+def on_the_way(rank: Rank) -> RunState:
     """Return a run state in which connectivity is returning, and w-1 was starting at the last poll
     before the outage.
     """
@@ -54,7 +59,7 @@ def on_the_way(rank: Rank) -> Memory:
     ids=["stale", "no outage", "was ill", "seen to be ill", "deleting", "updating", "no node", "older conditions"],
 )
 def test_outage_excuses_only_a_previously_healthy_machine_whose_status_is_stale(
-    seen: Machine, memory: Memory, explained: bool
+    seen: Machine, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(seen, memory) is explained
 
@@ -84,7 +89,7 @@ def test_outage_excuses_a_handover_machine_until_its_ready_condition_changes(
     ids=["there at the last good look", "newer", "was ill", "the run began in the dark", "nobody knows any more"],
 )
 def test_restarted_pod_uses_the_last_poll_before_the_outage_to_excuse_machines(
-    created: datetime, memory: Memory, explained: bool
+    created: datetime, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(stale("w-1", created_at=created), memory) is explained
 
@@ -104,7 +109,7 @@ def test_restarted_pod_uses_the_last_poll_before_the_outage_to_excuse_machines(
     ids=["starting", "just made", "newer", "outdated", "was Ready", "unknown", "still dark", "seen to be ill"],
 )
 def test_machine_that_was_starting_is_excused_while_connectivity_returns(
-    seen: Machine, memory: Memory, explained: bool
+    seen: Machine, memory: RunState, explained: bool
 ) -> None:
     """Cluster API may have moved on because the machine is Ready, before its conditions are updated."""
     assert explained_by_outage(seen, memory) is explained
@@ -123,7 +128,7 @@ def test_machine_that_was_starting_is_excused_while_connectivity_returns(
     ids=["Ready", "not Ready", "stale and was Ready", "stale and was not", "unread", "unread and stale"],
 )
 def test_only_a_stale_machine_keeps_its_last_known_readiness(seen: Machine, was_ready: bool, ready: bool) -> None:
-    assert counts_as_ready(seen, Look(snapshot(seen), replace(WELL, seen={UID: was_ready}), parameters())) is ready
+    assert counts_as_ready(seen, Poll(snapshot(seen), replace(WELL, seen={UID: was_ready}), parameters())) is ready
 
 
 def test_unmet_condition_on_a_stale_machine_is_excused_by_the_outage() -> None:
@@ -144,9 +149,9 @@ def test_unmet_condition_on_a_stale_machine_is_excused_by_the_outage() -> None:
     ids=["well", "ill", "just out of sight", "out of sight with all others", "out of sight alone"],
 )
 def test_stale_machine_counts_as_down_only_after_a_minute_without_an_outage(
-    seen: Machine, memory: Memory, is_down: bool
+    seen: Machine, memory: RunState, is_down: bool
 ) -> None:
-    assert counts_as_down(seen, Look(snapshot(seen), memory, parameters())) is is_down
+    assert counts_as_down(seen, Poll(snapshot(seen), memory, parameters())) is is_down
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.model import Machine, Ready
-from guards.core.rollout.done import is_outdated, newest_transition, unfinished
+from guards.core.rollout.tracking.completion import is_outdated, newest_transition, unfinished
 from tests.core.builders import CP, LONG_AGO, NOON, WORKERS, after, deleting, down, machine, old, pool, snapshot, stale
 from tests.messages import says
 

@@ -5,12 +5,12 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.ledger import Ledger
-from guards.core.look import Look
-from guards.core.memory import Memory
+from guards.core.lease_state import LeaseState
 from guards.core.model import HealthCheck, Ready, Snapshot, Strategy
-from guards.core.rollout.fold import advance
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
 from guards.core.rollout.preflight import preflight, step_may_begin
+from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from tests.core.builders import (
@@ -33,8 +33,8 @@ from tests.messages import says
 
 def ask(seen: Snapshot, newer_run: str = "", **changes: object) -> Result:
     wanted = parameters(**changes)
-    look = advance(Memory(started_at=seen.taken_at), seen, wanted)
-    return preflight(look, Ledger(), newer_run or None, None)
+    poll = advance(RunState(started_at=seen.taken_at), seen, wanted)
+    return preflight(poll, LeaseState(), newer_run or None, None)
 
 
 OLD_CP = (old("cp-1"), old("cp-2"), old("cp-3"))
@@ -255,12 +255,13 @@ def test_last_replacement_of_a_rollout_is_supervised_until_stable() -> None:
     """Nothing is outdated and the last replacement is booting, so neither preflight nor a step may refuse."""
     seen = snapshot(starting("cp-4"), machine("cp-2"), machine("cp-3"), at=NOON)
     assert ask(seen).decision is Decision.ROLL
-    assert step_may_begin(Look(seen, Memory(started_at=seen.taken_at), parameters()), Ledger()) is None
+    assert step_may_begin(Poll(seen, RunState(started_at=seen.taken_at), parameters()), LeaseState()) is None
 
 
 def test_step_refuses_the_same_configurations_as_preflight() -> None:
     ending = step_may_begin(
-        Look(snapshot(*OLD_CP, cluster=replace(CLUSTER, paused=True)), Memory(started_at=NOON), parameters()), Ledger()
+        Poll(snapshot(*OLD_CP, cluster=replace(CLUSTER, paused=True)), RunState(started_at=NOON), parameters()),
+        LeaseState(),
     )
     assert ending is not None
     assert ending.exit is Exit.REFUSED

@@ -3,11 +3,11 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.model import HealthCheck, Snapshot
-from guards.core.rollout.fold import advance
-from guards.core.rollout.remarks import remarks
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.rollout.messages.remarks import remarks
+from guards.core.run_state import RunState
 from tests.core.builders import (
     CLUSTER,
     CP,
@@ -22,16 +22,16 @@ from tests.core.builders import (
     pool,
     snapshot,
 )
-from tests.core.outages import NAMES, look
+from tests.core.outages import NAMES, make_poll
 from tests.messages import says
 
 
 def said(*looks: Snapshot, **told: object) -> list[str]:
     """Return the remarks reported at the last of these polls."""
-    wanted, memory = parameters(**told), Memory(started_at=looks[0].taken_at)
+    wanted, memory = parameters(**told), RunState(started_at=looks[0].taken_at)
     for each in looks:
         memory = advance(memory, each, wanted).memory
-    return [str(finding) for finding in remarks(Look(looks[-1], memory, wanted))]
+    return [str(finding) for finding in remarks(Poll(looks[-1], memory, wanted))]
 
 
 def test_healthy_or_ordinarily_changing_cluster_produces_no_remarks() -> None:
@@ -48,18 +48,18 @@ def test_g3_handover_remark_names_both_machines_and_the_deadline() -> None:
 
 
 def test_g4_api_outage_remark_gives_the_cause_start_and_deadline() -> None:
-    seen, away, deadline = look(0), look(30, NAMES), ("[G4]", "since 12:00:30", "until 12:10:30")
+    seen, away, deadline = make_poll(0), make_poll(30, NAMES), ("[G4]", "since 12:00:30", "until 12:10:30")
     assert says(said(seen, away)[-1], "unreachable", "ConnectionDown", *deadline)
-    assert says(said(seen, look(30, NAMES, probe=False))[-1], "connection refused", *deadline)
-    assert says(said(seen, away, look(40))[-1], "reachable again", *deadline)
-    control_plane, workers = said(seen, away, look(95, NAMES))[:2]
+    assert says(said(seen, make_poll(30, NAMES, probe=False))[-1], "connection refused", *deadline)
+    assert says(said(seen, away, make_poll(40))[-1], "reachable again", *deadline)
+    control_plane, workers = said(seen, away, make_poll(95, NAMES))[:2]
     assert says(control_plane, "[G4]", "cp-1, cp-2, cp-3")
     assert says(workers, "[G4]", "w-1, w-2, w-3")
 
 
 def test_g4_remark_names_machines_with_conditions_of_an_older_cluster_api() -> None:
-    seen = look(30, w_1={"unread": True}, w_2={"unread": True})
-    assert says(said(look(0), seen)[-1], "[G4]", "w-1, w-2", "older Cluster API")
+    seen = make_poll(30, w_1={"unread": True}, w_2={"unread": True})
+    assert says(said(make_poll(0), seen)[-1], "[G4]", "w-1, w-2", "older Cluster API")
 
 
 def test_clock_jump_is_reported_until_the_clock_is_stable_again() -> None:

@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.lasting import lasting_part
-from guards.core.ledger import Ledger
-from guards.core.memory import acted
+from guards.core.checkpoint import lasting_part
+from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, MachineSet, Snapshot
+from guards.core.run_state import acted
 from guards.exits import Exit
-from guards.kube.lease.ledger_annotations import annotations, ledger_of
+from guards.kube.lease.annotations import annotations, lease_state_of
 from tests.core.builders import CP, WORKERS, after, deleting, machine, old, pool, snapshot, starting
 from tests.core.outages import Step
 
@@ -40,9 +40,11 @@ def times_out_at(polls: Iterable[Snapshot], *, restarts: bool = False, step: Ste
         if restarts:
             assert step.memory is not None
             stored = {
-                key: value for key, value in annotations(Ledger(progress=lasting_part(step.memory))).items() if value
+                key: value
+                for key, value in annotations(LeaseState(progress=lasting_part(step.memory))).items()
+                if value
             }
-            step.memory = ledger_of({"kind": "Lease", "metadata": {"annotations": stored}}).progress
+            step.memory = lease_state_of({"kind": "Lease", "metadata": {"annotations": stored}}).progress
             step.restart(second + 10)
     return None
 

@@ -1,9 +1,9 @@
 """The counter of replaced machines."""
 
-from guards.core.lasting import lasting_part
-from guards.core.memory import Memory
+from guards.core.checkpoint import lasting_part
 from guards.core.model import Machine
-from guards.core.rollout.fold import advance
+from guards.core.rollout.advance import advance
+from guards.core.run_state import RunState
 from tests.core.builders import (
     CP,
     NOON,
@@ -20,7 +20,7 @@ from tests.core.builders import (
 )
 
 
-def poll(memory: Memory, *machines: Machine, replicas: int = 3) -> Memory:
+def make_poll(memory: RunState, *machines: Machine, replicas: int = 3) -> RunState:
     seen = snapshot(*machines, at=after(60), pools=(pool(CP), pool(WORKERS, replicas=replicas)))
     return advance(memory, seen, parameters()).memory
 
@@ -30,28 +30,28 @@ def new(name: str, second: int = 10) -> Machine:
 
 
 def test_a_replacement_that_was_starting_before_the_run_counts_once_it_is_ready() -> None:
-    first = poll(Memory(NOON), starting("w-4", after(-60)), old("w-2"), old("w-3"))
+    first = make_poll(RunState(NOON), starting("w-4", after(-60)), old("w-2"), old("w-3"))
     assert first.replaced == 0
-    assert poll(lasting_part(first), new("w-4", -60), new("w-5"), new("w-6")).replaced == 3
+    assert make_poll(lasting_part(first), new("w-4", -60), new("w-5"), new("w-6")).replaced == 3
 
 
 def test_a_replacement_that_was_ready_before_the_run_does_not_count() -> None:
-    first = poll(Memory(NOON), new("w-4", -60), old("w-2"), old("w-3"))
-    assert poll(first, new("w-4", -60), new("w-5"), new("w-6")).replaced == 2
+    first = make_poll(RunState(NOON), new("w-4", -60), old("w-2"), old("w-3"))
+    assert make_poll(first, new("w-4", -60), new("w-5"), new("w-6")).replaced == 2
 
 
 def test_recovered_machine_is_not_counted_as_a_replacement() -> None:
-    first = poll(Memory(NOON), down("w-1"), stale("w-2", created_at=after(-60)), old("w-3"))
-    assert poll(first, machine("w-1"), new("w-2", -60), old("w-3")).replaced == 0
+    first = make_poll(RunState(NOON), down("w-1"), stale("w-2", created_at=after(-60)), old("w-3"))
+    assert make_poll(first, machine("w-1"), new("w-2", -60), old("w-3")).replaced == 0
 
 
 def test_scale_up_is_not_counted_as_a_replacement() -> None:
-    first = poll(Memory(NOON), old("w-1"), old("w-2"), old("w-3"))
-    grown = poll(first, old("w-1"), old("w-2"), old("w-3"), new("w-4"), replicas=4)
+    first = make_poll(RunState(NOON), old("w-1"), old("w-2"), old("w-3"))
+    grown = make_poll(first, old("w-1"), old("w-2"), old("w-3"), new("w-4"), replicas=4)
     assert grown.replaced == 0
-    assert poll(grown, *(new(f"w-{number}") for number in range(4, 8)), replicas=4).replaced == 3
+    assert make_poll(grown, *(new(f"w-{number}") for number in range(4, 8)), replicas=4).replaced == 3
 
 
 def test_an_outage_does_not_lower_the_count() -> None:
-    first = poll(Memory(NOON), new("w-4"), old("w-2"), old("w-3"))
-    assert poll(first, stale("w-4", created_at=after(10)), old("w-2"), old("w-3")).replaced == 1
+    first = make_poll(RunState(NOON), new("w-4"), old("w-2"), old("w-3"))
+    assert make_poll(first, stale("w-4", created_at=after(10)), old("w-2"), old("w-3")).replaced == 1

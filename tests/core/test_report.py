@@ -2,10 +2,10 @@
 
 import pytest
 
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.model import Ready
-from guards.core.rollout.report import lines, progress
+from guards.core.poll import Poll
+from guards.core.rollout.messages.log_lines import lines, progress
+from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
 from tests.core.builders import NOON, deleting, down, machine, old, parameters, snapshot
@@ -38,7 +38,7 @@ def test_final_status_message_is_not_part_of_the_poll_lines() -> None:
 )
 def test_progress_counts_machines_that_are_up_to_date_and_ready(machines: tuple, through: int) -> None:  # type: ignore[type-arg]
     def through_of(scope: str) -> tuple[int, int]:
-        return progress(Look(snapshot(*machines), Memory(started_at=NOON), parameters(scope=scope)))
+        return progress(Poll(snapshot(*machines), RunState(started_at=NOON), parameters(scope=scope)))
 
     assert through_of("workers") == (through, 3)
     assert through_of("control-plane") == (3, 3)

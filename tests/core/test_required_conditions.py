@@ -2,10 +2,10 @@
 
 import pytest
 
-from guards.core.memory import Memory
+from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import decide
-from guards.core.rollout.fold import advance
-from guards.core.rollout.remarks import remarks
+from guards.core.rollout.messages.remarks import remarks
+from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
 from guards.kube.capi.rows import machine_row
@@ -37,18 +37,18 @@ def test_an_unknown_scope_is_rejected_and_not_ignored(value: str) -> None:
 
 def test_a_budget_violation_names_the_condition() -> None:
     machines = machine("w-1", unmet=UNMET), machine("w-2", unmet=UNMET), machine("w-3")
-    memory = Memory(started_at=NOON)
+    memory = RunState(started_at=NOON)
     for seconds in (0, 15, 30):
-        look = advance(memory, snapshot(*machines, at=after(seconds)), parameters())
-        memory = look.memory
-    verdict = decide(look, WORKERS)
+        poll = advance(memory, snapshot(*machines, at=after(seconds)), parameters())
+        memory = poll.memory
+    verdict = decide(poll, WORKERS)
     assert verdict.exit is Exit.REFUSED
     assert all(part in verdict.sentence for part in ("[G5]", "w-1, w-2", UNMET[0]))
 
 
 def test_budget_violation_message_includes_why_machines_are_not_ready() -> None:
     machines = down("w-1", cause="no network plugin"), down("w-2"), machine("w-3")
-    verdict = decide(advance(Memory(started_at=NOON), snapshot(*machines), parameters()), WORKERS)
+    verdict = decide(advance(RunState(started_at=NOON), snapshot(*machines), parameters()), WORKERS)
     assert all(part in verdict.sentence for part in ("[G2]", "w-1: no network plugin"))
 
 
@@ -57,6 +57,6 @@ def test_workers_run_reports_an_unmet_control_plane_condition_only_in_enforce_mo
     enforce: str, reported: bool
 ) -> None:
     seen = snapshot(machine("cp-1", unmet=UNMET), machine("cp-2"), machine("cp-3"))
-    look = advance(Memory(started_at=NOON), seen, parameters(scope="workers", enforce=enforce))
-    found = [each.text for each in remarks(look) if each.rule == "required-condition"]
+    poll = advance(RunState(started_at=NOON), seen, parameters(scope="workers", enforce=enforce))
+    found = [each.text for each in remarks(poll) if each.rule == "required-condition"]
     assert any("cp-1" in text and UNMET[0] in text for text in found) is reported

@@ -5,11 +5,11 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.ledger import Pace
-from guards.core.look import Look
-from guards.core.memory import Memory
-from guards.core.rollout.fold import advance
-from guards.core.rollout.pace import learnt, pace
+from guards.core.lease_state import Pace
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.rollout.tracking.timings import learnt, pace
+from guards.core.run_state import RunState
 from tests.core.builders import NOON, after, down, machine, parameters, snapshot
 
 
@@ -25,7 +25,7 @@ def test_implausibly_short_or_long_replacement_intervals_are_ignored(
     assert found.starting == (timedelta(seconds=starts_in) or None)
 
 
-def three(second: int, memory: Memory) -> Look:
+def three(second: int, memory: RunState) -> Poll:
     """Return a poll of three workers, the second created exactly at the run's start by a server
     clock a minute ahead.
     """
@@ -36,11 +36,11 @@ def three(second: int, memory: Memory) -> Look:
 
 def test_replacement_pace_is_learned_only_from_machines_created_in_this_run() -> None:
     usual = Pace(timedelta(minutes=5), timedelta(seconds=10), 2)
-    assert learnt({}, three(400, Memory(started_at=NOON))) == {"MachineDeployment homelab-workers": usual}
+    assert learnt({}, three(400, RunState(started_at=NOON))) == {"MachineDeployment homelab-workers": usual}
 
 
 def test_new_machines_count_once_ready_and_peak_unavailability_is_kept() -> None:
-    first = advance(Memory(started_at=NOON), snapshot(down("w-1", created_at=NOON), down("w-2")), parameters()).memory
+    first = advance(RunState(started_at=NOON), snapshot(down("w-1", created_at=NOON), down("w-2")), parameters()).memory
     assert (first.replaced, first.most_down) == (0, 2)
     later = three(400, first).memory
     assert (later.replaced, later.most_down) == (2, 2)

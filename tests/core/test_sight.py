@@ -45,11 +45,11 @@ def test_failed_connection_probe_alone_counts_as_an_outage() -> None:
 
 
 def test_single_stale_machine_keeps_its_last_state_for_60_seconds() -> None:
-    def look(second: int) -> Snapshot:
+    def poll(second: int) -> Snapshot:
         return snapshot(deleting("w-1"), stale("w-2"), old("w-3"), at=after(second))
 
     before = snapshot(machine("w-1"), machine("w-2"), old("w-3"))
-    verdicts = watch([before, look(30), look(90), look(91)], parameters(), WORKERS)
+    verdicts = watch([before, poll(30), poll(90), poll(91)], parameters(), WORKERS)
     assert [v.exit for v in verdicts] == [None, None, None, Exit.REFUSED]
 
 

@@ -5,35 +5,35 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.look import Look
-from guards.core.memory import Memory, acted
 from guards.core.model import Machine, Ready
-from guards.core.rollout.fold import advance
-from guards.core.rollout.news import waiting
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.rollout.messages.notifications import waiting
+from guards.core.run_state import RunState, acted
 from guards.core.verdict import Verdict
 from guards.parameters import Scope
 from tests.core.builders import CP, NOON, WORKERS, after, deleting, down, machine, old, parameters, pool, snapshot
-from workflows.status.pace import Delay, delay
+from workflows.live.progress import Delay, delay
 
 POOLS = pool(CP), pool(WORKERS, min_ready=timedelta(minutes=40))
 SETTLING = machine("w-1", ready_since=NOON, available=Ready.FALSE)
 
 
-def at(minutes: int, *machines: Machine, **asked: str) -> Look:
+def at(minutes: int, *machines: Machine, **asked: str) -> Poll:
     """Return a poll of a run that began at noon and has seen no milestone since. stuckAfter is 30 minutes."""
-    first = advance(Memory(started_at=NOON), snapshot(*machines, pools=POOLS), parameters(**asked))
+    first = advance(RunState(started_at=NOON), snapshot(*machines, pools=POOLS), parameters(**asked))
     return advance(first.memory, snapshot(*machines, pools=POOLS, at=after(60 * minutes)), first.parameters)
 
 
-def pages(look: Look, scope: Scope = WORKERS) -> bool:
-    return any(message.urgent for message in waiting(look, Verdict(None, ""), scope))
+def pages(poll: Poll, scope: Scope = WORKERS) -> bool:
+    return any(message.urgent for message in waiting(poll, Verdict(None, ""), scope))
 
 
 @pytest.mark.parametrize(("minutes", "stalled"), [(30, False), (41, False), (69, False), (71, True)])
 def test_stuck_after_counts_from_the_end_of_min_ready_seconds(minutes: int, stalled: bool) -> None:
-    look = at(minutes, SETTLING, old("w-2"), old("w-3"))
-    assert pages(look) is stalled
-    assert (delay(SETTLING, look, None) is Delay.STALLED) is stalled
+    poll = at(minutes, SETTLING, old("w-2"), old("w-3"))
+    assert pages(poll) is stalled
+    assert (delay(SETTLING, poll, None) is Delay.STALLED) is stalled
 
 
 @pytest.mark.parametrize("stuck", [down("w-2"), deleting("w-2")], ids=["not-ready", "deleting"])
@@ -55,8 +55,8 @@ def test_flapping_machine_does_not_postpone_the_stall_alert_indefinitely() -> No
 
 @pytest.mark.parametrize(("moved", "paged"), [(40, False), (10, True)])
 def test_workers_are_not_stalled_while_the_control_plane_makes_progress(moved: int, paged: bool) -> None:
-    look = at(45, old("w-1"), old("w-2"), scope="workers")
-    assert pages(replace(look, memory=acted(look.memory, CP, after(60 * moved), "cp-1 Ready"))) is paged
+    poll = at(45, old("w-1"), old("w-2"), scope="workers")
+    assert pages(replace(poll, memory=acted(poll.memory, CP, after(60 * moved), "cp-1 Ready"))) is paged
 
 
 @pytest.mark.parametrize(

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.look import Look
-from guards.core.memory import Memory, Milestone, Progress, Rank
 from guards.core.model import Ready, Snapshot, Strategy
-from guards.core.rollout.brake import moving, pause_commands
-from guards.core.rollout.fold import advance
-from guards.core.rollout.midrun import changed, refusal
-from guards.core.rollout.milestones import note_milestones, rank
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.rollout.rules.pause_commands import moving, pause_commands
+from guards.core.rollout.rules.spec_changes import changed, refusal
+from guards.core.rollout.tracking.milestones import note_milestones, rank
+from guards.core.run_state import Milestone, Progress, Rank, RunState
 from guards.core.verdict import Verdict
 from tests.core.builders import (
     CLUSTER,
@@ -50,7 +50,7 @@ def test_paused_pool_does_not_count_as_being_rolled_out() -> None:
 def found(seen: Snapshot, **told: object) -> list[str]:
     """Return the findings that end a run which began with a healthy cluster and now sees this snapshot."""
     wanted = parameters(**told)
-    began = advance(Memory(started_at=NOON), snapshot(), wanted).memory
+    began = advance(RunState(started_at=NOON), snapshot(), wanted).memory
     return [str(each) for each in changed(advance(began, replace(seen, taken_at=after(9)), wanted))]
 
 
@@ -88,10 +88,10 @@ def test_new_spec_is_validated_as_in_preflight_except_for_pauses() -> None:
 def test_final_message_has_pause_commands_only_if_a_rollout_must_be_stopped() -> None:
     rolling = snapshot(old("w-1"), machine("w-2"), machine("w-3"))
     wanted = parameters()
-    began = advance(Memory(started_at=NOON), rolling, wanted).memory
+    began = advance(RunState(started_at=NOON), rolling, wanted).memory
 
     def last_word(seen: Snapshot) -> Verdict:
-        return refusal(list(changed(Look(seen, began, wanted))), seen)
+        return refusal(list(changed(Poll(seen, began, wanted))), seen)
 
     scaled = pool(WORKERS, replicas=4)
     assert not last_word(replace(rolling, pools=(pool(CP), scaled))).commands
@@ -113,7 +113,7 @@ def test_machine_rank_increases_from_creation_to_deletion() -> None:
 
 
 def test_milestones_are_recorded_per_scope_and_kept_when_a_machine_flaps() -> None:
-    memory = Memory(started_at=NOON)
+    memory = RunState(started_at=NOON)
     for second, seen in enumerate(
         (
             (machine("w-1"), down("w-2"), old("cp-1")),
@@ -121,8 +121,8 @@ def test_milestones_are_recorded_per_scope_and_kept_when_a_machine_flaps() -> No
             (machine("w-1"), machine("w-2"), starting("cp-4")),
         )
     ):
-        look = Look(replace(snapshot(), machines=seen, taken_at=after(second)), memory, parameters())
-        memory = note_milestones(look)
+        poll = Poll(replace(snapshot(), machines=seen, taken_at=after(second)), memory, parameters())
+        memory = note_milestones(poll)
         memory = replace(memory, looked_at=after(second))
     assert memory.milestones["uid-w-1"] == Milestone("w-1", WORKERS, Rank.READY, NOON)
     assert [(each.at, each.what) for each in (memory.progress[CP], memory.progress[WORKERS])] == [
@@ -134,9 +134,9 @@ def test_milestones_are_recorded_per_scope_and_kept_when_a_machine_flaps() -> No
 def test_restarted_pod_does_not_count_already_ready_machines_as_progress() -> None:
     """The Lease stores milestones only for machines that are not Ready."""
     known = Progress(after(-600), "w-3 Ready")
-    resumed = Memory(started_at=after(-900), progress={CP: known, WORKERS: known})
+    resumed = RunState(started_at=after(-900), progress={CP: known, WORKERS: known})
     seen = snapshot(down("w-1"), machine("w-2"), machine("w-3"))
-    found = note_milestones(Look(seen, resumed, parameters())).progress
+    found = note_milestones(Poll(seen, resumed, parameters())).progress
     assert found == {CP: known, WORKERS: Progress(NOON, "w-1 has a node")}
-    later = note_milestones(Look(seen, replace(resumed, looked_at=after(-9)), parameters())).progress
+    later = note_milestones(Poll(seen, replace(resumed, looked_at=after(-9)), parameters())).progress
     assert later[CP] == Progress(NOON, "cp-1 Ready, cp-2 Ready, cp-3 Ready")

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.ledger import Ledger
-from guards.core.look import Look
-from guards.core.memory import Memory
+from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
-from guards.core.rollout.fold import advance
-from guards.core.rollout.pins import pin
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
 from guards.core.rollout.preflight import preflight, refused_too_soon, step_may_begin
+from guards.core.rollout.tracking.pools import pin
+from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
 from tests.core.builders import (
@@ -29,23 +29,23 @@ from tests.core.builders import (
     starting,
 )
 
-NO_RECORD = Ledger()
+NO_RECORD = LeaseState()
 
 
-def polled(seen: Snapshot, **asked: str) -> Look:
-    return advance(Memory(started_at=NOON), seen, parameters(**asked))
+def polled(seen: Snapshot, **asked: str) -> Poll:
+    return advance(RunState(started_at=NOON), seen, parameters(**asked))
 
 
-def outcome(seen: Snapshot, ledger: Ledger = NO_RECORD, newer: str | None = None, **asked: str) -> str:
+def outcome(seen: Snapshot, ledger: LeaseState = NO_RECORD, newer: str | None = None, **asked: str) -> str:
     """Return the decision, or "waits" if preflight would poll again before it fails."""
-    look = polled(seen, **asked)
-    result = preflight(look, ledger, newer, None)
+    poll = polled(seen, **asked)
+    result = preflight(poll, ledger, newer, None)
     assert (result.exit is Exit.REFUSED) is (result.decision in (Decision.UNHEALTHY, Decision.REFUSED))
-    return "waits" if result.exit and refused_too_soon(look, ledger) else str(result.decision)
+    return "waits" if result.exit and refused_too_soon(poll, ledger) else str(result.decision)
 
 
-def last_run_saw(*pools: Pool) -> Ledger:
-    return Ledger(progress=Memory(started_at=after(-3000), pinned={each.uid: pin(each) for each in pools}))
+def last_run_saw(*pools: Pool) -> LeaseState:
+    return LeaseState(progress=RunState(started_at=after(-3000), pinned={each.uid: pin(each) for each in pools}))
 
 
 def workers(available: int, new: int, name: str = "homelab-workers") -> list[Machine]:

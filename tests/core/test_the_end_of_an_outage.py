@@ -8,18 +8,18 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from guards.core.lasting import lasting_part
-from guards.core.ledger import Ledger
-from guards.core.memory import Memory
+from guards.core.checkpoint import lasting_part
+from guards.core.lease_state import LeaseState
 from guards.core.model import Ready
-from guards.core.rollout.fold import advance
+from guards.core.rollout.advance import advance
 from guards.core.rollout.preflight import preflight
+from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
-from guards.kube.lease.ledger_annotations import annotations, ledger_of
+from guards.kube.lease.annotations import annotations, lease_state_of
 from guards.parameters import SCOPES, Scope
 from tests.core.builders import CP, WORKERS, after, deleting, machine, parameters, snapshot
-from tests.core.outages import NAMES, Step, cluster, look
+from tests.core.outages import NAMES, Step, cluster, make_poll
 
 FALSE = {"ready": Ready.FALSE, "ready_reason": "NotReady", "stale": False, "connection_down": False}
 NEW = {"uid": "uid-new", "created_at": after(35)}
@@ -31,10 +31,10 @@ def one_by_one(order: tuple[str, ...], probe_at: int) -> Step:
     """Simulate an outage from 30 s to 300 s, after which one machine a second recovers; the probe
     does at `probe_at`.
     """
-    step = Step().see(look(0), *(look(s, NAMES, probe=s < 80) for s in (30, 60, 100, 200, 300)))
+    step = Step().see(make_poll(0), *(make_poll(s, NAMES, probe=s < 80) for s in (30, 60, 100, 200, 300)))
     for number in range(len(order) + 1):
-        step.see(look(301 + number, order[number:], probe=301 + number >= probe_at))
-    return step.see(*(look(s) for s in (320, 340, 367, 420)))
+        step.see(make_poll(301 + number, order[number:], probe=301 + number >= probe_at))
+    return step.see(*(make_poll(s) for s in (320, 340, 367, 420)))
 
 
 @pytest.mark.thorough
@@ -49,59 +49,65 @@ def test_run_survives_machines_recovering_from_an_outage_in_any_order(scope: tup
 
 
 def test_last_machines_may_stay_stale_for_a_minute_after_the_outage() -> None:
-    rest = [look(s, NAMES[4:]) for s in (310, 330, 350, 359)]
-    step = Step().see(look(0), look(30, NAMES), look(299, NAMES), look(300, NAMES[4:]), *rest, look(360))
+    rest = [make_poll(s, NAMES[4:]) for s in (310, 330, 350, 359)]
+    step = Step().see(
+        make_poll(0), make_poll(30, NAMES), make_poll(299, NAMES), make_poll(300, NAMES[4:]), *rest, make_poll(360)
+    )
     assert set(step.exits) == {None}
 
 
 def test_machines_still_stale_a_minute_after_the_outage_count_as_down() -> None:
     """Two stale workers fail the run; one would be within the budget."""
-    sight = [look(s, NAMES[4:]) for s in (300, 330, 361)]
-    step = Step(scope=WORKERS).see(look(0), look(30, NAMES), *sight)
+    sight = [make_poll(s, NAMES[4:]) for s in (300, 330, 361)]
+    step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES), *sight)
     assert step.exits == [None, None, None, None, Exit.REFUSED]
     assert "w-2" in step.last.sentence
-    alone = Step(scope=WORKERS).see(look(0), look(30, NAMES), *(look(s, NAMES[5:]) for s in (300, 330, 361)))
+    alone = Step(scope=WORKERS).see(
+        make_poll(0), make_poll(30, NAMES), *(make_poll(s, NAMES[5:]) for s in (300, 330, 361))
+    )
     assert alone.last.exit is None
 
 
 def test_machine_that_was_stale_before_the_outage_is_not_excused_by_it() -> None:
-    step = Step(scope=WORKERS).see(look(0), *(look(s, ("w-2",)) for s in (10, 40, 71, 100)), look(110, NAMES))
+    step = Step(scope=WORKERS).see(
+        make_poll(0), *(make_poll(s, ("w-2",)) for s in (10, 40, 71, 100)), make_poll(110, NAMES)
+    )
     assert set(step.exits) == {None}, "one is within the budget"
-    assert step.see(look(120, NAMES, probe=False, w_3=FALSE)).last.exit is Exit.REFUSED
+    assert step.see(make_poll(120, NAMES, probe=False, w_3=FALSE)).last.exit is Exit.REFUSED
 
 
 @pytest.mark.parametrize("dark", [("cp-3",), ("cp-2", "cp-3", "w-3")])
 def test_machine_reported_not_ready_is_no_longer_excused_by_the_outage(dark: tuple[str, ...]) -> None:
-    before = [look(0), look(30, NAMES), look(120, NAMES)]
-    one = Step().see(*before, look(150, dark, w_1=FALSE))
+    before = [make_poll(0), make_poll(30, NAMES), make_poll(120, NAMES)]
+    one = Step().see(*before, make_poll(150, dark, w_1=FALSE))
     assert one.last.exit is None
-    two = Step().see(*before, look(150, dark, w_1=FALSE, w_2=FALSE))
+    two = Step().see(*before, make_poll(150, dark, w_1=FALSE, w_2=FALSE))
     assert two.last.exit is Exit.REFUSED
     again = Step().see(
         *before,
-        look(150, w_1=FALSE),
-        look(155, ("w-1", "w-2")),
-        look(160, ("w-1", "w-2")),
-        look(161, ("w-1",), w_2=FALSE),
+        make_poll(150, w_1=FALSE),
+        make_poll(155, ("w-1", "w-2")),
+        make_poll(160, ("w-1", "w-2")),
+        make_poll(161, ("w-1",), w_2=FALSE),
     )
     assert again.last.exit is Exit.REFUSED, "w-1 was seen to be down, and is in the dark again"
 
 
 def test_new_machine_that_reuses_a_name_is_not_excused_by_the_outage() -> None:
-    step = Step(scope=WORKERS).see(look(0), look(30, NAMES), look(60, NAMES, w_2=NEW))
+    step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES), make_poll(60, NAMES, w_2=NEW))
     assert step.last.exit is None, "one is within the budget"
-    step = Step(scope=WORKERS).see(look(0), look(30, NAMES), look(60, NAMES, w_2=NEW, w_3=NEWER))
+    step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES), make_poll(60, NAMES, w_2=NEW, w_3=NEWER))
     assert step.last.exit is Exit.REFUSED
 
 
 def test_machine_down_before_the_outage_still_counts_as_down_during_it() -> None:
-    step = Step(scope=WORKERS).see(look(0, w_2=FALSE), look(30, NAMES), look(40, NAMES, w_3=NEW))
+    step = Step(scope=WORKERS).see(make_poll(0, w_2=FALSE), make_poll(30, NAMES), make_poll(40, NAMES, w_3=NEW))
     assert step.exits == [None, None, Exit.REFUSED]
 
 
 def test_two_deletions_violate_the_budget_during_an_outage() -> None:
     gone = {"deleting_since": after(20)}
-    step = Step(scope=WORKERS).see(look(0), look(30, NAMES, w_2=gone, w_3=gone))
+    step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES, w_2=gone, w_3=gone))
     assert step.last.exit is Exit.REFUSED
 
 
@@ -110,29 +116,48 @@ def test_two_deletions_violate_the_budget_during_an_outage() -> None:
 
 def test_second_outage_within_a_minute_shares_the_ten_minute_timeout() -> None:
     step = Step().see(
-        look(0), look(30, NAMES), look(500, NAMES), look(510), look(560), look(565, NAMES), look(629, NAMES)
+        make_poll(0),
+        make_poll(30, NAMES),
+        make_poll(500, NAMES),
+        make_poll(510),
+        make_poll(560),
+        make_poll(565, NAMES),
+        make_poll(629, NAMES),
     )
     assert set(step.exits) == {None}
-    assert step.see(look(630, NAMES)).last.exit is Exit.TIMED_OUT
+    assert step.see(make_poll(630, NAMES)).last.exit is Exit.TIMED_OUT
 
 
 def test_second_outage_after_a_minute_gets_a_new_ten_minute_timeout() -> None:
-    step = Step().see(look(0), look(30, NAMES), look(500, NAMES), look(510), look(540), look(570), look(571, NAMES))
-    assert step.see(look(630, NAMES), look(1170, NAMES)).last.exit is None
-    assert step.see(look(1171, NAMES)).last.exit is Exit.TIMED_OUT
+    step = Step().see(
+        make_poll(0),
+        make_poll(30, NAMES),
+        make_poll(500, NAMES),
+        make_poll(510),
+        make_poll(540),
+        make_poll(570),
+        make_poll(571, NAMES),
+    )
+    assert step.see(make_poll(630, NAMES), make_poll(1170, NAMES)).last.exit is None
+    assert step.see(make_poll(1171, NAMES)).last.exit is Exit.TIMED_OUT
 
 
 def test_outage_timeout_keeps_counting_across_pod_restarts() -> None:
-    step = Step().see(look(0), look(30, NAMES), look(200, NAMES)).restart(210).see(look(210, NAMES), look(400, NAMES))
-    step.restart(410).see(look(410, NAMES), look(629, NAMES))
+    step = (
+        Step()
+        .see(make_poll(0), make_poll(30, NAMES), make_poll(200, NAMES))
+        .restart(210)
+        .see(make_poll(210, NAMES), make_poll(400, NAMES))
+    )
+    step.restart(410).see(make_poll(410, NAMES), make_poll(629, NAMES))
     assert set(step.exits) == {None}
-    assert step.see(look(630, NAMES)).last.exit is Exit.TIMED_OUT
+    assert step.see(make_poll(630, NAMES)).last.exit is Exit.TIMED_OUT
 
 
 @pytest.mark.parametrize("back", [[631], [600, 635], [580, 600, 631]], ids=str)
 def test_outage_does_not_time_out_at_a_poll_with_full_connectivity(back: list[int]) -> None:
     """The management API may be down too, so the next poll during an outage can come minutes later."""
-    step = Step().see(look(0), look(30, NAMES), look(300, NAMES), *(look(s) for s in back))
+    step = Step().see(make_poll(0), make_poll(30, NAMES), make_poll(300, NAMES), *(make_poll(s) for s in back))
     assert set(step.exits) == {None}, step.last.sentence
 
 
@@ -141,30 +166,32 @@ def test_outage_does_not_time_out_at_a_poll_with_full_connectivity(back: list[in
 
 @pytest.mark.parametrize("scope", SCOPES)
 def test_pod_restarted_during_an_outage_remembers_which_machines_were_healthy(scope: Scope) -> None:
-    step = Step(scope=scope).see(look(0), look(30, NAMES), look(60, NAMES)).restart(70)
-    step.see(look(70, NAMES), look(90, NAMES[1:]), look(95, NAMES[3:]), look(100), look(165))
+    step = Step(scope=scope).see(make_poll(0), make_poll(30, NAMES), make_poll(60, NAMES)).restart(70)
+    step.see(make_poll(70, NAMES), make_poll(90, NAMES[1:]), make_poll(95, NAMES[3:]), make_poll(100), make_poll(165))
     assert set(step.exits) == {None}, step.last.sentence
 
 
 def test_pod_restarted_during_an_outage_remembers_which_machines_were_down() -> None:
-    step = Step(scope=WORKERS).see(look(0, w_2=FALSE), look(30, NAMES)).restart(40)
-    assert step.see(look(40, NAMES)).last.exit is None
-    assert step.see(look(41, NAMES, w_3=NEW)).last.exit is Exit.REFUSED
+    step = Step(scope=WORKERS).see(make_poll(0, w_2=FALSE), make_poll(30, NAMES)).restart(40)
+    assert step.see(make_poll(40, NAMES)).last.exit is None
+    assert step.see(make_poll(41, NAMES, w_3=NEW)).last.exit is Exit.REFUSED
 
 
 def test_pod_restarted_just_before_an_outage_remembers_healthy_machines() -> None:
-    step = Step(scope=WORKERS).see(look(0), look(20)).restart(40).see(look(40, NAMES), look(60, NAMES))
+    step = (
+        Step(scope=WORKERS).see(make_poll(0), make_poll(20)).restart(40).see(make_poll(40, NAMES), make_poll(60, NAMES))
+    )
     assert set(step.exits) == {None}
 
 
 def test_run_state_too_large_for_the_lease_excuses_no_machine_after_a_restart() -> None:
-    step = Step(scope=WORKERS).see(look(0), look(30, NAMES))
+    step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
     assert step.memory is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
-    ledger = Ledger(progress=lasting_part(replace(step.memory, unavailable=many)))
+    ledger = LeaseState(progress=lasting_part(replace(step.memory, unavailable=many)))
     kept = {key: value for key, value in annotations(ledger).items() if value is not None}
-    step.memory = ledger_of({"kind": "Lease", "metadata": {"annotations": kept}}).progress
-    step.restart(40).see(look(40, NAMES))
+    step.memory = lease_state_of({"kind": "Lease", "metadata": {"annotations": kept}}).progress
+    step.restart(40).see(make_poll(40, NAMES))
     assert step.last.exit is Exit.REFUSED
 
 
@@ -173,7 +200,7 @@ def test_run_state_too_large_for_the_lease_excuses_no_machine_after_a_restart() 
 
 def behind(second: float, names: tuple[str, ...] = NAMES) -> object:
     """Return a snapshot in which these machines stay Ready, but their status lags their spec (in-place propagation)."""
-    return look(second, **{name.replace("-", "_"): {"stale": True} for name in names})  # type: ignore[arg-type]
+    return make_poll(second, **{name.replace("-", "_"): {"stale": True} for name in names})  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("start", [0, 1000])
@@ -184,15 +211,15 @@ def test_ready_status_that_is_stale_at_the_first_poll_counts_for_one_minute(star
 
 
 def test_stale_ready_status_counts_for_a_minute_from_the_first_stale_poll() -> None:
-    step = Step().see(look(0), *(behind(s) for s in (61, 121)))  # type: ignore[misc]
+    step = Step().see(make_poll(0), *(behind(s) for s in (61, 121)))  # type: ignore[misc]
     assert set(step.exits) == {None}
     assert step.see(behind(122)).last.exit is Exit.REFUSED  # type: ignore[arg-type]
 
 
 def test_outage_timeout_starts_at_the_poll_that_saw_it_even_with_long_intervals() -> None:
     step = Step(parameters=parameters(pollInterval="5m"))
-    step.see(look(0), look(300, NAMES), look(600, NAMES), look(899, NAMES))
-    assert step.see(look(900, NAMES)).exits == [None, None, None, None, Exit.TIMED_OUT]
+    step.see(make_poll(0), make_poll(300, NAMES), make_poll(600, NAMES), make_poll(899, NAMES))
+    assert step.see(make_poll(900, NAMES)).exits == [None, None, None, None, Exit.TIMED_OUT]
 
 
 @pytest.mark.thorough
@@ -200,17 +227,17 @@ def test_outage_timeout_starts_at_the_poll_that_saw_it_even_with_long_intervals(
 @given(data=st.data())
 def test_random_outages_never_fail_a_healthy_rollout_with_a_budget_violation(data: st.DataObject) -> None:
     """Outages, restarts, probe results and recoveries come in any order, and last under ten minutes in total."""
-    step, second = Step().see(look(0)), 0
+    step, second = Step().see(make_poll(0)), 0
     for _ in range(data.draw(st.integers(1, 3), "cuts")):
         for _ in range(data.draw(st.integers(1, 4), "dark looks")):
             second += data.draw(st.integers(1, 40), "gap")
-            step.see(look(second, NAMES, probe=data.draw(st.booleans(), "probe")))
+            step.see(make_poll(second, NAMES, probe=data.draw(st.booleans(), "probe")))
             if data.draw(st.booleans(), "killed"):
                 step.restart(second + 1)
         order = data.draw(st.permutations(NAMES), "order")
         for number in range(1, 7):
             second += data.draw(st.integers(0, 8), "gap")
-            step.see(look(second, order[number:], probe=data.draw(st.booleans(), "probe")))
+            step.see(make_poll(second, order[number:], probe=data.draw(st.booleans(), "probe")))
         if data.draw(st.booleans(), "killed in sight"):
             step.restart(second + 1)
     assert Exit.REFUSED not in step.exits, step.last.sentence
@@ -220,7 +247,7 @@ def test_random_outages_never_fail_a_healthy_rollout_with_a_budget_violation(dat
 
 
 def rolled(second: float, dark: tuple[str, ...] = (), **changed: dict[str, object]) -> object:
-    return look(second, dark, machines=[machine(name) for name in NAMES], **changed)
+    return make_poll(second, dark, machines=[machine(name) for name in NAMES], **changed)
 
 
 @pytest.mark.parametrize("scope", SCOPES)
@@ -238,14 +265,14 @@ def test_step_never_completes_while_one_of_its_machines_is_stale(name: str, scop
 @pytest.mark.parametrize("changes", [{"stale": True}, {"ready": Ready.UNKNOWN, "stale": True, "connection_down": True}])
 def test_preflight_never_reports_converged_while_a_machine_is_stale(changes: dict[str, object]) -> None:
     seen = snapshot(machine("cp-1"), machine("cp-2", **changes), machine("cp-3"))
-    look = advance(Memory(started_at=after(0)), seen, parameters())
-    assert preflight(look, Ledger(), None, None).decision is not Decision.CONVERGED
+    make_poll = advance(RunState(started_at=after(0)), seen, parameters())
+    assert preflight(make_poll, LeaseState(), None, None).decision is not Decision.CONVERGED
 
 
 def test_deletion_violates_the_budget_beside_a_not_ready_machine_but_not_an_excused_one() -> None:
     rolling = [deleting("w-1", since=after(-20)) if m.name == "w-1" else m for m in cluster()]
     step = Step(scope=WORKERS).see(
-        look(0, machines=rolling), look(30, NAMES, machines=rolling), look(90, NAMES, machines=rolling)
+        make_poll(0, machines=rolling), make_poll(30, NAMES, machines=rolling), make_poll(90, NAMES, machines=rolling)
     )
-    assert step.see(look(100, ("w-2",), machines=rolling)).last.exit is None
-    assert step.see(look(110, ("w-3",), machines=rolling, w_2=FALSE)).last.exit is Exit.REFUSED
+    assert step.see(make_poll(100, ("w-2",), machines=rolling)).last.exit is None
+    assert step.see(make_poll(110, ("w-3",), machines=rolling, w_2=FALSE)).last.exit is Exit.REFUSED

@@ -5,12 +5,12 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.ledger import Act, Action, LastRun, Ledger, State, figures, unseen
-from guards.core.look import Look
-from guards.core.memory import Memory, Pin
+from guards.core.lease_state import Action, LastRun, LeaseState, RemediationRecord, State, figures, unseen
 from guards.core.model import Snapshot
-from guards.core.rollout.fold import advance
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
 from guards.core.rollout.preflight import last_run, preflight, refused_too_soon
+from guards.core.run_state import Pin, RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
 from tests.core.builders import (
@@ -31,13 +31,16 @@ from tests.messages import says
 
 LIVE = {"uid-control-plane": 1, "uid-workers": 1}
 BREACH = LastRun("uid-1", "run-1", LIVE, 3, "two were down\x1b", NOON - timedelta(hours=2))
-ACT = Act(Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(hours=3), "uid-1", "uid-workers", 1, State.PROVEN)
+ACT = RemediationRecord(
+    Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(hours=3), "uid-1", "uid-workers", 1, State.PROVEN
+)
 SILENT = replace(BREACH, exit=None, sentence="it did not say how it ended")
 
 
-def refused(ended: LastRun | None, *acts: Act, **changes: object) -> str:
+def refused(ended: LastRun | None, *acts: RemediationRecord, **changes: object) -> str:
     found = last_run(
-        Look(snapshot(old("w-1"), old("cp-1")), Memory(started_at=NOON), parameters(**changes)), Ledger(acts, ended)
+        Poll(snapshot(old("w-1"), old("cp-1")), RunState(started_at=NOON), parameters(**changes)),
+        LeaseState(acts, ended),
     )
     return "; ".join(map(str, found))
 
@@ -84,16 +87,16 @@ def test_wider_scope_does_not_bypass_a_failed_last_run() -> None:
 
 def test_preflight_refuses_for_a_failed_last_run_and_for_another_lease_holder() -> None:
     seen = snapshot(old("w-1"), machine("w-2"), machine("w-3"))
-    look = Look(seen, Memory(started_at=NOON), parameters())
-    ending = preflight(look, Ledger(outcome=BREACH), newer_run=None, holder="held by run-0")
+    poll = Poll(seen, RunState(started_at=NOON), parameters())
+    ending = preflight(poll, LeaseState(outcome=BREACH), newer_run=None, holder="held by run-0")
     assert ending.decision is Decision.REFUSED
     assert ending.exit is Exit.REFUSED
     assert says(ending.sentence, "run-0 [fence]", "[last-run]")
 
 
 def too_soon(seen: Snapshot, waited: float) -> bool:
-    look = Look(seen, Memory(started_at=NOON - timedelta(seconds=waited)), parameters())
-    return refused_too_soon(look, Ledger()) == "some machines are not reported yet"
+    poll = Poll(seen, RunState(started_at=NOON - timedelta(seconds=waited)), parameters())
+    return refused_too_soon(poll, LeaseState()) == "some machines are not reported yet"
 
 
 def test_preflight_waits_up_to_a_minute_for_a_stale_machine() -> None:
@@ -115,17 +118,17 @@ def test_preflight_waits_for_machines_added_by_a_replica_change(before: int, wai
     workers = pool(WORKERS, replicas=5, generation=2)
     known = {workers.uid: Pin(workers.kind, workers.name, WORKERS, 1, before, workers.strategy)}
     machines = [old("w-1"), machine("w-2"), deleting("w-3"), starting("w-4"), starting("w-5")]
-    look = advance(Memory(started_at=NOON), snapshot(*machines, pools=(pool(CP), workers)), parameters())
-    awaited = refused_too_soon(look, Ledger(progress=Memory(started_at=NOON, pinned=known)))
+    poll = advance(RunState(started_at=NOON), snapshot(*machines, pools=(pool(CP), workers)), parameters())
+    awaited = refused_too_soon(poll, LeaseState(progress=RunState(started_at=NOON, pinned=known)))
     assert (awaited or "").startswith("more machines") is waits
 
 
 def test_failed_run_does_not_block_once_its_pools_are_up_to_date() -> None:
     """The workers timed out weeks ago, and were repaired; today's commit changes the control plane."""
     workers = replace(BREACH, generations={"uid-workers": 1})
-    known = Ledger(outcome=workers)
-    assert not [*last_run(Look(snapshot(old("cp-1")), Memory(started_at=NOON), parameters()), known)]
-    assert [*last_run(Look(snapshot(old("cp-1"), old("w-1")), Memory(started_at=NOON), parameters()), known)]
+    known = LeaseState(outcome=workers)
+    assert not [*last_run(Poll(snapshot(old("cp-1")), RunState(started_at=NOON), parameters()), known)]
+    assert [*last_run(Poll(snapshot(old("cp-1"), old("w-1")), RunState(started_at=NOON), parameters()), known)]
 
 
 @pytest.mark.parametrize("code", [Exit.INTERRUPTED, Exit.UNREACHABLE, Exit.FORBIDDEN])
@@ -151,8 +154,8 @@ def test_earlier_failed_runs_are_not_stored_as_a_growing_chain() -> None:
 
 
 def test_run_metrics_count_only_its_own_unrefused_remediation_actions() -> None:
-    ledger = Ledger(
-        (ACT, replace(ACT, state=State.REFUSED)), progress_run="uid-1", progress=Memory(NOON, replaced=2, most_down=1)
+    ledger = LeaseState(
+        (ACT, replace(ACT, state=State.REFUSED)), progress_run="uid-1", progress=RunState(NOON, replaced=2, most_down=1)
     )
     assert figures(ledger, "uid-1") == {"replaced": 2, "down": 1, "acts": 1}
     assert figures(ledger, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}

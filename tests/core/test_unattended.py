@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.rollout.unattended import ControlPlaneGeneration, Need, judge
+from guards.core.rollout.resync import ControlPlaneGeneration, Need, judge
 from tests.core.builders import NOON
 
 LOST = ControlPlaneGeneration(

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, time, timedelta
 
 import pytest
 
-from guards.windows import Window, openings, parse_window, parse_windows
+from guards.shared.windows import Window, openings, parse_window, parse_windows
 
 HOUR = timedelta(hours=1)
 

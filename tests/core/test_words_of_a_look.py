@@ -23,7 +23,7 @@ from tests.core.builders import (
     snapshot,
 )
 from tests.core.looks import last
-from tests.core.outages import NAMES, cluster, look
+from tests.core.outages import NAMES, cluster, make_poll
 from tests.messages import says
 
 NOTE = "read at v1beta1"
@@ -75,7 +75,9 @@ def test_scope_without_a_pool_times_out_after_its_timeout() -> None:
 )
 def test_lasting_outage_fails_the_run_and_names_its_cause(dark: tuple[str, ...], unread: bool, why: str) -> None:
     machines = [replace(one, unread=unread) for one in cluster()]
-    found = last([look(0), *(look(second, dark, machines=machines) for second in (10, 610))], parameters(), CP)
+    found = last(
+        [make_poll(0), *(make_poll(second, dark, machines=machines) for second in (10, 610))], parameters(), CP
+    )
     assert found.exit is Exit.TIMED_OUT
     assert says(found.sentence, "Cluster homelab", "10m", why)
     assert {finding.rule for finding in found.findings} == {"G4"}
@@ -95,9 +97,9 @@ def test_no_pause_commands_are_suggested_for_a_cluster_being_deleted() -> None:
 def test_next_poll_is_due_by_the_end_of_a_handover_but_not_in_under_a_second(second: float, within: float) -> None:
     pair = (deleting("cp-2", since=NOON), down("cp-4", created_at=NOON), old("cp-3"))
     found = last([snapshot(*pair, at=after(second))], parameters(handoverGrace="2m"), CP)
-    assert (found.exit, found.look_within) == (None, timedelta(seconds=within))
+    assert (found.exit, found.poll_within) == (None, timedelta(seconds=within))
 
 
 def test_next_poll_is_due_after_the_poll_interval_if_no_deadline_is_closer() -> None:
     seen = snapshot(old("cp-1"), machine("cp-2"), machine("cp-3"))
-    assert last([seen], parameters(pollInterval="25s"), CP).look_within == timedelta(seconds=25)
+    assert last([seen], parameters(pollInterval="25s"), CP).poll_within == timedelta(seconds=25)

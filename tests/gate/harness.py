@@ -6,8 +6,8 @@ from io import StringIO
 
 from guards.core.verdict import Decision, Result, Wait
 from guards.exits import RETRIED
-from guards.journal import Journal
 from guards.kube.argo.suspensions import node_for
+from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator import LAB, SimulatedTalos, Simulation, faults, permits
 from guards.steps import Environment, run_step

@@ -4,7 +4,7 @@ import math
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.naming import ETCD_LEAVING
+from guards.shared.naming import ETCD_LEAVING
 from guards.simulator import Simulation
 from guards.simulator.deployments import deletion_order, machines_of
 from guards.simulator.records import MachineRecord, Pool

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from guards.kube.argo.workflow import pods_of
-from guards.kube.lease.fence import Fence
+from guards.kube.lease.lock import LeaseLock
 from guards.simulator import faults
 from tests.gate.harness import CP, LEASE, Cluster, Killed, Run
 from tests.gate.test_expected_waits import pages
@@ -38,7 +38,7 @@ def test_each_pool_waits_for_approval_once_after_its_first_machine() -> None:
         *("preflight", "control-plane"),
         *("preflight", "control-plane", "workers") * 2,
     ]
-    assert Fence(cluster, cluster, run.parameters).peek()[0].progress.replaced == 6
+    assert LeaseLock(cluster, cluster, run.parameters).peek()[0].progress.replaced == 6
 
 
 def test_the_workers_wait_for_approval() -> None:

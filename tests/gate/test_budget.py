@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults, gaps, lags, permits
 from guards.simulator.deployments import sets_of
 from guards.simulator.timing import NEVER

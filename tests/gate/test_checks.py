@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from guards.check_specs import Check, PrometheusCheck, encode
 from guards.checks.monitor import Monitor
 from guards.checks.outcome import Outcome, State
+from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.simulator import faults
 from tests.gate.harness import Cluster, Killed, Run
 from tests.gate.test_expected_waits import pages

@@ -5,17 +5,17 @@ from unittest.mock import Mock
 
 import pytest
 
-from guards import gatekeeper
 from guards.core.gate.accounting import outstanding
 from guards.core.gate.plan import wanted
 from guards.core.gate.transitions import granted, next_deadline
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.model import Machine, MachineSet, Ready
 from guards.core.permits import Gate, Override, Permit
-from guards.core.rollout.fold import advance
-from guards.core.rollout.remarks import remarks
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.rollout.messages.remarks import remarks
+from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
+from guards.runner import gatekeeper
 from tests.core.builders import CP, NOON, WORKERS, after, down, machine, old, parameters, pool, snapshot
 from tests.core.test_in_place import updated, updating
 
@@ -23,7 +23,7 @@ OUTDATED = {"outdated": ("a second commit",)}
 SPENT = Permit("Machine", "cp-1", "uid-cp-1", granted_at=after(-600))
 
 
-def poll(*machines: Machine, gate: Gate | None = None, moves: bool = True, new_set: bool = True) -> Look:
+def make_poll(*machines: Machine, gate: Gate | None = None, moves: bool = True, new_set: bool = True) -> Poll:
     """Return a poll in enforce mode, with outdated workers in MachineSet `old` and the others in `new`."""
     machines = (
         machines if any(m.scope is WORKERS for m in machines) else (*machines, *map(machine, ("w-1", "w-2", "w-3")))
@@ -33,15 +33,15 @@ def poll(*machines: Machine, gate: Gate | None = None, moves: bool = True, new_s
     sets = (MachineSet("old", "old", 1, left, True, moves), MachineSet("new", "new", 1, 3 - left, False))
     pools = (pool(CP, etcd_healthy=True), pool(WORKERS, sets=sets if new_set else sets[:1]))
     seen = replace(snapshot(*placed, pools=pools), gate=gate or Gate())
-    return advance(Memory(started_at=NOON), seen, parameters(enforce=True))
+    return advance(RunState(started_at=NOON), seen, parameters(enforce=True))
 
 
-def permitted(look: Look) -> list[str]:
-    return [permit.name for permit in wanted(look, WORKERS)]
+def permitted(poll: Poll) -> list[str]:
+    return [permit.name for permit in wanted(poll, WORKERS)]
 
 
-def reported(look: Look) -> set[str]:
-    return {finding.rule for finding in remarks(look)}
+def reported(poll: Poll) -> set[str]:
+    return {finding.rule for finding in remarks(poll)}
 
 
 STAGES = {
@@ -60,56 +60,56 @@ STAGES = {
 @pytest.mark.parametrize("prefix", ["cp", "w"])
 def test_the_next_permit_waits_for_the_settle_time(prefix: str, again: dict[str, object], stage: str) -> None:
     facts, settled = STAGES[stage]
-    look = poll(machine(f"{prefix}-1", **facts | again), old(f"{prefix}-2"), old(f"{prefix}-3"))
-    assert len(permitted(look)) == settled
+    poll = make_poll(machine(f"{prefix}-1", **facts | again), old(f"{prefix}-2"), old(f"{prefix}-3"))
+    assert len(permitted(poll)) == settled
 
 
 @pytest.mark.parametrize("stage", STAGES)
 def test_workers_wait_for_the_last_control_plane_update(stage: str) -> None:
     facts, settled = STAGES[stage]
-    look = poll(machine("cp-1", **facts), machine("cp-2"), machine("cp-3"), old("w-1"), old("w-2"), old("w-3"))
-    assert len(permitted(look)) == settled
-    unread = replace(look.snapshot, pools=look.snapshot.pools_of(WORKERS))
-    assert len(permitted(Look(unread, look.memory, look.parameters))) == settled
+    poll = make_poll(machine("cp-1", **facts), machine("cp-2"), machine("cp-3"), old("w-1"), old("w-2"), old("w-3"))
+    assert len(permitted(poll)) == settled
+    unread = replace(poll.snapshot, pools=poll.snapshot.pools_of(WORKERS))
+    assert len(permitted(Poll(unread, poll.memory, poll.parameters))) == settled
 
 
 def test_a_scale_down_starts_no_second_update() -> None:
-    look = poll(updating("w-1"), old("w-2"), old("w-3"))
-    control_plane, workers = look.snapshot.pools
-    smaller = replace(look.snapshot, pools=(control_plane, replace(workers, replicas=2)))
-    assert permitted(Look(smaller, look.memory, look.parameters)) == []
+    poll = make_poll(updating("w-1"), old("w-2"), old("w-3"))
+    control_plane, workers = poll.snapshot.pools
+    smaller = replace(poll.snapshot, pools=(control_plane, replace(workers, replicas=2)))
+    assert permitted(Poll(smaller, poll.memory, poll.parameters)) == []
 
 
 def test_the_run_polls_when_the_settle_time_ends() -> None:
-    assert next_deadline(poll(updated("w-1", -80), old("w-2"), old("w-3"))).total_seconds() == 10
+    assert next_deadline(make_poll(updated("w-1", -80), old("w-2"), old("w-3"))).total_seconds() == 10
 
 
 @pytest.mark.parametrize(("ended", "free"), [(-60, False), (-90, True)])
 def test_a_machine_that_reboots_after_its_update_is_not_broken_at_once(ended: int, free: bool) -> None:
     rebooting = down("w-1", update_changed_at=after(ended), ready_since=after(-45), failing=True, **OUTDATED)
     rebooting = replace(rebooting, node_ready=Ready.FALSE, node_ready_since=after(-900))
-    assert len(permitted(poll(rebooting, old("w-2"), old("w-3")))) == free
+    assert len(permitted(make_poll(rebooting, old("w-2"), old("w-3")))) == free
 
 
 @pytest.mark.parametrize("first", [machine("cp-1", updating="annotation"), updating("cp-1"), updated("cp-1", -600)])
 def test_an_update_spends_the_permit_and_is_not_reported_as_a_bypass(first: Machine) -> None:
-    look = poll(first, old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
-    assert outstanding(look.snapshot) == ()
-    assert "unpermitted" not in reported(look)
+    poll = make_poll(first, old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
+    assert outstanding(poll.snapshot) == ()
+    assert "unpermitted" not in reported(poll)
 
 
 def test_an_update_or_a_later_delete_without_a_permit_is_reported() -> None:
-    assert "unpermitted" in reported(poll(updating("cp-1"), old("cp-2"), old("cp-3")))
+    assert "unpermitted" in reported(make_poll(updating("cp-1"), old("cp-2"), old("cp-3")))
     deleted = updated("cp-1", -300, deleting_since=NOON)
-    assert "unpermitted" in reported(poll(deleted, old("cp-2"), old("cp-3"), gate=Gate((SPENT,))))
+    assert "unpermitted" in reported(make_poll(deleted, old("cp-2"), old("cp-3"), gate=Gate((SPENT,))))
 
 
 @pytest.mark.parametrize(
     "gate", [Gate((SPENT,)), Gate(overrides=(Override("Machine", "cp-1", "alice", "test", after(-600)),))]
 )
 def test_a_second_commit_gets_a_new_permit_for_the_same_machine(gate: Gate) -> None:
-    look = poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=gate)
-    assert [(each.name, each.granted_at) for each in granted(look, wanted(look, CP))] == [("cp-1", NOON)]
+    poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=gate)
+    assert [(each.name, each.granted_at) for each in granted(poll, wanted(poll, CP))] == [("cp-1", NOON)]
 
 
 @pytest.mark.parametrize(
@@ -119,17 +119,17 @@ def test_nodeless_worker_gets_a_permit_only_if_its_set_deletes_rather_than_updat
     moves: bool, new_set: bool, free: bool
 ) -> None:
     """A MachineSet that moves machines for an in-place update would skip it and update a healthy worker instead."""
-    look = poll(down("w-1", node="", **OUTDATED), old("w-2"), old("w-3"), moves=moves, new_set=new_set)
-    assert len(permitted(look)) == free
-    assert ("in-place" in reported(look)) is moves
-    assert not moves or "delete-machine" not in reported(look)
+    poll = make_poll(down("w-1", node="", **OUTDATED), old("w-2"), old("w-3"), moves=moves, new_set=new_set)
+    assert len(permitted(poll)) == free
+    assert ("in-place" in reported(poll)) is moves
+    assert not moves or "delete-machine" not in reported(poll)
 
 
 @pytest.mark.parametrize("alone", [True, False])
 def test_second_permit_for_a_machine_needs_the_lease_and_is_logged_like_the_first(
     monkeypatch: pytest.MonkeyPatch, alone: bool
 ) -> None:
-    look = poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
+    poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
     write, journal, session = Mock(), Mock(), Mock(step=CP, why_not="")
     session.fence = Mock(lost="", confirm=lambda: alone)
     monkeypatch.setattr(gatekeeper, "write_gate", write)
@@ -137,5 +137,5 @@ def test_second_permit_for_a_machine_needs_the_lease_and_is_logged_like_the_firs
     monkeypatch.setattr(gatekeeper, "try_attention", Mock())
     for check in ("probe", "why_not_running"):
         monkeypatch.setattr(gatekeeper, check, Mock(return_value=None))
-    gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON), journal, session).after_look(look, Verdict(None, ""))
+    gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON), journal, session).after_poll(poll, Verdict(None, ""))
     assert (write.call_count, journal.line.call_count) == (alone, alone)

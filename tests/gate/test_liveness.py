@@ -2,8 +2,8 @@
 
 import pytest
 
-from guards.gatekeeper import why_not_live
 from guards.parameters import Parameters
+from guards.runner.gatekeeper import why_not_live
 from guards.simulator import METAL, faults, permits
 from tests.gate.harness import Cluster, W
 

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from guards.kube.errors import Unreachable
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import LAB, faults
 from tests.gate.harness import NEW, Cluster, Killed
 

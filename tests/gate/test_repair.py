@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import METAL, faults, permits
 from guards.simulator.fault import hang_at_birth
 from guards.simulator.timing import NEVER

@@ -3,7 +3,7 @@
 import pytest
 
 from guards.kube.errors import Unreachable
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults, gaps
 from guards.simulator.timing import NEVER
 from tests.gate.harness import Cluster, Killed, Run

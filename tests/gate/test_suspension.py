@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 
 from guards.core.gate.removals import Removal
-from guards.core.look import Look
 from guards.core.model import Pool
+from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from tests.gate.harness import Cluster
 from tests.gate.test_expected_waits import pages
@@ -20,8 +20,8 @@ def closed(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, period: timedelta,
     """Hold every removal from `since` seconds on, until `period` has passed."""
     until = cluster.now() + period
 
-    def feature(look: Look, _: Pool, _removal: Removal) -> Iterator[Wait]:
-        if cluster.seconds >= since and look.snapshot.server_time < until:
+    def feature(poll: Poll, _: Pool, _removal: Removal) -> Iterator[Wait]:
+        if cluster.seconds >= since and poll.snapshot.server_time < until:
             yield Wait("window", "closed", until=until, suspends=True)
 
     monkeypatch.setattr("guards.core.gate.waits.SCHEDULED", (feature,))
@@ -54,7 +54,7 @@ def test_an_unused_permit_is_revoked_before_the_pod_ends(monkeypatch: pytest.Mon
 
 
 def test_pod_waits_in_place_once_the_suspension_limit_is_reached(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("guards.core.rollout.waiting.MOST_SUSPENSIONS", 1)
+    monkeypatch.setattr("guards.core.rollout.rules.waiting.MOST_SUSPENSIONS", 1)
     cluster = Cluster("w", workers={"w": 1})
     closed(monkeypatch, cluster, timedelta(hours=1))
     run = cluster.run(60).resume()

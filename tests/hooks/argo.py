@@ -13,11 +13,11 @@ from functools import partial
 from io import StringIO
 
 from guards.core.verdict import Decision, Result
-from guards.journal import Journal
 from guards.kube.argo.rounds import FULL
 from guards.kube.errors import NotFound
+from guards.output.journal import Journal
 from guards.parameters import RoundParameters
-from guards.rounds import run_round
+from guards.runner.rounds import run_round
 from guards.steps import Environment, run_step
 from tests.gate.harness import Killed
 from tests.gate.judge import Grant, available

@@ -2,10 +2,10 @@
 
 import json
 
-from guards.core.memory import WorkflowState
 from guards.core.rounds import Display, HookRun, Round
-from guards.hooks import Phase
-from guards.stages import Stage
+from guards.core.run_state import WorkflowState
+from guards.shared.hooks import Phase
+from guards.shared.stages import Stage
 from tests.records.builders import WORKERS_KEY
 
 START, BEFORE, AFTER, END = Phase

@@ -20,7 +20,7 @@ from guards.core.gate.hooks import (
 from guards.core.replacements import Departure
 from guards.core.rounds import HookRun
 from guards.core.verdict import Wait
-from guards.stages import Stage
+from guards.shared.stages import Stage
 from tests.core.builders import machine
 from tests.hooks.polls import AFTER, BEFORE, END, START, hooks, in_round, ran
 from tests.records.builders import (
@@ -32,7 +32,7 @@ from tests.records.builders import (
     WORKERS_KEY,
     ago,
     failed,
-    look,
+    make_poll,
     opened,
     permit,
     ready,
@@ -48,12 +48,12 @@ PREPARED = replace(KNOWN, prepared={"prepare": "osd 1"})
 
 
 def control_plane(*records, **facts):
-    return look(CP_1, CP_2, CP_3, records=records, **hooks(CP_KEY), **facts)
+    return make_poll(CP_1, CP_2, CP_3, records=records, **hooks(CP_KEY), **facts)
 
 
 @pytest.mark.parametrize(("phase", "serial"), [(START, False), (BEFORE, True), (AFTER, True), (END, False)])
 def test_only_per_machine_hooks_limit_open_replacements_to_one(phase, serial):
-    poll = look(**hooks(**{phase: ["one"]}), max_concurrent_unavailable=3)
+    poll = make_poll(**hooks(**{phase: ["one"]}), max_concurrent_unavailable=3)
     assert (has_machine_hooks(poll, WORKERS_KEY), has_machine_hooks(poll, CP_KEY)) == (serial, False)
     assert most_open(poll) == (1 if serial else 3)
 
@@ -62,7 +62,7 @@ def test_only_per_machine_hooks_limit_open_replacements_to_one(phase, serial):
     ("changes", "expected"), [({}, True), ({"abandoned": "stopped"}, False), ({"stage": Stage.REPLACE}, False)]
 )
 def test_hooks_are_running_only_in_an_unfinished_round(changes, expected):
-    assert is_in_hooks(look(memory=in_round("w-1", **changes))) is expected
+    assert is_in_hooks(make_poll(memory=in_round("w-1", **changes))) is expected
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_hooks_are_running_only_in_an_unfinished_round(changes, expected):
 )
 def test_before_machine_hook_counts_only_if_it_ran_in_that_machines_round(memory, phases):
     names = {START: ("snapshot",), BEFORE: ("prepare",)}
-    assert lacking(look(**hooks(), memory=memory), WORKERS_KEY, "w-1") == {phase: names[phase] for phase in phases}
+    assert lacking(make_poll(**hooks(), memory=memory), WORKERS_KEY, "w-1") == {phase: names[phase] for phase in phases}
 
 
 def test_single_wait_message_names_all_outstanding_hooks():
@@ -89,7 +89,7 @@ def test_single_wait_message_names_all_outstanding_hooks():
 
 
 def test_replacement_waits_for_the_after_machine_hook_only_while_it_is_pending():
-    poll = look(**hooks())
+    poll = make_poll(**hooks())
     assert [each.reason for each in after_hooks(poll, PENDING)] == ["waiting for the hooks afterMachine (purge)"]
     assert list(after_hooks(poll, replace(PENDING, pending=()))) == []
 
@@ -110,7 +110,7 @@ def test_replacement_waits_for_the_after_machine_hook_only_while_it_is_pending()
     ],
 )
 def test_after_machine_is_due_once_the_machine_is_gone_and_a_node_is_ready(successor, changes, due):
-    assert is_due(look(successor, W_2, W_3), replace(PENDING, **changes)) is due
+    assert is_due(make_poll(successor, W_2, W_3), replace(PENDING, **changes)) is due
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_departure_record_stores_the_results_of_successful_before_machine_hooks(
 
 def test_removing_the_hooks_drops_their_values_from_the_replacement_record():
     record = replace(PENDING, permitted=GONE)
-    assert with_pending_hooks(look(records=[record], **hooks(CP_KEY)), record) == succeeded("w-0", "w-1")
+    assert with_pending_hooks(make_poll(records=[record], **hooks(CP_KEY)), record) == succeeded("w-0", "w-1")
 
 
 @pytest.mark.parametrize(
@@ -155,7 +155,7 @@ def test_hook_values_are_dropped_without_a_permit_or_a_pool():
     record = opened("cp-1", permitted=PREPARED)
     assert with_pending_hooks(control_plane(record, permits=[permit("cp-2")]), record).permitted is None
     orphan = replace(record, pool="workers/deleted")
-    assert with_pending_hooks(look(permits=[permit("cp-1")], **hooks("")), orphan).permitted is None
+    assert with_pending_hooks(make_poll(permits=[permit("cp-1")], **hooks("")), orphan).permitted is None
 
 
 @pytest.mark.parametrize(
@@ -201,7 +201,7 @@ def test_machine_that_is_its_own_successor_gets_after_hooks_only_if_updated_in_p
 )
 def test_last_successful_after_machine_hook_resets_the_available_timestamp(pending, failure, since, left, expected):
     record = replace(PENDING, pending=pending, available_at=since)
-    poll = look(records=[record], **hooks(), memory=in_round("w-0", ran(AFTER, failure, purge="")))
+    poll = make_poll(records=[record], **hooks(), memory=in_round("w-0", ran(AFTER, failure, purge="")))
     assert with_pending_hooks(poll, record) == replace(record, pending=left, available_at=expected)
 
 
@@ -219,4 +219,4 @@ def test_last_successful_after_machine_hook_resets_the_available_timestamp(pendi
 )
 def test_hooks_are_running_until_every_called_phase_has_finished(runs, changes, running):
     memory = in_round("w-1", *runs, calls={START: "call", BEFORE: "call"}, **changes)
-    assert has_running_hooks(look(memory=memory)) is running
+    assert has_running_hooks(make_poll(memory=memory)) is running

@@ -6,11 +6,11 @@ import pytest
 
 from guards.core.replacements import Departure, Records
 from guards.core.rounds import HookRun
-from guards.hooks import encode_call
 from guards.kube.argo.progress import TRIES, count_as_one
 from guards.kube.argo.rounds import FULL, display_of, hook_runs, pools_shown, shown, supervisor_of
 from guards.kube.errors import Conflict, Malformed, NotFound
 from guards.kube.replacements import parse_records, record_fields
+from guards.shared.hooks import encode_call
 from tests.gate.watched import inputs
 from tests.hooks.polls import BEFORE, END
 from tests.records.builders import succeeded

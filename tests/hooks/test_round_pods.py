@@ -8,16 +8,16 @@ from unittest.mock import Mock
 import pytest
 
 from guards import steps
-from guards.core.ledger import Ledger
-from guards.core.memory import Memory
+from guards.core.lease_state import LeaseState
 from guards.core.rounds import Round
+from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.errors import Forbidden, NotFound, Unreachable
-from guards.kube.lease.ledger_annotations import annotations
+from guards.kube.lease.annotations import annotations
 from guards.parameters import RoundParameters
-from guards.rounds import SILENCE, run_round
-from guards.stages import Stage
+from guards.runner.rounds import SILENCE, run_round
+from guards.shared.stages import Stage
 from tests.core.builders import NOON, parameters
 from tests.gate.watched import inputs
 from tests.hooks.argo import Outputs
@@ -26,8 +26,8 @@ from tests.hooks.test_nodes import node
 
 
 def lease(*rounds: Round, run: str = "uid", ended: bool = False) -> dict:
-    memory = Memory(started_at=NOON, rounds=rounds, rounds_ended=ended)
-    found = annotations(Ledger(progress=memory, progress_run=run, progress_step="workers"))
+    memory = RunState(started_at=NOON, rounds=rounds, rounds_ended=ended)
+    found = annotations(LeaseState(progress=memory, progress_run=run, progress_step="workers"))
     return {"metadata": {"resourceVersion": "1", "annotations": {k: v for k, v in found.items() if v is not None}}}
 
 

@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults, gaps, lifecycle
 from tests.gate.harness import CP, NEW, W
 from tests.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked

@@ -10,8 +10,8 @@ from guards.kube.access import INFRASTRUCTURE, Kind, pluralized
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.preconditions import Probe
 from guards.probes.prober import Prober
+from guards.shared.preconditions import Probe
 from tests.core import builders
 from tests.hosts.cases import CASES, Case
 from tests.hosts.racks import NEW, NOW, PASSWORD, Metal3, Rack, Sidero

@@ -31,7 +31,7 @@ def source(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.mark.thorough
 def test_editing_guards_source_changes_image_reference_and_manifest(source: Path) -> None:
     before = build.build(source)
-    path = source / "guards/core/rollout/breach.py"
+    path = source / "guards/core/rollout/rules/budget.py"
     path.write_text(path.read_text() + "# edited\n")
     after = build.build(source)
     assert before.reference != after.reference
@@ -74,7 +74,7 @@ def test_bytecode_holds_image_paths_instead_of_build_paths(source: Path) -> None
     archive = build.build(source).archive
     with tarfile.open(archive) as image:
         content = b"".join(file.read() for member in image if (file := image.extractfile(member)))
-    assert b"/opt/capi-rollout/guards/run.py" in content
+    assert b"/opt/capi-rollout/guards/runner/loop.py" in content
     assert str(build.CACHE).encode() not in content
 
 

@@ -6,12 +6,12 @@ from typing import Any
 from unittest.mock import Mock
 
 from guards.core.gate.plan import wanted
-from guards.core.ledger import Ledger
-from guards.core.look import Look
-from guards.core.memory import Memory
+from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
-from guards.core.rollout.fold import advance
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
 from guards.core.rollout.preflight import preflight
+from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.capi.observe import Observer
@@ -100,25 +100,25 @@ class Kubeadm(Plain):
             raise NotServed(kind.name)
         return super().get(kind, namespace, name)
 
-    def look(self, earlier: Look | None = None, **changes: Any) -> Look:
+    def poll(self, earlier: Poll | None = None, **changes: Any) -> Poll:
         """Return one poll by a run in enforce mode that is configured for kubeadm."""
         asked = {"clusterName": "homelab", "enforce": True, "controlPlaneProvider": "kubeadm"}
         parameters = Parameters.model_validate(asked | changes)
         clock = Mock(**{"now.return_value": NOW, "server_ahead.return_value": timedelta(0)})
-        snapshot: Snapshot = Observer(self.port, clock, parameters).look()
-        return advance(earlier.memory if earlier else Memory(started_at=NOW), snapshot, parameters)
+        snapshot: Snapshot = Observer(self.port, clock, parameters).poll()
+        return advance(earlier.memory if earlier else RunState(started_at=NOW), snapshot, parameters)
 
 
-def permitted(look: Look) -> list[str]:
+def permitted(poll: Poll) -> list[str]:
     """Return the names that a run in its last step permits."""
-    return [permit.name for permit in wanted(look, Scope.WORKERS)]
+    return [permit.name for permit in wanted(poll, Scope.WORKERS)]
 
 
-def refused_by(look: Look) -> list[str]:
+def refused_by(poll: Poll) -> list[str]:
     """Return the rules by which preflight refuses."""
-    result = preflight(look, Ledger(), None, None)
+    result = preflight(poll, LeaseState(), None, None)
     return re.findall(r"\[([a-z-]+)\]", result.sentence) if result.exit is Exit.REFUSED else []
 
 
-def decision(look: Look) -> str:
-    return str(preflight(look, Ledger(), None, None).decision)
+def decision(poll: Poll) -> str:
+    return str(preflight(poll, LeaseState(), None, None).decision)

@@ -9,7 +9,7 @@ from guards.kube.access import MACHINE
 from guards.kube.api import watch
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
-from guards.kube.pace import Pace
+from guards.kube.rate_limit import Pace
 from guards.parameters import Parameters
 from tests.kube.api.conftest import FakeTime, connection_to
 from tests.kube.capi.test_observe import homelab
@@ -38,7 +38,7 @@ def test_constant_changes_cause_at_most_two_reads_per_second(
     looks, changed = [], eye.kinds
     for _ in range(12):
         looks.append((time.at, len(server.asked())))
-        eye.look(changed)
+        eye.poll(changed)
         for kind in eye.kinds:
             client._alarm.mark(kind)
         changed = client.wait(30)
@@ -52,7 +52,7 @@ def test_constant_changes_cause_at_most_two_reads_per_second(
 def test_first_poll_does_not_delay_first_watch_event(server: Served, time: FakeTime) -> None:
     client = Client(connection_to(server), sleep=time.sleep, monotonic=time.monotonic)
     eye = Observer(client, client, Parameters(cluster_name="homelab"))
-    eye.look()
+    eye.poll()
     client.watch((), "default", "")
     client._alarm.mark(MACHINE)
     assert client.wait(30) == {MACHINE}

@@ -7,8 +7,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from guards.notify import Receiver
 from guards.parameters import Notify
+from guards.runner.notifier import Receiver
 
 
 @dataclass(frozen=True)

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from guards.core.rollout.news import Event, Message
+from guards.core.rollout.messages.notifications import Event, Message
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.api.clock import ServerClock
-from guards.notify import Receiver
 from guards.parameters import Notify
+from guards.runner.notifier import Receiver
 from guards.simulator.scenarios import WORKERS
 from tests.notify.inbox import Inbox, receiver
 from tests.notify.test_alertmanager import alertmanager as alertmanager

@@ -6,11 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from guards import notify
-from guards.core.rollout.news import last_message
+from guards.core.rollout.messages.notifications import last_message
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.parameters import Notify
+from guards.runner import notifier as notify
 from tests.core.builders import NOON, after
 from tests.core.test_news import ASKED
 from tests.kube.served import StandingClock

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from guards.core.rollout.news import Event, Message, last_message
+from guards.core.rollout.messages.notifications import Event, Message, last_message
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.parameters import Notify
-from guards.receivers import DISCORD_LIMIT, request
+from guards.runner.receivers import DISCORD_LIMIT, request
 from tests.core.builders import NOON, old
 from tests.core.test_news import ASKED, REBOOT, at, told
 

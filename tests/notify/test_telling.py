@@ -13,8 +13,8 @@ import pytest
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import LEASE
-from guards.notify import AGAIN_AFTER, Receiver
 from guards.parameters import Notify
+from guards.runner.notifier import AGAIN_AFTER, Receiver
 from guards.simulator.scenarios import SCENARIOS, WORKERS
 from guards.simulator.simulation import Simulation
 from guards.steps import run_step

@@ -25,7 +25,7 @@ DAY = 86_400.0
 
 
 @dataclass(frozen=True)
-class Act:
+class RemediationRecord:
     """One destructive call that may have been carried out."""
 
     at: float
@@ -42,7 +42,7 @@ class Judge:
     simulation: Simulation
     allowed: int
     """The run's `maxRemediations`."""
-    acts: list[Act] = field(default_factory=list)
+    acts: list[RemediationRecord] = field(default_factory=list)
     offences: list[str] = field(default_factory=list)
     _down: dict[str, float] = field(default_factory=dict)
     _off: dict[str, float] = field(default_factory=dict)
@@ -82,7 +82,7 @@ class Judge:
         self.offences += found
         if target is not None:
             now = self.simulation.engine.seconds
-            self.acts.append(Act(now, kind, target.uid, target.name, target.pool.scope))
+            self.acts.append(RemediationRecord(now, kind, target.uid, target.name, target.pool.scope))
 
     def _against(self, kind: str, target: MachineRecord) -> Iterator[str]:
         now = self.simulation.engine.seconds

@@ -13,9 +13,9 @@ from io import StringIO
 from typing import Any
 
 from guards.exits import RETRIED, Exit
-from guards.journal import Journal
 from guards.kube.access import Kind
 from guards.kube.ports import Object
+from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters
 from guards.simulator import SimulatedTalos, Simulation
 from guards.steps import Environment, run_step

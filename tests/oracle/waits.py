@@ -11,13 +11,13 @@ from functools import partial
 from random import Random
 from types import SimpleNamespace
 
-from guards.check_specs import Check, PrometheusCheck, encode
 from guards.checks import prometheus
 from guards.checks.monitor import Monitor
 from guards.checks.outcome import Outcome
 from guards.core.verdict import Result
 from guards.kube.api.transport import Response
-from guards.naming import DELETE_MACHINE, UPDATE_IN_PROGRESS
+from guards.shared.check_specs import Check, PrometheusCheck, encode
+from guards.shared.naming import DELETE_MACHINE, UPDATE_IN_PROGRESS
 from guards.simulator import LAB, faults
 from guards.simulator.records import MachineRecord, Pool, Template
 from tests.gate.harness import Abandoned, Cluster, Killed, Run

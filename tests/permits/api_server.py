@@ -4,13 +4,13 @@ from copy import deepcopy
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.look import Look
 from guards.core.permits import Gate
+from guards.core.poll import Poll
 from guards.kube.errors import Conflict, Invalid, NotFound
 from guards.kube.permits import read_gate, write_gate
-from guards.naming import GATE_LIVE, GATES_SPEC
+from guards.shared.naming import GATE_LIVE, GATES_SPEC
 from tests.core.builders import NOON
-from tests.permits.polls import poll
+from tests.permits.polls import make_poll
 
 NAME, ATTENTION = "capi-rollout-homelab", "capi-rollout.attention.homelab"
 RUN = {"workflowNamespace": "argo", "workflowName": "run", "workflowUid": "uid-run"}
@@ -34,7 +34,7 @@ class ApiServer:
         self.start("run")
         self.put("Lease", NAME, spec={"holderIdentity": "argo/run/uid-run"})
         self.put("RolloutPermit", NAME)
-        first = poll(**self.state)
+        first = make_poll(**self.state)
         self.parameters = first.parameters
         write_gate(self, replace(first.snapshot.gate, stored=self.gate.stored))
         self.requests.clear()
@@ -65,9 +65,9 @@ class ApiServer:
     def attention(self) -> str | None:
         return self.objects.get(("Lease", ATTENTION), {}).get("spec", {}).get("renewTime")
 
-    def poll(self, **changes) -> Look:
-        look = poll(**self.state | changes)
-        return replace(look, snapshot=replace(look.snapshot, gate=self.gate, taken_at=self.now()))
+    def poll(self, **changes) -> Poll:
+        poll = make_poll(**self.state | changes)
+        return replace(poll, snapshot=replace(poll.snapshot, gate=self.gate, taken_at=self.now()))
 
     def now(self):
         return NOON + timedelta(seconds=self.seconds)

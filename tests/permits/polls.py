@@ -8,11 +8,11 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.roster import groups
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit
+from guards.core.poll import Poll
 from guards.core.replacements import Cause, Records, Replacement
+from guards.core.run_state import RunState
 from tests.core import builders
 from tests.core.builders import CLUSTER, CP, LONG_AGO, NOON, WORKERS, after
 
@@ -80,10 +80,10 @@ def _pool(name: str, machines: list[Machine], changes: dict) -> Pool:
     return builders.pool(WORKERS, **facts | {"sets": own, "template": "b"} | changes)
 
 
-def poll(
+def make_poll(
     *, cp=NEW, w=NEW, x=None, cp_pool=(), w_pool=(), x_pool=(), permits=(), overrides=(), records=(), missing="",
     cluster=(), memory=(), whole=True, **parameters,
-) -> Look:  # fmt: skip
+) -> Poll:  # fmt: skip
     """Build a Poll from the description. The roster is current, so no replacement record is inferred.
 
     With `cp_pool=None`, the control plane is of an unsupported kind.
@@ -92,22 +92,22 @@ def poll(
     machines = [machine for name, (states, _) in described.items() for machine in _machines(name, states)]
     pools = tuple(_pool(name, machines, dict(each)) for name, (_, each) in described.items() if each is not None)
     snapshot = Snapshot(NOON, replace(CLUSTER, **dict(cluster)), pools, tuple(machines), whole=whole)
-    remembered = Memory(**{"started_at": after(-3600)} | dict(memory))
-    look = Look(snapshot, remembered, builders.parameters(**{"enforce": True} | parameters))
-    stored = Records(tuple(records), {group.key: group.roster for group in groups(look)}, CLUSTER.uid)
-    return with_gate(look, Gate(tuple(permits), tuple(overrides), missing=missing, records=stored))
+    remembered = RunState(**{"started_at": after(-3600)} | dict(memory))
+    poll = Poll(snapshot, remembered, builders.parameters(**{"enforce": True} | parameters))
+    stored = Records(tuple(records), {group.key: group.roster for group in groups(poll)}, CLUSTER.uid)
+    return with_gate(poll, Gate(tuple(permits), tuple(overrides), missing=missing, records=stored))
 
 
-def with_gate(look: Look, gate: Gate | None) -> Look:
-    return replace(look, snapshot=replace(look.snapshot, gate=gate))
+def with_gate(poll: Poll, gate: Gate | None) -> Poll:
+    return replace(poll, snapshot=replace(poll.snapshot, gate=gate))
 
 
-def pool_of(look: Look, name: str) -> Pool:
-    return next(pool for pool in look.snapshot.pools if pool.name == name)
+def pool_of(poll: Poll, name: str) -> Pool:
+    return next(pool for pool in poll.snapshot.pools if pool.name == name)
 
 
-def machine_of(look: Look, name: str) -> Machine:
-    return next(machine for machine in look.snapshot.machines if machine.name == name)
+def machine_of(poll: Poll, name: str) -> Machine:
+    return next(machine for machine in poll.snapshot.machines if machine.name == name)
 
 
 def permit(name: str, floor: int | None = None, *, revoked: float | None = None, **changes) -> Permit:

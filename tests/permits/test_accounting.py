@@ -5,14 +5,14 @@ import pytest
 from guards.core.gate import accounting
 from guards.core.permits import Gate
 from tests.core.builders import after
-from tests.permits.polls import OLD, cases, machine_of, override, permit, poll, pool_of, sets, with_gate
+from tests.permits.polls import OLD, cases, machine_of, make_poll, override, permit, pool_of, sets, with_gate
 
 CP1, W2 = permit("cp-1"), permit("w-old", 2)
 SHRUNK = {"w": "old+deleting old old", "w_pool": sets(2, 0, generation=2)}
 
 
 def test_snapshot_without_gate_yields_empty_gate():
-    assert accounting.gate_of(with_gate(poll(), None).snapshot) == Gate()
+    assert accounting.gate_of(with_gate(make_poll(), None).snapshot) == Gate()
 
 
 USABLE = {
@@ -36,16 +36,16 @@ USABLE = {
 
 @pytest.mark.parametrize(("entry", "state", "pool"), **cases(USABLE))
 def test_permit_is_usable_only_until_its_target_changes(entry, state, pool):
-    found = accounting.usable_by(entry, poll(**state).snapshot)
+    found = accounting.usable_by(entry, make_poll(**state).snapshot)
     assert (found and found.name) == pool
 
 
 def test_a_revoked_permit_counts_for_40_seconds_and_a_spent_one_not_at_all():
     recent, expired, spent = permit("cp-2", revoked=39), permit("cp-3", revoked=40), permit("cp-9")
     by_hand = override("MachineSet", "w-old", generation=1, floor=2)
-    look = poll(w=OLD, permits=[CP1, recent, expired, spent], overrides=[by_hand])
-    assert accounting.outstanding(look.snapshot) == (CP1,)
-    assert accounting.counted(look) == (CP1, recent, by_hand.as_permit)
+    poll = make_poll(w=OLD, permits=[CP1, recent, expired, spent], overrides=[by_hand])
+    assert accounting.outstanding(poll.snapshot) == (CP1,)
+    assert accounting.counted(poll) == (CP1, recent, by_hand.as_permit)
 
 
 OPEN = {
@@ -60,7 +60,7 @@ OPEN = {
 
 @pytest.mark.parametrize(("state", "pools"), **cases(OPEN))
 def test_an_override_or_an_exemption_opens_a_pool(state, pools):
-    snapshot = poll(**state).snapshot
+    snapshot = make_poll(**state).snapshot
     assert [pool.name for pool in snapshot.pools if accounting.is_open(snapshot, pool)] == pools
 
 
@@ -77,7 +77,7 @@ OVERRIDDEN = {
 
 @pytest.mark.parametrize(("entry", "by_hand", "expected"), **cases(OVERRIDDEN))
 def test_override_covers_only_matching_machine_or_floor(entry, by_hand, expected):
-    assert accounting.overridden(poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
+    assert accounting.overridden(make_poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
 
 
 UNAVAILABLE = {
@@ -104,13 +104,13 @@ UNAVAILABLE = {
 
 @pytest.mark.parametrize(("pool", "state", "count"), **cases(UNAVAILABLE))
 def test_unavailable_count_assumes_every_permit_is_used(pool, state, count):
-    look = poll(**state)
-    assert accounting.unavailable(look, pool_of(look, pool)) == count
+    poll = make_poll(**state)
+    assert accounting.unavailable(poll, pool_of(poll, pool)) == count
 
 
 def test_a_proposed_permit_counts_beside_the_stored_ones():
-    look = poll(permits=[CP1])
-    assert accounting.unavailable(look, pool_of(look, "cp"), [permit("cp-2")]) == 2
+    poll = make_poll(permits=[CP1])
+    assert accounting.unavailable(poll, pool_of(poll, "cp"), [permit("cp-2")]) == 2
 
 
 GOING = {
@@ -126,8 +126,8 @@ GOING = {
 
 @pytest.mark.parametrize(("state", "names"), **cases(GOING))
 def test_expected_removals_follow_permits_and_machine_set_replicas(state, names):
-    look = poll(**state)
-    assert [m.name for pool in look.pools for m in accounting.expected_to_go(look, pool)] == names
+    poll = make_poll(**state)
+    assert [m.name for pool in poll.pools for m in accounting.expected_to_go(poll, pool)] == names
 
 
 ACCOUNTS = {
@@ -148,8 +148,8 @@ ACCOUNTS = {
 
 @pytest.mark.parametrize(("entry", "name", "state", "expected"), **cases(ACCOUNTS))
 def test_a_permit_accounts_only_for_its_own_departure(entry, name, state, expected):
-    look = poll(**state)
-    assert accounting.accounts_for(entry, machine_of(look, name), look.snapshot) is expected
+    poll = make_poll(**state)
+    assert accounting.accounts_for(entry, machine_of(poll, name), poll.snapshot) is expected
 
 
 HAS_PERMIT = {
@@ -163,8 +163,8 @@ HAS_PERMIT = {
 
 @pytest.mark.parametrize(("state", "names"), **cases(HAS_PERMIT))
 def test_has_permit_counts_run_permits_but_not_expired_ones_or_overrides(state, names):
-    look = poll(**state)
-    assert [m.name for m in look.snapshot.machines if accounting.has_permit(look, m)] == names
+    poll = make_poll(**state)
+    assert [m.name for m in poll.snapshot.machines if accounting.has_permit(poll, m)] == names
 
 
 UNPERMITTED = {
@@ -183,7 +183,7 @@ UNPERMITTED = {
 
 @pytest.mark.parametrize(("state", "names"), **cases(UNPERMITTED))
 def test_machine_removals_without_permit_are_detected(state, names):
-    assert [m.name for m in accounting.unpermitted(poll(**state).snapshot)] == names
+    assert [m.name for m in accounting.unpermitted(make_poll(**state).snapshot)] == names
 
 
 @pytest.mark.parametrize(
@@ -191,5 +191,5 @@ def test_machine_removals_without_permit_are_detected(state, names):
     [({}, ["cp-1"]), ({"permits": [permit("cp-2")]}, ["cp-1"]), ({"permits": [CP1]}, []), (OPEN["cluster"][0], [])],
 )
 def test_control_plane_in_place_updates_without_permit_are_detected(state, names):
-    look = poll(cp="updating old old", w="updating old old", **state)
-    assert [m.name for m in accounting.unpermitted_updates(look.snapshot)] == names
+    poll = make_poll(cp="updating old old", w="updating old old", **state)
+    assert [m.name for m in accounting.unpermitted_updates(poll.snapshot)] == names

@@ -6,22 +6,22 @@ from datetime import timedelta
 import pytest
 
 from guards.core.history import PermitChanged, ReplacementChanged
-from guards.core.memory import WorkflowState
 from guards.core.rounds import Display
+from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding, Verdict, Wait
 from guards.exits import Exit
-from guards.gatekeeper import Gatekeeper, why_not_live
 from guards.kube.errors import Conflict, Forbidden, Unreachable
-from guards.lease_session import LeaseSession
-from guards.naming import GATES_DELETE
+from guards.runner.gatekeeper import Gatekeeper, why_not_live
+from guards.runner.session import LeaseSession
+from guards.shared.naming import GATES_DELETE
 from tests.core.builders import NOON, WORKERS, after
 from tests.hooks.polls import BEFORE, in_round, ran
 from tests.permits.api_server import NAME, ApiServer
 from tests.permits.polls import OLD, cases, permit, sets
 
 WRITE = "update RolloutPermit"
-WAIT = Verdict(None, "waiting.", (Finding("note", "an earlier finding"),), look_within=timedelta(minutes=5))
-RELIST = replace(WAIT, relist=True, look_within=timedelta(0))
+WAIT = Verdict(None, "waiting.", (Finding("note", "an earlier finding"),), poll_within=timedelta(minutes=5))
+RELIST = replace(WAIT, relist=True, poll_within=timedelta(0))
 CP1, W2 = permit("cp-1"), permit("w-old", 2)
 HOLD = {"marks": {"capi-rollout/hold": "maintenance"}}
 HELD_SINCE = {"held_since": NOON}
@@ -45,7 +45,7 @@ class Step(ApiServer):
 
     def after_poll(self, **changes):
         self.requests.clear()
-        return self.keeper.after_look(self.poll(**changes), WAIT)
+        return self.keeper.after_poll(self.poll(**changes), WAIT)
 
     def finish(self, exit=Exit.DONE, suspension=None, **changes):
         return self.keeper.finish(self.poll(**changes), Verdict(exit, "Result X.", suspension=suspension))
@@ -64,7 +64,7 @@ def assert_withheld(verdict, text, seconds=2, rule="gate"):
     assert (verdict.exit, verdict.relist, tuple(earlier), finding.rule) == (None, False, WAIT.findings, rule)
     assert finding.text.startswith("no permit is granted: ")
     assert text in finding.text
-    assert verdict.look_within == timedelta(seconds=seconds)
+    assert verdict.poll_within == timedelta(seconds=seconds)
 
 
 def test_a_permit_is_written_with_its_record_after_a_probe():
@@ -123,9 +123,9 @@ def test_revoking_needs_neither_fresh_lists_nor_a_live_gate(change):
     step = Step(cp=OLD, permits=[CP1])
     step.policy = None
     step.put("Lease", NAME)
-    look = step.poll(whole=False, **change)
+    poll = step.poll(whole=False, **change)
     step.seconds = 60
-    assert (step.keeper.after_look(look, WAIT), step.unrevoked) == (WAIT, [])
+    assert (step.keeper.after_poll(poll, WAIT), step.unrevoked) == (WAIT, [])
     assert step.events == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
@@ -162,9 +162,9 @@ def test_a_missing_permit_object_is_not_written():
 @pytest.mark.parametrize(("seconds", "permits"), [(10, [CP1]), (10.1, [])])
 def test_lists_older_than_ten_seconds_grant_nothing(seconds, permits):
     step = Step(cp=OLD)
-    look = step.poll()
+    poll = step.poll()
     step.seconds = seconds
-    verdict = step.keeper.after_look(look, WAIT)
+    verdict = step.keeper.after_poll(poll, WAIT)
     assert step.unrevoked == permits
     assert ("too slowly" in verdict.findings[-1].text) is (not permits)
 
@@ -205,7 +205,7 @@ def test_without_the_lease_a_step_waits_and_after_losing_it_the_run_ends():
 
 def test_a_poll_that_ends_the_step_grants_nothing():
     step, done = Step(cp=OLD), Verdict(Exit.DONE, "done")
-    assert (step.keeper.after_look(step.poll(), done), step.unrevoked) == (done, [])
+    assert (step.keeper.after_poll(step.poll(), done), step.unrevoked) == (done, [])
 
 
 def test_the_alert_is_retried_until_it_is_published_and_then_only_on_a_change():
@@ -234,9 +234,9 @@ SUSPENSIONS = {
 def test_the_workflow_is_read_only_if_a_suspension_matters(state, in_argo, noted):
     step = Step(**state)
     step.put("Workflow", "run", spec={"suspend": in_argo})
-    look = step.poll()
-    expected = replace(look.memory, workflow=replace(look.memory.workflow, suspended=noted))
-    assert step.keeper.with_workflow(look) == replace(look, memory=expected)
+    poll = step.poll()
+    expected = replace(poll.memory, workflow=replace(poll.memory.workflow, suspended=noted))
+    assert step.keeper.with_workflow(poll) == replace(poll, memory=expected)
 
 
 def test_the_workflow_is_read_while_hooks_run():

@@ -5,10 +5,10 @@ import pytest
 from guards.core.gate.accounting import unavailable
 from guards.core.gate.holds import Request, first_hold
 from guards.core.gate.removals import removals
-from guards.core.memory import Pin
 from guards.core.model import Ready
+from guards.core.run_state import Pin
 from tests.core.builders import WORKERS
-from tests.permits.polls import OLD, SOAK, cases, machine_set, override, permit, poll, pool_of, record, sets
+from tests.permits.polls import OLD, SOAK, cases, machine_set, make_poll, override, permit, pool_of, record, sets
 
 SUBMIT = "capi-rollout submit --cluster homelab --cluster-namespace default"
 OPEN = "capi-rollout gate open --cluster homelab --cluster-namespace default --machine"
@@ -24,11 +24,11 @@ def check(name, state, expected):
     """
     state = {name: OLD} | state
     earlier = state.pop("allowed", "").split()
-    look = poll(**state)
-    pool, *others = (pool_of(look, each) for each in (name, *earlier))
-    claimed = {each.uid: unavailable(look, each) for each in look.snapshot.pools}
-    allowed = tuple((each, removals(look, each)[0]) for each in others)
-    hold = first_hold(Request(look, pool, removals(look, pool)[0], claimed, allowed))
+    poll = make_poll(**state)
+    pool, *others = (pool_of(poll, each) for each in (name, *earlier))
+    claimed = {each.uid: unavailable(poll, each) for each in poll.snapshot.pools}
+    allowed = tuple((each, removals(poll, each)[0]) for each in others)
+    hold = first_hold(Request(poll, pool, removals(poll, pool)[0], claimed, allowed))
     if expected is None:
         assert hold is None
     else:

@@ -3,11 +3,11 @@
 import pytest
 
 from guards.core.gate.plan import Turn, current_sets, dead_end, has_repairs, has_work, plan, wanted
-from guards.core.memory import WorkflowState
 from guards.core.replacements import Departure
+from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding
 from tests.core.builders import CP, WORKERS
-from tests.permits.polls import OLD, SOAK, cases, machine_set, override, permit, poll, record, sets
+from tests.permits.polls import OLD, SOAK, cases, machine_set, make_poll, override, permit, record, sets
 
 BROKEN, DEGRADED = "old+broken old old", "old+degraded old old"
 BOTH = {"w": OLD, "x": OLD}
@@ -49,19 +49,19 @@ PLANS = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(PLANS))
 def test_each_pool_has_an_allowed_removal_or_a_hold(state, expected):
-    turns = plan(poll(**state))
+    turns = plan(make_poll(**state))
     assert [(t.pool.name, " ".join(map(str, t.allowed)), t.hold and t.hold.rule) for t in turns] == expected
 
 
 def test_pool_plan_keeps_waits_of_all_its_removals():
-    (turn,) = plan(poll(w="old+hostless hostless new", w_pool=TWO_OLD_SETS, **SUSPENDED))
+    (turn,) = plan(make_poll(w="old+hostless hostless new", w_pool=TWO_OLD_SETS, **SUSPENDED))
     assert [(each.rule, each.before) for each in turn.waits] == [("suspended", "w-1"), ("suspended", "w-2")]
     assert turn.hold.text == turn.waits[0].text
 
 
 def test_hold_is_reported_before_wait_and_is_not_final_while_wait_exists():
     pool = TWO_OLD_SETS | {"replicas": 2}
-    (turn,) = plan(poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
+    (turn,) = plan(make_poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
     assert (turn.hold.rule, len(turn.waits), turn.final) == ("no-window", 1, False)
 
 
@@ -75,11 +75,11 @@ WANTED = {
 
 @pytest.mark.parametrize(("state", "step", "permits"), **cases(WANTED))
 def test_step_permits_own_and_earlier_scopes_and_removal_of_broken_machines(state, step, permits):
-    assert list(wanted(poll(**state), step)) == permits
+    assert list(wanted(make_poll(**state), step)) == permits
 
 
 def test_current_machine_set_is_stored_only_for_deployment_with_permit():
-    assert current_sets(poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
+    assert current_sets(make_poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
 
 
 WORK = {
@@ -95,8 +95,8 @@ WORK = {
 
 @pytest.mark.parametrize(("state", "work", "repairs"), **cases(WORK))
 def test_work_and_repairs_are_detected_only_within_run_scope(state, work, repairs):
-    look = poll(**state)
-    assert (has_work(look), has_repairs(look)) == (work, repairs)
+    poll = make_poll(**state)
+    assert (has_work(poll), has_repairs(poll)) == (work, repairs)
 
 
 RESTORED = {"memory": {"restored": "Machines"}}
@@ -127,22 +127,22 @@ DEAD_ENDS = {
 
 @pytest.mark.parametrize(("state", "step", "expected"), **cases(DEAD_ENDS))
 def test_a_run_ends_when_waiting_cannot_help(state, step, expected):
-    found = dead_end(poll(**state), step)
+    found = dead_end(make_poll(**state), step)
     assert (found and (found.rule, found.subject)) == expected
 
 
 def test_stuck_replacement_outside_scope_suggests_submit_with_scope_all():
     submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
-    assert dead_end(poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced again; next: {submit}"
+    assert dead_end(make_poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced again; next: {submit}"
 
 
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
 def test_holds_that_waiting_cannot_clear_are_final(rule):
-    assert Turn(poll().pools[0], (), (), Finding(rule, "a reason")).final
+    assert Turn(make_poll().pools[0], (), (), Finding(rule, "a reason")).final
 
 
 @pytest.mark.parametrize(("successor", "due"), [("new+degraded", True), ("new+rebooting", False)])
 def test_after_machine_hooks_are_work_once_the_node_of_the_successor_is_ready(successor, due):
     stored = [record("w", "w-1", pending=(Departure("w-0"),))]
-    look = poll(w=f"{successor} new new", records=stored, hooks='{"": {"afterMachine": ["purge"]}}')
-    assert (has_work(look), has_repairs(look)) == (due, due)
+    poll = make_poll(w=f"{successor} new new", records=stored, hooks='{"": {"afterMachine": ["purge"]}}')
+    assert (has_work(poll), has_repairs(poll)) == (due, due)

@@ -3,7 +3,7 @@
 import pytest
 
 from guards.core.gate.removals import Loss, Removal, loss_of, removals
-from tests.permits.polls import OLD, cases, machine_of, machine_set, permit, poll, pool_of, record, sets
+from tests.permits.polls import OLD, cases, machine_of, machine_set, make_poll, permit, pool_of, record, sets
 
 LOSSES = {
     "healthy": ("w", "old", {}, Loss.HEALTHY),
@@ -21,8 +21,8 @@ LOSSES = {
 
 @pytest.mark.parametrize(("pool", "states", "state", "loss"), **cases(LOSSES))
 def test_loss_is_classified_by_machine_state(pool, states, state, loss):
-    look = poll(**{pool: states}, **state)
-    assert loss_of(look, machine_of(look, f"{pool}-1")) is loss
+    poll = make_poll(**{pool: states}, **state)
+    assert loss_of(poll, machine_of(poll, f"{pool}-1")) is loss
 
 
 def test_only_healthy_removal_costs_a_replica_and_only_unavailable_one_is_a_repair():
@@ -32,13 +32,13 @@ def test_only_healthy_removal_costs_a_replica_and_only_unavailable_one_is_a_repa
 
 
 def test_a_removal_is_named_after_its_machines_or_its_machine_set():
-    assert str(Removal(permit("w-old", 2), (machine_of(poll(), "w-1"),), Loss.HEALTHY)) == "w-1"
+    assert str(Removal(permit("w-old", 2), (machine_of(make_poll(), "w-1"),), Loss.HEALTHY)) == "w-1"
     assert str(Removal(permit("w-old", 2), (), Loss.NOTHING)) == "an unfilled replica of MachineSet w-old"
 
 
 def found(name, **state):
-    look = poll(**state)
-    return [(r.permit, " ".join(m.name for m in r.machines), r.loss) for r in removals(look, pool_of(look, name))]
+    poll = make_poll(**state)
+    return [(r.permit, " ".join(m.name for m in r.machines), r.loss) for r in removals(poll, pool_of(poll, name))]
 
 
 CONTROL_PLANE = {

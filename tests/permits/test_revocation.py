@@ -7,8 +7,8 @@ import pytest
 
 from guards.core.replacements import Records
 from guards.kube.errors import Conflict, Forbidden, Unreachable
-from guards.kube.lease.ledger_annotations import OUTCOME
-from guards.revocation import revoke, revoke_all, try_attention
+from guards.kube.lease.annotations import OUTCOME
+from guards.runner.revocation import revoke, revoke_all, try_attention
 from tests.core.builders import NOON, after
 from tests.permits.api_server import ATTENTION, NAME, ApiServer
 from tests.permits.polls import OLD, cases, permit

@@ -5,7 +5,7 @@ import pytest
 from guards.core.gate.removals import removals
 from guards.core.gate.successors import no_successor, unfinished_control_plane
 from tests.core.builders import after
-from tests.permits.polls import OLD, cases, machine_set, poll, pool_of, sets
+from tests.permits.polls import OLD, cases, machine_set, make_poll, pool_of, sets
 
 AHEAD = {"w_pool": {"version": "v1.36.0"}}
 UNSUPPORTED = {"cp_pool": None}
@@ -50,15 +50,15 @@ NO_SUCCESSOR = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(NO_SUCCESSOR))
 def test_worker_removal_is_held_when_replacement_could_not_be_created(state, expected):
-    look = poll(**{"w": OLD} | state)
-    pool = pool_of(look, "w")
-    assert_findings(no_successor(look, pool, removals(look, pool)[0]), expected)
+    poll = make_poll(**{"w": OLD} | state)
+    pool = pool_of(poll, "w")
+    assert_findings(no_successor(poll, pool, removals(poll, pool)[0]), expected)
 
 
 def test_missing_successor_check_does_not_apply_to_control_plane():
-    look = poll(cp=OLD)
-    pool = pool_of(look, "cp")
-    assert list(no_successor(look, pool, removals(look, pool)[0])) == []
+    poll = make_poll(cp=OLD)
+    pool = pool_of(poll, "cp")
+    assert list(no_successor(poll, pool, removals(poll, pool)[0])) == []
 
 
 def reported(replicas, up_to_date=None):
@@ -79,4 +79,4 @@ UNFINISHED = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(UNFINISHED))
 def test_rollout_of_unsupported_control_plane_is_detected_from_versions_and_counts(state, expected):
-    assert_findings(unfinished_control_plane(poll(**UNSUPPORTED | state)), expected)
+    assert_findings(unfinished_control_plane(make_poll(**UNSUPPORTED | state)), expected)

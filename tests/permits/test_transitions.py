@@ -8,7 +8,7 @@ from guards.core.gate.transitions import granted, narrowed, next_deadline, repla
 from guards.core.history import ReplacementChanged
 from guards.core.replacements import Records
 from tests.core.builders import NOON, after
-from tests.permits.polls import OLD, cases, permit, poll, record
+from tests.permits.polls import OLD, cases, make_poll, permit, record
 
 CP1, CP2, W2 = permit("cp-1"), permit("cp-2"), permit("w-old", 2)
 
@@ -23,8 +23,8 @@ def test_revoking_spares_the_kept_permits_and_keeps_earlier_times():
 
 
 def test_narrowing_revokes_only_unspent_permits_that_are_not_wanted():
-    look = poll(cp="old+leaving old old", w=OLD, permits=[CP1, CP2, W2])
-    assert [each.revoked_at for each in narrowed(look, [W2])] == [None, NOON, None]
+    poll = make_poll(cp="old+leaving old old", w=OLD, permits=[CP1, CP2, W2])
+    assert [each.revoked_at for each in narrowed(poll, [W2])] == [None, NOON, None]
 
 
 NEW_CP2 = ("cp-2", NOON, None)
@@ -41,12 +41,12 @@ GRANTS = {
 
 @pytest.mark.parametrize(("before", "expected"), **cases(GRANTS))
 def test_granting_prunes_expired_and_obsolete_permits(before, expected):
-    assert times(granted(poll(cp="old+leaving old old", w=OLD, permits=before), [CP2])) == expected
+    assert times(granted(make_poll(cp="old+leaving old old", w=OLD, permits=before), [CP2])) == expected
 
 
 def test_granting_needs_fresh_lists():
     with pytest.raises(AssertionError, match="fresh lists"):
-        granted(poll(cp=OLD, whole=False), [CP1])
+        granted(make_poll(cp=OLD, whole=False), [CP1])
 
 
 def event(is_open, successor=""):
@@ -66,7 +66,7 @@ EVENTS = {
 
 @pytest.mark.parametrize(("before", "now", "stored", "expected"), **cases(EVENTS))
 def test_machine_departure_and_closed_replacement_emit_events(before, now, stored, expected):
-    assert list(replacement_events(poll(records=stored), Records(tuple(before)), Records(tuple(now)))) == expected
+    assert list(replacement_events(make_poll(records=stored), Records(tuple(before)), Records(tuple(now)))) == expected
 
 
 DEADLINES = {
@@ -79,4 +79,4 @@ DEADLINES = {
 
 @pytest.mark.parametrize(("state", "seconds"), **cases(DEADLINES))
 def test_the_next_poll_is_due_when_time_alone_changes_the_plan(state, seconds):
-    assert next_deadline(poll(**state)) == timedelta(seconds=seconds)
+    assert next_deadline(make_poll(**state)) == timedelta(seconds=seconds)

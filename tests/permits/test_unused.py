@@ -8,7 +8,7 @@ from guards.core.gate.retries import back_off
 from guards.core.gate.unused import may_still_retry, unused_permits
 from guards.kube.capi.control_planes import registry
 from tests.core.builders import after
-from tests.permits.polls import OLD, cases, machine_set, override, permit, poll, pool_of
+from tests.permits.polls import OLD, cases, machine_set, make_poll, override, permit, pool_of
 
 MISSING = "DevMachineTemplate does not exist"
 UNHEALTHY = "EtcdClusterHealthy is False"
@@ -60,7 +60,7 @@ CAUSES = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(CAUSES))
 def test_unused_permit_is_explained_as_back_off_error_or_unknown(state, expected):
-    found = list(unused_permits(poll(**state)))
+    found = list(unused_permits(make_poll(**state)))
     assert [each.rule for each in found] == ([expected[0]] if expected else [])
     for each in found:
         assert expected[1] in each.text
@@ -77,7 +77,7 @@ ANNOTATIONS = {
 
 @pytest.mark.parametrize(("state", "rule", "machine", "change"), **cases(ANNOTATIONS))
 def test_delete_machine_is_suggested_if_the_provider_may_choose_another_machine(state, rule, machine, change):
-    (found,) = unused_permits(poll(**state))
+    (found,) = unused_permits(make_poll(**state))
     assert found.rule == rule
     assert found.text.endswith(f"annotate machine {machine} cluster.x-k8s.io/delete-machine{change}")
 
@@ -85,17 +85,17 @@ def test_delete_machine_is_suggested_if_the_provider_may_choose_another_machine(
 @pytest.mark.parametrize("provider", [each for each in registry.PROVIDERS if registry.of_provider(each)])
 def test_every_provider_has_a_log_command(provider):
     pool = {"provider": provider, "kind": registry.of_provider(provider).kind.name}
-    (found,) = unused_permits(poll(**control_plane(3600, pool)))
+    (found,) = unused_permits(make_poll(**control_plane(3600, pool)))
     assert " logs deployment/" in found.text
 
 
 @pytest.mark.parametrize("period", ["0s", "1s", "1h"])
 def test_sync_period_does_not_change_the_timeout(period):
-    waits = [may_still_retry(poll(**workers(minutes * 60, sync_period=period))) for minutes in (16, 17)]
+    waits = [may_still_retry(make_poll(**workers(minutes * 60, sync_period=period))) for minutes in (16, 17)]
     assert waits == [True, False]
 
 
 @pytest.mark.parametrize(("period", "minutes"), [("0s", 10), ("1m", 1), ("1h", 17)])
 def test_back_off_estimate_follows_sync_period(period, minutes):
-    look = poll(cp_pool=TALOS, sync_period=period)
-    assert [back_off(look, pool_of(look, name)) for name in ("cp", "w")] == [timedelta(0), timedelta(minutes=minutes)]
+    poll = make_poll(cp_pool=TALOS, sync_period=period)
+    assert [back_off(poll, pool_of(poll, name)) for name in ("cp", "w")] == [timedelta(0), timedelta(minutes=minutes)]

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from guards.core.look import Look
 from guards.core.model import HealthCheck
+from guards.core.poll import Poll
 from guards.kube.access import LEASE
-from guards.naming import lease_name
+from guards.shared.naming import lease_name
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from tests.plan.test_screens import next_roll
@@ -62,7 +62,7 @@ def test_no_self_managed_warning_when_nothing_is_outdated() -> None:
 def test_warns_when_client_certificate_expires_during_rollout(hours: int, warned: bool) -> None:
     """The duration of this rollout is unknown, so one day is assumed."""
     found = ahead()
-    ends = found.look.snapshot.server_time + timedelta(hours=hours)
+    ends = found.poll.snapshot.server_time + timedelta(hours=hours)
     assert ("client certificate" in said(replace(found, credential_ends=ends))) is warned
 
 
@@ -79,9 +79,9 @@ def test_certificate_expiry_is_read_only_from_valid_certificate_file(tmp_path: P
 def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
     found = ahead()
     check = HealthCheck("quick", timedelta(minutes=5), (f"{WORKERS}-1",))
-    snapshot = replace(found.look.snapshot, health_checks=(check,))
-    look = Look(snapshot, found.look.memory, found.look.parameters)
-    text = said(replace(found, now=replace(found.now, look=look)))
+    snapshot = replace(found.poll.snapshot, health_checks=(check,))
+    poll = Poll(snapshot, found.poll.memory, found.poll.parameters)
+    text = said(replace(found, now=replace(found.now, poll=poll)))
     assert "warning MachineHealthCheck quick: its node startup timeout is 5m" in text
 
 
@@ -97,9 +97,9 @@ def test_warns_that_refusal_is_provisional_while_a_machine_is_stale() -> None:
     """Two machines are down, and the state of a third is not known yet."""
     found = ahead(world("too-late-nodes", 11))
     assert (found.result.exit, "poll again" in said(found)) == (3, False)
-    machines = tuple(replace(m, stale=m.name == f"{WORKERS}-2") for m in found.look.snapshot.machines)
-    look = replace(found.look, snapshot=replace(found.look.snapshot, machines=machines))
-    text = said(replace(found, now=replace(found.now, look=look)))
+    machines = tuple(replace(m, stale=m.name == f"{WORKERS}-2") for m in found.poll.snapshot.machines)
+    poll = replace(found.poll, snapshot=replace(found.poll.snapshot, machines=machines))
+    text = said(replace(found, now=replace(found.now, poll=poll)))
     assert "warning A run would poll again before refusing: some machines are not reported yet" in text
 
 
@@ -152,7 +152,7 @@ def test_first_rollout_may_not_fit_maintenance_window() -> None:
 
 def test_pool_with_pending_topology_upgrade_is_named() -> None:
     found = ahead(Person())
-    pools = tuple(replace(pool, pending="v9 is pending") for pool in found.look.snapshot.pools)
-    look = replace(found.look, snapshot=replace(found.look.snapshot, pools=pools))
-    later = said(replace(found, now=replace(found.now, look=look)))
+    pools = tuple(replace(pool, pending="v9 is pending") for pool in found.poll.snapshot.pools)
+    poll = replace(found.poll, snapshot=replace(found.poll.snapshot, pools=pools))
+    later = said(replace(found, now=replace(found.now, poll=poll)))
     assert [f"{pool}: v9 is pending" in later for pool in pools] == [True] * len(pools)

@@ -10,9 +10,9 @@ from guards.kube.ports import Object
 from guards.simulator.scenarios import WORKERS
 from tests.plan.test_screens import next_roll
 from tests.status.world import Person, parameters, reader
+from workflows.live.insight import Level
 from workflows.plan.ahead import Ahead, look_ahead
 from workflows.plan.concerns import concerns
-from workflows.status.insight import Level
 
 pytestmark = pytest.mark.thorough
 

@@ -7,21 +7,21 @@ from pathlib import Path
 import pytest
 import yaml
 
-from guards.core.ledger import Pace
+from guards.core.lease_state import Pace
 from guards.core.permits import Gate
 from tests.cli.conftest import ROOT
 from tests.plan.test_files import newer
 from tests.status.world import Person, parameters, reader
 from tests.verify.trees import CLUSTER, KUSTOMIZED, committed, written
 from workflows import template
+from workflows.live.mode import Mode
+from workflows.live.progress import Source, Usual, time_left
 from workflows.manifests.admission.objects import POLICY_FILE, files
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import of_cluster, of_files
 from workflows.plan.files import Files, read
 from workflows.plan.markdown import markdown
 from workflows.site import load
-from workflows.status.mode import Mode
-from workflows.status.pace import Source, Usual, time_left
 
 SITE = load(ROOT / "rollout.yaml")
 GATED = f"{CLUSTER}---\n{yaml.safe_dump_all(files(SITE)[POLICY_FILE])}"
@@ -64,9 +64,9 @@ def test_enforce_mode_estimate_adds_up_pools_within_budget(gate: Gate | None, bu
     for pool in ("homelab-cp", "a", "b"):
         world.change(pool, config="2")
     world.advance(60)
-    look = reader(world).look().look
-    look = replace(
-        look, snapshot=replace(look.snapshot, gate=gate), parameters=parameters(maxConcurrentUnavailable=budget)
+    poll = reader(world).poll().poll
+    poll = replace(
+        poll, snapshot=replace(poll.snapshot, gate=gate), parameters=parameters(maxConcurrentUnavailable=budget)
     )
     usual = Usual(Pace(turn=turn, starting=turn, machines=3), Source.LAST_ROLL)
-    assert time_left(look, {(pool.scope, pool.name): usual for pool in look.pools}).time == turns * turn
+    assert time_left(poll, {(pool.scope, pool.name): usual for pool in poll.pools}).time == turns * turn

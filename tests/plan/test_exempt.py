@@ -11,10 +11,10 @@ from tests.plan.test_files import newer
 from tests.status.world import Person, parameters, reader
 from tests.verify.trees import CLUSTER, KUSTOMIZED, compared, ruled
 from workflows import template
+from workflows.live.mode import Mode
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import of_cluster, of_files
 from workflows.site import Site
-from workflows.status.mode import Mode
 from workflows.verify.rules.pools import pools
 
 pytestmark = pytest.mark.thorough

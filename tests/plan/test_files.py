@@ -6,8 +6,8 @@ import pytest
 
 from tests.verify import test_topology as topology
 from tests.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, git, written
+from workflows.live.insight import Level
 from workflows.plan.files import Files, NoPools, read
-from workflows.status.insight import Level
 
 PATCH = "machine: {install: {disk: /dev/sda}}"
 OTHER_PATCH = "machine: {install: {disk: /dev/hidden}}"

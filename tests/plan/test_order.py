@@ -9,7 +9,7 @@ from guards.core.model import Machine, Pool, Ready
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from tests.core.builders import CP, LONG_AGO, deleting, down, old, pool, snapshot
 from tests.core.builders import WORKERS as WORKER_SCOPE
-from tests.kube.capi.test_recorded import look
+from tests.kube.capi.test_recorded import make_poll
 from tests.status.world import poller, world
 from workflows.plan.order import is_settled
 
@@ -61,7 +61,7 @@ def test_worker_order_is_uncertain_with_two_old_machine_sets() -> None:
 
 @pytest.mark.parametrize(("lab", "moment"), [("kubeadm", "workers-deleting"), ("talos", "control-plane-deleting")])
 def test_predicted_first_machine_matches_recorded_real_controllers(lab: str, moment: str) -> None:
-    seen = look(lab, moment)
+    seen = make_poll(lab, moment)
     (gone,) = (machine for machine in seen.machines if machine.deleting_since)
     of_pool = next(each for each in seen.pools if each.name == gone.pool)
     machines = seen.machines_in(of_pool)
@@ -74,7 +74,7 @@ def test_predicted_first_machine_matches_recorded_real_controllers(lab: str, mom
 def test_simulated_rollout_removes_machines_in_predicted_order() -> None:
     """This includes a large worker pool, in which name order differs from age order."""
     simulation = world("thirteen")
-    seen = poller(simulation).look()
+    seen = poller(simulation).poll()
     told = {each.name: [machine.name for machine in in_order(seen, each)] for each in seen.pools}
     gone: dict[str, list[str]] = {CONTROL_PLANE: [], WORKERS: []}
 

@@ -12,13 +12,13 @@ from tests.plan.test_removals import commit, control_plane, without
 from tests.status.world import Person, parameters, reader
 from tests.verify.test_pruned import ARGO
 from tests.verify.trees import CLUSTER
+from workflows.live.mode import Mode
 from workflows.manifests.admission import objects
 from workflows.plan import protection
 from workflows.plan.ahead import look_ahead
 from workflows.plan.commit import Removal
 from workflows.plan.document import Commits, Plan, of_cluster, of_files
 from workflows.site.clusters import Exempt
-from workflows.status.mode import Mode
 
 
 def permit(**keys: object) -> dict[str, object]:
@@ -92,7 +92,7 @@ def test_the_live_gate_outranks_git(tmp_path: Path) -> None:
     ],
 )
 def test_a_live_pool_is_judged_by_its_machines(name: str, remaining: int, opened: bool, expected: bool) -> None:
-    snapshot = reader(Person(cluster="homelab", workers={"homelab-web-x7k2p": 4}, enforce=True)).look().look.snapshot
+    snapshot = reader(Person(cluster="homelab", workers={"homelab-web-x7k2p": 4}, enforce=True)).poll().poll.snapshot
     pool = snapshot.pools[-1]
     overrides = (Override(pool.kind, pool.name, "alice", "test", None),) * opened
     snapshot = replace(snapshot, gate=Gate(overrides=overrides, stored=permit()))

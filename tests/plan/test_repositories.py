@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.core.rollout.strategy import strategy_of
+from guards.core.rollout.rules.strategy import strategy_of
 from tests.plan.test_files import errors, newer, why
 from tests.plan.test_removals import AUTOSCALED, NONE, Manifests, commit, compare, control_plane, deleted, outputs
 from tests.verify import test_topology as topology

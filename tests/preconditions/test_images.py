@@ -14,10 +14,10 @@ import yaml
 from guards.core.outcomes import Outcome, Status
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.preconditions import valid_waiver
 from guards.probes import images as probe
 from guards.probes.context import Context
 from guards.probes.image_lookup import REDIRECTS
+from guards.shared.preconditions import valid_waiver
 from tests.checks.sources import AUTHORITY, TLS
 from tests.core.builders import after, old, parameters, pool, snapshot
 from tests.image import registry

@@ -8,8 +8,8 @@ import yaml
 from guards.core.gate.images import Problem, in_registry
 from guards.core.gate.installer import installer
 from guards.core.outcomes import Status
-from guards.preconditions import is_waived, valid_waiver
 from guards.probes.images import patches_of
+from guards.shared.preconditions import is_waived, valid_waiver
 
 IMAGE = {"machine": {"install": {"image": "r.example/talos:v1"}}}
 PATH = "/talos/manifests/v1"

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.check_specs import SECRETS_FOLDER
 from guards.kube.access import Kind
-from guards.preconditions import Probe
+from guards.shared.check_specs import SECRETS_FOLDER
+from guards.shared.preconditions import Probe
 from tests.checks.test_config import METAL, query
 from tests.core.builders import old, parameters, snapshot
 from tests.preconditions.workers import Stored

@@ -7,12 +7,12 @@ from random import Random
 
 import pytest
 
-from guards.rules import PRECONDITIONS
+from guards.shared.rules import PRECONDITIONS
 from tests.preconditions.served import METAL, TALOS, Probing
 from tests.status.world import Person, parameters, reader
+from workflows.live.mode import Mode
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import Plan, of_cluster
-from workflows.status.mode import Mode
 
 pytestmark = pytest.mark.thorough
 

@@ -6,12 +6,12 @@ import pytest
 
 from guards.core.gate.findings import findings
 from guards.core.gate.preconditions import not_checked, reasons_not_to_start
-from guards.core.look import Look
 from guards.core.outcomes import Outcome, Status
+from guards.core.poll import Poll
 from guards.kube.errors import Unreachable
-from guards.preconditions import Probe
 from guards.probes.context import Tools
 from guards.probes.prober import Prober
+from guards.shared.preconditions import Probe
 from tests.kube import wire
 from tests.kube.kubeadm import OLD, Kubeadm, permitted
 from tests.permits.polls import cases
@@ -34,15 +34,15 @@ class Metal3(ServesReferences, Kubeadm):
         for key in ((METAL3, "m"), (METAL3, "big"), (BOOTSTRAP, "workers-2")):
             self.templates[key] = {"template": {"spec": {}}}
         self.kcp["spec"]["kubeadmConfigSpec"] = {}
-        self.home = self.look().snapshot.cluster.namespace
+        self.home = self.poll().snapshot.cluster.namespace
 
     def spec(self, kind: str, name: str) -> dict:
         return self.templates[kind, name]["template"]["spec"]
 
-    def probed(self, **parameters: str) -> Look:
-        look = self.look(preconditions="references", **parameters)
-        prober = Prober(self.port, look.parameters, {Probe.REFERENCES: ""}, Tools())
-        return replace(look, snapshot=prober.with_results(look.snapshot, fresh=True))
+    def probed(self, **parameters: str) -> Poll:
+        poll = self.poll(preconditions="references", **parameters)
+        prober = Prober(self.port, poll.parameters, {Probe.REFERENCES: ""}, Tools())
+        return replace(poll, snapshot=prober.with_results(poll.snapshot, fresh=True))
 
     def outcomes(self) -> tuple[Outcome, ...]:
         return self.probed().snapshot.probed.outcomes[Probe.REFERENCES]
@@ -101,10 +101,10 @@ def test_forbidden_list_is_not_checked_and_holds_the_run(lab, kind):
     lab.spec(METAL3, "big")["dataTemplate"] = {"name": "network"}
     lab.templates[DATA, "network"] = {}
     lab.denied.add(kind)
-    look = lab.probed()
-    assert ({each.status for each in lab.outcomes()}, permitted(look)) == ({Status.UNKNOWN}, [])
-    assert any("not checked" in each.text and f"{kind.lower()}s" in each.text for each in findings(look)), [
-        *findings(look)
+    poll = lab.probed()
+    assert ({each.status for each in lab.outcomes()}, permitted(poll)) == ({Status.UNKNOWN}, [])
+    assert any("not checked" in each.text and f"{kind.lower()}s" in each.text for each in findings(poll)), [
+        *findings(poll)
     ]
 
 
@@ -168,10 +168,10 @@ def test_referenced_secret_must_exist(lab, pool, refer):
 def test_referenced_key_must_exist_and_no_value_is_reported(lab, pool, refer):
     refer(lab)
     lab.secrets[lab.home, "vault"] = {"other": PASSWORD}
-    look = lab.probed()
+    poll = lab.probed()
     assert lab.results() == [("missing-secret", Status.FAILED, pool, "vault")]
     assert "value" in lab.outcomes()[0].text
-    reported = repr([look.snapshot, *reasons_not_to_start(look), *findings(look), *not_checked(look)])
+    reported = repr([poll.snapshot, *reasons_not_to_start(poll), *findings(poll), *not_checked(poll)])
     assert [each for each in ("hunter2", "aHVudGVyMi1k") if each in reported] == []
 
 
@@ -186,10 +186,10 @@ def test_each_key_of_one_secret_is_verified(lab):
 def test_forbidden_secret_is_not_read_is_reported_as_not_checked_and_holds_nothing(lab, pool, refer):
     refer(lab)
     lab.denied.add("vault")
-    look = lab.probed()
+    poll = lab.probed()
     assert lab.results() == [("missing-secret", Status.SKIPPED, pool, "vault")]
-    assert (lab.reads["get vault"], permitted(look)) == (0, ["cp-1"])
-    assert ["vault" in each.text for each in not_checked(look)] == [True]
+    assert (lab.reads["get vault"], permitted(poll)) == (0, ["cp-1"])
+    assert ["vault" in each.text for each in not_checked(poll)] == [True]
 
 
 def test_metal3_secret_in_another_namespace_is_not_checked(lab):

@@ -11,13 +11,13 @@ import pytest
 
 from guards.core.gate.plan import dead_end, plan, wanted
 from guards.core.gate.preconditions import are_current, disabled_probes, not_checked, reasons_not_to_start
-from guards.core.ledger import Action, Ledger
-from guards.core.look import Look
+from guards.core.lease_state import Action, LeaseState
 from guards.core.outcomes import Outcome, Probed, Status
+from guards.core.poll import Poll
 from guards.core.rollout.preflight import preflight
 from guards.parameters import Scope
-from guards.preconditions import Probe
-from tests.permits.polls import NEW, OLD, cases, machine_set, poll, record
+from guards.shared.preconditions import Probe
+from tests.permits.polls import NEW, OLD, cases, machine_set, make_poll, record
 from tests.records.test_remediation import against
 
 POOLS = {"cp": "TalosControlPlane cp", "w": "MachineDeployment w", "x": "MachineDeployment x"}
@@ -30,17 +30,17 @@ def failed(pool, rule="missing-template", name="thing", machine="", status=Statu
     return Outcome(rule, status, POOLS[pool], name, f"the cause of {name}", machine)
 
 
-def probed(*outcomes: Outcome, **state) -> Look:
+def probed(*outcomes: Outcome, **state) -> Poll:
     """Return a poll in which the one enabled probe has these outcomes."""
-    look = poll(**{"preconditions": "references"} | state)
-    return with_results(look, Probed(look.now, {Probe.REFERENCES: outcomes}))
+    poll = make_poll(**{"preconditions": "references"} | state)
+    return with_results(poll, Probed(poll.now, {Probe.REFERENCES: outcomes}))
 
 
-def with_results(look: Look, results: Probed) -> Look:
-    return replace(look, snapshot=replace(look.snapshot, probed=results))
+def with_results(poll: Poll, results: Probed) -> Poll:
+    return replace(poll, snapshot=replace(poll.snapshot, probed=results))
 
 
-def versioned(cp: str, w: str = "", x: str = "", *, states=(), **rest) -> Look:
+def versioned(cp: str, w: str = "", x: str = "", *, states=(), **rest) -> Poll:
     """Each pool is `MACHINE MACHINE MACHINE > TARGET`, with versions such as 35.1. One machine stands for three."""
     described, versions = {}, {}
     for name, text in {"cp": cp, "w": w or cp.split()[0], "x": x}.items():
@@ -52,25 +52,25 @@ def versioned(cp: str, w: str = "", x: str = "", *, states=(), **rest) -> Look:
         versions |= {f"{name}-{number}": full(each) for number, each in enumerate(machines, 1)}
         described[name] = dict(states).get(name) or " ".join("new" if each == target else "old" for each in machines)
         described[f"{name}_pool"] = {"version": full(target)} | rest.pop(f"{name}_pool", {})
-    look = poll(**described, **rest)
-    machines = tuple(replace(each, version=versions[each.name]) for each in look.snapshot.machines)
-    return replace(look, snapshot=replace(look.snapshot, machines=machines))
+    poll = make_poll(**described, **rest)
+    machines = tuple(replace(each, version=versions[each.name]) for each in poll.snapshot.machines)
+    return replace(poll, snapshot=replace(poll.snapshot, machines=machines))
 
 
 def full(version: str) -> str:
     return "" if version == "-" else version if version[0] == "v" else f"v1.{version}{'' if '.' in version else '.0'}"
 
 
-def reasons(look: Look) -> list[str]:
-    return [each.rule for each in reasons_not_to_start(look)]
+def reasons(poll: Poll) -> list[str]:
+    return [each.rule for each in reasons_not_to_start(poll)]
 
 
-def permitted(look: Look) -> list[str]:
-    return [each.name for each in wanted(look, Scope.WORKERS)]
+def permitted(poll: Poll) -> list[str]:
+    return [each.name for each in wanted(poll, Scope.WORKERS)]
 
 
-def hold_of(look: Look, pool: str):
-    return next(turn.hold for turn in plan(look) if turn.pool.name == pool)
+def hold_of(poll: Poll, pool: str):
+    return next(turn.hold for turn in plan(poll) if turn.pool.name == pool)
 
 
 # Versions
@@ -103,15 +103,15 @@ CONTROL_PLANE = {
 
 @pytest.mark.parametrize(("versions", "expected"), **cases(CONTROL_PLANE))
 def test_control_plane_moves_by_at_most_one_minor_version(versions, expected):
-    look = versioned(versions, "-")
-    assert reasons(look) == expected
-    assert bool(permitted(look)) == (not expected)
+    poll = versioned(versions, "-")
+    assert reasons(poll) == expected
+    assert bool(permitted(poll)) == (not expected)
 
 
 @pytest.mark.parametrize("target", ["v2.0.0", "v2.35.0", "v2.36.0", "v0.35.0"])
 def test_another_major_version_is_refused(target):
-    look = versioned(f"35 > {target}", "-")
-    assert (permitted(look), reasons(look)) == ([], ["downgrade" if target < "v1" else "minor-skip"])
+    poll = versioned(f"35 > {target}", "-")
+    assert (permitted(poll), reasons(poll)) == ([], ["downgrade" if target < "v1" else "minor-skip"])
 
 
 @pytest.mark.parametrize(
@@ -119,9 +119,9 @@ def test_another_major_version_is_refused(target):
     [("35.1 > 37.2", "minor-skip", ["v1.35", "v1.37.2", "v1.36"]), ("35.1 > 34.2", "downgrade", ["v1.35", "v1.34.2"])],
 )
 def test_version_failure_ends_the_run_and_names_the_pool_the_versions_and_the_waiver(versions, rule, words):
-    look = versioned(versions, "34")
-    result = preflight(look, Ledger(), None, None)
-    assert (result.exit, dead_end(look).rule) == (3, rule)
+    poll = versioned(versions, "34")
+    result = preflight(poll, LeaseState(), None, None)
+    assert (result.exit, dead_end(poll).rule) == (3, rule)
     assert [each for each in (*words, POOLS["cp"], f"[{rule}]", "waive", f"{rule}/cp") if each not in result.text] == []
 
 
@@ -135,17 +135,17 @@ UNDO = {
 
 @pytest.mark.parametrize(("states", "expected"), **cases(UNDO))
 def test_upgrade_can_be_undone_until_the_last_replacement_has_joined(states, expected):
-    look = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", was_ready=False)])
-    assert reasons(look) == expected
+    poll = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", was_ready=False)])
+    assert reasons(poll) == expected
 
 
 @pytest.mark.parametrize(("joined", "expected"), [(False, []), (True, ["downgrade"])])
 def test_upgrade_of_a_cluster_without_workers_can_be_undone_until_the_last_replacement_has_joined(joined, expected):
-    look = versioned("36 36 36 > 35")
-    *others, last = look.snapshot.machines_of(Scope.CONTROL_PLANE)
+    poll = versioned("36 36 36 > 35")
+    *others, last = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     machines = (*others, last if joined else replace(last, node=""))
-    snapshot = replace(look.snapshot, machines=machines, pools=look.snapshot.pools_of(Scope.CONTROL_PLANE))
-    assert reasons(replace(look, snapshot=snapshot)) == expected
+    snapshot = replace(poll.snapshot, machines=machines, pools=poll.snapshot.pools_of(Scope.CONTROL_PLANE))
+    assert reasons(replace(poll, snapshot=snapshot)) == expected
 
 
 def test_machine_that_has_not_joined_does_not_allow_a_downgrade_by_two_minor_versions():
@@ -176,10 +176,10 @@ WORKERS = {
 
 @pytest.mark.parametrize(("cp", "w", "expected"), **cases(WORKERS))
 def test_workers_stay_within_three_minor_versions_behind_the_control_plane(cp, w, expected):
-    look = versioned(cp, w)
-    assert reasons(look) == expected
-    assert bool(permitted(look)) == (not expected)
-    assert (dead_end(look) is not None) == bool(expected)
+    poll = versioned(cp, w)
+    assert reasons(poll) == expected
+    assert bool(permitted(poll)) == (not expected)
+    assert (dead_end(poll) is not None) == bool(expected)
 
 
 def test_kubelet_skew_names_the_workers_and_both_versions():
@@ -189,36 +189,36 @@ def test_kubelet_skew_names_the_workers_and_both_versions():
 
 @pytest.mark.parametrize("pool", [PAUSED, {"wrong_strategy": "maxSurge is 1"}], ids=["paused", "surging"])
 def test_kubelets_of_a_pool_that_does_not_roll_still_hold_the_control_plane(pool):
-    look = versioned("35 > 36", "35", "32", x_pool=pool)
-    assert (reasons(look), permitted(look)) == (["kubelet-skew"], [])
+    poll = versioned("35 > 36", "35", "32", x_pool=pool)
+    assert (reasons(poll), permitted(poll)) == (["kubelet-skew"], [])
 
 
 def test_kubelet_skew_holds_a_run_of_the_control_plane_alone():
-    look = versioned("35 > 36", "32", scope="control-plane")
-    assert (reasons(look), permitted(look)) == (["kubelet-skew"], [])
+    poll = versioned("35 > 36", "32", scope="control-plane")
+    assert (reasons(poll), permitted(poll)) == (["kubelet-skew"], [])
 
 
 def test_empty_pool_has_no_kubelet_to_leave_behind():
-    look = versioned("35 > 36", "35")
-    empty = poll(x="", x_pool={"version": "v1.30.0", "replicas": 0}).snapshot.pools[-1]
-    look = replace(look, snapshot=replace(look.snapshot, pools=(*look.snapshot.pools, empty)))
-    assert (reasons(look), permitted(look)) == ([], ["cp-1"])
+    poll = versioned("35 > 36", "35")
+    empty = make_poll(x="", x_pool={"version": "v1.30.0", "replicas": 0}).snapshot.pools[-1]
+    poll = replace(poll, snapshot=replace(poll.snapshot, pools=(*poll.snapshot.pools, empty)))
+    assert (reasons(poll), permitted(poll)) == ([], ["cp-1"])
 
 
 def test_worker_version_that_is_never_created_holds_the_control_plane():
-    look = versioned("35.0 > 35.1", "35 > 36")
-    assert (permitted(look), dead_end(look).rule) == ([], "version-skew")
+    poll = versioned("35.0 > 35.1", "35 > 36")
+    assert (permitted(poll), dead_end(poll).rule) == ([], "version-skew")
 
 
 def test_preflight_lists_all_failures_that_need_a_commit():
-    text = preflight(versioned("35 > 37", "33", "35 > 38"), Ledger(), None, None).text
+    text = preflight(versioned("35 > 37", "33", "35 > 38"), LeaseState(), None, None).text
     assert [rule for rule in ("minor-skip", "kubelet-skew", "version-skew") if f"[{rule}]" not in text] == []
 
 
 @pytest.mark.parametrize(("versions", "exit_code"), [("35 > 36", 0), ("35 > 37", 3), ("35 > 34", 3)])
 def test_watch_mode_verifies_versions_and_prints_the_pause_commands(versions, exit_code):
-    look = versioned(versions, "34", enforce=False)
-    result = preflight(replace(look, snapshot=replace(look.snapshot, gate=None)), Ledger(), None, None)
+    poll = versioned(versions, "34", enforce=False)
+    result = preflight(replace(poll, snapshot=replace(poll.snapshot, gate=None)), LeaseState(), None, None)
     assert (result.exit, bool(result.commands)) == (exit_code, bool(exit_code))
 
 
@@ -231,8 +231,8 @@ def test_version_skip_does_not_hold_the_repair_of_a_worker():
 
 
 def test_version_skip_holds_a_broken_control_plane_machine():
-    look = versioned("35 > 37", states={"cp": "old+broken old old"})
-    assert (permitted(look), hold_of(look, "cp").rule) == ([], "minor-skip")
+    poll = versioned("35 > 37", states={"cp": "old+broken old old"})
+    assert (permitted(poll), hold_of(poll, "cp").rule) == ([], "minor-skip")
 
 
 # What holds which removal
@@ -263,9 +263,9 @@ def test_failure_holds_available_machines_everywhere_and_broken_ones_of_its_own(
 
 @pytest.mark.parametrize("rule", [*WAITING, "talos-config"])
 def test_mistake_in_the_workers_holds_the_control_plane(rule):
-    look = probed(failed("w", rule), cp=OLD, w=OLD)
-    hold = hold_of(look, "cp")
-    assert (permitted(look), hold.rule, reasons(look)) == ([], rule, [rule])
+    poll = probed(failed("w", rule), cp=OLD, w=OLD)
+    hold = hold_of(poll, "cp")
+    assert (permitted(poll), hold.rule, reasons(poll)) == ([], rule, [rule])
     assert [each for each in ("the cause of thing", POOLS["w"], f"{rule}/thing") if each not in hold.text] == []
 
 
@@ -276,30 +276,30 @@ def test_broken_control_plane_machine_waits_only_for_its_own_pool(pool, expected
 
 @pytest.mark.parametrize("rule", WAITING)
 def test_run_waits_for_a_failure_that_needs_no_commit(rule):
-    look = probed(failed("w", rule), w=OLD)
-    (turn,) = plan(look)
-    assert (dead_end(look), preflight(look, Ledger(), None, None).exit) == (None, 0)
+    poll = probed(failed("w", rule), w=OLD)
+    (turn,) = plan(poll)
+    assert (dead_end(poll), preflight(poll, LeaseState(), None, None).exit) == (None, 0)
     assert [(each.rule, each.until, each.suspends) for each in turn.waits] == [(rule, None, False)]
 
 
 def test_rejected_talos_configuration_ends_the_run():
-    look = probed(failed("w", "talos-config"), w=OLD)
-    assert (dead_end(look).rule, preflight(look, Ledger(), None, None).exit) == ("talos-config", 3)
+    poll = probed(failed("w", "talos-config"), w=OLD)
+    assert (dead_end(poll).rule, preflight(poll, LeaseState(), None, None).exit) == ("talos-config", 3)
 
 
 def test_failure_that_needs_a_commit_ends_a_run_that_would_also_wait():
-    look = probed(failed("w"), failed("w", "talos-config"), w=OLD)
-    assert (dead_end(look).rule, sorted(reasons(look))) == ("talos-config", ["missing-template", "talos-config"])
+    poll = probed(failed("w"), failed("w", "talos-config"), w=OLD)
+    assert (dead_end(poll).rule, sorted(reasons(poll))) == ("talos-config", ["missing-template", "talos-config"])
 
 
 def test_replacement_in_progress_is_supervised_before_the_run_ends():
-    look = probed(failed("w", "talos-config"), w="old old new+rebooting")
-    assert (permitted(look), dead_end(look)) == ([], None)
+    poll = probed(failed("w", "talos-config"), w="old old new+rebooting")
+    assert (permitted(poll), dead_end(poll)) == ([], None)
 
 
 def test_missing_template_is_named_although_cluster_api_creates_no_machine_set_for_it():
-    look = probed(failed("w"), w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
-    (turn,) = plan(look)
+    poll = probed(failed("w"), w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
+    (turn,) = plan(poll)
     assert (turn.hold.rule, [each.rule for each in turn.waits]) == ("missing-template", ["missing-template"])
 
 
@@ -323,8 +323,8 @@ IGNORED = {
 @pytest.mark.parametrize("rule", ["missing-template", "talos-config"])
 @pytest.mark.parametrize("state", **cases(IGNORED))
 def test_failure_of_a_pool_that_the_run_does_not_replace_holds_nothing(state, rule):
-    look = probed(failed("x", rule), cp=OLD, **state)
-    assert (permitted(look), reasons(look)) == (["cp-1"], [])
+    poll = probed(failed("x", rule), cp=OLD, **state)
+    assert (permitted(poll), reasons(poll)) == (["cp-1"], [])
 
 
 def test_failure_of_an_exempt_control_plane_is_no_reason():
@@ -332,13 +332,13 @@ def test_failure_of_an_exempt_control_plane_is_no_reason():
 
 
 def test_failure_in_the_workers_holds_a_run_of_the_workers():
-    look = probed(failed("x"), w=OLD, x=OLD, scope="workers")
-    assert (permitted(look), reasons(look)) == ([], ["missing-template"])
+    poll = probed(failed("x"), w=OLD, x=OLD, scope="workers")
+    assert (permitted(poll), reasons(poll)) == ([], ["missing-template"])
 
 
 def test_converged_cluster_has_no_reason():
-    look = probed(failed("cp"), failed("w", "talos-config"))
-    assert (reasons(look), preflight(look, Ledger(), None, None).exit) == ([], 0)
+    poll = probed(failed("cp"), failed("w", "talos-config"))
+    assert (reasons(poll), preflight(poll, LeaseState(), None, None).exit) == ([], 0)
 
 
 # Waivers
@@ -361,15 +361,15 @@ WAIVERS = {
 @pytest.mark.parametrize("status", [Status.FAILED, Status.UNKNOWN])
 @pytest.mark.parametrize(("waive", "covered"), WAIVERS.items())
 def test_waiver_covers_its_rule_and_name_only(waive, covered, status):
-    look = probed(failed("w", "host-power", "server-3", status=status), w=OLD, waive=waive)
-    assert permitted(look) == (["w-old"] if covered else [])
-    assert reasons(look) == (["host-power"] if status is Status.FAILED and not covered else [])
+    poll = probed(failed("w", "host-power", "server-3", status=status), w=OLD, waive=waive)
+    assert permitted(poll) == (["w-old"] if covered else [])
+    assert reasons(poll) == (["host-power"] if status is Status.FAILED and not covered else [])
 
 
 def test_waiver_leaves_the_other_failures_of_its_rule():
-    look = probed(failed("w", name="a"), failed("w", name="b"), w=OLD, waive="missing-template/a")
-    (only,) = reasons_not_to_start(look)
-    assert (permitted(look), "the cause of b" in only.text) == ([], True)
+    poll = probed(failed("w", name="a"), failed("w", name="b"), w=OLD, waive="missing-template/a")
+    (only,) = reasons_not_to_start(poll)
+    assert (permitted(poll), "the cause of b" in only.text) == ([], True)
 
 
 VERSION_FAILURES = {
@@ -385,8 +385,8 @@ def test_version_failure_is_lifted_by_the_waiver_in_its_message(rule, pools):
     (only,) = reasons_not_to_start(versioned(*pools))
     (printed,) = re.findall(rf"{rule}/\S+", only.text)
     for waive in (rule, printed):
-        look = versioned(*pools, waive=waive)
-        assert (reasons(look), len(permitted(look))) == ([], 1), waive
+        poll = versioned(*pools, waive=waive)
+        assert (reasons(poll), len(permitted(poll))) == ([], 1), waive
     assert permitted(versioned(*pools, waive=f"{rule}/another,missing-image")) == []
 
 
@@ -395,47 +395,47 @@ def test_version_failure_is_lifted_by_the_waiver_in_its_message(rule, pools):
 
 @pytest.mark.parametrize("rule", [*WAITING, "talos-config"])
 def test_unknown_result_waits_and_is_reported_as_not_checked(rule):
-    look = probed(failed("w", rule, status=Status.UNKNOWN), w=OLD)
-    hold = hold_of(look, "w")
-    assert (permitted(look), dead_end(look), hold.rule) == ([], None, rule)
+    poll = probed(failed("w", rule, status=Status.UNKNOWN), w=OLD)
+    hold = hold_of(poll, "w")
+    assert (permitted(poll), dead_end(poll), hold.rule) == ([], None, rule)
     assert ("not checked" in hold.text, "the cause of thing" in hold.text) == (True, True)
 
 
 def test_failure_is_not_reported_as_not_checked():
-    look = probed(failed("w"), w=OLD)
-    assert ("not checked" in hold_of(look, "w").text, list(not_checked(look))) == (False, [])
+    poll = probed(failed("w"), w=OLD)
+    assert ("not checked" in hold_of(poll, "w").text, list(not_checked(poll))) == (False, [])
 
 
 @pytest.mark.parametrize("rule", ["missing-secret", "talos-config"])
 def test_skipped_precondition_is_reported_and_holds_nothing(rule):
-    look = probed(failed("w", rule, status=Status.SKIPPED), w=OLD)
-    (only,) = not_checked(look)
-    assert (permitted(look), reasons(look), only.rule) == (["w-old"], [], rule)
+    poll = probed(failed("w", rule, status=Status.SKIPPED), w=OLD)
+    (only,) = not_checked(poll)
+    assert (permitted(poll), reasons(poll), only.rule) == (["w-old"], [], rule)
     assert ("not checked" in only.text, "the cause of thing" in only.text) == (True, True)
 
 
 @pytest.mark.parametrize("evaluated", [{}, {Probe.REFERENCES: ()}], ids=["none", "one of two"])
 def test_enabled_probe_without_a_result_allows_no_grant(evaluated):
-    look = poll(w=OLD, preconditions="references,hosts")
-    look = with_results(look, Probed(look.now if evaluated else None, evaluated))
-    assert not (permitted(look) and are_current(look))
+    poll = make_poll(w=OLD, preconditions="references,hosts")
+    poll = with_results(poll, Probed(poll.now if evaluated else None, evaluated))
+    assert not (permitted(poll) and are_current(poll))
 
 
 @pytest.mark.parametrize(("age", "current"), [(0, True), (120, False)])
 def test_grant_needs_results_of_its_own_poll(age, current):
-    look = poll(w=OLD, preconditions="references")
-    assert are_current(with_results(look, Probed(look.now - timedelta(seconds=age), {Probe.REFERENCES: ()}))) is current
+    poll = make_poll(w=OLD, preconditions="references")
+    assert are_current(with_results(poll, Probed(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()}))) is current
 
 
 def test_run_without_probes_needs_no_results():
-    look = poll(w=OLD)
-    assert (permitted(look), are_current(look)) == (["w-old"], True)
+    poll = make_poll(w=OLD)
+    assert (permitted(poll), are_current(poll)) == (["w-old"], True)
 
 
 def test_disabled_probes_are_reported_as_not_checked():
-    look = probed(w=OLD)
-    assert set(disabled_probes(look)) == set(Probe) - {Probe.REFERENCES}
-    assert "not checked: talosctl" in preflight(look, Ledger(), None, None).text
+    poll = probed(w=OLD)
+    assert set(disabled_probes(poll)) == set(Probe) - {Probe.REFERENCES}
+    assert "not checked: talosctl" in preflight(poll, LeaseState(), None, None).text
 
 
 # Remediation
@@ -446,8 +446,8 @@ def test_disabled_probes_are_reported_as_not_checked():
     ("pool", "machine", "held"), [("w", "", True), ("w", "w-1", True), ("w", "w-2", False), ("cp", "", False)]
 )
 def test_remediation_deletes_no_machine_whose_successor_cannot_start(pool, machine, held, status):
-    look = probed(failed(pool, machine=machine, status=status), cp="old old old", w="new old old")
-    stuck = next(each for each in look.snapshot.machines if each.name == "w-1")
-    found = against(stuck, look, rules=("R-successor",))
+    poll = probed(failed(pool, machine=machine, status=status), cp="old old old", w="new old old")
+    stuck = next(each for each in poll.snapshot.machines if each.name == "w-1")
+    found = against(stuck, poll, rules=("R-successor",))
     assert ["the cause of thing" in each for each in found] == [True] * held
-    assert against(stuck, look, Action.REBOOT) == []
+    assert against(stuck, poll, Action.REBOOT) == []

@@ -6,15 +6,15 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from guards.check_specs import Check, PrometheusCheck, encode
 from guards.core.gate.removals import Loss, Removal
 from guards.core.gate.roster import groups
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.model import Machine, Pool, Ready
 from guards.core.permits import MACHINE, Gate, Permit
+from guards.core.poll import Poll
 from guards.core.readings import Reading
 from guards.core.replacements import Cause, Records, Replacement
+from guards.core.run_state import RunState
+from guards.shared.check_specs import Check, PrometheusCheck, encode
 from tests.core.builders import CLUSTER, CP, NOON, WORKERS, after, machine, parameters, pool, snapshot, starting
 
 CP_KEY, WORKERS_KEY = "control-plane", "workers/homelab-workers"
@@ -29,7 +29,7 @@ def ago(seconds: float) -> datetime:
     return after(-seconds)
 
 
-def look(
+def make_poll(
     *machines: Machine,
     pools: tuple[Pool, ...] = (CP_POOL, WORKER_POOL),
     records: Iterable[Replacement] = (),
@@ -41,7 +41,7 @@ def look(
     cluster: Mapping[str, Any] = {},
     memory: Mapping[str, Any] = {},
     **settings: object,
-) -> Look:
+) -> Poll:
     """Return a Poll of the described cluster. A scope with no given machines is healthy.
 
     The stored roster is the current one, except for the pools in `roster`, which gives their entries or None for a
@@ -52,7 +52,7 @@ def look(
     seen = replace(seen, server_ahead=AHEAD, readings=readings)
     canary = json.dumps({key: {"soak": time} for key, time in soak.items()}) if soak else ""
     asked = parameters(**{"enforce": True, "checks": encode(checks), "canary": canary, **settings})
-    poll = Look(seen, Memory(**{"started_at": seen.taken_at, **memory}), asked)
+    poll = Poll(seen, RunState(**{"started_at": seen.taken_at, **memory}), asked)
     entries = {group.key: " ".join(group.roster) for group in groups(poll)} | dict(roster)
     rosters = {key: frozenset(text.split()) for key, text in entries.items() if text is not None}
     gate = Gate(permits=tuple(permits), records=Records(tuple(records), rosters, stored_uid))
@@ -117,6 +117,8 @@ UPGRADING = (pool(CP, version="v1.35.1"), WORKER_POOL)
 """Pools that, with the `BEHIND` machines, make Cluster API create no worker until the control plane is upgraded."""
 
 
-def soaking(seconds: float = 100, **facts: Any) -> Look:
+def soaking(seconds: float = 100, **facts: Any) -> Poll:
     """Return a Poll at which w-1, the successor of w-0, has been available for `seconds` of a 10-minute soak."""
-    return look(ready("w-1", seconds), W_2, W_3, **{"records": [succeeded("w-0", "w-1")], "soak": {"": "10m"}, **facts})
+    return make_poll(
+        ready("w-1", seconds), W_2, W_3, **{"records": [succeeded("w-0", "w-1")], "soak": {"": "10m"}, **facts}
+    )

@@ -5,14 +5,14 @@ from datetime import datetime, timedelta
 import pytest
 
 from guards.core.gate.checks import ROUTINE
-from guards.core.look import Look
-from guards.core.memory import WorkflowState
 from guards.core.model import Ready
-from guards.core.rollout.attention import held_for, held_since, next_reminder, overdue, restarted, stable_at
+from guards.core.poll import Poll
+from guards.core.rollout.tracking.attention import held_for, held_since, next_reminder, overdue, restarted, stable_at
+from guards.core.run_state import WorkflowState
 from guards.core.verdict import Wait
 from tests.core.builders import NOON, after, old, starting
 from tests.hooks.polls import in_round
-from tests.records.builders import CP_2, CP_3, ago, look, soaking
+from tests.records.builders import CP_2, CP_3, ago, make_poll, soaking
 
 SOAK, APPROVAL = Wait("soak", ""), Wait("approval", "")
 FAILING, STABILIZING = Wait("check", "", key="ceph"), Wait("check", "", key=ROUTINE)
@@ -20,8 +20,8 @@ URGENT = Wait("cycle", "", urgent=True)
 EARLIER = ago(600)
 
 
-def held(minutes: float | None, *waits: Wait) -> Look:
-    return look(memory={"held_since": None if minutes is None else ago(60 * minutes), "waits": waits})
+def held(minutes: float | None, *waits: Wait) -> Poll:
+    return make_poll(memory={"held_since": None if minutes is None else ago(60 * minutes), "waits": waits})
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def stabilizing(seconds: float) -> Wait:
 def test_the_first_end_of_stable_for_is_remembered(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
-    found = [stable_at(look(memory={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
+    found = [stable_at(make_poll(memory={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
     assert found == [started, continued]
 
 
@@ -79,11 +79,11 @@ def test_the_first_end_of_stable_for_is_remembered(
     ],
 )
 def test_a_stable_for_that_has_restarted_is_a_hold(wait: Wait, due: datetime | None, since: datetime | None) -> None:
-    assert held_since(look(memory={"stable_at": due}), [wait], moving=False) == since
+    assert held_since(make_poll(memory={"stable_at": due}), [wait], moving=False) == since
 
 
 def test_a_soak_time_has_restarted_only_if_its_record_is_late() -> None:
-    assert (restarted(soaking(), [SOAK]), restarted(look(), [SOAK])) == ([SOAK], [])
+    assert (restarted(soaking(), [SOAK]), restarted(make_poll(), [SOAK])) == ([SOAK], [])
 
 
 @pytest.mark.parametrize(
@@ -91,13 +91,13 @@ def test_a_soak_time_has_restarted_only_if_its_record_is_late() -> None:
 )
 def test_granted_approval_ends_its_hold(rule: str, approved: str, since: datetime | None) -> None:
     workflow = WorkflowState(approved=frozenset(approved.split()))
-    poll = look(memory={"held_since": EARLIER, "waits": (Wait(rule, "", key="a b"),), "workflow": workflow})
+    poll = make_poll(memory={"held_since": EARLIER, "waits": (Wait(rule, "", key="a b"),), "workflow": workflow})
     assert held_since(poll, [STABILIZING], moving=False) == since
 
 
 def test_a_machine_that_needs_a_manual_delete_is_a_hold() -> None:
     never_joined = starting("cp-1", ago(900), outdated=old("cp-1").outdated, available=Ready.FALSE)
-    assert held_since(look(never_joined, CP_2, CP_3), [], moving=True) == NOON
+    assert held_since(make_poll(never_joined, CP_2, CP_3), [], moving=True) == NOON
 
 
 @pytest.mark.parametrize(("minutes", "expected"), [(None, 0), (-1, 0), (10, 10)])
@@ -125,4 +125,4 @@ def test_reminder_is_due_after_55_minutes_then_daily(minutes: int | None, left: 
 
 
 def test_running_hooks_start_a_hold() -> None:
-    assert held_since(look(memory=in_round("w-1")), [], moving=True) == NOON
+    assert held_since(make_poll(memory=in_round("w-1")), [], moving=True) == NOON

@@ -33,7 +33,7 @@ from tests.records.builders import (
     check,
     failed,
     hostless,
-    look,
+    make_poll,
     passing,
     ready,
 )
@@ -48,12 +48,12 @@ NOT_SEEN = "this run did not see the check pass until w-1 failed"
 )
 def test_a_pool_has_its_own_checks_the_common_ones_and_those_of_unknown_pools(pools: list[str], names: str) -> None:
     keys = {"all": "", "etcd": CP_KEY, "disks": WORKERS_KEY, "typo": "workers/misspelled"}
-    poll = look(checks={check(name, pool=key): None for name, key in keys.items()})
+    poll = make_poll(checks={check(name, pool=key): None for name, key in keys.items()})
     assert [each.name for each in checks_of(poll, pools)] == names.split()
 
 
 def test_longest_stable_for_is_computed_per_pool() -> None:
-    poll = look(checks={check("a", 30, pool=CP_KEY): None, check("b", 90, pool=CP_KEY): None})
+    poll = make_poll(checks={check("a", 30, pool=CP_KEY): None, check("b", 90, pool=CP_KEY): None})
     assert longest_stable_for(poll, CP_POOL) == timedelta(seconds=90)
     assert longest_stable_for(poll, WORKER_POOL) == timedelta(0)
 
@@ -80,7 +80,7 @@ def stabilizing(left: float) -> Wait:
 def test_check_must_pass_throughout_stable_for_period(
     reading: Reading | None, disturbed: datetime | None, wait: Wait | None, fails: bool
 ) -> None:
-    found = check_wait(look(checks={CEPH: reading}), CEPH, disturbed, "w-1")
+    found = check_wait(make_poll(checks={CEPH: reading}), CEPH, disturbed, "w-1")
     assert (found, bool(found and is_failing(found))) == (wait, fails)
 
 
@@ -105,7 +105,7 @@ def test_a_skipped_check_must_have_passed_until_the_machine_failed(
     passed: tuple[int, ...], node: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900, **node)
-    poll = look(broken, W_2, W_3, memory={"passed": {"ceph": tuple(map(ago, passed))} if passed else {}})
+    poll = make_poll(broken, W_2, W_3, memory={"passed": {"ceph": tuple(map(ago, passed))} if passed else {}})
     assert list(why_not_skipped(poll, SKIPPABLE, broken)) == reasons
 
 
@@ -122,12 +122,12 @@ def test_a_repair_skips_a_check_only_by_opt_in_and_with_all_other_machines_avail
     skips: bool, others: list[Machine], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
-    poll = look(broken, *others, memory={"passed": {"ceph": (ago(2000), ago(900))}})
+    poll = make_poll(broken, *others, memory={"passed": {"ceph": (ago(2000), ago(900))}})
     assert list(why_not_skipped(poll, check(skip_for_repair=skips), broken)) == reasons
 
 
 def test_passes_of_skippable_checks_are_remembered_by_the_server_clock() -> None:
     passed, earlier = replace(FAILING, passed=(ago(50) - AHEAD, ago(20) - AHEAD)), (ago(900), ago(800))
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
-    poll = look(checks=checks, memory={"passed": {"ceph": earlier, "restarted": earlier}})
+    poll = make_poll(checks=checks, memory={"passed": {"ceph": earlier, "restarted": earlier}})
     assert note_passes(poll) == replace(poll.memory, passed={"ceph": (ago(50), ago(20)), "restarted": earlier})

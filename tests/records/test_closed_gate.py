@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from guards.core.look import Look
-from guards.core.memory import Memory, Milestone, Rank
 from guards.core.model import Machine
-from guards.core.rollout.counts import budgets
-from guards.core.rollout.fold import advance
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.rollout.rules.counts import budgets
+from guards.core.run_state import Milestone, Rank, RunState
 from tests.core.builders import NOON, WORKERS, deleting, machine, old, pool, starting
 from tests.records.builders import (
     CP_2,
@@ -21,7 +21,7 @@ from tests.records.builders import (
     ago,
     failed,
     hostless,
-    look,
+    make_poll,
     vacant,
 )
 
@@ -33,7 +33,7 @@ def reached(rank: Rank) -> dict[str, Any]:
     return {"memory": {"milestones": {"uid-w-4": Milestone("w-4", WORKERS, rank, NOON)}}}
 
 
-def advanced(poll: Look) -> Look:
+def advanced(poll: Poll) -> Poll:
     return advance(poll.memory, poll.snapshot, poll.parameters)
 
 
@@ -64,7 +64,7 @@ def advanced(poll: Look) -> Look:
 def test_a_surplus_worker_of_a_rolling_pool_is_not_counted_while_it_starts_or_has_no_host(
     machines: list[Machine], facts: dict[str, Any], counted: list[str]
 ) -> None:
-    assert [each.name for each in budgets(look(*machines, **facts))[-1].not_ready] == counted
+    assert [each.name for each in budgets(make_poll(*machines, **facts))[-1].not_ready] == counted
 
 
 @pytest.mark.parametrize(
@@ -74,23 +74,23 @@ def test_a_surplus_worker_of_a_rolling_pool_is_not_counted_while_it_starts_or_ha
 )
 def test_a_pool_with_another_strategy_is_parked_until_only_it_has_work(machines: list[Machine], parked: bool) -> None:
     surging = pool(WORKERS, wrong_strategy="maxSurge is 1")
-    assert look(*machines, pools=(CP_POOL, surging)).parked == (surging,) * parked
+    assert make_poll(*machines, pools=(CP_POOL, surging)).parked == (surging,) * parked
 
 
 @pytest.mark.parametrize(("unsupported", "before", "size"), [("", 0, 0), ("no adapter", 0, 2), ("no adapter", 3, 3)])
 def test_the_largest_size_of_an_unsupported_control_plane_is_remembered(
     unsupported: str, before: int, size: int
 ) -> None:
-    poll = look(deleting("cp-1"), CP_2, CP_3)
+    poll = make_poll(deleting("cp-1"), CP_2, CP_3)
     seen = replace(poll.snapshot, unsupported_control_plane=unsupported)
-    memory = Memory(started_at=poll.now, control_plane_size=before)
+    memory = RunState(started_at=poll.now, control_plane_size=before)
     assert advance(memory, seen, poll.parameters).memory.control_plane_size == size
 
 
 def test_poll_drops_exempt_pools_from_snapshot() -> None:
-    assert advanced(look(exempt=WORKERS_KEY)).snapshot.pools == (CP_POOL,)
+    assert advanced(make_poll(exempt=WORKERS_KEY)).snapshot.pools == (CP_POOL,)
 
 
 def test_a_poll_remembers_successors_that_were_never_ready() -> None:
-    poll = look(starting("w-1"), W_2, W_3, records=[vacant(successor="w-1")])
+    poll = make_poll(starting("w-1"), W_2, W_3, records=[vacant(successor="w-1")])
     assert advanced(poll).memory.never_ready == {"w-1": poll.now}

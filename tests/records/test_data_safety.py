@@ -19,7 +19,7 @@ from guards.core.gate.data_safety import (
 from guards.core.gate.removals import Loss
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Departure, Replacement
-from guards.core.rollout.pins import pin
+from guards.core.rollout.tracking.pools import pin
 from guards.core.verdict import Wait
 from tests.core.builders import NOON, after, deleting, machine, starting
 from tests.hooks.polls import BEFORE, hooks, in_round, ran
@@ -41,7 +41,7 @@ from tests.records.builders import (
     check,
     failed,
     hostless,
-    look,
+    make_poll,
     opened,
     passing,
     permit,
@@ -70,7 +70,7 @@ OUTDATED = ("version",)
 def test_only_dataless_or_unblocked_broken_machine_skips_order_window_and_approval(
     going: Machine, loss: Loss, stored: list[Replacement], skips: bool
 ) -> None:
-    assert skips_the_queue(look(W_2, W_3, records=stored), removal(going, loss=loss)) is skips
+    assert skips_the_queue(make_poll(W_2, W_3, records=stored), removal(going, loss=loss)) is skips
 
 
 @pytest.mark.parametrize(
@@ -87,7 +87,7 @@ def test_only_dataless_or_unblocked_broken_machine_skips_order_window_and_approv
 def test_open_worker_replacement_holds_control_plane_if_either_pool_has_soak_time(
     guarded: str, loss: Loss, budget: int, holds: bool
 ) -> None:
-    poll = look(W_2, W_3, records=[vacant()], soak={guarded: "1m"}, max_concurrent_unavailable=budget)
+    poll = make_poll(W_2, W_3, records=[vacant()], soak={guarded: "1m"}, max_concurrent_unavailable=budget)
     assert [each.name for each in holding(poll, CP_POOL, removal(CP_2, loss=loss))] == ["w-0"] * holds
 
 
@@ -106,12 +106,12 @@ def test_the_soak_time_holds_only_if_the_budget_is_used_up(going: str, budget: i
 @pytest.mark.parametrize(("node", "until"), [(Ready.TRUE, [after(500)]), (Ready.FALSE, [])])
 def test_a_degraded_successor_soaks_from_when_its_node_became_ready(node: Ready, until: list[Any]) -> None:
     successor = failed("w-1", 100, node_ready=node)
-    poll = look(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], soak={"": "10m"})
+    poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], soak={"": "10m"})
     assert [each.until for each in soak(poll, WORKER_POOL, removal(successor, loss=Loss.DEGRADED))] == until
 
 
 def test_failing_checks_are_listed_before_stabilizing_ones() -> None:
-    poll = look(checks={check("slow"): passing(10), CEPH: FAILING, check("fine"): passing(60)})
+    poll = make_poll(checks={check("slow"): passing(10), CEPH: FAILING, check("fine"): passing(60)})
     first, second = health_checks(poll, WORKER_POOL, removal(W_2))
     assert first == Wait("check", "check ceph does not pass", "0", key="ceph MachineDeployment homelab-workers w-2")
     assert second.until == after(50)
@@ -123,7 +123,7 @@ def test_failing_checks_are_listed_before_stabilizing_ones() -> None:
     ids=["no record", "departed", "unused permit"],
 )
 def test_the_checks_of_another_pool_apply_while_its_replacement_is_open(facts: dict[str, Any], count: int) -> None:
-    poll = look(CP_2, CP_3, checks={check(pool=CP_KEY): FAILING}, **facts)
+    poll = make_poll(CP_2, CP_3, checks={check(pool=CP_KEY): FAILING}, **facts)
     assert len(list(health_checks(poll, WORKER_POOL, removal(W_2)))) == count
 
 
@@ -143,7 +143,7 @@ def test_the_checks_of_another_pool_apply_while_its_replacement_is_open(facts: d
 def test_stable_for_restarts_when_a_machine_leaves_arrives_or_recovers(
     machines: list[Machine], stored: list[Replacement], left: int | None
 ) -> None:
-    poll = look(*machines, records=stored, checks={CEPH: passing(900)})
+    poll = make_poll(*machines, records=stored, checks={CEPH: passing(900)})
     assert [each.until for each in health_checks(poll, CP_POOL, removal(CP_2))] == ([after(left)] if left else [])
 
 
@@ -156,13 +156,13 @@ def test_only_a_scale_up_of_another_pool_does_not_restart_stable_for(
     age: int, run_age: int, idle: bool, restarts: bool
 ) -> None:
     memory = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
-    poll = look(ready("w-1", 15, created_at=ago(age)), checks={CEPH: passing(900)}, memory=memory)
+    poll = make_poll(ready("w-1", 15, created_at=ago(age)), checks={CEPH: passing(900)}, memory=memory)
     assert any(health_checks(poll, CP_POOL, removal(CP_2))) is restarts
 
 
 def test_a_failing_check_holds_a_broken_machine_and_pages_with_the_override() -> None:
     broken = failed("w-1", 900)
-    poll = look(broken, W_2, W_3, checks={CEPH: FAILING})
+    poll = make_poll(broken, W_2, W_3, checks={CEPH: FAILING})
     (wait,) = health_checks(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
     assert (wait.urgent, wait.command) == (True, OVERRIDE.format("w-1"))
     assert wait.reason == (
@@ -190,12 +190,12 @@ def test_only_a_broken_machine_without_another_open_replacement_skips_a_failing_
     loss: Loss, facts: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
-    poll = look(broken, W_2, W_3, **SKIPPABLE | facts)
+    poll = make_poll(broken, W_2, W_3, **SKIPPABLE | facts)
     assert [each.reason for each in health_checks(poll, WORKER_POOL, removal(broken, loss=loss))] == reasons
 
 
 def test_check_deadlock_is_urgent_and_suggests_override_or_revert() -> None:
-    poll = look(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
+    poll = make_poll(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
     cycle, failing = health_checks(poll, UPGRADING[0], removal(CP_2))
     assert (cycle.rule, cycle.key, cycle.command, cycle.urgent) == ("cycle", "cp-2", OVERRIDE.format("cp-2"), True)
     assert "while MachineDeployment homelab-workers lacks a machine" in cycle.reason
@@ -209,7 +209,7 @@ def test_check_deadlock_is_urgent_and_suggests_override_or_revert() -> None:
 def test_deadlock_needs_control_plane_removal_missing_worker_and_failing_check(
     going: Machine, workers: list[Machine], reading: Any
 ) -> None:
-    poll = look(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
+    poll = make_poll(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
     (held,) = poll.snapshot.pools_of(going.scope)
     assert [each.rule for each in health_checks(poll, held, removal(going))] == ["check"]
 
@@ -236,24 +236,26 @@ def test_deadlock_needs_control_plane_removal_missing_worker_and_failing_check(
 def test_blocked_and_stranded_workers_are_counted_during_control_plane_upgrade(
     workers: list[Machine], blocked: int, stranded: int
 ) -> None:
-    upgrading, settled = look(*BEHIND, *workers, pools=UPGRADING), look(*workers)
+    upgrading, settled = make_poll(*BEHIND, *workers, pools=UPGRADING), make_poll(*workers)
     assert (blocked_replicas(upgrading, WORKER_POOL), stranded_replicas(upgrading, WORKER_POOL)) == (blocked, stranded)
     assert stranded_replicas(settled, WORKER_POOL) == 0
 
 
 def test_pending_hooks_hold_the_next_machine_whatever_the_budget() -> None:
-    poll = look(records=[succeeded("w-0", "w-1", pending=(Departure("w-0"),))], max_concurrent_unavailable=2, **hooks())
+    poll = make_poll(
+        records=[succeeded("w-0", "w-1", pending=(Departure("w-0"),))], max_concurrent_unavailable=2, **hooks()
+    )
     found = hooks_after(poll, CP_POOL, removal(CP_2))
     assert [each.reason for each in found] == ["waiting for the hooks afterMachine (purge)"]
 
 
 def test_each_machine_of_a_removal_needs_its_own_before_hooks() -> None:
-    poll = look(memory=in_round("w-2", ran(BEFORE, prepare="")), **hooks(**{BEFORE: ["prepare"]}))
+    poll = make_poll(memory=in_round("w-2", ran(BEFORE, prepare="")), **hooks(**{BEFORE: ["prepare"]}))
     assert [len(list(hooks_before(poll, WORKER_POOL, removal(each)))) for each in (W_2, W_3)] == [0, 1]
 
 
 @pytest.mark.parametrize(("node", "count"), [(Ready.TRUE, 1), (Ready.FALSE, 0)])
 def test_a_successor_waits_for_its_own_after_hooks_only_while_they_are_due(node: Ready, count: int) -> None:
     successor, stored = failed("w-1", 10, node_ready=node), [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]
-    poll = look(successor, W_2, W_3, records=stored, **hooks())
+    poll = make_poll(successor, W_2, W_3, records=stored, **hooks())
     assert [len(list(hooks_after(poll, WORKER_POOL, removal(each)))) for each in (successor, W_2)] == [count, 1]

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.model import MachineSet, Pool, Snapshot, Strategy
-from guards.core.rollout.exemptions import left_to_delete, with_exemptions
+from guards.core.rollout.rules.exemptions import left_to_delete, with_exemptions
 from tests.core.builders import CP, HEALTHY_CP, WORKERS, machine, old, parameters, pool, snapshot
 from tests.records.builders import CP_KEY, CP_POOL, W_2, WORKER_POOL, WORKERS_KEY
 

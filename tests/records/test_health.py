@@ -8,7 +8,7 @@ import pytest
 from guards.core.gate import health
 from guards.core.model import Machine, Ready
 from tests.core.builders import LONG_AGO, WORKERS, machine, pool, starting
-from tests.records.builders import ago, failed, hostless, look, ready
+from tests.records.builders import ago, failed, hostless, make_poll, ready
 
 STATES = {
     "stable": health.is_stable,
@@ -55,7 +55,7 @@ STATES = {
 def test_machine_is_classified_as_stable_down_broken_or_degraded(
     one: Machine, cluster: dict[str, Any], states: str
 ) -> None:
-    assert [name for name, applies in STATES.items() if applies(one, look(cluster=cluster))] == states.split()
+    assert [name for name, applies in STATES.items() if applies(one, make_poll(cluster=cluster))] == states.split()
 
 
 @pytest.mark.parametrize(
@@ -108,4 +108,6 @@ def test_spec_change_time_is_creation_or_last_finished_update() -> None:
     ],
 )
 def test_next_change_is_time_until_earliest_health_threshold(machines: list[Machine], seconds: float | None) -> None:
-    assert health.next_change(look(*machines)) == (timedelta.max if seconds is None else timedelta(seconds=seconds))
+    assert health.next_change(make_poll(*machines)) == (
+        timedelta.max if seconds is None else timedelta(seconds=seconds)
+    )

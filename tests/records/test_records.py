@@ -37,7 +37,7 @@ from tests.records.builders import (
     ago,
     check,
     failed,
-    look,
+    make_poll,
     opened,
     passing,
     permit,
@@ -68,7 +68,9 @@ SOAK = "the soak time until 2026-01-01 12:08:20 UTC"
 def test_open_replacement_reports_what_it_waits_for(
     machines: list[Machine], stored: Replacement, facts: dict[str, Any], waiting_for: list[str]
 ) -> None:
-    assert [each.waiting_for for each in open_replacements(look(*machines, records=[stored], **facts))] == waiting_for
+    assert [
+        each.waiting_for for each in open_replacements(make_poll(*machines, records=[stored], **facts))
+    ] == waiting_for
 
 
 @pytest.mark.parametrize(
@@ -90,7 +92,7 @@ def test_a_record_closes_after_the_soak_time_and_the_checks(
 
 def test_open_records_are_stored_oldest_first_with_the_roster() -> None:
     stored = [vacant("w-7"), vacant("w-8"), vacant("w-9", opened_at=ago(9999))]
-    poll = look(records=stored, checks={CEPH: FAILING})
+    poll = make_poll(records=stored, checks={CEPH: FAILING})
     assert [each.name for each in records(poll).replacements] == ["w-9", "w-7", "w-8"]
     assert replace(records(poll), replacements=()) == replace(tracked(poll), replacements=())
 
@@ -117,18 +119,18 @@ def test_closing_waits_list_soak_and_checks_once_successor_is_available() -> Non
     ],
 )
 def test_replacement_is_overdue_after_progress_timeout_plus_its_waits(facts: dict[str, Any], limit: int) -> None:
-    polls = (look(W_2, machine("w-1", created_at=ago(age)), **facts) for age in (limit, limit + 1))
+    polls = (make_poll(W_2, machine("w-1", created_at=ago(age)), **facts) for age in (limit, limit + 1))
     assert [has_overrun(poll, succeeded("w-0", "w-1")) for poll in polls] == [False, True]
 
 
 @pytest.mark.parametrize("changes", [{"successor": ""}, {"was_ready": False}, {"pool": "workers/deleted"}])
 def test_replacement_is_overdue_only_if_successor_was_ready_and_pool_exists(changes: dict[str, Any]) -> None:
-    assert not has_overrun(look(), replace(succeeded("w-0", "w-1"), **changes))
+    assert not has_overrun(make_poll(), replace(succeeded("w-0", "w-1"), **changes))
 
 
 @pytest.mark.parametrize("facts", [{"soak": {CP_KEY: "1s"}}, {"checks": {check(pool=CP_KEY): None}}])
 def test_soak_time_or_check_marks_only_its_pool_as_guarded(facts: dict[str, Any]) -> None:
-    assert [is_guarded(look(**facts), key) for key in (CP_KEY, WORKERS_KEY)] == [True, False]
+    assert [is_guarded(make_poll(**facts), key) for key in (CP_KEY, WORKERS_KEY)] == [True, False]
 
 
 @pytest.mark.parametrize(
@@ -149,7 +151,7 @@ def test_soak_time_or_check_marks_only_its_pool_as_guarded(facts: dict[str, Any]
 def test_open_replacement_holds_other_removals_depending_on_scope_and_health(
     machines: list[Machine], stored: Replacement, facts: dict[str, Any], going: str, holds: bool, holds_broken: bool
 ) -> None:
-    poll = look(*machines, records=[stored], **facts)
+    poll = make_poll(*machines, records=[stored], **facts)
     assert len(open_replacements(poll)) == 1
     assert bool(other_replacements(poll, [machine(going)])) is holds
     assert bool(other_replacements(poll, [machine(going)], broken=True)) is holds_broken
@@ -163,7 +165,7 @@ def test_an_outdated_successor_that_was_never_ready_awaits_the_control_plane(
 ) -> None:
     workers = [failed(name, 50, outdated=("version",) if name == outdated else ()) for name in ("w-1", "w-2")]
     record = succeeded("w-0", "w-1", was_ready=was_ready)
-    assert awaits_control_plane(look(*BEHIND, *workers, pools=UPGRADING), record) is awaits
+    assert awaits_control_plane(make_poll(*BEHIND, *workers, pools=UPGRADING), record) is awaits
 
 
 @pytest.mark.parametrize(
@@ -177,7 +179,7 @@ def test_an_outdated_successor_that_was_never_ready_awaits_the_control_plane(
 )
 def test_pending_hooks_keep_a_record_open(successor: Machine, waiting_for: str) -> None:
     stored = [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]
-    poll = look(successor, W_2, W_3, records=stored, soak={"": "10h"}, **hooks())
+    poll = make_poll(successor, W_2, W_3, records=stored, soak={"": "10h"}, **hooks())
     (record,) = open_replacements(poll)
     assert record.waiting_for == waiting_for
     assert [each.rule for each in closing_waits_of(poll, record)] == ["hook"] * ("hooks" in waiting_for)
@@ -185,8 +187,8 @@ def test_pending_hooks_keep_a_record_open(successor: Machine, waiting_for: str) 
 
 def test_available_successor_missing_from_snapshot_still_waits_for_hooks() -> None:
     record = succeeded("w-0", "w-9", pending=(Departure("w-0"),), available_at=ago(10))
-    assert [each.rule for each in closing_waits_of(look(**hooks()), record)] == ["hook"]
+    assert [each.rule for each in closing_waits_of(make_poll(**hooks()), record)] == ["hook"]
 
 
 def test_machine_hooks_mark_only_their_pool_as_guarded() -> None:
-    assert [is_guarded(look(**hooks()), key) for key in (WORKERS_KEY, CP_KEY)] == [True, False]
+    assert [is_guarded(make_poll(**hooks()), key) for key in (WORKERS_KEY, CP_KEY)] == [True, False]

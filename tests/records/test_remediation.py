@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from guards.core.evidence import Round
-from guards.core.ledger import Action, Ledger
-from guards.core.look import Look
+from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine
+from guards.core.poll import Poll
 from guards.core.remediation.ladder import Rung
 from guards.core.remediation.objections import Case, objections
 from tests.core.builders import WORKERS, pool
@@ -25,7 +25,7 @@ from tests.records.builders import (
     check,
     failed,
     hostless,
-    look,
+    make_poll,
     vacant,
 )
 
@@ -36,8 +36,8 @@ RULES = ("R-data", "R-successor")
 OPEN = "[R-data] the replacement of w-0 is open, and waits for a new Machine"
 
 
-def against(stuck: Machine, poll: Look, action: Action = Action.DELETE, rules: tuple[str, ...] = RULES) -> list[str]:
-    case = Case(stuck, Rung(action, ""), poll, Ledger(), Round(poll.now, {}, {}))
+def against(stuck: Machine, poll: Poll, action: Action = Action.DELETE, rules: tuple[str, ...] = RULES) -> list[str]:
+    case = Case(stuck, Rung(action, ""), poll, LeaseState(), Round(poll.now, {}, {}))
     return [f"[{each.rule}] {each.text}" for each in objections(case) if each.rule in rules]
 
 
@@ -73,12 +73,12 @@ def against(stuck: Machine, poll: Look, action: Action = Action.DELETE, rules: t
 def test_remediation_delete_is_blocked_by_checks_open_replacements_or_no_successor(
     stuck: Machine, others: list[Machine], facts: dict[str, Any], expected: list[str]
 ) -> None:
-    poll = look(stuck, *others, **facts)
+    poll = make_poll(stuck, *others, **facts)
     assert against(stuck, poll) == expected
     assert against(stuck, poll, Action.REBOOT) == []
 
 
 @pytest.mark.parametrize(("third", "subject"), [(W_3, "w-2 is"), (failed("w-3", 60), "w-2, w-3 are")])
 def test_unavailable_peers_are_named(third: Machine, subject: str) -> None:
-    poll = look(BROKEN, failed("w-2", 60), third)
+    poll = make_poll(BROKEN, failed("w-2", 60), third)
     assert against(BROKEN, poll, rules=("R-others",)) == [f"[R-others] {subject} not confirmed available"]

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from guards.core.gate.roster import Group, departures, entry_of, groups, inferred, is_back, name_in
-from guards.core.look import Look
 from guards.core.model import Machine
+from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement
 from tests.core.builders import HEALTHY_CP, HEALTHY_WORKERS, LONG_AGO, NOON, WORKERS, deleting, machine, old, pool
 from tests.records.builders import (
@@ -22,7 +22,7 @@ from tests.records.builders import (
     ago,
     failed,
     hostless,
-    look,
+    make_poll,
     opened,
     permit,
     ready,
@@ -70,7 +70,7 @@ def test_a_group_lists_the_machines_that_may_hold_data() -> None:
 def test_groups_include_deleted_pools_on_record_unless_they_are_exempt() -> None:
     workers = replace(WORKER_POOL, deleting=True)
     stored = {"roster": {"workers/b": "x", "workers/exempt": "y"}, "records": [vacant(pool="workers/a")]}
-    assert list(groups(look(pools=(CP_POOL, workers), exempt="workers/exempt", **stored))) == [
+    assert list(groups(make_poll(pools=(CP_POOL, workers), exempt="workers/exempt", **stored))) == [
         Group(CP_KEY, CP_POOL, HEALTHY_CP, 3),
         Group(WORKERS_KEY, workers, HEALTHY_WORKERS, 0),
         Group("workers/a"),
@@ -82,7 +82,7 @@ def test_groups_include_deleted_pools_on_record_unless_they_are_exempt() -> None
 def test_unsupported_control_plane_size_is_reported_replicas_or_remembered_size(
     reported: int | None, replicas: int
 ) -> None:
-    poll = look(pools=(), cluster={"control_plane_replicas": reported}, memory={"control_plane_size": 4})
+    poll = make_poll(pools=(), cluster={"control_plane_replicas": reported}, memory={"control_plane_size": 4})
     assert list(groups(poll)) == [Group(CP_KEY, None, HEALTHY_CP, replicas)]
 
 
@@ -99,10 +99,10 @@ def test_unsupported_control_plane_size_is_reported_replicas_or_remembered_size(
 def test_successor_is_back_when_stable_or_when_ready_in_unsupported_control_plane(
     successor: Machine, expected: bool
 ) -> None:
-    assert is_back(successor, look()) is expected
+    assert is_back(successor, make_poll()) is expected
 
 
-def inferred_in(poll: Look, key: str = WORKERS_KEY) -> list[Replacement]:
+def inferred_in(poll: Poll, key: str = WORKERS_KEY) -> list[Replacement]:
     return list(inferred(poll, next(group for group in groups(poll) if group.key == key)))
 
 
@@ -165,21 +165,21 @@ def created(name: str, seconds: float) -> Machine:
 def test_replacement_records_are_inferred_from_machines_and_permits(
     machines: list[Machine], facts: dict[str, Any], expected: list[Replacement]
 ) -> None:
-    assert inferred_in(look(*machines, **facts)) == expected
+    assert inferred_in(make_poll(*machines, **facts)) == expected
 
 
 @pytest.mark.parametrize("pools", [(CP_POOL, WORKER_POOL), (WORKER_POOL,)], ids=["supported", "unsupported"])
 def test_outdated_workers_imply_new_control_plane_machine_is_a_replacement(pools: Any) -> None:
-    poll = look(created("cp-1", 10), CP_2, CP_3, OLD_2, pools=pools)
+    poll = make_poll(created("cp-1", 10), CP_2, CP_3, OLD_2, pools=pools)
     assert inferred_in(poll, CP_KEY) == [successor("cp-1")]
 
 
 @pytest.mark.parametrize(("order", "expected"), [("other", []), ("homelab-workers", [successor()])])
 def test_only_outdated_pools_later_in_order_imply_a_replacement(order: str, expected: list[Replacement]) -> None:
     pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))
-    poll = look(created("w-1", 10), old("x-1", pool="other", created_at=LONG_AGO), pools=pools, worker_order=order)
+    poll = make_poll(created("w-1", 10), old("x-1", pool="other", created_at=LONG_AGO), pools=pools, worker_order=order)
     assert inferred_in(poll) == expected
 
 
 def test_a_vacant_control_plane_replica_is_named_after_its_scope() -> None:
-    assert [each.name for each in inferred_in(look(old("cp-2"), CP_3), CP_KEY)] == ["control-plane-replica-1"]
+    assert [each.name for each in inferred_in(make_poll(old("cp-2"), CP_3), CP_KEY)] == ["control-plane-replica-1"]

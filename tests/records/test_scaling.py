@@ -2,11 +2,11 @@
 
 import pytest
 
-from guards.core.memory import Milestone, Pin, Rank
 from guards.core.model import Machine
-from guards.core.rollout.counts import budgets, other_budget
+from guards.core.rollout.rules.counts import budgets, other_budget
+from guards.core.run_state import Milestone, Pin, Rank
 from tests.core.builders import HEALTHY_WORKERS, NOON, WORKERS, deleting, pool, starting
-from tests.records.builders import W_2, W_3, look
+from tests.records.builders import W_2, W_3, make_poll
 
 
 @pytest.mark.parametrize(
@@ -24,7 +24,7 @@ def test_scale_up_counts_new_and_uncreated_machines_as_scaling(
     pin = Pin(workers.kind, workers.name, WORKERS, 1, 5, workers.strategy, idle=True, unfilled=2)
     milestones = {m.uid: Milestone(m.name, WORKERS, Rank.READY if m.node else Rank.CREATED, NOON) for m in machines}
     counts = budgets(
-        look(*machines, pools=(workers,), memory={"pinned": {workers.uid: pin}, "milestones": milestones})
+        make_poll(*machines, pools=(workers,), memory={"pinned": {workers.uid: pin}, "milestones": milestones})
     )[-1]
     assert ([each.name for each in counts.scaling], counts.uncreated) == (scaling, uncreated)
 
@@ -37,11 +37,11 @@ def test_vacant_replicas_of_deleting_pool_count_as_scaling(
     machines: list[Machine], deleted: bool, uncreated: int
 ) -> None:
     milestones = {m.uid: Milestone(m.name, WORKERS, Rank.READY, NOON) for m in machines}
-    poll = look(*machines, pools=(pool(WORKERS, deleting=deleted),), memory={"milestones": milestones})
+    poll = make_poll(*machines, pools=(pool(WORKERS, deleting=deleted),), memory={"milestones": milestones})
     assert budgets(poll)[-1].uncreated == uncreated
 
 
 def test_scope_outside_run_has_its_own_labelled_budget() -> None:
-    counts = other_budget(look(W_2, W_3, scope="control-plane"))
+    counts = other_budget(make_poll(W_2, W_3, scope="control-plane"))
     assert counts is not None
     assert (counts.label, counts.missing) == ("workers", 1)

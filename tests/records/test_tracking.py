@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from guards.core.gate.tracking import never_ready, tracked, with_watched_successors
-from guards.core.look import Look
 from guards.core.model import Machine, MachineSet, Ready
 from guards.core.permits import MACHINE_SET, Permit
+from guards.core.poll import Poll
 from guards.core.replacements import Cause, Records, Replacement
 from tests.core.builders import LONG_AGO, NOON, WORKERS, deleting, machine, old, pool, stale, starting
 from tests.records.builders import (
@@ -25,7 +25,7 @@ from tests.records.builders import (
     ago,
     failed,
     hostless,
-    look,
+    make_poll,
     opened,
     permit,
     ready,
@@ -39,7 +39,7 @@ DRAINING = vacant(gone_at=None)
 NEW = vacant(successor="w-1")
 
 
-def only(poll: Look) -> Replacement:
+def only(poll: Poll) -> Replacement:
     (record,) = tracked(poll).replacements
     return record
 
@@ -49,11 +49,11 @@ def unpermitted(name: str, **changes: Any) -> Replacement:
 
 
 def test_watch_mode_keeps_no_records() -> None:
-    assert tracked(look(W_2, W_3, records=[vacant()], enforce=False)) == Records()
+    assert tracked(make_poll(W_2, W_3, records=[vacant()], enforce=False)) == Records()
 
 
 def test_the_roster_lists_live_pools_and_an_unsupported_control_plane_but_no_deleted_pool() -> None:
-    poll = look(pools=(WORKER_POOL, pool(WORKERS, name="idle", replicas=0)), roster={"workers/deleted": ""})
+    poll = make_poll(pools=(WORKER_POOL, pool(WORKERS, name="idle", replicas=0)), roster={"workers/deleted": ""})
     roster = {key: frozenset(text.split()) for key, text in {**BEFORE, "workers/idle": ""}.items()}
     assert tracked(poll) == Records((), roster, "uid-homelab")
 
@@ -95,11 +95,11 @@ def test_the_roster_lists_live_pools_and_an_unsupported_control_plane_but_no_del
 def test_a_departure_opens_or_continues_a_record(
     machines: list[Machine], stored: dict[str, Any], expected: Replacement
 ) -> None:
-    assert only(look(*machines, roster=BEFORE, **stored)) == expected
+    assert only(make_poll(*machines, roster=BEFORE, **stored)) == expected
 
 
 def test_a_machine_that_has_lost_its_update_condition_is_its_own_successor() -> None:
-    record = only(look(roster={WORKERS_KEY: "w-1@updating w-2 w-3"}))
+    record = only(make_poll(roster={WORKERS_KEY: "w-1@updating w-2 w-3"}))
     assert (record.successor, record.in_place, record.was_ready) == ("w-1", False, True)
 
 
@@ -119,30 +119,30 @@ def test_a_machine_that_has_lost_its_update_condition_is_its_own_successor() -> 
 def test_unused_permit_has_exactly_one_record_until_it_ends(
     stored: dict[str, Any], expected: list[Replacement]
 ) -> None:
-    assert list(tracked(look(**stored)).replacements) == expected
+    assert list(tracked(make_poll(**stored)).replacements) == expected
 
 
 @pytest.mark.parametrize(("has_host", "names"), [(True, ["w-1"]), (False, [])])
 def test_a_permit_for_a_worker_without_a_host_opens_no_record(has_host: bool, names: list[str]) -> None:
     workers = pool(WORKERS, sets=(MachineSet("old", "old", 1, 1, outdated=True),))
     first = starting("w-1", machine_set="old", has_host=has_host)
-    poll = look(first, W_2, W_3, pools=(CP_POOL, workers), permits=[Permit(MACHINE_SET, "old", "old", 1, 0)])
+    poll = make_poll(first, W_2, W_3, pools=(CP_POOL, workers), permits=[Permit(MACHINE_SET, "old", "old", 1, 0)])
     assert [each.name for each in tracked(poll).replacements] == names
 
 
 def test_a_scale_up_opens_no_record() -> None:
-    assert tracked(look(roster=TWO_LEFT)).replacements == ()
+    assert tracked(make_poll(roster=TWO_LEFT)).replacements == ()
 
 
 @pytest.mark.parametrize(("stored", "name"), [([], "homelab-workers-replica-1"), ([vacant()], "w-0")])
 def test_without_a_roster_records_are_inferred_unless_some_are_stored(stored: list[Replacement], name: str) -> None:
-    record = only(look(old("w-2"), old("w-3"), roster={WORKERS_KEY: None}, records=stored))
+    record = only(make_poll(old("w-2"), old("w-3"), roster={WORKERS_KEY: None}, records=stored))
     assert (record.name, record.successor) == (name, "")
 
 
 @pytest.mark.parametrize(("uid", "was_ready"), [("uid-homelab", False), ("", False), ("before-the-restore", True)])
 def test_restore_keeps_records_but_assumes_successor_was_ready(uid: str, was_ready: bool) -> None:
-    poll = look(starting("w-1"), W_2, W_3, records=[NEW], stored_uid=uid)
+    poll = make_poll(starting("w-1"), W_2, W_3, records=[NEW], stored_uid=uid)
     assert only(poll) == replace(NEW, was_ready=was_ready)
 
 
@@ -152,7 +152,7 @@ def test_restore_keeps_records_but_assumes_successor_was_ready(uid: str, was_rea
     ids=["same Cluster", "recreated", "restored"],
 )
 def test_a_recreated_cluster_starts_without_records(uid: str, entry: str, names: list[str]) -> None:
-    poll = look(roster={CP_KEY: "", WORKERS_KEY: entry}, stored_uid=uid)
+    poll = make_poll(roster={CP_KEY: "", WORKERS_KEY: entry}, stored_uid=uid)
     assert [each.name for each in tracked(poll).replacements] == names
 
 
@@ -177,7 +177,7 @@ def test_a_recreated_cluster_starts_without_records(uid: str, entry: str, names:
 def test_record_picks_successor_by_creation_time_and_host(
     stored: Replacement, new: list[Machine], successor: str
 ) -> None:
-    record = only(look(*new, W_2, W_3, records=[stored], roster={WORKERS_KEY: "w-0@departing w-2 w-3"}))
+    record = only(make_poll(*new, W_2, W_3, records=[stored], roster={WORKERS_KEY: "w-0@departing w-2 w-3"}))
     assert (record.successor, record.scale_down and bool(successor)) == (successor, False)
 
 
@@ -185,7 +185,7 @@ def test_record_picks_successor_by_creation_time_and_host(
 def test_in_a_short_pool_a_new_machine_is_a_successor_only_once_the_old_one_is_gone(
     leaving: list[Machine], successor: str
 ) -> None:
-    poll = look(*leaving, starting("w-4"), W_2, records=[DRAINING], roster={WORKERS_KEY: "w-0@departing w-2"})
+    poll = make_poll(*leaving, starting("w-4"), W_2, records=[DRAINING], roster={WORKERS_KEY: "w-0@departing w-2"})
     assert only(poll).successor == successor
 
 
@@ -197,7 +197,9 @@ def test_the_latest_departure_gets_the_new_machine_and_the_earliest_are_scale_do
 ) -> None:
     stored = [vacant(name, departed_at=ago(at)) for name, at in {"w-6": 30, "w-7": 30, "w-8": 20, "w-9": 40}.items()]
     pools = (CP_POOL, pool(WORKERS, replicas=replicas))
-    found = tracked(look(starting("w-4"), W_2, pools=pools, records=stored, roster={WORKERS_KEY: "w-2"})).replacements
+    found = tracked(
+        make_poll(starting("w-4"), W_2, pools=pools, records=stored, roster={WORKERS_KEY: "w-2"})
+    ).replacements
     assert {each.name: each.successor for each in found if each.successor} == {"w-8": "w-4"}
     assert sorted(each.name for each in found if each.scale_down) == scale_downs
 
@@ -209,7 +211,7 @@ def test_the_latest_departure_gets_the_new_machine_and_the_earliest_are_scale_do
 def test_a_scale_down_counts_from_when_the_machine_is_gone(
     stored: Replacement, leaving: list[Machine], since: Any
 ) -> None:
-    poll = look(*leaving, W_2, W_3, pools=(CP_POOL, pool(WORKERS, replicas=2)), records=[stored])
+    poll = make_poll(*leaving, W_2, W_3, pools=(CP_POOL, pool(WORKERS, replicas=2)), records=[stored])
     assert only(poll) == replace(stored, scale_down=True, gone_at=since, available_at=since)
 
 
@@ -231,7 +233,7 @@ def test_a_scale_down_counts_from_when_the_machine_is_gone(
 def test_soak_starts_once_successor_is_available_and_old_machine_is_gone(
     successor: Machine, stored: dict[str, Any], facts: dict[str, Any], since: Any
 ) -> None:
-    poll = look(successor, W_2, W_3, records=[succeeded("w-0", "w-1", **stored)], **facts)
+    poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1", **stored)], **facts)
     assert only(poll).available_at == since
 
 
@@ -267,25 +269,25 @@ JOINED = failed("w-1", 50, created_at=ago(200))
 def test_a_successor_counts_as_never_ready_only_with_proof(
     successor: Machine, changed_at: Any, facts: dict[str, Any], is_new: bool
 ) -> None:
-    poll = look(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
+    poll = make_poll(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
     assert never_ready(poll) == ({"w-1"} if is_new else set())
     assert only(poll).was_ready is not is_new
     assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
 
 
 def test_failed_poll_voids_proof_that_successor_was_never_ready() -> None:
-    poll = look(JOINED, W_2, W_3, records=[NEW], **watched(5))
+    poll = make_poll(JOINED, W_2, W_3, records=[NEW], **watched(5))
     assert never_ready(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
 def test_never_ready_is_empty_without_successor_or_once_it_was_ready(stored: Replacement) -> None:
-    assert never_ready(look(starting("w-1"), W_2, records=[stored])) == set()
+    assert never_ready(make_poll(starting("w-1"), W_2, records=[stored])) == set()
 
 
 def test_an_unreachable_node_leaves_the_record_unchanged() -> None:
     stored = replace(NEW, node_changed_at=ago(60))
-    assert only(look(stale("w-1", node_ready_since=ago(5)), W_2, W_3, records=[stored])) == stored
+    assert only(make_poll(stale("w-1", node_ready_since=ago(5)), W_2, W_3, records=[stored])) == stored
 
 
 @pytest.mark.parametrize(
@@ -295,7 +297,7 @@ def test_an_unreachable_node_leaves_the_record_unchanged() -> None:
 def test_never_ready_observation_is_not_renewed_while_node_is_unreachable(
     successor: Machine, before: str, seconds: int | None
 ) -> None:
-    poll = look(successor, W_2, W_3, records=[NEW], **watched(5, before))
+    poll = make_poll(successor, W_2, W_3, records=[NEW], **watched(5, before))
     assert with_watched_successors(poll).memory.never_ready == (
         {} if seconds is None else {"w-1": ago(seconds) - AHEAD}
     )
@@ -303,4 +305,4 @@ def test_never_ready_observation_is_not_renewed_while_node_is_unreachable(
 
 def test_a_departed_machine_is_not_gone_while_it_exists_outside_its_pool() -> None:
     orphan = replace(deleting("w-0", ago(8000)), pool="", foreign="has no owner")
-    assert only(look(orphan, W_2, W_3, records=[DRAINING])).gone_at is None
+    assert only(make_poll(orphan, W_2, W_3, records=[DRAINING])).gone_at is None

@@ -6,8 +6,8 @@ import pytest
 
 from guards.core.gate.removals import Loss
 from guards.core.gate.waits import waits, waits_to_close
-from guards.core.memory import WorkflowState
 from guards.core.replacements import Departure
+from guards.core.run_state import WorkflowState
 from guards.core.verdict import Wait
 from tests.hooks.polls import hooks
 from tests.records.builders import (
@@ -17,7 +17,7 @@ from tests.records.builders import (
     WORKER_POOL,
     ago,
     check,
-    look,
+    make_poll,
     passing,
     removal,
     soaking,
@@ -47,10 +47,10 @@ def test_applicable_waits_depend_on_kind_of_removal(loss: Loss, stored: list[obj
 
 
 def test_a_suspended_workflow_waits_for_argo_resume() -> None:
-    poll = look(memory=SUSPENDED, workflow_namespace="argo", workflow_name="run-1")
+    poll = make_poll(memory=SUSPENDED, workflow_namespace="argo", workflow_name="run-1")
     (wait,) = waits(poll, WORKER_POOL, removal(W_2))
     assert (wait.key, wait.command) == ("argo", "argo resume -n argo run-1")
-    assert waits(look(), WORKER_POOL, removal(W_2)) == ()
+    assert waits(make_poll(), WORKER_POOL, removal(W_2)) == ()
 
 
 @pytest.mark.parametrize(("key", "subject"), [(RECORD.pool, SUBJECT), ("workers/deleted", "workers/deleted")])

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from guards.core.verdict import Result
-from guards.journal import Journal
+from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator import fault
 from guards.simulator.fault import in_etcd as in_etcd

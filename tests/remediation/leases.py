@@ -3,18 +3,18 @@
 from collections.abc import Mapping
 from typing import Any
 
-from guards.core.ledger import Ledger
+from guards.core.lease_state import LeaseState
 from guards.kube.access import LEASE
-from guards.kube.lease.ledger_annotations import annotations
+from guards.kube.lease.annotations import annotations
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from tests.remediation.bench import LEASE_NAME
 
 OTHER = f"{RUN_NAMESPACE}/other/uid-2"
 
 
-def put_lease(world: Simulation, kept: Mapping[str, str] | Ledger, holder: str = "") -> None:
+def put_lease(world: Simulation, kept: Mapping[str, str] | LeaseState, holder: str = "") -> None:
     """Create a Lease with these annotations or this LeaseState, released unless `holder` is given."""
-    rows = {key: value for key, value in annotations(kept).items() if value} if isinstance(kept, Ledger) else kept
+    rows = {key: value for key, value in annotations(kept).items() if value} if isinstance(kept, LeaseState) else kept
     spec = {
         "holderIdentity": holder, "leaseDurationSeconds": 60, "leaseTransitions": 0,
         "acquireTime": "2026-01-05T00:00:00.000000Z", "renewTime": "2026-01-05T00:00:00.000000Z",

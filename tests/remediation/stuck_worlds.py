@@ -8,15 +8,15 @@ from datetime import datetime
 from functools import cache
 
 from guards.core.evidence import Answer, EtcdView, Member, Round, Unanswered
-from guards.core.ledger import Act, Action, Ledger, State, with_act
-from guards.core.look import Look
-from guards.core.memory import Memory
+from guards.core.lease_state import Action, LeaseState, RemediationRecord, State, with_act
 from guards.core.model import Machine, Snapshot
+from guards.core.poll import Poll
 from guards.core.remediation.advice import Order, advise, note_answers
 from guards.core.remediation.invariants import Violated, assert_before_act
 from guards.core.remediation.ladder import Rung
 from guards.core.remediation.objections import Case, objections
-from guards.core.rollout.fold import advance
+from guards.core.rollout.advance import advance
+from guards.core.run_state import RunState
 from guards.core.verdict import Finding
 from guards.parameters import Parameters, Scope
 from tests.core.builders import CP, NOON, after, down, machine, parameters, snapshot
@@ -51,11 +51,11 @@ class Stuck:
     """All inputs of a remediation decision about one stuck machine."""
 
     scope: Scope
-    before: Memory
+    before: RunState
     """The run state from all polls before the last."""
     snapshot: Snapshot
     answers: Round
-    ledger: Ledger
+    ledger: LeaseState
     parameters: Parameters
 
     @property
@@ -67,34 +67,34 @@ class Stuck:
         return self.snapshot.machines_of(self.scope)[1:]
 
     @property
-    def memory(self) -> Memory:
+    def memory(self) -> RunState:
         """The run state including the last poll and the last Talos answers."""
         folded = advance(self.before, self.snapshot, self.parameters).memory
         return note_answers(folded, self.answers, self.snapshot.machines_of(self.scope), self.snapshot.taken_at)
 
     def order(self) -> Order | None:
         """Return the remediation action that these inputs lead to, or None."""
-        return advise(self.look(), self.ledger, self.scope, self.answers).order
+        return advise(self.poll(), self.ledger, self.scope, self.answers).order
 
-    def look(self, memory: Memory | None = None) -> Look:
+    def poll(self, memory: RunState | None = None) -> Poll:
         """Return the last Poll, with its own run state or the given one."""
-        return Look(self.snapshot, memory or self.memory, self.parameters)
+        return Poll(self.snapshot, memory or self.memory, self.parameters)
 
-    def objections(self, rung: Rung, memory: Memory | None = None) -> list[Finding]:
+    def objections(self, rung: Rung, memory: RunState | None = None) -> list[Finding]:
         """Return the findings that forbid this escalation step for the target."""
-        look = self.look(memory)
-        return list(objections(Case(self.target, rung, look, self.ledger, self.answers)))
+        poll = self.poll(memory)
+        return list(objections(Case(self.target, rung, poll, self.ledger, self.answers)))
 
-    def against(self, rung: Rung, memory: Memory | None = None) -> set[str]:
+    def against(self, rung: Rung, memory: RunState | None = None) -> set[str]:
         """Return the IDs of the rules that forbid this escalation step for the target."""
         return {finding.rule for finding in self.objections(rung, memory)}
 
-    def violated(self, rung: Rung, memory: Memory | None = None) -> str:
+    def violated(self, rung: Rung, memory: RunState | None = None) -> str:
         """Return the message of the final invariant check before the call. Empty if it passes."""
         order = Order(rung, self.target, "stuck since 10:00, seen at 12:00")
         ledger = with_act(self.ledger, _act(rung.action, self.target, self.snapshot.taken_at, rung.boot_time))
         try:
-            assert_before_act(order, self.look(memory), self.answers, ledger)
+            assert_before_act(order, self.poll(memory), self.answers, ledger)
         except Violated as error:
             return str(error)
         return ""
@@ -148,15 +148,17 @@ def stuck(scope: Scope, action: Action, **changes: object) -> Stuck:
         answers[ill.uid] = answer(ill, booted(action), at)
         return Round(at, answers, etcd_of(machines) if scope is CP else {})
 
-    memory = advance(Memory(started_at=after(-3 * HOUR)), snapshot(*well, at=after(-3 * HOUR)), told).memory
+    memory = advance(RunState(started_at=after(-3 * HOUR)), snapshot(*well, at=after(-3 * HOUR)), told).memory
     for second in (-2 * HOUR, -2 * HOUR + 30, *range(-600, 0, 30)):
         memory = advance(memory, snapshot(*machines, at=after(second)), told).memory
         memory = note_answers(memory, round_at(after(second)), machines, after(second))
     sent = after(-90 * 60)
     rebooted = replace(_act(Action.REBOOT, ill, sent, int(after(-150 * 60).timestamp())), state=State.PROVEN)
     acts = () if action is Action.REBOOT else (rebooted,)
-    return Stuck(scope, memory, snapshot(*machines), round_at(NOON), Ledger(acts=acts), told)
+    return Stuck(scope, memory, snapshot(*machines), round_at(NOON), LeaseState(acts=acts), told)
 
 
-def _act(action: Action, target: Machine, at: datetime, boot_time: int) -> Act:
-    return Act(action, target.name, target.uid, at, "run-1", f"uid-{target.scope}", 1, State.INTENDED, boot_time)
+def _act(action: Action, target: Machine, at: datetime, boot_time: int) -> RemediationRecord:
+    return RemediationRecord(
+        action, target.name, target.uid, at, "run-1", f"uid-{target.scope}", 1, State.INTENDED, boot_time
+    )

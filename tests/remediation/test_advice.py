@@ -7,13 +7,13 @@ from datetime import timedelta
 import pytest
 
 from guards.core.evidence import Answer, EtcdView, NoAnswer, Round, Unanswered
-from guards.core.ledger import Act, Action, Ledger, State
-from guards.core.look import Look
-from guards.core.memory import Memory, Milestone, Rank
+from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
 from guards.core.model import Snapshot
+from guards.core.poll import Poll
 from guards.core.remediation.advice import advise, candidate, evidence, note_answers, proof_of, suspects, targets
 from guards.core.remediation.ladder import Rung
 from guards.core.remediation.objections import Case
+from guards.core.run_state import Milestone, Rank, RunState
 from tests.core.builders import CP, NOON, WORKERS, after, deleting, down, machine, parameters, snapshot, stale
 from tests.messages import says
 
@@ -23,20 +23,22 @@ BOOTED = int((NOON - HOUR).timestamp())
 SILENT = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.1: no answer")
 
 
-def memory(minutes: float = 60, **changes: object) -> Memory:
+def memory(minutes: float = 60, **changes: object) -> RunState:
     """Return a RunState in which w-1 got its Node and went down `minutes` ago."""
     since = after(-60 * minutes)
-    base = Memory(started_at=NOON - 2 * HOUR, down_since={STUCK.uid: since})
+    base = RunState(started_at=NOON - 2 * HOUR, down_since={STUCK.uid: since})
     way = {STUCK.uid: Milestone("w-1", WORKERS, Rank.HAS_A_NODE, since)}
     return replace(base, milestones=way, **changes)  # type: ignore[arg-type]
 
 
-def look(seen: Snapshot, knowing: Memory | None = None, **told: object) -> Look:
-    return Look(seen, knowing or memory(), parameters(**told))
+def make_poll(seen: Snapshot, knowing: RunState | None = None, **told: object) -> Poll:
+    return Poll(seen, knowing or memory(), parameters(**told))
 
 
-def act(action: Action = Action.REBOOT, state: State = State.SENT, minutes: float = 0, uid: str = STUCK.uid) -> Act:
-    return Act(action, "w-1", uid, after(-60 * minutes), "run", "uid-workers", 1, state, BOOTED)
+def act(
+    action: Action = Action.REBOOT, state: State = State.SENT, minutes: float = 0, uid: str = STUCK.uid
+) -> RemediationRecord:
+    return RemediationRecord(action, "w-1", uid, after(-60 * minutes), "run", "uid-workers", 1, state, BOOTED)
 
 
 def answer(hostname: str) -> Answer:
@@ -53,29 +55,29 @@ def test_suspects_are_down_machines_that_are_not_deleting_updating_or_stale() ->
 @pytest.mark.parametrize(
     ("minutes", "ledger", "found"),
     [
-        (30, Ledger(), True),
-        (29.9, Ledger(), False),
-        (60, Ledger(acts=(act(minutes=29),)), False),
-        (60, Ledger(acts=(act(minutes=30),)), True),
-        (60, Ledger(acts=(act(minutes=5, uid="uid-w-2"),)), True),
-        (60, Ledger(acts=(act(minutes=5, state=State.REFUSED),)), True),
+        (30, LeaseState(), True),
+        (29.9, LeaseState(), False),
+        (60, LeaseState(acts=(act(minutes=29),)), False),
+        (60, LeaseState(acts=(act(minutes=30),)), True),
+        (60, LeaseState(acts=(act(minutes=5, uid="uid-w-2"),)), True),
+        (60, LeaseState(acts=(act(minutes=5, state=State.REFUSED),)), True),
     ],
     ids=["half an hour", "a little less", "act since", "act long ago", "act on another one", "refused act"],
 )
 def test_machine_is_stuck_after_stuck_after_without_progress_or_remediation(
-    minutes: float, ledger: Ledger, found: bool
+    minutes: float, ledger: LeaseState, found: bool
 ) -> None:
-    one = candidate(look(snapshot(STUCK), memory(minutes)), ledger, WORKERS)
+    one = candidate(make_poll(snapshot(STUCK), memory(minutes)), ledger, WORKERS)
     assert one == (STUCK if found else None)
 
 
 def test_talos_queries_cover_every_machine_that_must_be_healthy() -> None:
     """For a worker this includes the control plane, which is needed to replace it."""
     everybody = snapshot(STUCK, machine("w-2"))
-    assert {one.name for one in targets(look(everybody, scope="workers"), WORKERS)} == {"w-1", "w-2"}
-    assert {one.name for one in targets(look(everybody), CP)} == {"cp-1", "cp-2", "cp-3"}
-    assert len(targets(look(everybody, budgetScope="cluster"), CP)) == 5
-    asked = targets(look(everybody), WORKERS)
+    assert {one.name for one in targets(make_poll(everybody, scope="workers"), WORKERS)} == {"w-1", "w-2"}
+    assert {one.name for one in targets(make_poll(everybody), CP)} == {"cp-1", "cp-2", "cp-3"}
+    assert len(targets(make_poll(everybody, budgetScope="cluster"), CP)) == 5
+    asked = targets(make_poll(everybody), WORKERS)
     assert [(one.name, one.control_plane) for one in asked] == [
         *((f"cp-{n}", True) for n in (1, 2, 3)),
         ("w-1", False),
@@ -116,30 +118,30 @@ PROOFS = {
 @pytest.mark.parametrize("case", PROOFS)
 def test_action_state_is_derived_from_machine_deletion_or_unreachability(case: str) -> None:
     done, machines, silent, state = PROOFS[case]
-    seen = look(snapshot(*machines, machine("w-2")), memory(silent_since=silent))
+    seen = make_poll(snapshot(*machines, machine("w-2")), memory(silent_since=silent))
     assert proof_of(done, seen, Round(NOON, {}, {})) is state
 
 
 @pytest.mark.parametrize(("minutes", "state"), [(4.9, State.SENT), (5, State.UNPROVEN)])
 def test_reboot_is_unproven_if_machine_has_not_rebooted_after_five_minutes(minutes: float, state: State) -> None:
     answers = Round(NOON, {STUCK.uid: answer(STUCK.node)}, {})
-    assert proof_of(act(minutes=minutes), look(snapshot(STUCK)), answers) is state
+    assert proof_of(act(minutes=minutes), make_poll(snapshot(STUCK)), answers) is state
 
 
 def test_action_evidence_names_duration_boot_time_peers_and_object_version() -> None:
-    seen = look(snapshot(STUCK, machine("w-2"), machine("w-3")))
+    seen = make_poll(snapshot(STUCK, machine("w-2"), machine("w-3")))
     told = {
         STUCK.uid: answer("node-w-1"),
         "uid-w-2": answer("node-w-2"),
         "uid-w-3": answer("node-w-3"),
         "uid-w-4": SILENT,
     }
-    found = evidence(Case(STUCK, Rung(Action.REBOOT, ""), seen, Ledger(), Round(NOON, told, {})))
+    found = evidence(Case(STUCK, Rung(Action.REBOOT, ""), seen, LeaseState(), Round(NOON, told, {})))
     assert says(found, "for 1h", "has a node", "stage running", "11:00:00 UTC", "2 others")
     assert says(found, "UID uid-w-1", "resourceVersion 77", "12:00:00 UTC")
     view = EtcdView(1, 1, learner=False, errors=(), alarms=(), members=())
     etcd = {"uid-cp-1": view, "uid-cp-2": view, "uid-cp-3": SILENT, STUCK.uid: view}
-    found = evidence(Case(STUCK, Rung(DELETE, "in vain"), seen, Ledger(), Round(NOON, {STUCK.uid: SILENT}, etcd)))
+    found = evidence(Case(STUCK, Rung(DELETE, "in vain"), seen, LeaseState(), Round(NOON, {STUCK.uid: SILENT}, etcd)))
     assert says(found, "in vain; ", "no answer", "0 others", "by 2 members")
 
 
@@ -149,17 +151,17 @@ def test_evidence_times_are_utc_in_any_local_time_zone(monkeypatch: pytest.Monke
     time.tzset()
     try:
         told = Round(NOON, {STUCK.uid: answer("node-w-1")}, {})
-        found = evidence(Case(STUCK, Rung(Action.REBOOT, ""), look(snapshot(STUCK)), Ledger(), told))
+        found = evidence(Case(STUCK, Rung(Action.REBOOT, ""), make_poll(snapshot(STUCK)), LeaseState(), told))
     finally:
         monkeypatch.undo()
         time.tzset()
     assert "booted at 2026-01-01 11:00:00 UTC" in found
 
 
-def advised(*acts: Act, **told: object) -> tuple[str, bool]:
+def advised(*acts: RemediationRecord, **told: object) -> tuple[str, bool]:
     """Return the findings about w-1, and whether the run has to end."""
     answers = Round(NOON, {STUCK.uid: answer("node-w-1")}, {})
-    found = advise(look(snapshot(STUCK), **told), Ledger(acts=acts), WORKERS, answers)
+    found = advise(make_poll(snapshot(STUCK), **told), LeaseState(acts=acts), WORKERS, answers)
     assert found.order is None
     return "; ".join(map(str, found.findings)), found.exhausted
 

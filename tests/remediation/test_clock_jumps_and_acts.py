@@ -8,9 +8,9 @@ import pytest
 from guards.core.evidence import Round
 from guards.core.remediation.invariants import too_old
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import Kind
-from guards.kube.lease.fence import Fence
+from guards.kube.lease.lock import LeaseLock
+from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
@@ -87,8 +87,8 @@ def test_clock_jump_restarts_stuck_timer(jump: timedelta) -> None:
 @pytest.mark.parametrize("older", ["look", "round"])
 def test_evidence_is_at_most_ten_seconds_old(seconds: float, older: str) -> None:
     ages = (seconds, 1) if older == "look" else (1, seconds)
-    look, answers = snapshot(at=after(-ages[0])), Round(after(-ages[1]), {}, {})
-    assert too_old(look, answers, after(0), timedelta(0)) is (seconds > 10)
+    poll, answers = snapshot(at=after(-ages[0])), Round(after(-ages[1]), {}, {})
+    assert too_old(poll, answers, after(0), timedelta(0)) is (seconds > 10)
 
 
 @pytest.mark.parametrize("jump", [jump for jump in JUMPS if jump > timedelta(0)], ids=str)
@@ -100,9 +100,9 @@ def test_evidence_expires_when_api_server_clock_jumps_forward(jump: timedelta) -
 # the Lease
 
 
-def fence(world: Simulation, clock: Clock, name: str) -> Fence:
+def fence(world: Simulation, clock: Clock, name: str) -> LeaseLock:
     own = {"workflowName": name, "workflowNamespace": RUN_NAMESPACE, "workflowUid": f"uid-{name}"}
-    return Fence(world, clock, Parameters.model_validate({"clusterName": "homelab", **own}))
+    return LeaseLock(world, clock, Parameters.model_validate({"clusterName": "homelab", **own}))
 
 
 @pytest.mark.parametrize("jump", JUMPS, ids=str)

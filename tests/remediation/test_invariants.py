@@ -8,32 +8,34 @@ from datetime import timedelta
 import pytest
 
 from guards.core.evidence import EtcdView, Member, NoAnswer, Unanswered
-from guards.core.ledger import Act, Action, Ledger, State
-from guards.core.look import Look
+from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
 from guards.core.model import Ready
+from guards.core.poll import Poll
 from guards.core.remediation.advice import Order
 from guards.core.remediation.invariants import Violated, assert_before_act
-from guards.values import Deletion
+from guards.shared.values import Deletion
 from tests.core.builders import CP, NOON, WORKERS, after, machine
 from tests.remediation.stuck_worlds import Stuck, rung, stuck
 
 SILENT = Unanswered(NoAnswer.UNREACHABLE, "no answer")
 
 
-def act(facts: Stuck, action: Action, **changes: object) -> Act:
+def act(facts: Stuck, action: Action, **changes: object) -> RemediationRecord:
     target = facts.target
-    made = Act(action, target.name, target.uid, NOON, "run-1", "uid-pool", 1, State.INTENDED)
+    made = RemediationRecord(action, target.name, target.uid, NOON, "run-1", "uid-pool", 1, State.INTENDED)
     return replace(made, **changes)  # type: ignore[arg-type]
 
 
-def broken(facts: Stuck, action: Action = Action.REBOOT, *, acts: tuple[Act, ...] = (), why: str = "seen") -> set[str]:
+def broken(
+    facts: Stuck, action: Action = Action.REBOOT, *, acts: tuple[RemediationRecord, ...] = (), why: str = "seen"
+) -> set[str]:
     """Return the invariants that this action would violate.
 
     `acts` are the Lease's records, by default only the intent.
     """
-    order, ledger = Order(rung(action), facts.target, why), Ledger(acts=acts or (act(facts, action),))
+    order, ledger = Order(rung(action), facts.target, why), LeaseState(acts=acts or (act(facts, action),))
     try:
-        assert_before_act(order, Look(facts.snapshot, facts.memory, facts.parameters), facts.answers, ledger)
+        assert_before_act(order, Poll(facts.snapshot, facts.memory, facts.parameters), facts.answers, ledger)
     except Violated as error:
         return set(re.findall(r"S-\d+", str(error)))
     return set()

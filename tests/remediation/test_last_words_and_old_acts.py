@@ -9,17 +9,17 @@ from typing import Any
 
 import pytest
 
-from guards.core.ledger import Act, Action, Ledger, State
-from guards.core.look import Look
-from guards.core.memory import Memory
-from guards.core.rollout.fold import advance
+from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import LEASE
 from guards.kube.errors import Unreachable
-from guards.lease_session import LeaseSession, NoLease
+from guards.output.journal import Journal
 from guards.parameters import Scope
+from guards.runner.session import LeaseSession, NoLease
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
@@ -121,14 +121,16 @@ def test_the_report_does_not_write_into_the_lease_of_another_run() -> None:
 
 # old remediation records
 
-OLD = Act(Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(days=2), "run-0", "uid-workers", 0, State.PROVEN)
+OLD = RemediationRecord(
+    Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(days=2), "run-0", "uid-workers", 0, State.PROVEN
+)
 THERE = (machine("w-1"), machine("w-2"), machine("w-3"))
 
 
-def kept(act: Act, seen: dict[float, bool], *, generation: int = 1) -> bool:
+def kept(act: RemediationRecord, seen: dict[float, bool], *, generation: int = 1) -> bool:
     """Return whether the remediation record survives polls at these seconds, with its machine present or absent."""
     world = Simulation(remediator=True, seed=1)
-    put_lease(world, Ledger(acts=(act,)))
+    put_lease(world, LeaseState(acts=(act,)))
     bench = Bench(simulation=world)
     looks = [
         replace(
@@ -139,8 +141,8 @@ def kept(act: Act, seen: dict[float, bool], *, generation: int = 1) -> bool:
     ]
     session = LeaseSession(world, world, Journal(bench.said), bench.settings(), Scope.WORKERS)
     memory = session.begin(looks[0])
-    for look in looks:
-        seen_now = advance(memory, look, bench.settings())
+    for poll in looks:
+        seen_now = advance(memory, poll, bench.settings())
         session.renew_and_store(seen_now)
         memory = seen_now.memory
     rows = stored(world)
@@ -186,7 +188,7 @@ def test_remediation_record_is_kept_while_machine_is_only_briefly_absent(seen: d
     ],
     ids=["younger-than-a-day", "of-the-live-generation", "unknown", "intended", "sent"],
 )
-def test_recent_current_generation_or_unconfirmed_record_is_kept(act: Act) -> None:
+def test_recent_current_generation_or_unconfirmed_record_is_kept(act: RemediationRecord) -> None:
     assert kept(act, AWAY)
 
 
@@ -206,7 +208,7 @@ def test_briefly_hidden_machine_is_not_rebooted_a_second_time() -> None:
 
     world.list = listed  # type: ignore[method-assign]
     old = replace(OLD, machine=name, uid=uid, at=world.now() - timedelta(days=2))
-    put_lease(world, Ledger(acts=(old,)))
+    put_lease(world, LeaseState(acts=(old,)))
     for second, value in ((400, True), (402, False)):
         world.at(second, lambda value=value: (hidden.__setitem__(0, value), world.touch(faults.named(world, name))))
     world.at(420, lambda: faults.hang(world, name))
@@ -216,5 +218,5 @@ def test_briefly_hidden_machine_is_not_rebooted_a_second_time() -> None:
 
 
 def test_session_without_lease_adds_nothing_to_status_message() -> None:
-    session, look = NoLease(Scope.WORKERS), Look(snapshot(), Memory(started_at=NOON), parameters())
-    assert session.summary_of_acts() == session.finish(look, Result(Exit.DONE, "done")) == ""
+    session, poll = NoLease(Scope.WORKERS), Poll(snapshot(), RunState(started_at=NOON), parameters())
+    assert session.summary_of_acts() == session.finish(poll, Result(Exit.DONE, "done")) == ""

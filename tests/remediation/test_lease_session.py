@@ -10,19 +10,19 @@ from typing import Any
 
 import pytest
 
-from guards.core.lasting import lasting_part
-from guards.core.ledger import Act, Action, LastRun, Ledger, State
-from guards.core.look import Look
-from guards.core.memory import Memory
+from guards.core.checkpoint import lasting_part
+from guards.core.lease_state import Action, LastRun, LeaseState, RemediationRecord, State
 from guards.core.model import Snapshot
-from guards.core.rollout.fold import advance
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.errors import Conflict, Forbidden, KubeError, Malformed, Unreachable
-from guards.lease_session import LONGEST_SENTENCE, LeaseSession, release
+from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
+from guards.runner.session import LONGEST_SENTENCE, LeaseSession, release
 from guards.simulator import faults
 from guards.simulator.simulation import Simulation
 from tests.core.builders import down, machine, old, pool, snapshot
@@ -74,27 +74,27 @@ class Pod:
         self.writes += 1
         return self.world.update(kind, namespace, body)
 
-    def look(self, *machines: Any) -> Snapshot:
+    def poll(self, *machines: Any) -> Snapshot:
         return snapshot(*machines, at=self.world.now())
 
-    def begin(self) -> Memory:
-        return self.session.begin(self.look())
+    def begin(self) -> RunState:
+        return self.session.begin(self.poll())
 
-    def keep(self, memory: Memory, *machines: Any) -> Memory:
-        look = self.look(*machines)
-        seen = advance(memory, look, self.parameters)
+    def keep(self, memory: RunState, *machines: Any) -> RunState:
+        poll = self.poll(*machines)
+        seen = advance(memory, poll, self.parameters)
         self.session.renew_and_store(seen)
         return seen.memory
 
-    def knowing(self, memory: Memory, seen: Snapshot | None = None) -> Look:
-        return Look(seen or self.look(), memory, self.parameters)
+    def knowing(self, memory: RunState, seen: Snapshot | None = None) -> Poll:
+        return Poll(seen or self.poll(), memory, self.parameters)
 
     @property
     def lines(self) -> list[str]:
         return [line for line in self.said.getvalue().splitlines() if "the Lease:" in line]
 
 
-def first_pod(minutes: float = 10, **known: Any) -> tuple[Pod, Memory]:
+def first_pod(minutes: float = 10, **known: Any) -> tuple[Pod, RunState]:
     """Return a pod that has supervised for `minutes`, and its run state.
 
     `known` overrides fields of the stored LeaseState.
@@ -118,7 +118,7 @@ def outcome(pod: Pod, exit: int | None, run: str = UID) -> LastRun:
 def test_new_run_starts_with_empty_run_state() -> None:
     pod = Pod()
     assert pod.session.why_not == "the Lease is not held"
-    assert pod.begin() == Memory(started_at=pod.world.now())
+    assert pod.begin() == RunState(started_at=pod.world.now())
     assert pod.session.why_not is None
 
 
@@ -149,25 +149,25 @@ def test_run_state_is_reset_when_retrying_run_with_stored_outcome(run: str, exit
     pod, _ = first_pod()
     known = outcome(pod, exit, run)
     pod.session.fence.write(replace(pod.session.fence.ledger, outcome=known))
-    assert (Pod(pod.bench).begin() != Memory(started_at=pod.world.now())) is goes_on
+    assert (Pod(pod.bench).begin() != RunState(started_at=pod.world.now())) is goes_on
 
 
 def test_run_state_of_another_run_is_not_resumed() -> None:
     pod, _ = first_pod(progress_run="uid-2")
-    assert Pod(pod.bench).begin() == Memory(started_at=pod.world.now())
+    assert Pod(pod.bench).begin() == RunState(started_at=pod.world.now())
 
 
 def test_run_state_is_discarded_when_lease_has_no_renew_time() -> None:
     pod, _ = first_pod()
     faults.edit_lease(pod.world, LEASE_NAME, renewTime=None)
-    assert Pod(pod.bench).begin() == Memory(started_at=pod.world.now(), forgetful=True)
+    assert Pod(pod.bench).begin() == RunState(started_at=pod.world.now(), forgetful=True)
 
 
 def test_only_first_pod_creates_lease() -> None:
     bench = Bench()
     bench.again()
     later = Pod(bench)
-    assert later.begin() == Memory(started_at=later.world.now())
+    assert later.begin() == RunState(started_at=later.world.now())
     assert says(later.session.why_not, LEASE_NAME, "deleted")
     assert later.world.find("Lease", LEASE_NAME) is None
 
@@ -237,9 +237,9 @@ def test_oversized_state_is_logged_by_writing_pod_and_next_pod() -> None:
 def test_summary_lists_only_remediation_actions_of_this_run() -> None:
     pod, _ = first_pod()
     assert pod.session.summary_of_acts() == ""
-    mine = Act(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, State.PROVEN)
+    mine = RemediationRecord(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, State.PROVEN)
     acts = (mine, replace(mine, machine="w-2", uid="uid-w-2", run="uid-2"), replace(mine, action=Action.DELETE))
-    pod.session.fence.write(Ledger(acts=acts))
+    pod.session.fence.write(LeaseState(acts=acts))
     assert pod.session.summary_of_acts() == f"; this run did: {mine}, {acts[2]}"
 
 
@@ -247,18 +247,18 @@ def test_lease_renewals_do_not_count_as_polls_for_pruning_records() -> None:
     """A remediation record is pruned once its machine has been absent for three polls over 30 s."""
     pod, memory = first_pod()
     old = pod.world.now() - timedelta(days=2)
-    act = Act(Action.REBOOT, "w-9", "uid-w-9", old, "run-0", "p", 0, State.PROVEN)
-    pod.session.fence.write(Ledger(acts=(act,)))
+    act = RemediationRecord(Action.REBOOT, "w-9", "uid-w-9", old, "run-0", "p", 0, State.PROVEN)
+    pod.session.fence.write(LeaseState(acts=(act,)))
     pod.world.advance(15)
     for _ in range(2):
-        look = pod.look()
+        poll = pod.poll()
         for _ in range(3):
-            pod.session.renew_and_store(pod.knowing(memory, look))
+            pod.session.renew_and_store(pod.knowing(memory, poll))
         pod.world.advance(40)
-    assert pod.session.ledger(pod.knowing(memory, look)).acts == (act,)
-    look = pod.look()
-    pod.session.renew_and_store(pod.knowing(memory, look))
-    assert pod.session.ledger(pod.knowing(memory, look)).acts == ()
+    assert pod.session.ledger(pod.knowing(memory, poll)).acts == (act,)
+    poll = pod.poll()
+    pod.session.renew_and_store(pod.knowing(memory, poll))
+    assert pod.session.ledger(pod.knowing(memory, poll)).acts == ()
 
 
 # the end of a step
@@ -266,9 +266,9 @@ def test_lease_renewals_do_not_count_as_polls_for_pruning_records() -> None:
 
 def finished(pod: Pod, exit: Exit, *pools: Any) -> tuple[str, int | None, str]:
     """Finish the step, and return the status message suffix with the stored exit code and message."""
-    memory, look = pod.begin(), pod.look()
-    look = replace(look, pools=pools or look.pools)
-    added = pod.session.finish(pod.knowing(memory, look), Result(exit, "as its step says"))
+    memory, poll = pod.begin(), pod.poll()
+    poll = replace(poll, pools=pools or poll.pools)
+    added = pod.session.finish(pod.knowing(memory, poll), Result(exit, "as its step says"))
     kept = Pod(pod.bench).session.fence.peek()[0].outcome
     assert kept is not None
     return added, kept.exit, kept.sentence
@@ -326,8 +326,8 @@ def test_finish_keeps_remediation_records_written_by_another_process() -> None:
     pod, memory = first_pod()
     other = Pod(pod.bench)
     other.begin()
-    act = Act(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, State.SENT)
-    other.session.fence.write(Ledger(acts=(act,)))
+    act = RemediationRecord(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, State.SENT)
+    other.session.fence.write(LeaseState(acts=(act,)))
     assert pod.session.finish(pod.knowing(memory), Result(Exit.REFUSED, "x")) == ""
     assert Pod(pod.bench).session.fence.peek()[0].acts == (act,)
 
@@ -390,8 +390,8 @@ def test_replica_change_failure_records_no_generations_unless_budget_was_violate
     pod.world.advance(10)
     pools = (pool(), pool(WORKERS, replicas=4, generation=2))
     machines = [down(name) if name in ill else old(name) for name in ("w-1", "w-2", "w-3")]
-    look = advance(memory, replace(pod.look(*machines), pools=pools), pod.parameters)
-    pod.session.finish(look, Result(Exit.REFUSED, "replicas changed"))
+    poll = advance(memory, replace(pod.poll(*machines), pools=pools), pod.parameters)
+    pod.session.finish(poll, Result(Exit.REFUSED, "replicas changed"))
     ended = pod.session.fence.ledger.outcome
     assert ended is not None
     assert ended.generations == followed
@@ -408,7 +408,7 @@ def test_lease_deleted_before_pod_acquires_it_is_not_recreated() -> None:
 def test_failed_outcome_for_other_pools_is_preserved() -> None:
     pod, memory = first_pod()
     bad = replace(outcome(pod, 3, "uid-2"), generations={"uid-of-another-pool": 1})
-    pod.session.fence.write(Ledger(outcome=bad))
+    pod.session.fence.write(LeaseState(outcome=bad))
     kept = pod.session.ledger(pod.knowing(memory)).outcome
     assert kept is not None
     assert kept.earlier == bad

@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
 from guards.core.evidence import Answer, EtcdView, Member, NoAnswer, Unanswered
-from guards.core.ledger import Action, State
+from guards.core.lease_state import Action, State
 from guards.core.model import Ready
 from guards.parameters import SCOPES, Scope
 from tests.core.builders import after

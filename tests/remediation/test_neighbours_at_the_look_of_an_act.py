@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.evidence import Answer
-from guards.core.ledger import Action
+from guards.core.lease_state import Action
 from guards.core.model import Ready
 from guards.parameters import SCOPES, BudgetScope, Scope
 from tests.core.builders import NOON, after, deleting, starting

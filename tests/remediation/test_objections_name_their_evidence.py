@@ -7,10 +7,10 @@ from datetime import timedelta
 import pytest
 
 from guards.core.evidence import Answer, NoAnswer, Unanswered
-from guards.core.ledger import Act, Action, Ledger, State
-from guards.core.memory import Streak
+from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
 from guards.core.model import Ready
 from guards.core.remediation.ladder import Rung
+from guards.core.run_state import Streak
 from tests.core.builders import CP, NOON, WORKERS, after, parameters
 from tests.remediation.stuck_worlds import Stuck, answer, rung, stuck
 
@@ -32,8 +32,8 @@ def refused(minutes: float) -> Stuck:
     """Return a scenario in which Talos refused the target's reboot `minutes` ago."""
     facts = worker()
     target, at = facts.target, after(-60 * minutes)
-    act = Act(Action.REBOOT, target.name, target.uid, at, "run-1", "uid-workers", 1, State.REFUSED, 1)
-    return replace(facts, ledger=Ledger(acts=(act,)))
+    act = RemediationRecord(Action.REBOOT, target.name, target.uid, at, "run-1", "uid-workers", 1, State.REFUSED, 1)
+    return replace(facts, ledger=LeaseState(acts=(act,)))
 
 
 CASES: dict[str, tuple[Callable[[], Stuck], str, tuple[str, ...]]] = {

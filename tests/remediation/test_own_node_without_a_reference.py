@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.evidence import NoAnswer, Unanswered
-from guards.core.ledger import Action
+from guards.core.lease_state import Action
 from guards.parameters import SCOPES, Scope
 from tests.remediation.stuck_worlds import rung, stuck
 

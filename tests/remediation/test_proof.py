@@ -6,12 +6,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from guards.core.evidence import Answer, NoAnswer, Round, Unanswered
-from guards.core.ledger import Action, Ledger
-from guards.core.look import Look
-from guards.core.memory import Memory, Streak
+from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine, Ready, Snapshot
+from guards.core.poll import Poll
 from guards.core.remediation.ladder import Rung
 from guards.core.remediation.objections import Case, objections
+from guards.core.run_state import RunState, Streak
 from tests.core.builders import (
     CLUSTER,
     CP,
@@ -29,7 +29,7 @@ from tests.core.builders import (
 STUCK = down("w-1", addresses=("10.0.0.1",))
 OTHERS = (machine("w-2"), machine("w-3"))
 LONG_BOOTED = int((NOON - timedelta(hours=2)).timestamp())
-STEADY = Memory(started_at=NOON - timedelta(hours=1), steady=Streak(NOON - timedelta(minutes=5), 10))
+STEADY = RunState(started_at=NOON - timedelta(hours=1), steady=Streak(NOON - timedelta(minutes=5), 10))
 
 
 def answer(one: Machine, boot_time: int = LONG_BOOTED) -> Answer:
@@ -38,14 +38,14 @@ def answer(one: Machine, boot_time: int = LONG_BOOTED) -> Answer:
 
 
 def rules(
-    look: Snapshot | None = None, action: Action = Action.REBOOT, boot_time: int = LONG_BOOTED, **changes: object
+    poll: Snapshot | None = None, action: Action = Action.REBOOT, boot_time: int = LONG_BOOTED, **changes: object
 ) -> set[str]:
-    look = look or snapshot(STUCK, *OTHERS, pools=(pool(CP), pool(WORKERS)))
-    stuck = next(m for m in look.machines if m.name == "w-1")
-    answers = Round(NOON, {m.uid: answer(m, boot_time) for m in look.machines}, {})
+    poll = poll or snapshot(STUCK, *OTHERS, pools=(pool(CP), pool(WORKERS)))
+    stuck = next(m for m in poll.machines if m.name == "w-1")
+    answers = Round(NOON, {m.uid: answer(m, boot_time) for m in poll.machines}, {})
     told = parameters(maxRemediations="1", nodeName="management-1", **changes)
     rung = Rung(action, "", boot_time)
-    found = objections(Case(stuck, rung, Look(look, STEADY, told), Ledger(), answers))
+    found = objections(Case(stuck, rung, Poll(poll, STEADY, told), LeaseState(), answers))
     return {finding.rule for finding in found}
 
 
@@ -84,24 +84,24 @@ def test_orphaned_control_plane_machine_blocks_worker_remediation() -> None:
 
 @pytest.mark.parametrize("seen", [Ready.FALSE, Ready.UNKNOWN])
 def test_unreachable_workload_api_blocks_remediation(seen: Ready) -> None:
-    look = snapshot(STUCK, *OTHERS, cluster=replace(CLUSTER, remote_connection=seen))
-    assert rules(look) == {"R-sight"}
+    poll = snapshot(STUCK, *OTHERS, cluster=replace(CLUSTER, remote_connection=seen))
+    assert rules(poll) == {"R-sight"}
 
 
 def test_no_delete_while_the_infrastructure_is_missing() -> None:
-    look = snapshot(replace(STUCK, infrastructure_ready=False), *OTHERS)
-    assert rules(look, Action.DELETE) == {"R-infrastructure"}
-    assert rules(look) == set()
+    poll = snapshot(replace(STUCK, infrastructure_ready=False), *OTHERS)
+    assert rules(poll, Action.DELETE) == {"R-infrastructure"}
+    assert rules(poll) == set()
 
 
 @pytest.mark.parametrize("why", sorted(set(NoAnswer) - {NoAnswer.UNREACHABLE}))
 @pytest.mark.parametrize("action", Action)
 def test_talos_error_other_than_unreachable_blocks_remediation(why: NoAnswer, action: Action) -> None:
     """Only a machine that gives no response at all counts as unreachable."""
-    look = snapshot(STUCK, *OTHERS)
+    poll = snapshot(STUCK, *OTHERS)
     answers = Round(NOON, {m.uid: answer(m) for m in OTHERS} | {STUCK.uid: Unanswered(why, "no")}, {})
     told = parameters(maxRemediations="1", nodeName="management-1", scope="workers")
-    found = {f.rule for f in objections(Case(STUCK, Rung(action, ""), Look(look, STEADY, told), Ledger(), answers))}
+    found = {f.rule for f in objections(Case(STUCK, Rung(action, ""), Poll(poll, STEADY, told), LeaseState(), answers))}
     assert found == {"R-maintenance" if why is NoAnswer.UNKNOWN_AUTHORITY else "R-silence"}
 
 

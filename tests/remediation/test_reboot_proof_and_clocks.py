@@ -6,10 +6,10 @@ from datetime import datetime, timedelta
 import pytest
 
 from guards.core.evidence import Answer, NoAnswer, Round, Unanswered
-from guards.core.ledger import Act, Action, State
-from guards.core.look import Look
-from guards.core.memory import Memory, Streak
+from guards.core.lease_state import Action, RemediationRecord, State
+from guards.core.poll import Poll
 from guards.core.remediation.advice import proof_of
+from guards.core.run_state import RunState, Streak
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
 from guards.simulator.scenarios import WORKERS
@@ -22,21 +22,23 @@ BEFORE = after(-3 * 86_400)
 STEPS = [sign * size for size in (1, 2, 29, 31, 61, 3_600, 86_400, 3 * 86_400, 40 * 86_400) for sign in (1, -1)]
 
 
-def act(**changes: object) -> Act:
-    base = Act(Action.REBOOT, "w-1", STUCK.uid, NOON, "run", "uid-workers", 1, State.SENT, int(BEFORE.timestamp()))
+def act(**changes: object) -> RemediationRecord:
+    base = RemediationRecord(
+        Action.REBOOT, "w-1", STUCK.uid, NOON, "run", "uid-workers", 1, State.SENT, int(BEFORE.timestamp())
+    )
     return replace(base, **changes)  # type: ignore[arg-type]
 
 
-def proof(seconds: float, booted: datetime, *, clock: float = 0, done: Act | None = None) -> State:
+def proof(seconds: float, booted: datetime, *, clock: float = 0, done: RemediationRecord | None = None) -> State:
     """Return the reboot's state `seconds` after the request, for a kernel started at `booted` and a clock off by
     `clock`.
     """
     at = after(seconds)
     shown = int((booted + timedelta(seconds=clock)).timestamp())
     told = Answer("10.0.0.1", "node-w-1", "v1.12.4", shown, at - booted, "running")
-    look = snapshot(STUCK, machine("w-2"), machine("w-3"), at=at)
-    memory = Memory(started_at=after(-7200), steady=Streak(after(-7200), 99))
-    return proof_of(done or act(), Look(look, memory, parameters()), Round(at, {STUCK.uid: told}, {}))
+    poll = snapshot(STUCK, machine("w-2"), machine("w-3"), at=at)
+    memory = RunState(started_at=after(-7200), steady=Streak(after(-7200), 99))
+    return proof_of(done or act(), Poll(poll, memory, parameters()), Round(at, {STUCK.uid: told}, {}))
 
 
 @pytest.mark.parametrize("seconds", [20, 60, 299, 301, 3_600, 86_400])
@@ -77,9 +79,9 @@ def test_late_boot_after_long_unreachability_confirms_reboot(booted: float, stat
 
 @pytest.mark.parametrize("why", [None, NoAnswer.UNREACHABLE, NoAnswer.NOT_ASKED, NoAnswer.DENIED])
 def test_missing_talos_answer_does_not_confirm_reboot(why: NoAnswer | None) -> None:
-    look = snapshot(STUCK, machine("w-2"), machine("w-3"), at=after(120))
+    poll = snapshot(STUCK, machine("w-2"), machine("w-3"), at=after(120))
     answers = Round(after(120), {STUCK.uid: Unanswered(why, "no")} if why else {}, {})
-    assert proof_of(act(), Look(look, Memory(started_at=after(-7200)), parameters()), answers) is not State.PROVEN
+    assert proof_of(act(), Poll(poll, RunState(started_at=after(-7200)), parameters()), answers) is not State.PROVEN
 
 
 @pytest.mark.parametrize("hostname", ["node-w-2", "somebody-else"])
@@ -87,9 +89,9 @@ def test_boot_of_another_machine_does_not_confirm_reboot(hostname: str) -> None:
     """If all of the machine's addresses now belong to another host, the query returns that host's answer (F-F5)."""
     at = after(120)
     told = Answer("10.0.0.1", hostname, "v1.12.4", int(after(60).timestamp()), timedelta(seconds=60), "running")
-    look = snapshot(STUCK, machine("w-2"), machine("w-3"), at=at)
+    poll = snapshot(STUCK, machine("w-2"), machine("w-3"), at=at)
     answers = Round(at, {STUCK.uid: told}, {})
-    assert proof_of(act(), Look(look, Memory(started_at=after(-7200)), parameters()), answers) is not State.PROVEN
+    assert proof_of(act(), Poll(poll, RunState(started_at=after(-7200)), parameters()), answers) is not State.PROVEN
 
 
 # end to end: Talos accepts the reboot but ignores it, and the machine's clock is changed
@@ -128,5 +130,5 @@ def test_jump_of_all_clocks_between_pods_does_not_confirm_reboot() -> None:
     booted = int(after(later - 10_800).timestamp())
     own = Answer("10.0.0.1", STUCK.node, "v1.12.4", booted, timedelta(hours=3), "running")
     done = act(boot_time=int(after(-10_800).timestamp()))
-    look = Look(snapshot(STUCK, at=after(later)), Memory(started_at=after(later)), parameters())
-    assert proof_of(done, look, Round(after(later), {STUCK.uid: own}, {})) is not State.PROVEN
+    poll = Poll(snapshot(STUCK, at=after(later)), RunState(started_at=after(later)), parameters())
+    assert proof_of(done, poll, Round(after(later), {STUCK.uid: own}, {})) is not State.PROVEN

@@ -8,8 +8,8 @@ from itertools import pairwise
 
 import pytest
 
-from guards.core.ledger import Act, Action, Ledger, State, pruned, spent
-from guards.kube.lease.ledger_annotations import annotations, ledger_of
+from guards.core.lease_state import Action, LeaseState, RemediationRecord, State, pruned, spent
+from guards.kube.lease.annotations import annotations, lease_state_of
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
 from guards.simulator.scenarios import WORKERS
@@ -106,8 +106,8 @@ def test_lost_or_ignored_reboot_counts_and_is_not_repeated(fault: RebootFault) -
     assert (len(requests), bench.reboots, bench.deletes) == (1, 0, 0), again.text
 
 
-def act(state: State, second: float = 0, uid: str = "uid-w-1") -> Act:
-    return Act(Action.REBOOT, "w-1", uid, after(second), "run", "uid-workers", 1, state)
+def act(state: State, second: float = 0, uid: str = "uid-w-1") -> RemediationRecord:
+    return RemediationRecord(Action.REBOOT, "w-1", uid, after(second), "run", "uid-workers", 1, state)
 
 
 LOOK = snapshot(down("w-1"), machine("w-2"), machine("w-3"))
@@ -115,12 +115,12 @@ LOOK = snapshot(down("w-1"), machine("w-2"), machine("w-3"))
 
 @pytest.mark.parametrize("state", State)
 def test_only_refused_action_does_not_use_remediation_budget(state: State) -> None:
-    assert bool(spent(Ledger(acts=(act(state),)), LOOK)) is (state is not State.REFUSED)
+    assert bool(spent(LeaseState(acts=(act(state),)), LOOK)) is (state is not State.REFUSED)
 
 
 def test_repeated_refusals_for_one_machine_are_all_persisted() -> None:
-    ledger = Ledger(acts=(act(State.REFUSED), act(State.REFUSED, 600), act(State.REFUSED, 1200)))
+    ledger = LeaseState(acts=(act(State.REFUSED), act(State.REFUSED, 600), act(State.REFUSED, 1200)))
     kept = {key: value for key, value in annotations(ledger).items() if value is not None}
-    again = ledger_of({"kind": "Lease", "metadata": {"name": "l", "namespace": "default", "annotations": kept}})
+    again = lease_state_of({"kind": "Lease", "metadata": {"name": "l", "namespace": "default", "annotations": kept}})
     assert again.acts == ledger.acts
     assert pruned(again, replace(LOOK, taken_at=NOON), ()).acts == ledger.acts

@@ -7,41 +7,41 @@ from datetime import datetime, timedelta
 import pytest
 
 from guards.core.evidence import Answer, EtcdView, Member, NoAnswer, Round, Unanswered
-from guards.core.ledger import Act, Action, Ledger, State
-from guards.core.look import Look
-from guards.core.memory import Memory, Milestone, Progress, Rank
+from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
 from guards.core.model import Machine
+from guards.core.poll import Poll
 from guards.core.remediation.advice import advise, stuck_since
 from guards.core.remediation.ladder import Rung, is_itself, rung
+from guards.core.run_state import Milestone, Progress, Rank, RunState
 from guards.core.verdict import Finding
 from tests.core.builders import LONG_AGO, NOON, down, machine, old, parameters, snapshot
 
 HOUR = timedelta(hours=1)
-NO_ACTS = Ledger()
+NO_ACTS = LeaseState()
 OTHERS = tuple(machine(f"cp-{number}", addresses=(f"10.0.0.{number}",)) for number in (2, 3))
 SILENT = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.1: no answer")
 
 
-def done(target: Machine, state: State = State.PROVEN, action: Action = Action.REBOOT) -> Ledger:
-    act = Act(action, target.name, target.uid, NOON - HOUR, "run-1", "uid-pool", 1, state, 5, "")
-    return Ledger(acts=(act,))
+def done(target: Machine, state: State = State.PROVEN, action: Action = Action.REBOOT) -> LeaseState:
+    act = RemediationRecord(action, target.name, target.uid, NOON - HOUR, "run-1", "uid-pool", 1, state, 5, "")
+    return LeaseState(acts=(act,))
 
 
 def next_for(
     target: Machine,
-    ledger: Ledger,
+    ledger: LeaseState,
     etcd: dict[str, EtcdView | Unanswered] | None = None,
     silent: timedelta = HOUR,
     **told: str,
 ) -> Rung | Finding:
-    look = snapshot(target, *(m for m in OTHERS if target.name.startswith("cp-")))
-    memory = Memory(started_at=NOON - HOUR, silent_since={target.uid: NOON - silent})
-    return rung(target, Look(look, memory, parameters(**told)), ledger, Round(NOON, {target.uid: SILENT}, etcd or {}))
+    poll = snapshot(target, *(m for m in OTHERS if target.name.startswith("cp-")))
+    memory = RunState(started_at=NOON - HOUR, silent_since={target.uid: NOON - silent})
+    return rung(target, Poll(poll, memory, parameters(**told)), ledger, Round(NOON, {target.uid: SILENT}, etcd or {}))
 
 
-def down_for_hours(target: Machine) -> Memory:
+def down_for_hours(target: Machine) -> RunState:
     milestone = Milestone(target.name, target.scope, Rank.HAS_A_NODE, NOON - 3 * HOUR)
-    return Memory(started_at=LONG_AGO, milestones={target.uid: milestone}, down_since={target.uid: milestone.at})
+    return RunState(started_at=LONG_AGO, milestones={target.uid: milestone}, down_since={target.uid: milestone.at})
 
 
 def test_unsuccessful_reboot_escalates_to_delete() -> None:
@@ -50,8 +50,8 @@ def test_unsuccessful_reboot_escalates_to_delete() -> None:
     assert found.action is Action.DELETE
 
 
-@pytest.mark.parametrize("ledger", [Ledger(), done(down("w-1"))], ids=["unreachable", "rebooted"])
-def test_an_outdated_machine_is_never_deleted(ledger: Ledger) -> None:
+@pytest.mark.parametrize("ledger", [LeaseState(), done(down("w-1"))], ids=["unreachable", "rebooted"])
+def test_an_outdated_machine_is_never_deleted(ledger: LeaseState) -> None:
     found = next_for(old("w-1"), ledger)
     assert isinstance(found, Finding)
     assert "it is outdated (version v1.35.0, wanted v1.35.1)" in found.text
@@ -59,8 +59,8 @@ def test_an_outdated_machine_is_never_deleted(ledger: Ledger) -> None:
 
 def test_reboot_is_skipped_only_for_machine_unreachable_for_stuck_after() -> None:
     half_an_hour = timedelta(minutes=30)
-    assert next_for(down("w-1"), Ledger(), silent=half_an_hour - timedelta(seconds=1)) == Rung(Action.REBOOT, "")
-    found = next_for(down("w-1"), Ledger(), silent=half_an_hour)
+    assert next_for(down("w-1"), LeaseState(), silent=half_an_hour - timedelta(seconds=1)) == Rung(Action.REBOOT, "")
+    found = next_for(down("w-1"), LeaseState(), silent=half_an_hour)
     assert found == Rung(Action.DELETE, "cannot be rebooted: unreachable for 30m")
 
 
@@ -71,9 +71,11 @@ def test_a_machine_of_an_unknown_pool_is_never_deleted() -> None:
     assert "its pool is not known" in found.text
 
 
-REFUSED = Ledger(
+REFUSED = LeaseState(
     acts=tuple(
-        Act(Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(minutes=ago), "run-1", "uid-pool", 1, State.REFUSED)
+        RemediationRecord(
+            Action.REBOOT, "w-1", "uid-w-1", NOON - timedelta(minutes=ago), "run-1", "uid-pool", 1, State.REFUSED
+        )
         for ago in (50, 40, 20)
     )
 )
@@ -90,7 +92,7 @@ REFUSED = Ledger(
     ],
     ids=["deleted", "open", "reboot-only", "outdated", "refused"],
 )
-def test_exhausted_escalation_reports_reason_and_describe_command(ledger: Ledger, remediate: str, why: str) -> None:
+def test_exhausted_escalation_reports_reason_and_describe_command(ledger: LeaseState, remediate: str, why: str) -> None:
     found = next_for(old("w-1") if why == "it is outdated" else down("w-1"), ledger, remediate=remediate)
     assert isinstance(found, Finding)
     assert found.rule == "R-ladder"
@@ -122,7 +124,7 @@ def test_remaining_etcd_members_are_also_matched_by_talos_host_name() -> None:
     gone = old("cp-1")
     for answers, expected in (({"uid-cp-2": said}, Rung), ({}, Finding)):
         answered = Round(NOON, answers, views)
-        found = rung(gone, Look(snapshot(gone, *others), Memory(started_at=NOON), parameters()), done(gone), answered)
+        found = rung(gone, Poll(snapshot(gone, *others), RunState(started_at=NOON), parameters()), done(gone), answered)
         assert isinstance(found, expected)
 
 
@@ -143,8 +145,8 @@ def test_unconfirmed_action_is_not_repeated(action: Action) -> None:
 def test_responding_machine_is_rebooted_with_its_reported_boot_time() -> None:
     target = down("w-1")
     answers = Round(NOON, {target.uid: Answer("10.0.0.7", "node-w-1", "v1.12.4", 42, timedelta(days=1), "running")}, {})
-    memory = Memory(started_at=NOON - HOUR)
-    found = rung(target, Look(snapshot(target), memory, parameters()), Ledger(), answers)
+    memory = RunState(started_at=NOON - HOUR)
+    found = rung(target, Poll(snapshot(target), memory, parameters()), LeaseState(), answers)
     assert found == Rung(Action.REBOOT, "", 42)
 
 
@@ -152,8 +154,8 @@ def test_stuck_timer_restarts_at_latest_milestone_failure_or_action() -> None:
     target = down("w-1")
     memory = replace(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
 
-    def since(ledger: Ledger = NO_ACTS, seen: Machine = target, **changes: Mapping[str, datetime]) -> datetime:
-        found = Look(snapshot(seen), replace(memory, **changes), parameters())  # type: ignore[arg-type]
+    def since(ledger: LeaseState = NO_ACTS, seen: Machine = target, **changes: Mapping[str, datetime]) -> datetime:
+        found = Poll(snapshot(seen), replace(memory, **changes), parameters())  # type: ignore[arg-type]
         return stuck_since(seen, found, ledger)
 
     assert since() == NOON - 3 * HOUR
@@ -169,10 +171,10 @@ def test_unconfirmed_action_blocks_further_remediation() -> None:
     memory = down_for_hours(target)
     told = parameters(maxRemediations="9")
     none = Round(NOON, {}, {})
-    free = advise(Look(snapshot(target), memory, told), Ledger(), target.scope, none)
+    free = advise(Poll(snapshot(target), memory, told), LeaseState(), target.scope, none)
     assert free.findings
     assert all(finding.rule.startswith("R-") for finding in free.findings)
-    pending = advise(Look(snapshot(target), memory, told), done(down("w-9"), State.SENT), target.scope, none)
+    pending = advise(Poll(snapshot(target), memory, told), done(down("w-9"), State.SENT), target.scope, none)
     assert [finding.rule for finding in pending.findings] == ["act"]
     assert pending.order is None
 
@@ -188,7 +190,7 @@ def test_machine_down_before_run_does_not_end_it_while_rollout_progresses(budget
         moved = {target.scope: Progress(NOON - timedelta(minutes=last), "w-2 Ready")}
         memory = replace(stuck, down_before=frozenset({target.uid} if before else ()), progress=moved)
         silent = Round(NOON, {target.uid: SILENT}, {})
-        found = advise(Look(snapshot(target), memory, told), ledger, target.scope, silent)
+        found = advise(Poll(snapshot(target), memory, told), ledger, target.scope, silent)
         assert ([finding.rule for finding in found.findings], found.exhausted) == ([rule], ends)
 
 
@@ -202,7 +204,7 @@ def test_exhausted_remediation_budget_does_not_end_run_while_machine_is_booting(
     target = down("w-1")
     memory = down_for_hours(target)
     own = Answer("10.0.0.1", "node-w-1", "v1.12.4", 0, up_for * HOUR, stage)
-    look = Look(snapshot(target), memory, parameters(maxRemediations="1"))
-    found = advise(look, done(down("w-9")), target.scope, Round(NOON, {target.uid: own}, {}))
+    poll = Poll(snapshot(target), memory, parameters(maxRemediations="1"))
+    found = advise(poll, done(down("w-9")), target.scope, Round(NOON, {target.uid: own}, {}))
     assert found.exhausted is ends
     assert found.order is None

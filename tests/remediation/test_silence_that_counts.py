@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from guards.core.evidence import Answer, NoAnswer, Round, Unanswered
-from guards.core.ledger import Action, Ledger
-from guards.core.look import Look
-from guards.core.memory import Memory
+from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine
+from guards.core.poll import Poll
 from guards.core.remediation.advice import note_answers
 from guards.core.remediation.ladder import Rung, rung
 from guards.core.remediation.objections import Case, may_come_up, objections
+from guards.core.run_state import RunState
 from guards.talos.no_answer import silent
 from tests.core.builders import NOON, after, down, machine, parameters, snapshot
 
@@ -43,14 +43,14 @@ def answer(hostname: str) -> Answer:
 def test_machine_that_was_not_queried_is_not_remediated(case: str) -> None:
     seen, told = UNSEEN[case]
     wanted = parameters(maxRemediations="3", nodeName="management-1")
-    memory = Memory(started_at=after(-7200), down_since={STUCK.uid: after(-7000)})
+    memory = RunState(started_at=after(-7200), down_since={STUCK.uid: after(-7000)})
     for second in range(-7000, 1, 100):
         memory = note_answers(memory, rounds(after(second), told), (seen, *OTHERS), after(second))
-    look = snapshot(seen, *OTHERS)
-    found = rung(seen, Look(look, memory, wanted), Ledger(), rounds(NOON, told))
+    poll = snapshot(seen, *OTHERS)
+    found = rung(seen, Poll(poll, memory, wanted), LeaseState(), rounds(NOON, told))
     assert not (isinstance(found, Rung) and found.action is Action.DELETE)
     for action in Action:
-        against = objections(Case(seen, Rung(action, ""), Look(look, memory, wanted), Ledger(), rounds(NOON, told)))
+        against = objections(Case(seen, Rung(action, ""), Poll(poll, memory, wanted), LeaseState(), rounds(NOON, told)))
         assert list(against), action
 
 
@@ -72,7 +72,7 @@ SPANS = {"reached-in-between": answer("node-w-1"), "not-asked-in-between": Unans
 
 @pytest.mark.parametrize("between", [*SPANS.values(), None], ids=[*SPANS, "no-row-in-between"])
 def test_unreachable_timer_restarts_after_answer_or_skipped_query(between: Answer | Unanswered | None) -> None:
-    memory = Memory(started_at=after(-7200))
+    memory = RunState(started_at=after(-7200))
     for second, told in ((-120, SILENT), (-90, SILENT), (-60, between), (-30, SILENT), (0, SILENT)):
         memory = note_answers(memory, rounds(after(second), told), (STUCK, *OTHERS), after(second))
     assert memory.silent_since.get(STUCK.uid) == after(-30)
@@ -80,10 +80,10 @@ def test_unreachable_timer_restarts_after_answer_or_skipped_query(between: Answe
 
 def test_unreachable_timer_restarts_after_long_gap_between_queries() -> None:
     """Two failed queries 40 minutes apart prove nothing about the time in between."""
-    memory = Memory(started_at=after(-7200))
+    memory = RunState(started_at=after(-7200))
     for second in (-2400, 0):
         memory = note_answers(memory, rounds(after(second), SILENT), (STUCK, *OTHERS), after(second))
-    found = rung(STUCK, Look(snapshot(STUCK, *OTHERS), memory, parameters()), Ledger(), rounds(NOON, SILENT))
+    found = rung(STUCK, Poll(snapshot(STUCK, *OTHERS), memory, parameters()), LeaseState(), rounds(NOON, SILENT))
     assert not (isinstance(found, Rung) and found.action is Action.DELETE), found
 
 
@@ -92,22 +92,22 @@ def test_unreachable_time_counts_only_while_most_peers_answer(answering: int, co
     others = [replace(OTHERS[0], uid=f"other-{number}") for number in range(5)]
     heard = rounds(NOON, SILENT).machines[OTHERS[0].uid]
     answers = {one.uid: heard if number < answering else SILENT for number, one in enumerate(others)}
-    memory = note_answers(Memory(started_at=NOON), Round(NOON, {STUCK.uid: SILENT, **answers}, {}), (STUCK,), NOON)
+    memory = note_answers(RunState(started_at=NOON), Round(NOON, {STUCK.uid: SILENT, **answers}, {}), (STUCK,), NOON)
     assert (STUCK.uid in memory.silent_since) is counts
 
 
 def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> None:
     """Only our path to its Talos API is broken, and it may still serve its storage."""
     alive = replace(STUCK, kubelet_silent=False)
-    memory = Memory(started_at=after(-7200))
+    memory = RunState(started_at=after(-7200))
     for second in range(-3600, 1, 30):
         memory = note_answers(memory, rounds(after(second), SILENT), (alive, *OTHERS), after(second))
     assert not memory.silent_since
-    look = Look(snapshot(alive, *OTHERS), memory, parameters())
-    found = rung(alive, look, Ledger(), rounds(NOON, SILENT))
+    poll = Poll(snapshot(alive, *OTHERS), memory, parameters())
+    found = rung(alive, poll, LeaseState(), rounds(NOON, SILENT))
     assert isinstance(found, Rung)
     assert found.action is Action.REBOOT
-    against = objections(Case(alive, found, look, Ledger(), rounds(NOON, SILENT)))
+    against = objections(Case(alive, found, poll, LeaseState(), rounds(NOON, SILENT)))
     assert any("its kubelet still reports" in finding.text for finding in against if finding.rule == "R-silence")
 
 
@@ -117,12 +117,12 @@ def test_time_when_no_machine_answers_does_not_count_as_unreachable(others: tupl
 
     The stuck machine may just be one query behind the others in answering again.
     """
-    memory = Memory(started_at=after(-7200))
+    memory = RunState(started_at=after(-7200))
     for second in range(-3600, 0, 30):
         nobody = Round(after(second), {one.uid: SILENT for one in (STUCK, *others)}, {})
         memory = note_answers(memory, nobody, (STUCK,), after(second))
     memory = note_answers(memory, rounds(NOON, SILENT), (STUCK,), NOON)
-    found = rung(STUCK, Look(snapshot(STUCK, *OTHERS), memory, parameters()), Ledger(), rounds(NOON, SILENT))
+    found = rung(STUCK, Poll(snapshot(STUCK, *OTHERS), memory, parameters()), LeaseState(), rounds(NOON, SILENT))
     assert isinstance(found, Rung)
     assert found.action is Action.REBOOT
 
@@ -132,14 +132,16 @@ def test_delete_after_reboot_needs_an_answer_or_full_unreachable_period(
     silent_for: int | None, forbidden: bool
 ) -> None:
     """A manual upgrade blocks the delete while Talos reports it, but Talos cannot report it during the restart."""
-    memory = Memory(started_at=after(-7200), silent_since={} if silent_for is None else {STUCK.uid: after(-silent_for)})
-    look = Look(snapshot(STUCK, *OTHERS), memory, parameters(stuckAfter="30m", scope="workers"))
-    against = objections(Case(STUCK, Rung(Action.DELETE, "rebooted in vain"), look, Ledger(), rounds(NOON, SILENT)))
+    memory = RunState(
+        started_at=after(-7200), silent_since={} if silent_for is None else {STUCK.uid: after(-silent_for)}
+    )
+    poll = Poll(snapshot(STUCK, *OTHERS), memory, parameters(stuckAfter="30m", scope="workers"))
+    against = objections(Case(STUCK, Rung(Action.DELETE, "rebooted in vain"), poll, LeaseState(), rounds(NOON, SILENT)))
     assert ("R-silence" in {finding.rule for finding in against}) is forbidden
 
 
 @pytest.mark.parametrize("stage", ["installing", "running"])
 def test_talos_stage_determines_whether_machine_may_still_come_up(stage: str) -> None:
-    look = Look(snapshot(STUCK, *OTHERS), Memory(started_at=NOON), parameters())
+    poll = Poll(snapshot(STUCK, *OTHERS), RunState(started_at=NOON), parameters())
     answers = rounds(NOON, replace(answer(STUCK.node), stage=stage))
-    assert may_come_up(Case(STUCK, Rung(Action.REBOOT, ""), look, Ledger(), answers)) is (stage == "installing")
+    assert may_come_up(Case(STUCK, Rung(Action.REBOOT, ""), poll, LeaseState(), answers)) is (stage == "installing")

@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from guards.core.lasting import lasting_part, resumed
-from guards.core.memory import Memory
+from guards.core.checkpoint import lasting_part, resumed
 from guards.core.model import Machine
+from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import decide
-from guards.core.rollout.fold import advance
+from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.errors import Unreachable
@@ -48,14 +48,14 @@ def test_one_failed_read_at_restart_does_not_lose_run_state(failing: int, monkey
 
 def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False) -> list[Exit | None]:
     """Return the next pod's exit code at each poll after an outage whose start no pod saw. w-2 is really down."""
-    first = advance(Memory(started_at=NOON), snapshot(before, machine("w-2"), machine("w-3")), parameters())
+    first = advance(RunState(started_at=NOON), snapshot(before, machine("w-2"), machine("w-3")), parameters())
     memory, found = resumed(lasting_part(first.memory), NOON, after(seconds[0])), []
     if forgetful:
         memory = replace(memory, forgetful=True, good_at=None)
     for second in seconds:
-        look = advance(memory, snapshot(now, down("w-2"), machine("w-3"), at=after(second)), parameters())
-        memory = look.memory
-        found.append(decide(look, builders.WORKERS).exit)
+        poll = advance(memory, snapshot(now, down("w-2"), machine("w-3"), at=after(second)), parameters())
+        memory = poll.memory
+        found.append(decide(poll, builders.WORKERS).exit)
     return found
 
 

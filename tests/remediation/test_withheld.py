@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 
 from guards.core.remediation.invariants import Violated
-from guards.core.rollout.fold import advance
+from guards.core.rollout.advance import advance
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import LEASE
 from guards.kube.errors import Unreachable
-from guards.lease_session import LeaseSession
+from guards.output.journal import Journal
 from guards.parameters import Scope
-from guards.remediate import Remediator
+from guards.runner.remediator import Remediator
+from guards.runner.session import LeaseSession
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
@@ -105,8 +105,8 @@ def asks(verdict: Verdict, seconds: float, looks: int) -> list[int]:
     memory = session.begin(snapshot(at=world.now()))
     found = []
     for _ in range(looks):
-        look = snapshot(down("w-1"), at=world.now())
-        seen, after = remediator.after_look(advance(memory, look, told), verdict)
+        poll = snapshot(down("w-1"), at=world.now())
+        seen, after = remediator.after_poll(advance(memory, poll, told), verdict)
         memory = seen.memory
         assert after == verdict
         found.append(counter.calls.count("ask"))
@@ -146,7 +146,7 @@ def test_violated_invariant_aborts_run_and_removes_intent_record(monkeypatch: py
     def violated(*_: object) -> None:
         raise Violated("reboot would violate S-2")
 
-    monkeypatch.setattr("guards.remediate.assert_before_act", violated)
+    monkeypatch.setattr("guards.runner.remediator.assert_before_act", violated)
     bench = bench_of("workers", heals=True)
     with pytest.raises(Violated):
         bench.run()

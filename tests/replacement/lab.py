@@ -5,9 +5,9 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 
-from guards.check_specs import Check, PrometheusCheck, encode
 from guards.checks.monitor import Monitor
 from guards.checks.outcome import Outcome, State
+from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.simulator import faults, lifecycle, permits
 from tests.gate.harness import Abandoned, Killed, Run
 from tests.replacement.observed import Observed

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.naming import triggered_workflow
+from guards.shared.naming import triggered_workflow
 from guards.simulator import faults, permits
 from tests.replacement.lab import LONG_SOAK, SOAK, SOAKING, Lab, canary
 

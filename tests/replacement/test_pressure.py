@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults, gaps, lifecycle
 from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, Lab, canary
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
 from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, SOAK, SOAKING, Lab, canary
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
 from tests.replacement.lab import REPAIR, STABLE, Lab
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
 from guards.simulator.timing import NEVER
 from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, IN_PLACE, LONG_SOAK, REPAIR, Lab, in_place

@@ -6,7 +6,7 @@ from guards.core.verdict import Decision
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import suspensions, timelines
 from guards.kube.argo.workflow import pods_of, read_steps
-from guards.naming import triggered_workflow
+from guards.shared.naming import triggered_workflow
 from guards.simulator import faults, permits
 from tests.gate.harness import LEASE
 from tests.gate.watched import WatchedRun

@@ -5,7 +5,7 @@ from contextlib import redirect_stdout
 from io import StringIO
 from random import Random
 
-from guards.check_specs import encode
+from guards.shared.check_specs import encode
 from tests.gate.harness import NEW
 from tests.replicated.cluster import SlowCluster, Workflow
 from tests.replicated.disturbances import Disturber

@@ -3,7 +3,7 @@
 import math
 from bisect import bisect_right
 
-from guards.naming import ETCD_LEAVING
+from guards.shared.naming import ETCD_LEAVING
 from guards.simulator.control_plane import next_to_go, outdated_in
 from guards.simulator.deployments import deletion_order, machines_of
 from guards.simulator.records import MachineRecord, Template

@@ -5,7 +5,7 @@ from tests.seeded.bug import Bug
 CALLS, LISTS, POOLS = "guards/kube/api/calls.py", "guards/kube/api/lists.py", "guards/kube/api/sockets.py"
 ACCOUNT, KUBECONFIG = "guards/kube/api/service_account.py", "guards/kube/api/kubeconfig.py"
 TRANSPORT, CLIENT, ANSWERS = "guards/kube/api/transport.py", "guards/kube/api/client.py", "guards/kube/api/answers.py"
-STEPS, ACT, MAIN = "guards/steps.py", "guards/remediate.py", "guards/__main__.py"
+STEPS, ACT, MAIN = "guards/steps.py", "guards/runner/remediator.py", "guards/__main__.py"
 EDGE = "tests/kube/api/test_"
 CERTIFICATE = EDGE + "tls.py::test_no_read_is_sent_to_server_with_invalid_certificate"
 ROTATED = EDGE + "client.py::test_a_rotated_token_is_sent_after_a_minute_and_at_once_after_a_401"
@@ -51,10 +51,10 @@ BUGS = (
         EDGE + "lists.py::test_inconsistent_second_page_fails_whole_list"),
     Bug("e-restored-is-a-bug", "guards/kube/errors.py", "exit = Exit.REFUSED\n\n\nclass Forbidden", "exit = Exit.BUG\n\n\nclass Forbidden",
         "tests/steps/test_steps.py::test_restored_etcd_fails_the_step_as_refused"),
-    Bug("e-lost-delete-forgotten", "guards/remediate.py", "        except (Unproven, KubeError):  # also",
+    Bug("e-lost-delete-forgotten", "guards/runner/remediator.py", "        except (Unproven, KubeError):  # also",
         "        except (Unproven, KubeError):\n            self._withdraw(act)\n            raise\n        except ZeroDivisionError:  # also",
         "tests/remediation/test_lost_deletes.py::test_a_delete_that_never_arrived_is_not_sent_again"),
-    Bug("e-refused-delete-counted", "guards/remediate.py", "        except (Refused, Conflict, Invalid):\n            return State.REFUSED\n",
+    Bug("e-refused-delete-counted", "guards/runner/remediator.py", "        except (Refused, Conflict, Invalid):\n            return State.REFUSED\n",
         "        except (Refused, Conflict, Invalid) as error:\n            self._withdraw(act)\n            raise Withheld(str(error)) from error\n",
         "tests/remediation/test_lost_deletes.py::test_a_delete_that_the_api_server_refuses_counts_and_is_not_sent_again"),
     Bug("e-forbidden-is-withheld", ACT, "        except Forbidden:\n            raise  # a", "        except ZeroDivisionError:\n            raise  # a",
@@ -64,6 +64,6 @@ BUGS = (
     Bug("e-goodbye-without-end", MAIN, "    at_the_latest.start()\n", "",
         "tests/steps/test_process.py::test_sigterm_ends_the_process_even_if_logging_is_blocked"),
     Bug("e-act-without-intent", ACT,
-        "        if not self.session.store(with_act(self.session.ledger(look), act)):",
+        "        if not self.session.store(with_act(self.session.ledger(poll), act)):",
         "        if False:", "tests/signals/test_signals.py::test_signals_during_remediation_do_not_repeat_the_action"),
 )  # fmt: skip

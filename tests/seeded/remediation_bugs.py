@@ -9,13 +9,17 @@ QUORUM, PROOF, LADDER = (
     "guards/core/remediation/objections.py",
     "guards/core/remediation/ladder.py",
 )
-REMEDIATION, ACT, LEASE = "guards/core/remediation/advice.py", "guards/remediate.py", "guards/kube/lease/fence.py"
+REMEDIATION, ACT, LEASE = (
+    "guards/core/remediation/advice.py",
+    "guards/runner/remediator.py",
+    "guards/kube/lease/lock.py",
+)
 PREFLIGHT, REFUSALS, MEMORY = (
     "guards/core/rollout/preflight.py",
-    "guards/core/rollout/configuration.py",
-    "guards/core/memory.py",
+    "guards/core/rollout/rules/requirements.py",
+    "guards/core/run_state.py",
 )
-TENURE, LEDGER, OUTCOME = "guards/lease_session.py", "guards/core/ledger.py", "guards/kube/argo/workflow.py"
+TENURE, LEDGER, OUTCOME = "guards/runner/session.py", "guards/core/lease_state.py", "guards/kube/argo/workflow.py"
 Q, R = "tests/core/test_quorum.py::", "tests/remediation/test_refusals.py::"
 L, F = "tests/remediation/test_ladder.py::", "tests/remediation/test_fence.py::"
 DOUBT = Q + "test_anomaly_in_one_peers_etcd_view_forbids_remediation"
@@ -81,7 +85,7 @@ BUGS = (
     Bug(
         "r-just-booted",
         "guards/core/remediation/objections.py",
-        "    if own.up_for < case.look.parameters.stuck_after:\n",
+        "    if own.up_for < case.poll.parameters.stuck_after:\n",
         "    if False:\n",
         "tests/remediation/test_proof.py::test_recently_booted_machine_is_not_remediated",
     ),
@@ -109,12 +113,12 @@ BUGS = (
     ),
     Bug("r-neighbours-name", PROOF, "elif not same_host(machine.node, answer.hostname):", "elif False:", ON_WORKER),
     Bug("r-hands-off", PROOF, "for why in machine.remediation_blocked_by:", "for why in ():", ON_WORKER),
-    Bug("r-paused", PROOF, "for what in case.look.paused:", "for what in ():", ON_WORKER),
+    Bug("r-paused", PROOF, "for what in case.poll.paused:", "for what in ():", ON_WORKER),
     Bug("r-hold", PROOF, "if cluster.hold is not None:", "if False:", ON_WORKER),
     Bug(
         "r-before",
         PROOF,
-        "if machine.uid in case.look.memory.down_before:",
+        "if machine.uid in case.poll.memory.down_before:",
         "if False:",
         R + "test_machine_down_before_run_is_not_remediated",
     ),
@@ -126,7 +130,7 @@ BUGS = (
         R + "test_machine_hosting_the_step_is_not_remediated",
     ),
     Bug(
-        "r-no-steady-look",
+        "r-no-steady-poll",
         PROOF,
         "if steady is None or not steady.lasted",
         "if steady is not None and False and not steady.lasted",
@@ -163,7 +167,7 @@ BUGS = (
     Bug(
         "r-foreign-control-plane",
         PROOF,
-        "if foreign and Scope.CONTROL_PLANE in case.look.scopes:",
+        "if foreign and Scope.CONTROL_PLANE in case.poll.scopes:",
         "if False:",
         "tests/remediation/test_proof.py::test_orphaned_control_plane_machine_blocks_worker_remediation",
     ),
@@ -205,21 +209,21 @@ BUGS = (
     Bug(
         "l-reboot-only",
         LADDER,
-        "if look.parameters.remediate is Remediate.REBOOT:",
+        "if poll.parameters.remediate is Remediate.REBOOT:",
         "if False:",
         L + "test_reboot_only_mode_fails_with_reason_when_reboot_does_not_help",
     ),
     Bug(
         "l-impatient",
         LADDER,
-        "since is not None and look.now - since >= look.parameters.stuck_after",
+        "since is not None and poll.now - since >= poll.parameters.stuck_after",
         "since is not None",
         "tests/remediation/test_silence_that_counts.py::test_delete_after_reboot_needs_an_answer_or_full_unreachable_period",
     ),
     Bug(
         "l-outdated-deleted",
         "guards/core/remediation/ladder.py",
-        "if outdated and not left_etcd(machine, look.snapshot, answers):",
+        "if outdated and not left_etcd(machine, poll.snapshot, answers):",
         "if False:",
         "tests/remediation/test_rungs.py::test_an_outdated_machine_is_never_deleted",
     ),
@@ -246,7 +250,7 @@ BUGS = (
     ),
     Bug(
         "b-forgotten",
-        "guards/core/ledger.py",
+        "guards/core/lease_state.py",
         "if a.open or a in counted or a.at > since or a.uid not in gone)",
         "if a.open)",
         "tests/core/test_ledger.py::test_remediation_record_is_pruned_only_when_settled_old_and_no_longer_relevant",
@@ -289,7 +293,7 @@ BUGS = (
     Bug(
         "a-intent-forgotten",
         ACT,
-        "if not self.session.store(with_act(self.session.ledger(look), act)):",
+        "if not self.session.store(with_act(self.session.ledger(poll), act)):",
         "if False:",
         L + "test_run_succeeds_after_one_reboot_fixes_stuck_machine",
     ),
@@ -302,8 +306,8 @@ BUGS = (
     ),
     Bug(
         "a-old-evidence",
-        "guards/remediate.py",
-        "if too_old(look.snapshot, answers, self.clock.now(), self.clock.server_ahead()):",
+        "guards/runner/remediator.py",
+        "if too_old(poll.snapshot, answers, self.clock.now(), self.clock.server_ahead()):",
         "if False:",
         "tests/remediation/test_crashes.py::test_frozen_process_does_not_remediate_on_expired_evidence",
     ),
@@ -316,7 +320,7 @@ BUGS = (
     ),
     Bug(
         "f-begins-anew",
-        "guards/kube/lease/fence.py",
+        "guards/kube/lease/lock.py",
         "if lease is None and first_pod:",
         "if lease is None:",
         "tests/remediation/test_fence.py::test_deleted_lease_stops_remediation_also_after_pod_restart",
@@ -338,7 +342,7 @@ BUGS = (
     Bug(
         "n-last-run",
         PREFLIGHT,
-        "if last is not None and not look.parameters.acknowledge:",
+        "if last is not None and not poll.parameters.acknowledge:",
         "if False:",
         L + "test_exhausted_remediation_budget_also_blocks_later_runs",
     ),

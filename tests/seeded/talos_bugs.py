@@ -6,7 +6,7 @@ AUTHORITY, CONNECTION, SILENCE = "guards/talos/authority.py", "guards/talos/conn
 BACKSTOP_KNOBS, CLIENT = "guards/talos/rounds.py", "guards/talos/client.py"
 STRANGERS = "tests/talos/test_foreign_servers.py::test_"
 REBOOT = "tests/talos/test_reboot.py::test_"
-RULES = STRANGERS + "a_machine_that_breaks_the_rules_of_http_2_is_broken"
+RULES = STRANGERS + "machine_that_violates_http2_is_classified_as_broken"
 
 BUGS = (
     Bug(
@@ -14,14 +14,14 @@ BUGS = (
         CONNECTION,
         "            self._take(self._early)\n            self.greeted.set_result(None)\n",
         "            self._take(self._early)\n        if not self.greeted.done():\n            self.greeted.set_result(None)\n",
-        STRANGERS + "a_machine_that_never_greets_is_unreachable",
+        STRANGERS + "machine_that_never_completes_http2_greeting_is_unreachable",
     ),
     Bug(
         "t-speaks-first",
         CONNECTION,
         "        self.greeted = asyncio.get_running_loop().create_future()\n",
         "        self.greeted = asyncio.get_running_loop().create_future()\n        super().connection_made(transport)\n",
-        STRANGERS + "we_say_nothing_before_the_greeting",
+        STRANGERS + "client_sends_nothing_before_the_servers_http2_greeting",
     ),
     Bug("t-any-frame-greets", CONNECTION, "kind != _SETTINGS", "False", RULES + "[goaway]"),
     Bug("t-an-acknowledgement-greets", CONNECTION, "flags & _ACK", "False", RULES + "[acknowledged]"),
@@ -31,7 +31,7 @@ BUGS = (
         CONNECTION,
         "await within(self.limits.handshake, self._greeted(plain))",
         "await self._greeted(plain)",
-        STRANGERS + "a_machine_that_never_greets_is_unreachable",
+        STRANGERS + "machine_that_never_completes_http2_greeting_is_unreachable",
     ),
     Bug(
         "t-endless-question",
@@ -45,7 +45,7 @@ BUGS = (
         BACKSTOP_KNOBS,
         "    NoAnswer.UNREACHABLE,\n    NoAnswer.NOT_ASKED,\n    NoAnswer.FOREIGN,\n",
         "    NoAnswer.FOREIGN,\n    NoAnswer.UNREACHABLE,\n    NoAnswer.NOT_ASKED,\n",
-        STRANGERS + "a_stranger_hides_no_silence[plain]",
+        STRANGERS + "machine_is_unreachable_despite_foreign_server_at_its_other_address[plain]",
     ),
     Bug(
         "t-stranger-takes-the-time",
@@ -55,21 +55,21 @@ BUGS = (
         "        for each in filter(is_ip, self.target.addresses):\n"
         "            tasks.append(asyncio.create_task(self._at(each, until)))\n"
         "            await asyncio.wait(tasks)\n",
-        STRANGERS + "a_slow_stranger_uses_up_nobody_elses_time",
+        STRANGERS + "slow_foreign_server_does_not_use_up_the_timeout_for_other_addresses",
     ),
     Bug(
         "t-stranger-is-a-silence",
         SILENCE,
         'return NoAnswer.FOREIGN, f"a server that does not speak TLS',
         'return NoAnswer.UNREACHABLE, f"a server that does not speak TLS',
-        STRANGERS + "a_stranger_is_told_for_what_it_is[plain]",
+        STRANGERS + "foreign_server_is_classified_as_foreign_and_described[plain]",
     ),
     Bug(
         "t-anybody-may-refuse-us",
         SILENCE,
         "return _no_tls(_reason(error)) if doing == HANDSHAKE else _alert(_reason(error))",
         "return _alert(_reason(error))",
-        STRANGERS + "an_alert_before_its_certificate_is_not_about_ours",
+        STRANGERS + "alert_before_server_certificate_is_classified_as_broken_not_denied",
     ),
     Bug(
         "t-expired-untold",
@@ -83,41 +83,41 @@ BUGS = (
         AUTHORITY,
         "of_talos and wants is False",
         "issuer == TALOS",
-        STRANGERS + "a_stranger_is_told_for_what_it_is[cluster]",
+        STRANGERS + "foreign_server_is_classified_as_foreign_and_described[cluster]",
     ),
     Bug(
         "t-all-that-asks-for-nothing-is-maintenance",
         AUTHORITY,
         "of_talos and wants is False",
         "wants is False",
-        STRANGERS + "a_stranger_is_told_for_what_it_is[web-2]",
+        STRANGERS + "foreign_server_is_classified_as_foreign_and_described[web-2]",
     ),
     Bug(
         "t-unseen-is-no",
         AUTHORITY,
         "asks_for_a_certificate(error) or None",
         "asks_for_a_certificate(error)",
-        STRANGERS + "what_cannot_be_seen_is_not_guessed",
+        STRANGERS + "hanging_server_of_unknown_authority_is_reported_as_ambiguous",
     ),
     Bug(
         "t-any-authority",
         "guards/talos/talosconfig.py",
         "    if not _trusts(context, ca):\n",
         "    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE\n    if not _trusts(context, ca):\n",
-        STRANGERS + "nothing_is_asked_insecurely[False]",
+        STRANGERS + "no_request_is_sent_to_a_server_of_an_unknown_authority[False]",
     ),
     Bug(
         "t-reboots-whoever-is-there",
         CLIENT,
         "if found != (machine.hostname, machine.boot_time):",
         "if False:",
-        REBOOT + "only_the_machine_and_the_boot_that_answered_is_rebooted[cp-2]",
+        REBOOT + "reboot_is_not_sent_if_hostname_or_boot_time_changed[cp-2]",
     ),
     Bug(
         "t-reboots-any-boot",
         CLIENT,
         "if found != (machine.hostname, machine.boot_time):",
         "if found[0] != machine.hostname:",
-        REBOOT + "only_the_machine_and_the_boot_that_answered_is_rebooted[rebooted]",
+        REBOOT + "reboot_is_not_sent_if_hostname_or_boot_time_changed[rebooted]",
     ),
 )

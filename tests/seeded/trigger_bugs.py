@@ -6,7 +6,7 @@ from tests.seeded.bug import Bug
 
 TRIGGER, EVENTS, BACKSTOP = "workflows/sensor.py", "workflows/manifests/events.py", "workflows/manifests/backstop.py"
 RBAC, ACCESS, SITE = "workflows/manifests/rbac.py", "guards/kube/access.py", "workflows/site/model.py"
-UNATTENDED, LOOK, FLAGS = "guards/core/rollout/unattended.py", "guards/backstop.py", "guards/flags.py"
+UNATTENDED, LOOK, FLAGS = "guards/core/rollout/resync.py", "guards/runner/backstop.py", "guards/flags.py"
 T, U, L = (
     "tests/authoring/manifests/test_trigger.py::",
     "tests/core/test_unattended.py::",
@@ -20,7 +20,7 @@ R, S = (
     "tests/authoring/manifests/test_rbac.py::",
     "tests/authoring/site/test_site.py::test_invalid_config_reports_key_and_reason",
 )
-NAMING, TRIGGERED = "guards/naming.py", "guards/triggered.py"
+NAMING, TRIGGERED = "guards/shared/naming.py", "guards/kube/argo/triggered.py"
 AGREE = T + "test_sensor_and_guards_derive_the_same_valid_workflow_name"
 LITTLE = R + "test_event_source_sensor_and_backstop_have_minimal_permissions"
 LEFT = U + "test_backstop_skips_handled_deleting_unlabeled_or_week_old_generations"

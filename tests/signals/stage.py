@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
-from guards.core.ledger import Act
+from guards.core.lease_state import RemediationRecord
 from guards.kube.access import LEASE
-from guards.kube.lease.ledger_annotations import ledger_of
+from guards.kube.lease.annotations import lease_state_of
 from guards.parameters import KNOBS
 from guards.simulator import LAB, Simulation
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
@@ -40,7 +40,7 @@ class Arrived:
     action: str
     uid: str
     holder: str
-    on_record: tuple[Act, ...]
+    on_record: tuple[RemediationRecord, ...]
 
 
 @dataclass
@@ -120,13 +120,13 @@ class Stage:
         """Return whether the Lease records a remediation action, whatever its outcome."""
         return bool(self.lease()[1])
 
-    def lease(self) -> tuple[str, tuple[Act, ...]]:
+    def lease(self) -> tuple[str, tuple[RemediationRecord, ...]]:
         """Return the Lease's holder and recorded remediation actions. Both are empty if there is no Lease."""
         with self.management.lock:
             if self.bench.simulation.find("Lease", LEASE_NAME) is None:
                 return "", ()
             lease = self.bench.simulation.get(LEASE, "default", LEASE_NAME)
-            return lease["spec"]["holderIdentity"], ledger_of(lease).acts
+            return lease["spec"]["holderIdentity"], lease_state_of(lease).acts
 
     # invariants
 

@@ -16,7 +16,7 @@ from threading import Event
 
 import pytest
 
-from guards.core.ledger import Act, Action, State
+from guards.core.lease_state import Action, RemediationRecord, State
 from guards.exits import Exit
 from tests.kube.api.canary import leaks
 from tests.remediation.bench import UID
@@ -114,7 +114,9 @@ def play(stage: Stage, seed: int) -> None:
 def test_invariant_checker_detects_each_kind_of_violation(stage: Stage) -> None:
     """Break each invariant with a fabricated record of received requests."""
     uid = stage.bench.simulation.uid("Machine", NEW["workers"])
-    act = Act(Action.REBOOT, NEW["workers"], uid, stage.bench.simulation.now(), UID, "pool", 2, State.INTENDED)
+    act = RemediationRecord(
+        Action.REBOOT, NEW["workers"], uid, stage.bench.simulation.now(), UID, "pool", 2, State.INTENDED
+    )
     good = Arrived("reboot", uid, f"argo/run/{UID}", (act,))
     other = replace(act, uid="another")
     for rule, books in {

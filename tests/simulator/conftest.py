@@ -41,10 +41,10 @@ class Recording:
     """The largest number of replicas without a serving machine."""
 
     def __post_init__(self) -> None:
-        self.look()
-        self.simulation.each_event.append(self.look)
+        self.poll()
+        self.simulation.each_event.append(self.poll)
 
-    def look(self) -> None:
+    def poll(self) -> None:
         counts = (*pair(self.simulation, self.pool), len(machines(self.simulation, self.pool)))
         if not self.counts or self.counts[-1] != counts:
             self.counts.append(counts)

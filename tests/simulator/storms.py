@@ -5,8 +5,8 @@ from io import StringIO
 from typing import Any
 
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import Kind
+from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator.scenarios import SCENARIOS
 from guards.steps import Environment, run_step

@@ -4,7 +4,7 @@ import pytest
 
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Conflict, Forbidden, Invalid
-from guards.naming import DELETE_MACHINE, ETCD_LEAVING, GATE_LIVE
+from guards.shared.naming import DELETE_MACHINE, ETCD_LEAVING, GATE_LIVE
 from guards.simulator import LAB, Simulation, faults, permits
 from guards.simulator.deployments import sets_of
 

@@ -9,8 +9,8 @@ import pytest
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.errors import Forbidden, KubeError, Unreachable
+from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator import LAB, Simulation
 from guards.steps import Environment, run_step

@@ -174,9 +174,9 @@ def snapshots(api: str, seed: int) -> list[Snapshot]:
     simulation.at(300, lambda: faults.power_loss(simulation, f"{WORKERS}-3"))
     simulation.at(900, lambda: faults.cut_workload(simulation))
     simulation.at(1500, lambda: faults.restore_workload(simulation))
-    looks = [observer.look()]
+    looks = [observer.poll()]
     while simulation.engine.seconds < 4000:
-        looks.append(observer.look(simulation.wait(30)))
+        looks.append(observer.poll(simulation.wait(30)))
     return looks
 
 

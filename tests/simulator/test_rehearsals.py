@@ -21,7 +21,7 @@ from rich.console import Console
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.journal import Journal
+from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator import Simulation, faults
 from guards.simulator.engine import COALESCE
@@ -110,9 +110,9 @@ class Offence:
     been_ready: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
-        self.simulation.each_event.append(self.look)
+        self.simulation.each_event.append(self.poll)
 
-    def look(self) -> None:
+    def poll(self) -> None:
         now = self.simulation.engine.seconds
         for pool in self.simulation.pools():
             found = self.simulation.machines(pool)

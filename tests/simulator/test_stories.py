@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.rules import OBJECTIONS, QUORUM, RULES
+from guards.shared.rules import OBJECTIONS, QUORUM, RULES
 from guards.simulator.catalogue import FAULTS, NOT_PLAYED
 from tests.simulator.played import story
 from workflows.rehearse.brief import WIDTH, text

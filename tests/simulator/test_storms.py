@@ -3,7 +3,7 @@
 import pytest
 
 from guards.exits import Exit
-from guards.kube.pace import WATCHES
+from guards.kube.rate_limit import WATCHES
 from tests.simulator.storms import busiest, lists_in_a_storm
 
 ALLOWED = 150 - (WATCHES[0] + 10 * WATCHES[1])

@@ -72,7 +72,7 @@ def test_new_machine_reports_unknown_authority_then_booting_then_running(
     simulation.change(WORKERS, config=f"{WORKERS}-2")
     said: list[str] = []
 
-    def look() -> None:
+    def poll() -> None:
         machine = simulation.machine(f"{WORKERS}-4")
         if machine is None:
             return
@@ -83,7 +83,7 @@ def test_new_machine_reports_unknown_authority_then_booting_then_running(
         if said[-1:] != [f"{known} {state}"]:
             said.append(f"{known} {state}")
 
-    simulation.each_event.append(look)
+    simulation.each_event.append(poll)
     simulation.advance(60)
     assert said == ["unlisted unknown authority", "listed booting", "listed running"]
 

@@ -9,8 +9,8 @@ from typing import Any
 
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import WORKFLOW
+from guards.output.journal import Journal
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE
 from guards.steps import Environment, run_step

@@ -5,18 +5,18 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.permits import Gate, Override
-from guards.core.rollout.breach import breaches
-from guards.core.rollout.fold import advance
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.rollout.rules.budget import violations
+from guards.core.run_state import RunState
 from guards.kube.access import MACHINE_SET, Kind
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
 from tests.core.builders import CLUSTER, after, deleting, down, machine, old, parameters, snapshot
 from tests.status.world import Person, reader, world
-from workflows.status.armed import armed, to_pause
+from workflows.pause.armed import armed, to_pause
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 CP_ROLLING = (deleting("cp-1"), old("cp-2"), old("cp-3"))
@@ -25,15 +25,15 @@ CP_VIOLATED = (down("cp-1"), down("cp-2"), old("cp-3"))
 WORKERS_VIOLATED = (down("w-1"), down("w-2"), old("w-3"))
 
 
-def polled(*snapshots: Snapshot, **given: object) -> Look:
-    look = advance(Memory(started_at=snapshots[0].taken_at), snapshots[0], parameters(**given))
+def polled(*snapshots: Snapshot, **given: object) -> Poll:
+    poll = advance(RunState(started_at=snapshots[0].taken_at), snapshots[0], parameters(**given))
     for each in snapshots[1:]:
-        look = advance(look.memory, each, look.parameters)
-    return look
+        poll = advance(poll.memory, each, poll.parameters)
+    return poll
 
 
-def paused(look: Look) -> list[str]:
-    return [pool.name for pool in to_pause(look)]
+def paused(poll: Poll) -> list[str]:
+    return [pool.name for pool in to_pause(poll)]
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_armed_brake_waits_until_a_clock_jump_is_over() -> None:
     ]
     before = snapshot(*WORKERS_ROLLING)
     during = polled(before, jumped[0])
-    assert any(breaches(during))
+    assert any(violations(during))
     assert paused(during) == []
     assert paused(polled(before, *jumped)) == [WORKERS]
 
@@ -84,9 +84,9 @@ def test_armed_brake_waits_until_a_clock_jump_is_over() -> None:
     ],
 )
 def test_a_violation_that_is_inferred_or_intended_pauses_nothing(seen: Snapshot) -> None:
-    look = polled(seen)
-    assert any(breaches(look))
-    assert paused(look) == []
+    poll = polled(seen)
+    assert any(violations(poll))
+    assert paused(poll) == []
 
 
 @pytest.mark.parametrize(
@@ -106,7 +106,7 @@ def test_armed_brake_skips_pools_that_the_gate_holds(gate: Gate, expected: list[
 def violated() -> Person:
     simulation = world("second-failure")
     eyes = reader(simulation)
-    while not any(breaches(eyes.look().look)):
+    while not any(violations(eyes.poll().poll)):
         simulation.advance(5)
     return simulation
 
@@ -115,9 +115,9 @@ def test_armed_brake_pauses_pool_and_machine_sets_at_second_poll(violated: Perso
     eyes, said = reader(violated), []
     act, records = armed(violated, said.append), [violated.pool(WORKERS), *violated.all("MachineSet")]
 
-    act(eyes.look())
+    act(eyes.poll())
     assert not any(map(violated.is_paused, records))
-    act(eyes.look())
+    act(eyes.poll())
     assert all(map(violated.is_paused, records))
     assert sorted(line.split()[1] for line in said) == sorted(each.name for each in records)
 
@@ -134,11 +134,11 @@ def test_a_rejected_write_is_reported_once_and_retried(violated: Person, monkeyp
     monkeypatch.setattr(violated, "update", rejecting)
     act = armed(violated, said.append)
     for _ in range(4):
-        act(reader(violated).look())
+        act(reader(violated).poll())
     assert sum("forbidden" in line for line in said) == len(violated.all("MachineSet"))
 
     monkeypatch.undo()
-    act(reader(violated).look())
+    act(reader(violated).poll())
     assert all(map(violated.is_paused, violated.all("MachineSet")))
 
 
@@ -147,5 +147,5 @@ def test_a_healthy_rollout_is_never_paused() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)
     for _ in range(200):
-        assert to_pause(eyes.look().look) == ()
+        assert to_pause(eyes.poll().poll) == ()
         simulation.advance(10)

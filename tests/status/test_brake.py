@@ -4,19 +4,19 @@ from collections.abc import Callable
 
 import pytest
 
-from guards.core.rollout.brake import pause_commands, unbraked
+from guards.core.rollout.rules.pause_commands import pause_commands, unbraked
 from guards.kube.access import MACHINE_DEPLOYMENT, MACHINE_SET, Kind
 from guards.kube.api import calls
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
-from guards.naming import PAUSED_ANNOTATION, UPDATE_IN_PROGRESS
+from guards.shared.naming import PAUSED_ANNOTATION, UPDATE_IN_PROGRESS
 from guards.simulator import faults
 from guards.simulator.deletion import delete
 from guards.simulator.deployments import create_set
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from tests.status.world import Person, poller, world
-from workflows.status import pause
-from workflows.status.brake import goes_on
+from workflows.pause import pause
+from workflows.pause.command import goes_on
 
 
 @pytest.fixture
@@ -29,12 +29,12 @@ def rolling() -> Person:
 
 
 def brake(simulation: Person, sleep: Callable[[float], object] = lambda _: None) -> list[str]:
-    snapshot = poller(simulation).look()
+    snapshot = poller(simulation).poll()
     return pause.pull(simulation, snapshot, unbraked(snapshot), lambda _: None, sleep)
 
 
 def pauses(simulation: Person) -> list[pause.Pause]:
-    snapshot = poller(simulation).look()
+    snapshot = poller(simulation).poll()
     return [each for pool in snapshot.pools for each in pause.pauses(simulation, snapshot, pool)]
 
 
@@ -65,7 +65,7 @@ def test_a_machine_that_is_updated_in_place_is_paused_too(rolling: Person, alrea
     faults.annotate(rolling, updating.name, UPDATE_IN_PROGRESS)
     assert brake(rolling) == []
     assert [each.name for each in rolling.machines() if PAUSED_ANNOTATION in each.annotations] == [updating.name]
-    assert unbraked(poller(rolling).look()) == ()
+    assert unbraked(poller(rolling).poll()) == ()
     release(rolling)
     assert PAUSED_ANNOTATION not in updating.annotations
 
@@ -77,7 +77,7 @@ def test_no_machine_is_created_until_the_release(rolling: Person) -> None:
     release(rolling)
     rolling.advance(3 * 3600)
     assert [m.available() for m in rolling.machines(rolling.pool(WORKERS))] == [True] * 3
-    assert unbraked(poller(rolling).look()) == ()
+    assert unbraked(poller(rolling).poll()) == ()
 
 
 def test_brake_pauses_sets_of_already_paused_deployment_and_release_keeps_the_earlier_pause(rolling: Person) -> None:
@@ -92,10 +92,10 @@ def test_brake_pauses_sets_of_already_paused_deployment_and_release_keeps_the_ea
 def test_the_printed_commands_cover_the_sets_of_a_paused_deployment_that_lacks_a_machine(rolling: Person) -> None:
     faults.pause(rolling, "MachineDeployment", WORKERS)
     rolling.advance(3600)
-    assert pause_commands(poller(rolling).look()) == ()
+    assert pause_commands(poller(rolling).poll()) == ()
 
     delete(rolling, rolling.machines(rolling.pool(WORKERS))[0])
-    (command,) = pause_commands(poller(rolling).look())
+    (command,) = pause_commands(poller(rolling).poll())
     key, value = command.split(" annotate machineset -l ")[1].split()[0].split("=")
     assert [each.labels[key] for each in rolling.all("MachineSet")] == [value, value]
 
@@ -155,9 +155,9 @@ def test_a_rejected_write_does_not_keep_the_rest_from_being_paused(monkeypatch: 
 @pytest.mark.thorough
 def test_brake_names_the_machine_whose_deletion_continues() -> None:
     both = world("healthy", 3)
-    while not any(machine.deleting_since for machine in poller(both).look().machines):
+    while not any(machine.deleting_since for machine in poller(both).poll().machines):
         both.advance(5)
-    snapshot = poller(both).look()
+    snapshot = poller(both).poll()
     (line,) = goes_on(snapshot, snapshot.pools)
     assert f"{CONTROL_PLANE}-2" in line
 

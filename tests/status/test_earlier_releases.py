@@ -15,14 +15,14 @@ from guards.core.history import State
 from guards.core.model import Machine
 from guards.kube import legacy
 from guards.kube.argo.event_output import output
-from guards.kube.lease.ledger_annotations import ledger_of
+from guards.kube.lease.annotations import lease_state_of
 from tests.core.builders import machine
 from tests.status.world import reader, world
+from workflows.live.run import read_run
 from workflows.report.compose import compose
 from workflows.report.record import Line, Report, Slot
 from workflows.report.remains import Remains
 from workflows.report.slots import slots as slots_of
-from workflows.status.run import read_run
 
 NOON = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)
 RELEASES = ("5176d21", "86dd1b7")
@@ -35,7 +35,7 @@ def recorded(release: str, name: str) -> Any:
 
 def report(workflow: dict[str, Any]) -> Report:
     """Return the workflow's report for a cluster in which none of the run's Machines exists any more."""
-    return compose(Remains(workflow, reader(world("converged")).look(), (), ()))
+    return compose(Remains(workflow, reader(world("converged")).poll(), (), ()))
 
 
 def pairs(found: Report) -> list[tuple[str, str]]:
@@ -51,7 +51,7 @@ def test_commands_in_legacy_failure_message_are_parsed_into_a_field(release: str
 
 @pytest.mark.parametrize("release", RELEASES)
 def test_commands_in_legacy_lease_outcome_are_parsed_into_a_field(release: str) -> None:
-    last = ledger_of(recorded(release, "second-failure")["lease"]).outcome
+    last = lease_state_of(recorded(release, "second-failure")["lease"]).outcome
     assert last is not None
     assert (last.exit, last.commands) == (3, PAUSE)
     assert last.sentence.endswith("[G2]")

@@ -10,7 +10,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.errors import Forbidden
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.status.world import RUN, node, put, reader, run, world
-from workflows.status.document import Status, document
+from workflows.live.document import Status, document
 from workflows.status.follow import changes, follow
 
 ROLLED = run("Succeeded", node("workers", "Succeeded", summary="3 of 3 are up to date"), node("report", "Succeeded"))
@@ -60,7 +60,7 @@ def test_forbidden_workflow_list_is_reported_as_unread_not_as_no_runs(monkeypatc
         return ask(kind, *rest)  # type: ignore[arg-type]
 
     monkeypatch.setattr(simulation, "list", refuse)
-    now = reader(simulation).look()
+    now = reader(simulation).poll()
     assert now.run is None
     assert now.unread == (f"the runs in namespace {RUN_NAMESPACE}: workflows.argoproj.io is forbidden",)
 
@@ -70,7 +70,7 @@ def test_every_machine_change_is_printed_once() -> None:
     simulation = world("healthy")
     eyes, told, before = reader(simulation), [], None
     while simulation.engine.seconds < 600:
-        now = document(eyes.look())
+        now = document(eyes.poll())
         told += list(changes(before, now))
         before = now
         eyes.poller.wait(timedelta(seconds=30))
@@ -90,14 +90,14 @@ def test_rate_limit_allows_a_burst_and_throttles_a_storm_until_next_milestone() 
     eyes.watch()
     (limit,) = eyes.limits
     for _ in range(30):
-        eyes.look()
+        eyes.poll()
     assert limit.owed() == 0
     for _ in range(2_000):
         limit.count()
-    eyes.look()
+    eyes.poll()
     assert limit.owed() > 900
     simulation.advance(600)
-    eyes.look()
+    eyes.poll()
     assert limit.owed() == 0
 
 

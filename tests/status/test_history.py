@@ -8,20 +8,20 @@ from typing import Any
 
 import pytest
 
-from guards import event_log
 from guards.core.history import Dropped, Event, MachineChanged, Started, State
-from guards.journal import Journal
 from guards.kube.access import WORKFLOW
+from guards.output import event_log
+from guards.output.journal import Journal
 from guards.simulator.scenarios import NEW_VERSION, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.core.builders import after
 from tests.status.ended import Killed, ended, finish
 from tests.status.world import RUN, Person, parameters, reader, world
+from workflows.live.run import read_run
 from workflows.report.compose import compose
 from workflows.report.record import Report
 from workflows.report.remains import Remains, remains
 from workflows.report.slots import slots
-from workflows.status.run import read_run
 from workflows.status.runs import runs_of
 
 Workflow = dict[str, Any]
@@ -41,7 +41,7 @@ def stored(simulation: Person) -> Workflow:
 
 def later(workflow: Workflow) -> Report:
     """Return the report after the run's Machines and Lease are gone."""
-    return compose(Remains(workflow, reader(world("converged")).look(), (), ()))
+    return compose(Remains(workflow, reader(world("converged")).poll(), (), ()))
 
 
 def pairs(found: Report) -> list[tuple[str, str]]:

@@ -6,7 +6,7 @@ import pytest
 
 from guards.kube.argo.workflow import read_steps
 from tests.status.world import node, run
-from workflows.status.run import Run, read_run
+from workflows.live.run import Run, read_run
 
 MACHINE = "run[1].control-plane[0].rounds[0].round(0:1)[1].machine"
 REFERENCED = f"{MACHINE}[0].before-machine[0].drain(0)[0].referenced"

@@ -7,10 +7,10 @@ from rich.console import Console
 from rich.text import Text
 
 from tests.status.world import reader, world
-from workflows.status.document import document
-from workflows.status.layout import table
+from workflows.live.document import document
 from workflows.status.show import shown
 from workflows.terminal.console import say
+from workflows.terminal.layout import table
 
 ROWS = [("NAME", "USUALLY", "FOR", "WAITS FOR"), ("w-1", "", "4m", "a pod to leave"), ("w-2", "", "", "")]
 
@@ -27,7 +27,7 @@ def test_column_that_does_not_fit_moves_below_its_row_and_empty_column_is_omitte
 
 @pytest.mark.parametrize("width", [60, 80, 140])
 def test_pause_command_can_be_copied_from_live_screen_at_any_width(width: int) -> None:
-    status, out = document(reader(world("too-late-nodes", 11)).look()), Terminal()
+    status, out = document(reader(world("too-late-nodes", 11)).poll()), Terminal()
     with shown(Console(file=out, width=width, height=50, _environ={})) as show:
         show(status)
     pasted = Text.from_ansi(out.getvalue()).plain.replace("\\\n", "")

@@ -4,12 +4,12 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.ledger import Ledger, Pace
-from guards.core.look import Look
-from guards.core.memory import Memory, Milestone, Rank
+from guards.core.lease_state import LeaseState, Pace
 from guards.core.model import Machine, Ready, Snapshot
-from guards.core.rollout.pace import POOLS, learnt, pace
-from guards.kube.lease.ledger_annotations import PACE, annotations, ledger_of
+from guards.core.poll import Poll
+from guards.core.rollout.tracking.timings import POOLS, learnt, pace
+from guards.core.run_state import Milestone, Rank, RunState
+from guards.kube.lease.annotations import PACE, annotations, lease_state_of
 from tests.core.builders import (
     CP,
     LONG_AGO,
@@ -26,7 +26,7 @@ from tests.core.builders import (
     stale,
     starting,
 )
-from workflows.status.pace import Delay, Phase, Source, Usual, delay, paces, phase, since, time_left
+from workflows.live.progress import Delay, Phase, Source, Usual, delay, paces, phase, since, time_left
 
 MINUTE = timedelta(minutes=1)
 NEW = [machine(f"w-{n}", created_at=after(60 * n), ready_since=after(60 * (n + 6))) for n in (-32, -22, -12)]
@@ -72,9 +72,9 @@ def test_machines_created_together_give_no_replacement_interval() -> None:
 BEFORE = {str(pool(WORKERS)): Pace(turn=20 * MINUTE, starting=15 * MINUTE, machines=3)}
 
 
-def seen(snapshot: Snapshot, minutes: float = -60) -> Look:
+def seen(snapshot: Snapshot, minutes: float = -60) -> Poll:
     """Return the poll of a run that started `minutes` after noon."""
-    return Look(snapshot, Memory(started_at=after(60 * minutes)), parameters())
+    return Poll(snapshot, RunState(started_at=after(60 * minutes)), parameters())
 
 
 def test_completed_rollout_replaces_the_stored_pace() -> None:
@@ -85,12 +85,12 @@ FOUR = (pool(WORKERS, replicas=4),)
 
 
 @pytest.mark.parametrize(
-    "look",
+    "poll",
     [seen(snapshot(*NEW, old("w-7"), pools=FOUR)), seen(snapshot(*NEW), minutes=-15), seen(snapshot())],
     ids=["goes on", "was somebody else's", "nothing was replaced"],
 )
-def test_stored_pace_is_kept_unless_this_run_completed_a_rollout(look: Look) -> None:
-    assert learnt(BEFORE, look) == BEFORE
+def test_stored_pace_is_kept_unless_this_run_completed_a_rollout(poll: Poll) -> None:
+    assert learnt(BEFORE, poll) == BEFORE
 
 
 def test_only_paces_of_most_recently_rolled_pools_are_stored() -> None:
@@ -100,19 +100,19 @@ def test_only_paces_of_most_recently_rolled_pools_are_stored() -> None:
 
 
 def test_pace_round_trips_through_lease_and_malformed_annotation_is_ignored() -> None:
-    kept = {key: text for key, text in annotations(Ledger(paces=BEFORE)).items() if text}
+    kept = {key: text for key, text in annotations(LeaseState(paces=BEFORE)).items() if text}
     assert list(kept) == [PACE]
     lease = {"name": "capi-rollout-homelab", "namespace": "default"}
-    assert ledger_of({"metadata": lease | {"annotations": kept}}) == Ledger(paces=BEFORE)
-    assert ledger_of({"metadata": lease | {"annotations": {PACE: "[1]"}}}) == Ledger()
+    assert lease_state_of({"metadata": lease | {"annotations": kept}}) == LeaseState(paces=BEFORE)
+    assert lease_state_of({"metadata": lease | {"annotations": {PACE: "[1]"}}}) == LeaseState()
 
 
 # -- remaining time
 
 
 def left(*machines: Machine, **before: Pace) -> tuple[timedelta, Source] | None:
-    look = seen(snapshot(*machines, at=NOON))
-    found = time_left(look, paces(look.snapshot, Ledger(paces=before)))
+    poll = seen(snapshot(*machines, at=NOON))
+    found = time_left(poll, paces(poll.snapshot, LeaseState(paces=before)))
     return found and (found.time, found.source)
 
 
@@ -133,7 +133,9 @@ def test_time_left_adds_workers_after_control_plane_version_upgrade() -> None:
     def minutes(version: str, scope: str = "all", **changes: object) -> float | None:
         pools = pool(CP, version=version, replicas=1), pool(WORKERS, replicas=2, **changes)
         now = snapshot(old("cp-1", version="v1.9.0"), old("w-1"), old("w-2"), pools=pools)
-        found = time_left(Look(now, Memory(started_at=NOON), parameters(scope=scope)), paces(now, Ledger(paces=before)))
+        found = time_left(
+            Poll(now, RunState(started_at=NOON), parameters(scope=scope)), paces(now, LeaseState(paces=before))
+        )
         return found and found.time / MINUTE
 
     assert minutes("v1.10.0") == minutes("v1.10.0", "workers") == 30
@@ -163,13 +165,13 @@ def test_machine_is_slow_beyond_twice_usual_time_and_stalled_beyond_stuck_after(
     minutes: int, usual: int | None, expected: Delay
 ) -> None:
     one = starting("w-1", after(-60 * minutes))
-    look = Look(snapshot(one), Memory(started_at=NOON), parameters())
-    assert delay(one, look, None if usual is None else usual * MINUTE) is expected
+    poll = Poll(snapshot(one), RunState(started_at=NOON), parameters())
+    assert delay(one, poll, None if usual is None else usual * MINUTE) is expected
 
 
 def test_machine_with_recent_milestone_is_slow_but_not_stalled() -> None:
     """The machine was created 40 minutes ago, and its infrastructure became ready a minute ago."""
     one = starting("w-1", after(-40 * 60), infrastructure_ready=True)
     reached = {one.uid: Milestone(one.name, one.scope, Rank.INFRASTRUCTURE_READY, after(-60))}
-    look = Look(snapshot(one), Memory(started_at=after(-41 * 60), milestones=reached), parameters())
-    assert delay(one, look, 5 * MINUTE) is Delay.SLOW
+    poll = Poll(snapshot(one), RunState(started_at=after(-41 * 60), milestones=reached), parameters())
+    assert delay(one, poll, 5 * MINUTE) is Delay.SLOW

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.permits import Gate
+from guards.core.poll import Poll
+from guards.core.run_state import RunState
 from tests.core.builders import CP, NOON, WORKERS, old, parameters, pool, snapshot
-from workflows.status.release import command, in_parallel, selected
+from workflows.pause.release import command, in_parallel, selected
 from workflows.terminal.console import Problem
 
 POOLS = tuple(
@@ -29,8 +29,8 @@ BRAKED = snapshot(old("cp-1"), old("w-1"), old("gpu-1", pool="gpu"), pools=POOLS
     ],
 )
 def test_release_detects_pools_that_would_exceed_a_budget_together(released, given, gate, together) -> None:
-    look = Look(replace(BRAKED, gate=gate), Memory(started_at=NOON), parameters(**given))
-    assert in_parallel(look, released) == together
+    poll = Poll(replace(BRAKED, gate=gate), RunState(started_at=NOON), parameters(**given))
+    assert in_parallel(poll, released) == together
 
 
 def test_a_name_that_two_pools_share_needs_its_kind() -> None:

@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 
 from guards.core.history import MachineChanged, State
-from guards.core.ledger import Act, Action, Ledger
-from guards.core.ledger import State as Known
+from guards.core.lease_state import Action, LeaseState, RemediationRecord
+from guards.core.lease_state import State as Known
 from guards.kube.access import EVENT, LEASE
 from guards.kube.errors import Forbidden
 from tests.status.ended import ended
@@ -62,7 +62,7 @@ def finished(**outputs: str) -> dict[str, Any]:
 def of(workflow: dict[str, Any]) -> Report:
     """Return the report of the workflow as a run that started in the last minutes of a year."""
     metadata = workflow["metadata"] | {"uid": "u-1", "creationTimestamp": "2025-12-31T23:57:00Z"}
-    return compose(Remains(workflow | {"metadata": metadata}, reader(world("converged")).look(), (), ()))
+    return compose(Remains(workflow | {"metadata": metadata}, reader(world("converged")).poll(), (), ()))
 
 
 def test_year_of_timeline_lines_is_inferred_across_new_year() -> None:
@@ -86,8 +86,10 @@ def test_report_includes_own_remediations_and_warning_events_of_other_controller
     of_another = event("d", "Warning", "kubelet", simulation.now())
     simulation.create(EVENT, "default", of_another | {"regarding": of_another["regarding"] | {"name": "another"}})
     left = remains(reader(simulation))
-    act = Act(Action.REBOOT, "w-1", "m-1", simulation.now(), uid, "p-1", 2, Known.PROVEN, why="stuck for 30m")
-    left = replace(left, now=replace(left.now, ledger=Ledger(acts=(act, replace(act, run="another")))))
+    act = RemediationRecord(
+        Action.REBOOT, "w-1", "m-1", simulation.now(), uid, "p-1", 2, Known.PROVEN, why="stuck for 30m"
+    )
+    left = replace(left, now=replace(left.now, ledger=LeaseState(acts=(act, replace(act, run="another")))))
     assert [mark.what.partition(" at ")[0] for mark in compose(left).marks] == ["reboot of w-1", "w-1: Because: a"]
 
 

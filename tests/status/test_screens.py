@@ -19,11 +19,11 @@ from guards.simulator import Simulation
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS, commit
 from tests.status.ended import ended
 from tests.status.world import RUN, node, put, reader, run, supervised, world
-from workflows.status.document import document, in_order_of_age
+from workflows.live.document import document, in_order_of_age
+from workflows.live.insight import ours
+from workflows.live.screen import screen
+from workflows.live.situation import Situation
 from workflows.status.explain import explanation
-from workflows.status.insight import ours
-from workflows.status.screen import screen
-from workflows.status.situation import Situation
 
 GOLDEN = Path(__file__).parent / "golden"
 SCHEMA = Draft202012Validator(
@@ -102,7 +102,7 @@ def printed(now: Situation) -> str:
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SITUATIONS)
 def test_status_screen_matches_golden_file_and_json_matches_schema(name: str) -> None:
-    now = reader(SITUATIONS[name]()).look()
+    now = reader(SITUATIONS[name]()).poll()
     SCHEMA.validate(document(now).model_dump(mode="json", by_alias=True))
     text = printed(now)
     path = GOLDEN / f"{name}.txt"
@@ -118,12 +118,12 @@ def held_up(seconds: float) -> Situation:
     """
     simulation = with_run("converged", 0, run("Running", node("control-plane", "Running")))
     commit(simulation)
-    now = reader(simulation).look()
-    seen = now.look.snapshot
+    now = reader(simulation).poll()
+    seen = now.poll.snapshot
     last = replace(seen.machines[0], ready_since=seen.server_time - timedelta(seconds=seconds))
     pools = (replace(seen.pools[0], held_up=(NO_LEADER,)), *seen.pools[1:])
     return replace(
-        now, look=replace(now.look, snapshot=replace(seen, pools=pools, machines=(last, *seen.machines[1:])))
+        now, poll=replace(now.poll, snapshot=replace(seen, pools=pools, machines=(last, *seen.machines[1:])))
     )
 
 
@@ -140,7 +140,7 @@ def test_machine_set_blocked_by_version_skew_is_explained_once() -> None:
     simulation = with_run("converged", 0, run("Running", node("workers", "Running")))
     simulation.change(WORKERS, version="v1.36.0")
     simulation.advance(600)
-    now = reader(simulation).look()
+    now = reader(simulation).poll()
     paragraph, _ = explanation(now)
     assert paragraph.count("version skew policy") == 1
     (insight,) = (each for each in document(now).insights if "version skew policy" in each.what)
@@ -150,24 +150,24 @@ def test_machine_set_blocked_by_version_skew_is_explained_once() -> None:
 
 def test_provider_wait_is_not_explained_while_a_replica_is_missing() -> None:
     now = held_up(300)
-    short = replace(now.look.snapshot, machines=now.look.snapshot.machines[1:])
-    assert "Its provider" not in explanation(replace(now, look=replace(now.look, snapshot=short)))[0]
+    short = replace(now.poll.snapshot, machines=now.poll.snapshot.machines[1:])
+    assert "Its provider" not in explanation(replace(now, poll=replace(now.poll, snapshot=short)))[0]
 
 
 def test_queued_run_is_explained_even_if_cluster_is_converged() -> None:
     second = run("Pending", message=LOCK)
     second["metadata"]["name"] = "second"
     simulation = with_run("converged", 0, second)
-    assert explanation(reader(simulation).look()) == (f"Run second is waiting: {LOCK}.", ())
+    assert explanation(reader(simulation).poll()) == (f"Run second is waiting: {LOCK}.", ())
     put(simulation, run("Running", node("workers", "Running")))
     behind = "Queued behind capi-homelab-x7k2p: second. A cluster has one run at a time."
-    assert explanation(reader(simulation).look()) == (behind, ())
+    assert explanation(reader(simulation).poll()) == (behind, ())
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("width", [60, 80, 140])
 def test_only_commands_are_wider_than_the_screen(width: int) -> None:
-    lines = list(screen(document(reader(SITUATIONS["breach"]()).look()), width))
+    lines = list(screen(document(reader(SITUATIONS["breach"]()).poll()), width))
     assert [line for line, _ in lines if len(line) > width and not line.startswith("    kubectl ")] == []
 
 
@@ -176,6 +176,6 @@ def test_versions_are_deduplicated_and_sorted_numerically() -> None:
 
 
 def test_suggested_command_includes_non_default_cluster_namespace() -> None:
-    seen = reader(world("converged")).look().look.snapshot
+    seen = reader(world("converged")).poll().poll.snapshot
     elsewhere = replace(seen, cluster=replace(seen.cluster, namespace="fleet"))
     assert ours("release", elsewhere) == "capi-rollout release --cluster homelab --cluster-namespace fleet"

@@ -5,19 +5,19 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.rollout.breach import breaches
-from guards.journal import Journal
+from guards.core.rollout.rules.budget import violations
 from guards.kube.access import WORKFLOW
 from guards.kube.capi.observe import Observer
-from guards.run import Poller
+from guards.output.journal import Journal
+from guards.runner.loop import Poller
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.status.world import RUN, parameters, put, reader, run, supervised, world
-from workflows.status.document import document
+from workflows.live.document import document
+from workflows.live.run import read_run
+from workflows.live.situation import Reader
 from workflows.status.explain import explanation
-from workflows.status.run import read_run
-from workflows.status.situation import Reader
 
 
 def test_run_parameters_take_precedence_and_empty_ones_fall_back_to_config_file() -> None:
@@ -27,7 +27,7 @@ def test_run_parameters_take_precedence_and_empty_ones_fall_back_to_config_file(
     of_site = parameters(workersTimeout="4h", stuckAfter="9m")
     poller = Poller(Observer(simulation, simulation, of_site), simulation, Journal(io.StringIO()))
 
-    found = Reader(simulation, poller, RUN_NAMESPACE).look().look.parameters
+    found = Reader(simulation, poller, RUN_NAMESPACE).poll().poll.parameters
 
     assert (found.stuck_after, found.workers_timeout) == (timedelta(minutes=7), timedelta(hours=4))
 
@@ -47,7 +47,7 @@ def test_creator_comes_from_annotation_unless_argo_creator_label_is_set() -> Non
 def test_explanation_follows_the_scope_of_the_run_while_both_pools_roll_out(scope: str) -> None:
     simulation = world("healthy")
     supervised(simulation, 3, scope=scope)
-    now = reader(simulation).look()
+    now = reader(simulation).poll()
     assert len(document(now).pools) == 2
     assert explanation(now)[0].startswith(f"{scope}: waiting for "), "as the step's log, though both pools roll"
 
@@ -56,7 +56,7 @@ def test_a_pool_that_no_step_watches_has_no_deadline() -> None:
     simulation = world("converged")
     simulation.change("homelab-cp", version="v1.35.9")
     supervised(simulation, 3, scope="workers")
-    paragraph, _ = explanation(reader(simulation).look())
+    paragraph, _ = explanation(reader(simulation).poll())
     assert paragraph.startswith("control-plane: waiting for ")
     assert "the run fails at" not in paragraph
 
@@ -65,10 +65,10 @@ def test_a_pool_that_no_step_watches_has_no_deadline() -> None:
 def test_finished_run_that_still_holds_lease_is_not_shown_as_watching() -> None:
     simulation = world("healthy")
     supervised(simulation, 3)
-    assert reader(simulation).look().watcher
+    assert reader(simulation).poll().watcher
     terminated = simulation.get(WORKFLOW, RUN_NAMESPACE, RUN) | {"status": run("Failed")["status"]}
     simulation.update(WORKFLOW, RUN_NAMESPACE, terminated)
-    now = reader(simulation).look()
+    now = reader(simulation).poll()
     assert now.watcher is None
     assert "the run fails at" not in explanation(now)[0]
 
@@ -76,7 +76,7 @@ def test_finished_run_that_still_holds_lease_is_not_shown_as_watching() -> None:
 def test_status_for_one_scope_lists_only_its_machines() -> None:
     simulation = world("converged")
     poller = Poller(Observer(simulation, simulation, parameters(scope="workers")), simulation, Journal(io.StringIO()))
-    assert {machine.pool for machine in document(Reader(simulation, poller, RUN_NAMESPACE).look()).machines} == {
+    assert {machine.pool for machine in document(Reader(simulation, poller, RUN_NAMESPACE).poll()).machines} == {
         WORKERS
     }
 
@@ -88,7 +88,7 @@ def test_scale_up_is_no_budget_violation_and_does_not_excuse_a_later_one() -> No
     def breached_after(seconds: float) -> bool:
         simulation.advance(seconds)
         eyes.poller.relist()
-        return any(breaches(eyes.look().look))
+        return any(violations(eyes.poll().poll))
 
     simulation.change(WORKERS, replicas=1)  # there are three servers
     assert not breached_after(1_800)
@@ -104,6 +104,6 @@ def test_unreachable_workload_cluster_is_explained_as_g4_outage() -> None:
     simulation = world("converged")
     faults.cut_workload(simulation)
     simulation.advance(90)
-    paragraph, commands = explanation(reader(simulation).look())
+    paragraph, commands = explanation(reader(simulation).poll())
     assert paragraph.partition(". ")[0].endswith("homelab [G4]")
     assert commands == ("kubectl -n default describe cluster homelab",)

@@ -6,22 +6,22 @@ from collections.abc import Callable, Iterator
 from datetime import timedelta
 from typing import Any, ClassVar, TypeVar
 
-from guards.core.memory import Memory
-from guards.core.rollout.fold import advance
-from guards.journal import Journal
+from guards.core.rollout.advance import advance
+from guards.core.run_state import RunState
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Conflict, Forbidden
 from guards.kube.ports import Object
-from guards.lease_session import LeaseSession
-from guards.naming import run_metadata
+from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
-from guards.run import Poller
+from guards.runner.loop import Poller
+from guards.runner.session import LeaseSession
+from guards.shared.naming import run_metadata
 from guards.simulator import Simulation
 from guards.simulator.records import MachineRecord, Pool, SetRecord
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE
-from workflows.status.situation import Reader
+from workflows.live.situation import Reader
 
 T = TypeVar("T")
 RUN = "capi-homelab-x7k2p"
@@ -128,10 +128,10 @@ def supervised(simulation: Simulation, minutes: float, **arguments: str) -> None
     session = LeaseSession(simulation, simulation, Journal(io.StringIO()), own, step)
     eyes = Poller(Observer(simulation, simulation, own), simulation, Journal(io.StringIO()))
     until = simulation.now() + timedelta(minutes=minutes)
-    snapshot = eyes.look()
-    memory: Memory = session.begin(snapshot)
+    snapshot = eyes.poll()
+    memory: RunState = session.begin(snapshot)
     while simulation.now() < until:
-        look = advance(memory, snapshot, own)
-        session.renew_and_store(look)
+        poll = advance(memory, snapshot, own)
+        session.renew_and_store(poll)
         eyes.wait(timedelta(seconds=15))
-        memory, snapshot = look.memory, eyes.look()
+        memory, snapshot = poll.memory, eyes.poll()

@@ -11,15 +11,15 @@ from typing import Any
 
 import pytest
 
-from guards.backstop import run_backstop
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.api.transport import Limits
-from guards.naming import run_metadata
+from guards.output.journal import Journal
 from guards.parameters import BackstopParameters
+from guards.runner.backstop import run_backstop
+from guards.shared.naming import run_metadata
 from tests.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
 from tests.messages import says
 
@@ -61,7 +61,7 @@ def api() -> Iterator[FakeApi]:
     served.close()
 
 
-Look = Callable[..., Result]
+Poll = Callable[..., Result]
 
 
 def serve(api: FakeApi, *found: dict[str, Any], namespace: str = "default") -> None:
@@ -76,7 +76,7 @@ def serve(api: FakeApi, *found: dict[str, Any], namespace: str = "default") -> N
 
 
 @pytest.fixture
-def look(api: FakeApi, tmp_path: Path) -> Iterator[Look]:
+def poll(api: FakeApi, tmp_path: Path) -> Iterator[Poll]:
     connection = connect(str(kubeconfig(tmp_path / "kubeconfig", api.url)), None)
     client = Client(connection, Limits(1, 1, 1, 200_000, 1))
 
@@ -97,21 +97,21 @@ def workflow(name: str) -> dict[str, Any]:
     return {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": metadata}
 
 
-def test_created_workflow_has_the_controller_instance_id_label(api: FakeApi, look: Look) -> None:
+def test_created_workflow_has_the_controller_instance_id_label(api: FakeApi, poll: Poll) -> None:
     serve(api, control_plane("homelab-control-plane"))
     accept(api, "capi-homelab-control-plane-2b1c5f0e-g7")
 
-    look(instance_id="platform")
+    poll(instance_id="platform")
 
     (run,) = api.posts()
     assert run["metadata"]["labels"]["workflows.argoproj.io/controller-instanceid"] == "platform"
 
 
-def test_control_plane_generation_without_a_run_gets_a_workflow(api: FakeApi, look: Look) -> None:
+def test_control_plane_generation_without_a_run_gets_a_workflow(api: FakeApi, poll: Poll) -> None:
     serve(api, control_plane("homelab-control-plane"))
     accept(api, "capi-homelab-control-plane-2b1c5f0e-g7")
 
-    ending = look()
+    ending = poll()
 
     assert ending.exit is Exit.DONE
     assert not any("labelSelector" in path for _, path, _ in api.requests), "of every Cluster"
@@ -140,21 +140,21 @@ def test_control_plane_generation_without_a_run_gets_a_workflow(api: FakeApi, lo
     ]
 
 
-def test_existing_workflow_is_not_created_again(api: FakeApi, look: Look) -> None:
+def test_existing_workflow_is_not_created_again(api: FakeApi, poll: Poll) -> None:
     serve(api, control_plane("cp"))
     api.replies["GET", f"{WORKFLOWS}/capi-cp-2b1c5f0e-g7"] = (200, workflow("capi-cp-2b1c5f0e-g7"))
 
-    ending = look()
+    ending = poll()
 
     assert (ending.exit, api.posts()) == (Exit.DONE, [])
     assert says(ending.sentence, "default/cp", "already has run")
 
 
-def test_workflow_created_concurrently_by_sensor_is_not_an_error(api: FakeApi, look: Look) -> None:
+def test_workflow_created_concurrently_by_sensor_is_not_an_error(api: FakeApi, poll: Poll) -> None:
     serve(api, control_plane("cp"))
     api.replies["POST", WORKFLOWS] = status(409, "already exists", reason="AlreadyExists")
 
-    ending = look()
+    ending = poll()
 
     assert ending.exit is Exit.DONE
     assert "already has run capi-cp-2b1c5f0e-g7" in ending.sentence
@@ -170,44 +170,44 @@ LEFT = {
 
 
 @pytest.mark.parametrize("case", LEFT)
-def test_no_run_for_deleting_unlabelled_or_long_unchanged_control_plane(case: str, api: FakeApi, look: Look) -> None:
+def test_no_run_for_deleting_unlabelled_or_long_unchanged_control_plane(case: str, api: FakeApi, poll: Poll) -> None:
     serve(api, LEFT[case])
 
-    assert (look().exit, api.posts()) == (Exit.DONE, [])
+    assert (poll().exit, api.posts()) == (Exit.DONE, [])
 
 
-def test_spec_age_comes_from_the_newest_managed_fields_entry(api: FakeApi, look: Look) -> None:
+def test_spec_age_comes_from_the_newest_managed_fields_entry(api: FakeApi, poll: Poll) -> None:
     serve(api, control_plane("cp", manager(OLD), manager(YOUNG), manager(OLD)))
     accept(api, "capi-cp-2b1c5f0e-g7")
 
-    assert (look().exit, len(api.posts())) == (Exit.DONE, 1)
+    assert (poll().exit, len(api.posts())) == (Exit.DONE, 1)
 
 
 @pytest.mark.parametrize("managers", [[manager(None)], [{"operation": "Update"}]], ids=["no time", "no fields"])
-def test_unknown_spec_age_starts_no_run_and_suggests_submit(managers: list[Any], api: FakeApi, look: Look) -> None:
+def test_unknown_spec_age_starts_no_run_and_suggests_submit(managers: list[Any], api: FakeApi, poll: Poll) -> None:
     serve(api, control_plane("cp", *managers))
 
-    ending = look()
+    ending = poll()
 
     assert (ending.exit, api.posts()) == (Exit.REFUSED, [])
     assert ending.sentence.endswith("next: capi-rollout submit --cluster homelab --cluster-namespace default")
 
 
-def test_namespace_without_control_planes_is_reported_and_succeeds(api: FakeApi, look: Look) -> None:
+def test_namespace_without_control_planes_is_reported_and_succeeds(api: FakeApi, poll: Poll) -> None:
     serve(api)
 
-    ending = look()
+    ending = poll()
 
     assert ending.exit is Exit.DONE
     assert says(ending.sentence, "no TalosControlPlane", "namespace default")
 
 
-def test_unreadable_namespace_or_control_plane_does_not_block_other_runs(api: FakeApi, look: Look) -> None:
+def test_unreadable_namespace_or_control_plane_does_not_block_other_runs(api: FakeApi, poll: Poll) -> None:
     serve(api, control_plane("broken", generation="seven"), control_plane("new", generation=0), control_plane("cp"))
     api.replies["GET", f"{GROUP}/v1alpha3/namespaces/closed/taloscontrolplanes"] = status(403, "no", reason="Forbidden")
     accept(api, "capi-cp-2b1c5f0e-g7")
 
-    ending = look("closed", "default")
+    ending = poll("closed", "default")
 
     assert ending.exit is Exit.FORBIDDEN
     assert "TalosControlPlanes in closed: " in ending.sentence
@@ -228,12 +228,12 @@ FAILURES = {
 
 
 @pytest.mark.parametrize("case", FAILURES)
-def test_api_failure_gives_its_exit_code_and_names_the_control_plane(case: str, api: FakeApi, look: Look) -> None:
+def test_api_failure_gives_its_exit_code_and_names_the_control_plane(case: str, api: FakeApi, poll: Poll) -> None:
     verb, path, answer, code = FAILURES[case]
     serve(api, control_plane("cp"))
     api.replies[verb, path] = answer
 
-    ending = look()
+    ending = poll()
 
     assert ending.exit is code
     assert ending.sentence.startswith("TalosControlPlane default/cp generation 7: ")
@@ -254,7 +254,7 @@ def test_backstop_subprocess_starts_a_run_and_exits_0(api: FakeApi, tmp_path: Pa
     assert len(api.posts()) == 1
 
 
-def test_cluster_name_of_kubeadm_control_plane_comes_from_owner_reference(api: FakeApi, look: Look) -> None:
+def test_cluster_name_of_kubeadm_control_plane_comes_from_owner_reference(api: FakeApi, poll: Poll) -> None:
     version = {"apiVersion": "controlplane.cluster.x-k8s.io/v1beta2"}
     owned = control_plane("cp", labels={}, ownerReferences=[{"kind": "Cluster", "name": "edge"}])
     found = {"kind": "KubeadmControlPlaneList", "metadata": {"resourceVersion": "10"}}
@@ -262,5 +262,5 @@ def test_cluster_name_of_kubeadm_control_plane_comes_from_owner_reference(api: F
     api.replies["GET", GROUP] = (200, {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": "v1beta2"}]})
     api.replies["GET", f"{GROUP}/v1beta2/namespaces/default/kubeadmcontrolplanes"] = (200, version | found)
     accept(api, "capi-cp-2b1c5f0e-g7")
-    assert look(control_planes="default/KubeadmControlPlane").exit is Exit.DONE
+    assert poll(control_planes="default/KubeadmControlPlane").exit is Exit.DONE
     assert [run["metadata"]["labels"]["capi-rollout/cluster"] for run in api.posts()] == ["edge"]

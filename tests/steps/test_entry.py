@@ -15,9 +15,9 @@ import pytest
 
 from guards import __main__ as entry
 from guards import start
-from guards.journal import Journal
-from guards.notify import Receiver
+from guards.output.journal import Journal
 from guards.parameters import Notify
+from guards.runner.notifier import Receiver
 from tests.core.builders import parameters
 from tests.messages import says
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.journal import Journal
+from guards.output.journal import Journal
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from guards import journal as journals
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
-from guards.journal import Journal
+from guards.output import journal as journals
+from guards.output.journal import Journal
 
 NOW = datetime(2026, 1, 1, 12, 0, 5, tzinfo=UTC)
 

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from pydantic import BaseModel, Field, ValidationError
 
-from guards.parameters import BackstopParameters, Knob, Parameters, Scope, _knobs
+from guards.parameters import BackstopParameters, Parameters, ParameterSpec, Scope, _knobs
 
 
 class Fields(BaseModel):
@@ -21,11 +21,11 @@ def test_parameter_spec_captures_name_default_choices_and_description_of_field()
     rows.
     """
     assert _knobs(Fields) == (
-        Knob("clusterName", "cluster_name", None, (), "Of the Cluster.", own=False),
-        Knob("scope", "scope", "all", ("all", "control-plane", "workers"), "", own=False),
-        Knob("pollInterval", "poll_interval", "30s", (), "Between two looks.", own=False),
-        Knob("nodeName", "node_name", "", (), "", own=True),
-        Knob("workflowName", "workflow_name", "", (), "", own=False),
+        ParameterSpec("clusterName", "cluster_name", None, (), "Of the Cluster.", own=False),
+        ParameterSpec("scope", "scope", "all", ("all", "control-plane", "workers"), "", own=False),
+        ParameterSpec("pollInterval", "poll_interval", "30s", (), "Between two looks.", own=False),
+        ParameterSpec("nodeName", "node_name", "", (), "", own=True),
+        ParameterSpec("workflowName", "workflow_name", "", (), "", own=False),
     )
 
 

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import CLUSTER, MACHINE, Kind
 from guards.kube.errors import KubeError, Malformed, Unreachable
-from guards.run import OutageTooLong, Poller, rest
+from guards.output.journal import Journal
+from guards.runner.loop import OutageTooLong, Poller, rest
 from tests.messages import says
 
 BEGIN = datetime(2026, 1, 1, 12, tzinfo=UTC)
@@ -48,7 +48,7 @@ class Counting:
     def watch(self) -> None:
         pass
 
-    def look(self, changed: frozenset[Kind]) -> Any:
+    def poll(self, changed: frozenset[Kind]) -> Any:
         self.looks.append(changed)
 
 
@@ -75,8 +75,8 @@ def test_a_change_ends_the_wait_and_is_read_once() -> None:
     polls, _ = poller(world)
     assert polls.wait(timedelta(seconds=10)) is True
     assert world.second == 7
-    polls.look()
-    polls.look()
+    polls.poll()
+    polls.poll()
     assert world.looks == [{MACHINE}, frozenset()]
 
 
@@ -85,7 +85,7 @@ def test_changes_wait_for_the_rate_limit_and_are_all_read_at_next_poll() -> None
     polls, _ = poller(world)
     assert polls.wait(timedelta(seconds=10)) is True
     assert (world.second, world.waits) == (4, [4, 3, 2])
-    polls.look()
+    polls.poll()
     assert world.looks == [{MACHINE, CLUSTER}]
 
 
@@ -97,7 +97,7 @@ def test_wait_shorter_than_rate_limit_delay_triggers_no_poll() -> None:
 
 def test_full_poll_lists_every_kind() -> None:
     world = Counting()
-    poller(world)[0].look(whole=True)
+    poller(world)[0].poll(whole=True)
     assert world.looks == [world.kinds]
 
 
@@ -151,7 +151,7 @@ def test_changes_during_an_outage_are_read_afterwards() -> None:
     world = Counting({2: CLUSTER, 6: MACHINE}, owes=3)
     polls, _ = poller(world)
     polls.reachable(failing(world, Unreachable("refused"), until=8))
-    polls.look()
+    polls.poll()
     assert world.looks == [{CLUSTER, MACHINE}]
 
 
@@ -161,6 +161,6 @@ def test_lease_is_renewed_while_a_step_waits(events: dict[float, Kind], second: 
     session: Any = SimpleNamespace(
         renew_every=timedelta(seconds=10), renew_and_store=lambda _look: kept.append(world.second)
     )
-    look: Any = None
-    rest(poller(world)[0], session, look, timedelta(seconds=25))
+    poll: Any = None
+    rest(poller(world)[0], session, poll, timedelta(seconds=25))
     assert (world.second, kept) == (second, renewed)

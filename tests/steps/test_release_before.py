@@ -14,7 +14,7 @@ import pytest
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.flags import read_command
-from guards.journal import OUTPUTS, Journal
+from guards.output.journal import OUTPUTS, Journal
 from guards.parameters import Parameters
 from guards.simulator.simulation import Simulation
 from guards.steps import STEPS, Environment, run_step

@@ -6,13 +6,13 @@ from datetime import timedelta
 import pytest
 
 from guards import steps
-from guards.core.ledger import LastRun, Ledger
+from guards.core.lease_state import LastRun, LeaseState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import LEASE, Kind
 from guards.kube.errors import Malformed
 from guards.kube.ports import Object
+from guards.output.journal import Journal
 from guards.parameters import Scope
 from guards.simulator import faults, lags
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
@@ -157,5 +157,5 @@ def test_retried_pod_reuses_the_result_stored_by_a_pod_that_died(
 ) -> None:
     bench = Bench()
     bench.simulation.put_workflow(RUN, UID, nodes=nodes("workers", *["Failed"] * (attempts - 1), "Running"))
-    found = steps._stored_result(bench.world(), bench.settings(), Scope.WORKERS, Ledger(outcome=last))
+    found = steps._stored_result(bench.world(), bench.settings(), Scope.WORKERS, LeaseState(outcome=last))
     assert found == expected

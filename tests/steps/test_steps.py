@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import MACHINE, WORKFLOW, Kind
 from guards.kube.errors import NotServed, WentBack
 from guards.kube.ports import Object
-from guards.naming import triggered_workflow
+from guards.output.journal import Journal
+from guards.shared.naming import triggered_workflow
 from guards.simulator import faults
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step

@@ -7,17 +7,17 @@ from typing import Any
 
 import pytest
 
-from guards import run
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.model import Snapshot
+from guards.core.poll import Poll
+from guards.core.run_state import RunState
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
 from guards.parameters import Parameters, Scope
+from guards.runner import loop as run
 from tests.core.builders import machine, old, parameters, snapshot
 from tests.steps.test_poller import BEGIN, Counting, poller
 
-WAITS = Verdict(None, "workers: w-1 is not Ready", look_within=timedelta(seconds=7))
+WAITS = Verdict(None, "workers: w-1 is not Ready", poll_within=timedelta(seconds=7))
 
 
 @dataclass
@@ -35,8 +35,8 @@ class World(Counting):
     def seen(self) -> Snapshot:
         return snapshot(*self.machines, at=self.now())
 
-    def look(self, changed: frozenset[Any]) -> Snapshot:
-        super().look(changed)
+    def poll(self, changed: frozenset[Any]) -> Snapshot:
+        super().poll(changed)
         return self.seen()
 
 
@@ -48,17 +48,17 @@ class Session:
     step = Scope.WORKERS
     renew_every: timedelta = timedelta(seconds=60)
 
-    def begin(self, first: Snapshot) -> Memory:
-        return Memory(started_at=first.taken_at)
+    def begin(self, first: Snapshot) -> RunState:
+        return RunState(started_at=first.taken_at)
 
-    def renew_and_store(self, look: Look) -> None:
-        self.stored.append(look.now)
+    def renew_and_store(self, poll: Poll) -> None:
+        self.stored.append(poll.now)
 
     def summary_of_acts(self) -> str:
         return "; 1 reboot"
 
-    def finish(self, look: Look, result: Result) -> str:
-        return f"; told at {look.now:%T}: {result.sentence}"
+    def finish(self, poll: Poll, result: Result) -> str:
+        return f"; told at {poll.now:%T}: {result.sentence}"
 
 
 def supervised(world: World, monkeypatch: pytest.MonkeyPatch, *verdicts: Verdict) -> tuple[Result, Session, list[str]]:

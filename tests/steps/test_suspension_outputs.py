@@ -8,7 +8,7 @@ import pytest
 
 from guards.core.verdict import Result, Wait
 from guards.exits import Exit
-from guards.journal import Journal
+from guards.output.journal import Journal
 from tests.core.builders import NOON
 
 

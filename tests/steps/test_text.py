@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from guards.durations import format_duration, go_seconds, parse_duration
-from guards.text import cut, printable, split_login
+from guards.shared.durations import format_duration, go_seconds, parse_duration
+from guards.shared.text import cut, printable, split_login
 
 
 @pytest.mark.parametrize(

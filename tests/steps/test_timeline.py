@@ -14,15 +14,15 @@ from hypothesis import strategies as st
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.argo.timelines import NOTHING, lines
 from guards.kube.argo.workflow import nodes_of
 from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.kube.ports import Object
+from guards.output.journal import Journal
+from guards.output.timeline import OF_A_RUN, OF_AN_ATTEMPT, Timeline
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
-from guards.timeline import OF_A_RUN, OF_AN_ATTEMPT, Timeline
 from tests.core.builders import parameters
 from tests.kube.argo.test_outcome import GO, OK, skipped, step, workflow
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.rollout.news import Event, Message
+from guards.core.rollout.messages.notifications import Event, Message
 from guards.exits import Exit
 from guards.kube.access import Rule
 from guards.simulator import faults

@@ -21,7 +21,7 @@ from tests.talos.pki import Authority, Pair
 
 AnyMethod = methods.Method[Any, Any]
 Answer = Message | GRPCError | Callable[[Stream[Any, Any]], Awaitable[None]]
-Act = Callable[[socket.socket, threading.Event], None]
+RemediationRecord = Callable[[socket.socket, threading.Event], None]
 METHODS: dict[str, AnyMethod] = {
     value.path.rpartition("/")[2]: value for value in vars(methods).values() if isinstance(value, methods.Method)
 }
@@ -137,7 +137,7 @@ class Machines:
 
         self._await(start())
 
-    def misbehave(self, address: str, act: Act, tls: ssl.SSLContext | None = None) -> None:
+    def misbehave(self, address: str, act: RemediationRecord, tls: ssl.SSLContext | None = None) -> None:
         """Serve raw connections at the address.
 
         `act` gets each connection and an event that is set when the test ends.

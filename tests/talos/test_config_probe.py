@@ -12,9 +12,9 @@ from guards.kube.access import Kind
 from guards.kube.capi.observe import Observer
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Scope
-from guards.preconditions import Probe
 from guards.probes.context import Context, Tools
 from guards.probes.talos_config import talos_config
+from guards.shared.preconditions import Probe
 from guards.simulator import Simulation
 from guards.talos.talosctl import SWITCH
 from tests.status.world import parameters, poller, world
@@ -56,7 +56,7 @@ def context(program: Path | None, provider: str = "talos", **spec: Any) -> Conte
     given = parameters(controlPlaneProvider=provider)
     observer = Observer(simulation, simulation, given)
     cluster = cast("ManagementCluster", Configured(simulation, {"talosVersion": "v1.11", **spec}))
-    return Context(cluster, given, observer.look(observer.kinds), Tools(talosctl=lambda: program))
+    return Context(cluster, given, observer.poll(observer.kinds), Tools(talosctl=lambda: program))
 
 
 def evaluated(found: Context, scope: Scope = Scope.WORKERS) -> list[Outcome]:
@@ -212,7 +212,7 @@ def test_a_spec_that_the_provider_rejects_fails_without_talosctl(spec: Object) -
 
 def test_plan_evaluates_it_only_with_a_local_talosctl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     simulation = world("healthy")
-    snapshot = poller(simulation).look()
+    snapshot = poller(simulation).poll()
     assert Probe.TALOSCTL not in probed(simulation, parameters(), snapshot, applied=False).probed.outcomes
     monkeypatch.setenv(SWITCH, str(script(tmp_path, "echo v1.2.3; [ $1 = version ]")))
     outcomes = probed(simulation, parameters(), snapshot, applied=False).probed.outcomes[Probe.TALOSCTL]

@@ -17,14 +17,16 @@ from tests.talos.test_greeting import SETTINGS
 from tests.talos.test_talosconfig import FILE
 
 HOME = "127.0.0.1"
-Act = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
-Look = Callable[[Connection], Awaitable[None]]
+RemediationRecord = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
+Poll = Callable[[Connection], Awaitable[None]]
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 """The connection preface of every HTTP/2 client (RFC 9113, 3.4)."""
 
 
-def connected(authority: Authority, act: Act, look: Look, tls: bool = True, limits: Limits | None = None) -> Connection:
-    """Run `look` on a connection to a server that runs `act`, and return the connection."""
+def connected(
+    authority: Authority, act: RemediationRecord, poll: Poll, tls: bool = True, limits: Limits | None = None
+) -> Connection:
+    """Run `poll` on a connection to a server that runs `act`, and return the connection."""
     ours = judged(FILE, talosconfig(authority).encode(), NOW).tls
     its: ssl.SSLContext | None = context(authority.machine(HOME), authority) if tls else None
 
@@ -41,7 +43,7 @@ def connected(authority: Authority, act: Act, look: Look, tls: bool = True, limi
             port = server.sockets[0].getsockname()[1]
             async with Connection(HOME, port, ours, limits or Limits(30, 30, 30, 30, 30)) as connection:
                 assert (connection.doing, connection.lost, connection.certificate) == (CONNECT, None, None)
-                await look(connection)
+                await poll(connection)
             await ended.wait()
             return connection
 
@@ -64,12 +66,12 @@ def test_client_sends_preface_only_after_the_servers_settings_frame(authority: A
         heard.append(await reader.readexactly(len(PREFACE)))
         await reader.read()
 
-    async def look(connection: Connection) -> None:
+    async def poll(connection: Connection) -> None:
         await connection.open()
         while not heard:
             await asyncio.sleep(0)
 
-    connection = connected(authority, greet, look)
+    connection = connected(authority, greet, poll)
     assert heard == [PREFACE]
     assert (connection.doing, connection.lost) == (GREETING, None)
     assert isinstance(connection.certificate, bytes)
@@ -78,7 +80,7 @@ def test_client_sends_preface_only_after_the_servers_settings_frame(authority: A
 def test_lost_connection_is_never_reopened(authority: Authority) -> None:
     """Another machine may be at the address by then."""
 
-    async def look(connection: Connection) -> None:
+    async def poll(connection: Connection) -> None:
         for error, text in ((ConnectionResetError, "^the connection ended$"), (NotSent, "^the connection was lost$")):
             with pytest.raises(error, match=text):
                 await connection.open()
@@ -86,7 +88,7 @@ def test_lost_connection_is_never_reopened(authority: Authority) -> None:
     async def go(_reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
         pass
 
-    connected(authority, go, look)
+    connected(authority, go, poll)
 
 
 def test_non_http2_greeting_is_recorded_as_cause_of_connection_loss(authority: Authority) -> None:
@@ -94,18 +96,18 @@ def test_non_http2_greeting_is_recorded_as_cause_of_connection_loss(authority: A
         writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
         await reader.read()
 
-    async def look(connection: Connection) -> None:
+    async def poll(connection: Connection) -> None:
         with pytest.raises(NotHttp2, match="not an HTTP/2 server"):
             await connection.open()
 
-    assert isinstance(connected(authority, http_1, look).lost, NotHttp2)
+    assert isinstance(connected(authority, http_1, poll).lost, NotHttp2)
 
 
 @pytest.mark.thorough
 def test_silent_server_times_out_at_the_handshake_limit(authority: Authority) -> None:
-    async def look(connection: Connection) -> None:
+    async def poll(connection: Connection) -> None:
         with pytest.raises(TimeoutError, match=r"^no complete response within 0\.1 s$"):
             await connection.open()
 
     limits = Limits(connect=30, handshake=0.1)
-    assert connected(authority, silent, look, tls=False, limits=limits).doing == HANDSHAKE
+    assert connected(authority, silent, poll, tls=False, limits=limits).doing == HANDSHAKE

@@ -77,10 +77,10 @@ def test_only_a_server_with_unknown_authority_is_probed_again(
 ) -> None:
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)
 
-    async def look() -> None:
+    async def poll() -> None:
         await _looked_at(connection, asyncio.get_running_loop().time() + 0.2, Unanswered(why, "first"))
 
-    asyncio.run(look())
+    asyncio.run(poll())
     try:
         silent.accept()[0].close()
     except BlockingIOError:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from guards.kube.access import CONTROL_PLANE
 from guards.kube.errors import KubeError, NotServed
-from guards.naming import INSTANCE_LABEL
+from guards.shared.naming import INSTANCE_LABEL
 from workflows import template
 from workflows.doctor.checks import (
     argo,
@@ -23,8 +23,8 @@ from workflows.doctor.checks import (
     sync_period,
     trigger,
 )
+from workflows.doctor.collect import accounts
 from workflows.doctor.facts import Facts
-from workflows.doctor.look import accounts
 from workflows.doctor.rows import Row, bad, unknown
 from workflows.manifests import settings
 from workflows.verify.appliers.argo_cds import SETTINGS

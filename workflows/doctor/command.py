@@ -30,7 +30,7 @@ def doctor(
 ) -> None:
     """Check that the management cluster has everything the installation needs, and print how to fix what is missing."""
     from workflows.doctor.catalogue import examine
-    from workflows.doctor.look import look
+    from workflows.doctor.collect import look
     from workflows.doctor.rows import Mark
     from workflows.doctor.table import document, lines
 

@@ -12,9 +12,9 @@ from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import text
 from guards.kube.ports import Object
 from workflows.doctor.kinds import CONFIG_MAP
+from workflows.live.checks import Tried
+from workflows.live.mode import Proof
 from workflows.site import Cluster, Site
-from workflows.status.checks import Tried
-from workflows.status.mode import Proof
 
 T = TypeVar("T")
 

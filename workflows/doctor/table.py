@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from textwrap import wrap
 from typing import Any
 
-from guards.text import printable
+from guards.shared.text import printable
 from workflows.doctor.catalogue import CHECKS, Check
 from workflows.doctor.rows import Mark, Row
 from workflows.terminal import program

@@ -13,7 +13,7 @@ from pathlib import Path, PurePath, PurePosixPath
 
 import yaml
 
-from guards.hooks import Phase
+from guards.shared.hooks import Phase
 from workflows.exporter.changes import Change, normalized
 from workflows.exporter.gate_notes import notes as gate_notes
 from workflows.exporter.overlay import (

@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from guards.naming import policy_name
+from guards.shared.naming import policy_name
 from workflows.exporter.changes import Change
 from workflows.manifests.admission import crd, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE

@@ -12,24 +12,24 @@ from guards.kube.argo import suspensions
 from guards.kube.argo.suspensions import Suspension
 from guards.kube.argo.workflow import is_suspended, nodes_by_id
 from guards.kube.ports import ManagementCluster, Object
-from workflows.status.edit import edit
-from workflows.status.insight import ours
-from workflows.status.next_run import submit_command
-from workflows.status.situation import Situation
-from workflows.status.suspended import resume_command
+from workflows.live.edit import edit
+from workflows.live.insight import ours
+from workflows.live.next_run import submit_command
+from workflows.live.situation import Situation
+from workflows.live.suspended import resume_command
 from workflows.terminal.problem import Problem
 
 
 def approve(cluster: ManagementCluster, now: Situation, spec: str | None, by: str) -> Suspension:
     """Resume the active run and return what it was waiting for. Raises Problem unless that is the current spec."""
-    snapshot, run = now.look.snapshot, now.live
+    snapshot, run = now.poll.snapshot, now.live
     explain = ours("explain", snapshot)
     if run and run.suspended_in_argo:
         lift = ours("stop", snapshot) if run.shutdown else resume_command(run, now.namespace)
         raise Problem(Exit.REFUSED, f"{run.name} is suspended in Argo; nothing was approved. Next: {lift}")
     if run is None or (asked := run.suspension) is None or not asked.needs_approval:
         why = "".join(f" (could not read {each})" for each in now.unread)
-        why += " yet" if any(wait.rule == "approval" for wait in now.look.memory.waits) else ""
+        why += " yet" if any(wait.rule == "approval" for wait in now.poll.memory.waits) else ""
         raise Problem(Exit.REFUSED, f"no run of {snapshot.cluster.name} has asked for approval{why}. Next: {explain}")
     if spec not in (None, asked.spec):
         raise Problem(Exit.REFUSED, f"{run.name} asks for approval of spec {asked.spec}, not {spec}. Next: {explain}")

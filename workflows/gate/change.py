@@ -5,18 +5,18 @@ from dataclasses import dataclass
 
 from guards.core.gate.accounting import gate_of, outstanding
 from guards.core.gate.commands import DOCTOR, nudge
-from guards.core.look import Look
+from guards.core.poll import Poll
 from guards.exits import Exit
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Conflict, Forbidden, Invalid, Unreachable
-from guards.kube.lease.fence import DURATION
+from guards.kube.lease.lock import DURATION
 from guards.kube.ports import ManagementCluster, Object
-from guards.naming import GATE_DISABLED, GATE_LABEL
+from guards.shared.naming import GATE_DISABLED, GATE_LABEL
 from workflows.gate.opening import Opening
 from workflows.gate.record import Author, closed, opened
-from workflows.status.edit import TRIES
-from workflows.status.insight import ours
-from workflows.status.situation import Situation
+from workflows.live.edit import TRIES
+from workflows.live.insight import ours
+from workflows.live.situation import Situation
 from workflows.terminal.console import Problem, say
 from workflows.terminal.person import whoami
 
@@ -31,11 +31,11 @@ class Change:
     reason: str
 
     def open(
-        self, decide: Callable[[Look], Opening], confirm: Callable[[str], None], *, dry_run: bool
+        self, decide: Callable[[Poll], Opening], confirm: Callable[[str], None], *, dry_run: bool
     ) -> Iterator[str]:
         confirmed = {""}
         for now in self._attempts():
-            opening, snapshot = decide(now.look), now.look.snapshot
+            opening, snapshot = decide(now.poll), now.poll.snapshot
             if opening.quorum_risk not in confirmed:
                 confirm(f"warning: etcd quorum is at risk: {opening.quorum_risk} [quorum]")
                 confirmed.add(opening.quorum_risk)
@@ -47,12 +47,12 @@ class Change:
         yield from (f"Gate opened for {target}{' (dry run)' if dry_run else ''}" for target in opening.targets)
         yield opening.effect
         if not dry_run:
-            yield f"To make the controller retry now:\n  {nudge(now.look, opening.pool)}"
+            yield f"To make the controller retry now:\n  {nudge(now.poll, opening.pool)}"
             yield f"To remove the override:\n  {ours('gate close', snapshot)}"
 
     def close(self) -> Iterator[str]:
         for now in self._attempts():
-            snapshot, gate = now.look.snapshot, gate_of(now.look.snapshot)
+            snapshot, gate = now.poll.snapshot, gate_of(now.poll.snapshot)
             abandoned = () if _is_polling(now) else outstanding(snapshot)
             pinned = () if _is_polling(now) else sorted(gate.current_sets)
             if not (gate.overrides or abandoned or pinned):
@@ -71,7 +71,7 @@ class Change:
     def _attempts(self) -> Iterator[Situation]:
         for _ in range(TRIES):
             now = self.poll()
-            gate, name = now.look.snapshot.gate, now.look.snapshot.cluster.name
+            gate, name = now.poll.snapshot.gate, now.poll.snapshot.cluster.name
             if gate is None:
                 why = now.mode.warning or f"Cluster {name} is in watch mode and has no gate"
                 raise Problem(Exit.FORBIDDEN if now.mode.warning else Exit.REFUSED, f"{why}. Next: {DOCTOR}")
@@ -81,10 +81,10 @@ class Change:
         raise Problem(Exit.INTERRUPTED, f"the gate of {name} keeps changing; nothing was written. Next: try again")
 
     def _author(self, now: Situation) -> Author:
-        return Author(whoami(), self.reason, now.look.snapshot.server_time)
+        return Author(whoami(), self.reason, now.poll.snapshot.server_time)
 
     def _write(self, now: Situation, body: Object, *, dry_run: bool = False) -> bool:
-        namespace = now.look.snapshot.cluster.namespace
+        namespace = now.poll.snapshot.cluster.namespace
         try:
             self.cluster.update_status(ROLLOUT_PERMIT, namespace, body, dry_run=dry_run)
         except Conflict:
@@ -95,7 +95,7 @@ class Change:
         except Invalid as error:
             raise Problem(error.exit, _last_resort(now, str(error))) from error
         except Unreachable as error:
-            status = ours("status", now.look.snapshot)
+            status = ours("status", now.poll.snapshot)
             raise Problem(error.exit, f"{error}. Next, to see whether it was written: {status}") from error
         _warn_if_down(now)
         return True
@@ -107,14 +107,14 @@ def _is_polling(now: Situation) -> bool:
     If in doubt it counts as dead: revoking is always safe, and a live run grants the permit again.
     """
     renewed = now.watcher.looked_at if now.live and now.watcher and now.watcher.is_run(now.live) else None
-    return renewed is not None and now.look.snapshot.server_time - renewed < DURATION
+    return renewed is not None and now.poll.snapshot.server_time - renewed < DURATION
 
 
 def _warn_if_down(now: Situation) -> None:
-    if why := gate_of(now.look.snapshot).missing:
+    if why := gate_of(now.poll.snapshot).missing:
         say(f"warning: the gate is not live, so it may hold nothing: {why} [gate]. Next: {DOCTOR}")
 
 
 def _last_resort(now: Situation, why: str) -> str:
-    label = f"kubectl label namespace {now.look.snapshot.cluster.namespace} {GATE_LABEL}={GATE_DISABLED}"
+    label = f"kubectl label namespace {now.poll.snapshot.cluster.namespace} {GATE_LABEL}={GATE_DISABLED}"
     return f"{why}. Next: {DOCTOR}. As a last resort, release every pool in the namespace at once:\n  {label}"

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
-from workflows.status.brake import Yes, ask
-from workflows.status.command import OF_A_RUN, reader
+from workflows.live.reader import OF_A_RUN, reader
+from workflows.pause.command import Yes, ask
 from workflows.terminal.console import Problem, reported
 from workflows.terminal.options import Which, parameter_flags
 from workflows.terminal.program import as_typed
@@ -80,13 +80,13 @@ def approve(
 
     Exits with code 3 if no run waits for approval, if Argo's Suspend is in effect, or if the spec has changed.
     """
-    from guards.text import printable
+    from guards.shared.text import printable
     from workflows.gate import approval
     from workflows.terminal.person import whoami
 
     where = which.target()
     with which.connected() as client:
-        asked = approval.approve(client, reader(client, where).look(), spec, whoami())
+        asked = approval.approve(client, reader(client, where).poll(), spec, whoami())
     shown = printable(asked.reason.partition("; to continue")[0], 2_000)
     _print([shown, f"approved spec {asked.spec}; the run continues"])
 
@@ -99,7 +99,7 @@ def _change(which: Which, reason: str) -> "Iterator[Change]":
         raise Problem(Exit.USAGE, f"--reason has {len(reason)} characters. Next: shorten it to {LONGEST_REASON}")
     where = which.target()
     with which.connected() as client:
-        yield Change(client, lambda: reader(client, where).look(), reason)
+        yield Change(client, lambda: reader(client, where).poll(), reason)
 
 
 def _print(lines: Iterable[str]) -> None:

@@ -13,19 +13,19 @@ from guards.core.gate.data_safety import with_data
 from guards.core.gate.plan import plan
 from guards.core.gate.removals import Removal, removals
 from guards.core.gate.roster import key_of
-from guards.core.look import Look
 from guards.core.model import Machine, Pool, Ready
 from guards.core.permits import MACHINE, Permit
+from guards.core.poll import Poll
 from guards.core.remediation.quorum import quorum
 from guards.core.wording import few
 from guards.exits import Exit
 from guards.kube.fields import label
-from guards.naming import DELETE_MACHINE
 from guards.parameters import SCOPES, BudgetScope, Scope
+from guards.shared.naming import DELETE_MACHINE
+from workflows.live.gate import exempt_deployments
+from workflows.live.insight import ours
+from workflows.live.replacements import holding_back
 from workflows.manifests.admission.protection import BUDGET_LABEL
-from workflows.status.gate import exempt_deployments
-from workflows.status.insight import ours
-from workflows.status.replacements import holding_back
 from workflows.terminal.console import Problem
 from workflows.yamls.hints import did_you_mean
 
@@ -43,59 +43,59 @@ class Opening:
     """The reason why etcd may lose quorum, which the user must confirm. Empty if no risk is known."""
 
 
-def for_pool(look: Look, name: str) -> Opening:
+def for_pool(poll: Poll, name: str) -> Opening:
     """Return the override for the pool `name`, given as NAME or KIND/NAME.
 
     Raises Problem if it is unknown, ambiguous or exempt.
     """
-    pools = {f"{pool.kind}/{pool.name}": pool for pool in look.snapshot.pools}
+    pools = {f"{pool.kind}/{pool.name}": pool for pool in poll.snapshot.pools}
     found = [pool for key, pool in pools.items() if name.lower() in (pool.name, key.lower())]
-    _refuse_if_exempt(look, found[0] if len(found) == 1 else None, name.lower().removeprefix("machinedeployment/"))
+    _refuse_if_exempt(poll, found[0] if len(found) == 1 else None, name.lower().removeprefix("machinedeployment/"))
     if len(found) != 1:
-        seen = f"Cluster {look.snapshot.cluster.name} has {'several pools' if found else 'no pool'} named {name}"
+        seen = f"Cluster {poll.snapshot.cluster.name} has {'several pools' if found else 'no pool'} named {name}"
         raise Problem(Exit.USAGE, f"{seen}. Next: use --pool with one of {', '.join(pools)}")
     (pool,) = found
     effect = "It rolls out without permits, order or budget until the gate is closed, even after later commits."
-    if label(dict(gate_of(look.snapshot).stored), BUDGET_LABEL):
+    if label(dict(gate_of(poll.snapshot).stored), BUDGET_LABEL):
         effect += "\nIt can also be deleted or scaled down with all its machines. A pending sync may do so at once."
     risk = "the provider can remove the next machine before the previous replacement is Ready"
     target = Permit(pool.kind, pool.name, "")
-    warnings = (*_budget(look, pool, ()), *_hold(look, pool))
+    warnings = (*_budget(poll, pool, ()), *_hold(poll, pool))
     return Opening(pool, (target,), effect, warnings, risk if pool.scope is Scope.CONTROL_PLANE else "")
 
 
-def for_machine(look: Look, name: str) -> Opening:
+def for_machine(poll: Poll, name: str) -> Opening:
     """Return the overrides for one Machine. Raises Problem if they would do nothing, or would remove another worker."""
-    machine, pool = _find(look, name)
-    _refuse_if_exempt(look, pool, pool.name)
-    pending = removals(look, pool)
+    machine, pool = _find(poll, name)
+    _refuse_if_exempt(poll, pool, pool.name)
+    pending = removals(poll, pool)
     if pool.scope is Scope.CONTROL_PLANE and (pending or pool.unknown):
-        targets, effect = _control_plane(look, machine, pending)
+        targets, effect = _control_plane(poll, machine, pending)
     elif pending and machine.outdated:
-        targets, effect = _worker(look, machine, pending)
+        targets, effect = _worker(poll, machine, pending)
     else:
-        status = ours("status", look.snapshot)
+        status = ours("status", poll.snapshot)
         raise Problem(Exit.REFUSED, f"{pool} is not waiting to remove Machine {name}. Next: {status}")
-    warnings = (*_budget(look, pool, targets), *_hold(look, pool))
-    return Opening(pool, targets, effect, warnings, "; ".join(_quorum(look, pool, targets)))
+    warnings = (*_budget(poll, pool, targets), *_hold(poll, pool))
+    return Opening(pool, targets, effect, warnings, "; ".join(_quorum(poll, pool, targets)))
 
 
-def _refuse_if_exempt(look: Look, pool: Pool | None, name: str) -> None:
+def _refuse_if_exempt(poll: Poll, pool: Pool | None, name: str) -> None:
     """Raise Problem if the pool is exempt.
 
     An exempt MachineDeployment is not in the snapshot, so it is matched by name.
     """
-    if pool.exempt if pool else name in exempt_deployments(look.parameters):
-        what, status = pool or f"MachineDeployment {name}", ours("status", look.snapshot)
+    if pool.exempt if pool else name in exempt_deployments(poll.parameters):
+        what, status = pool or f"MachineDeployment {name}", ours("status", poll.snapshot)
         raise Problem(Exit.REFUSED, f"{what} is exempt from the gate and needs no override. Next: {status}")
 
 
-def _find(look: Look, name: str) -> tuple[Machine, Pool]:
-    snapshot = look.snapshot
+def _find(poll: Poll, name: str) -> tuple[Machine, Pool]:
+    snapshot = poll.snapshot
     machines = {m.name: (m, pool) for pool in snapshot.pools for m in snapshot.machines_in(pool)}
     status = f"Next: {ours('status', snapshot)} -o wide"
     if name not in machines:
-        exempt = few(exempt_deployments(look.parameters))
+        exempt = few(exempt_deployments(poll.parameters))
         hint = f" (exempt pools need no override: {exempt})" * bool(exempt) + (did_you_mean(name, machines) or ".")
         raise Problem(Exit.USAGE, f"no pool of Cluster {snapshot.cluster.name} has a Machine {name}{hint} {status}")
     machine, pool = machines[name]
@@ -104,23 +104,23 @@ def _find(look: Look, name: str) -> tuple[Machine, Pool]:
     return machine, pool
 
 
-def _control_plane(look: Look, machine: Machine, pending: tuple[Removal, ...]) -> tuple[tuple[Permit, ...], str]:
+def _control_plane(poll: Poll, machine: Machine, pending: tuple[Removal, ...]) -> tuple[tuple[Permit, ...], str]:
     advice = "If it picks another one"
     if pending and machine not in pending[0].machines:
         advice = f"It is expected to pick {pending[0]}, so nothing moves until you run"
-    effect = f"The provider picks the machine, and only {machine.name} is admitted. {advice}:\n  {_mark(look, machine)}"
+    effect = f"The provider picks the machine, and only {machine.name} is admitted. {advice}:\n  {_mark(poll, machine)}"
     return (Permit(MACHINE, machine.name, machine.uid),), effect
 
 
-def _worker(look: Look, machine: Machine, pending: tuple[Removal, ...]) -> tuple[tuple[Permit, ...], str]:
+def _worker(poll: Poll, machine: Machine, pending: tuple[Removal, ...]) -> tuple[tuple[Permit, ...], str]:
     own = next((each for each in pending if each.permit.uid == machine.machine_set), None)
     caveat = "A worker override lets a MachineSet shrink once and cannot choose the machine"
     if own is None or (own.machines and machine not in own.machines):
         # Marking it after the gate is open would race with the controller.
-        advice = f"mark it and repeat this command:\n  {_mark(look, machine)}"
+        advice = f"mark it and repeat this command:\n  {_mark(poll, machine)}"
         if machine.goes_first:
             advice = (
-                f"delete it, which needs no override:\n  {commands.kubectl(look, f'delete machine {machine.name}')}"
+                f"delete it, which needs no override:\n  {commands.kubectl(poll, f'delete machine {machine.name}')}"
             )
         seen = f"Cluster API would remove {own or pending[0]}, not {machine.name}"
         raise Problem(Exit.REFUSED, f"{seen}. {caveat}. Nothing was changed. Next: {advice}")
@@ -129,40 +129,40 @@ def _worker(look: Look, machine: Machine, pending: tuple[Removal, ...]) -> tuple
     effect = f"{caveat}. Expected to go, at most: {few(map(str, needed))}."
     for other in (each for each in pending if each not in needed and each.machines):
         effect += f"\nCluster API may try to remove {other} first. If nothing moves:"
-        effect += f"\n  {commands.override(look, other.machines[0])}"
+        effect += f"\n  {commands.override(poll, other.machines[0])}"
     return tuple(each.permit for each in needed), effect
 
 
-def _mark(look: Look, machine: Machine) -> str:
-    return commands.kubectl(look, f"annotate machine {machine.name} {DELETE_MACHINE}=true")
+def _mark(poll: Poll, machine: Machine) -> str:
+    return commands.kubectl(poll, f"annotate machine {machine.name} {DELETE_MACHINE}=true")
 
 
-def _hold(look: Look, pool: Pool) -> Iterator[str]:
-    for turn in plan(look):
+def _hold(poll: Poll, pool: Pool) -> Iterator[str]:
+    for turn in plan(poll):
         if turn.pool is pool and turn.hold and turn.hold.rule not in ("gate", "override"):
             yield f"a run would not permit this: {turn.hold}"
-        elif turn.pool is pool and (record := holding_back(look, turn)):
+        elif turn.pool is pool and (record := holding_back(poll, turn)):
             yield f"a run would not permit this: {record} is open [replacement]"
-        elif turn.pool is pool and (checks := checks_of(look, [key_of(pool)])) and any(map(with_data, turn.allowed)):
+        elif turn.pool is pool and (checks := checks_of(poll, [key_of(pool)])) and any(map(with_data, turn.allowed)):
             yield f"an override does not wait for the health checks ({few(map(str, checks))}) [check]"
 
 
-def _budget(look: Look, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:
-    scopes = SCOPES if look.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
-    rolling = [t.pool for t in plan(look) if is_open(look.snapshot, t.pool) or (t.pool is pool and not targets)]
-    down = sum(max(unavailable(look, p, targets), int(p in rolling)) for p in look.pools if p.scope in scopes)
-    if down > (limit := look.parameters.max_concurrent_unavailable):
+def _budget(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:
+    scopes = SCOPES if poll.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
+    rolling = [t.pool for t in plan(poll) if is_open(poll.snapshot, t.pool) or (t.pool is pool and not targets)]
+    down = sum(max(unavailable(poll, p, targets), int(p in rolling)) for p in poll.pools if p.scope in scopes)
+    if down > (limit := poll.parameters.max_concurrent_unavailable):
         yield f"{down} machines may be unavailable at once and the budget is {limit}; a run fails on that [budget]"
 
 
-def _quorum(look: Look, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:
+def _quorum(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:
     if pool.scope is not Scope.CONTROL_PLANE:
         return
-    members = max(pool.replicas, len(look.snapshot.machines_in(pool)))
-    left = remaining(look, pool, (*counted(look), *targets))
+    members = max(pool.replicas, len(poll.snapshot.machines_in(pool)))
+    left = remaining(poll, pool, (*counted(poll), *targets))
     if left < quorum(members):
         yield f"only {left} of {members} control-plane machines would stay available, and etcd needs {quorum(members)}"
     if not pool.etcd_healthy:
         yield "the provider does not report etcd as healthy"
-    if look.snapshot.cluster.remote_connection is not Ready.TRUE:
+    if poll.snapshot.cluster.remote_connection is not Ready.TRUE:
         yield "the workload cluster is unreachable, so machine health is unknown"

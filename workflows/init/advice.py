@@ -4,15 +4,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 from textwrap import indent
 
-from guards.core.rollout.strategy import strategy_of
+from guards.core.rollout.rules.strategy import strategy_of
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.kube.capi.rows import deployment_strategy_path, strategy
 from guards.kube.capi.templates import CLONED_FROM_NAME
 from guards.kube.fields import annotation, describe, label, mapping, replicas, text
 from guards.kube.ports import Object
-from guards.naming import CLUSTER_LABEL
 from guards.parameters import Role, Scope
+from guards.shared.naming import CLUSTER_LABEL
 from workflows.doctor.checks.providers import account_of, provider_rows
 from workflows.doctor.rows import Mark
 from workflows.verify.rules.pools import BLANK_POOL

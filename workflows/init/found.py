@@ -13,7 +13,7 @@ from guards.kube.capi.references import Reference, reference
 from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
 from guards.kube.fields import label, text
 from guards.kube.ports import Object
-from guards.naming import CLUSTER_LABEL
+from guards.shared.naming import CLUSTER_LABEL
 from workflows.doctor.checks import providers
 from workflows.doctor.controllers import IMAGE, Controller, config_map_of, container_of
 from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVENT_BUS, EVERYWHERE, NAMESPACE, POLICY

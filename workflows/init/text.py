@@ -4,9 +4,9 @@ import json
 from collections.abc import Sequence
 from datetime import timedelta
 
-from guards.durations import format_duration
 from guards.kube.capi.control_planes import registry
 from guards.probes.hosts import READERS
+from guards.shared.durations import format_duration
 from workflows.init import talosctl
 from workflows.init.found import Cluster, Runs
 from workflows.site import Image

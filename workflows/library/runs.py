@@ -15,9 +15,9 @@ from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import KubeError, NotConfigured
 from guards.parameters import ASKED
+from workflows.live.outcome import Unfinished
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
-from workflows.status.outcome import Unfinished
 from workflows.submission import workflow
 from workflows.submission.backend import Backend, argo_server
 from workflows.terminal.problem import Problem

@@ -8,7 +8,7 @@ from guards.kube.access import Kind
 from guards.kube.errors import NotFound
 from guards.kube.fields import items, text
 from guards.kube.ports import ManagementCluster, Object
-from guards.naming import settings_name
+from guards.shared.naming import settings_name
 
 SITE_VALUES = "siteValues"
 CONFIG_MAP = Kind("ConfigMap", "", "configmaps", ("v1",))

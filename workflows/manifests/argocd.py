@@ -5,9 +5,9 @@ Argo CD gives health checks only Lua's base and table libraries and a few os fun
 
 from collections.abc import Iterable, Mapping
 
-from guards.durations import format_duration
 from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONTROL_PLANE, Kind
-from guards.windows import DAYS, Window, parse_window
+from guards.shared.durations import format_duration
+from guards.shared.windows import DAYS, Window, parse_window
 from workflows.manifests.metadata import Manifest
 
 MACHINE_DEPLOYMENT_HEALTH = """\

@@ -12,8 +12,8 @@ from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
 from guards.kube.access import TALOS_CONTROL_PLANE
-from guards.naming import instance_labels
 from guards.parameters import CONTRACT
+from guards.shared.naming import instance_labels
 from workflows.manifests.isolated import CronWorkflow, Step, Steps, WorkflowTemplate, isolated
 from workflows.manifests.key_order import in_reading_order, names_first
 from workflows.manifests.metadata import BACKSTOP, PART_OF, Manifest

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from guards.check_specs import Check, ObjectCheck
 from guards.kube.access import Rule
+from guards.shared.check_specs import Check, ObjectCheck
 from workflows.site import Site
 from workflows.site.checks import checks_of
 

@@ -9,7 +9,7 @@ import json
 
 from guards.kube.access import BOOTSTRAP, MACHINE_DEPLOYMENT, TALOS_CONFIG_TEMPLATE, Kind
 from guards.kube.capi.control_planes.talos import TALOS, Talos
-from guards.naming import CLUSTER_LABEL
+from guards.shared.naming import CLUSTER_LABEL
 from workflows.manifests.metadata import SYNC_WAVE, Manifest, manifest
 from workflows.site import Cluster, ControlPlane, Pool
 

@@ -14,7 +14,7 @@ from contextlib import suppress
 from types import CodeType, NoneType, UnionType
 from typing import Annotated, Any, Union, get_args, get_origin
 
-from guards.hooks import VALUES
+from guards.shared.hooks import VALUES
 from workflows.yamls.hints import did_you_mean
 
 VARIABLE = "ROLLOUT_VALUES"

@@ -3,9 +3,9 @@
 import re
 from collections.abc import Collection, Iterable, Iterator
 
-from guards.durations import format_duration
-from guards.hooks import CALL, VALUES, Phase
-from guards.stages import REFERENCED
+from guards.shared.durations import format_duration
+from guards.shared.hooks import CALL, VALUES, Phase
+from guards.shared.stages import REFERENCED
 from workflows.manifests.hook_code import Loader
 from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, parameters_of, require_known
 from workflows.manifests.key_order import names_first

@@ -7,9 +7,9 @@ Cluster API's configuration for it. Held rollouts are detected from API server m
 import json
 from collections.abc import Iterator
 
-from guards.naming import PATIENCE, attention_lease_name, binding_name, lease_name
 from guards.parameters import Scope
-from guards.suspension import WAIT
+from guards.shared.naming import PATIENCE, attention_lease_name, binding_name, lease_name
+from guards.shared.suspension import WAIT
 from workflows.manifests.admission.policy import submit_command
 from workflows.manifests.metadata import Manifest, manifest, metadata
 from workflows.manifests.metrics import ACTS, DOWN, MACHINES, RUNS, SECONDS

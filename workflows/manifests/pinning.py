@@ -6,8 +6,8 @@ even where that value only restores Argo's own default. `doctor` reports the fie
 
 from datetime import timedelta
 
-from guards.durations import format_duration
-from guards.naming import MARK
+from guards.shared.durations import format_duration
+from guards.shared.naming import MARK
 from workflows.manifests.metadata import Manifest
 
 UNLIMITED = timedelta(days=365)

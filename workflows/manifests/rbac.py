@@ -17,7 +17,7 @@ from guards.kube.access import (
     cluster_rules,
     rules_for,
 )
-from guards.naming import attention_lease_name, lease_name, permit_name
+from guards.shared.naming import attention_lease_name, lease_name, permit_name
 from workflows.manifests import checks, preconditions
 from workflows.manifests.metadata import (
     BACKSTOP,

@@ -3,8 +3,8 @@
 from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
-from guards.hooks import CALL, Phase
-from guards.stages import MACHINE, NEXT, NUMBER, POOL, ROUND, ROUNDS, STAGE, STAGES, Stage
+from guards.shared.hooks import CALL, Phase
+from guards.shared.stages import MACHINE, NEXT, NUMBER, POOL, ROUND, ROUNDS, STAGE, STAGES, Stage
 from workflows.manifests.expressions import TOLERATED, given, inputs, output_of, pasted
 from workflows.manifests.isolated import Script, Step, Steps
 from workflows.manifests.steps import OWN, RETRY, output, script

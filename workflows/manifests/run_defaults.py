@@ -2,18 +2,18 @@
 the built-in default.
 """
 
-from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, Knob
+from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, ParameterSpec
 from workflows.manifests.settings_text import as_yaml
 from workflows.site import Notification, Site
 
 
-def default_of(site: Site, knob: Knob) -> str | None:
+def default_of(site: Site, knob: ParameterSpec) -> str | None:
     """Return the parameter's default for clusters without their own value, or None if each run must supply it."""
     value = DEFAULT_REMEDIATIONS if knob.name == "maxRemediations" and site.remediation.enabled else knob.default
     return site.parameters.get(knob.name, value)
 
 
-def differs(site: Site, knob: Knob) -> bool:
+def differs(site: Site, knob: ParameterSpec) -> bool:
     """Return whether any cluster overrides this parameter.
 
     If so, it is empty in the WorkflowTemplate and the steps fill it in.

@@ -4,10 +4,21 @@ from dataclasses import dataclass
 
 from hera.workflows import models
 
-from guards import suspension
-from guards.semaphore import ENFORCED, LIMIT, QUEUE, SEMAPHORE
-from guards.stages import ROUNDS
-from guards.suspension import APPROVAL, CONTINUE, INDEFINITE, KEY, REASON, RELEASED, SUSPEND, TITLE, WAIT, WAITING
+from guards.shared import suspension
+from guards.shared.semaphore import ENFORCED, LIMIT, QUEUE, SEMAPHORE
+from guards.shared.stages import ROUNDS
+from guards.shared.suspension import (
+    APPROVAL,
+    CONTINUE,
+    INDEFINITE,
+    KEY,
+    REASON,
+    RELEASED,
+    SUSPEND,
+    TITLE,
+    WAIT,
+    WAITING,
+)
 from workflows.manifests.expressions import given, inputs, output_of, outputs, pasted
 from workflows.manifests.isolated import Script, Step, Steps, Suspend
 from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timeline

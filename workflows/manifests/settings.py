@@ -5,8 +5,8 @@ A small fleet keeps the parameters in the WorkflowTemplate, from which Argo copi
 
 import json
 
-from guards.naming import settings_name
-from guards.semaphore import LIMIT, SEMAPHORE
+from guards.shared.naming import settings_name
+from guards.shared.semaphore import LIMIT, SEMAPHORE
 from workflows.manifests.metadata import PART_OF, Manifest, manifest, metadata
 from workflows.manifests.run_defaults import site_values, values_by_cluster
 from workflows.manifests.settings_text import as_yaml

@@ -21,10 +21,10 @@ from hera.workflows.parameter import Parameter
 from hera.workflows.script import Script as HeraScript
 from hera.workflows.script import ScriptConstructor
 
-from guards.check_specs import SECRETS_FOLDER
 from guards.exits import RETRIED
-from guards.naming import NOTIFY_FOLDER, TALOS_FOLDER, settings_name
 from guards.parameters import ASKED, CONTRACT, ENV_PREFIX, KNOBS
+from guards.shared.check_specs import SECRETS_FOLDER
+from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, settings_name
 from workflows.manifests import checks, settings
 from workflows.manifests.isolated import Script, display_name
 from workflows.manifests.metadata import REMEDIATOR

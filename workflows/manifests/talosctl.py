@@ -4,9 +4,9 @@ A sidecar copies the program to a shared volume and exits. The step runs it ther
 quote secrets. An init container would keep the step from starting, and from reporting an image that cannot be pulled.
 """
 
-from guards.naming import TALOSCTL, TALOSCTL_FOLDER
 from guards.parameters import SCOPES
-from guards.suspension import WAIT
+from guards.shared.naming import TALOSCTL, TALOSCTL_FOLDER
+from guards.shared.suspension import WAIT
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 

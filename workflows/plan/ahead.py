@@ -8,30 +8,30 @@ from typing import TYPE_CHECKING, TypeVar
 
 from guards.core.gate.accounting import gate_of
 from guards.core.gate.order import living
-from guards.core.ledger import with_history
-from guards.core.look import Look
-from guards.core.memory import Memory
+from guards.core.lease_state import with_history
 from guards.core.model import ClusterFacts, Snapshot
-from guards.core.rollout.done import is_outdated
-from guards.core.rollout.fold import advance
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
 from guards.core.rollout.preflight import preflight, refusals, without_gate
-from guards.core.rollout.strategy import resolve
+from guards.core.rollout.rules.strategy import resolve
+from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Finding, Result
-from guards.durations import parse_duration
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
 from guards.kube.fields import annotation, seconds
-from guards.kube.lease.fence import Fence
+from guards.kube.lease.lock import LeaseLock
 from guards.kube.ports import ManagementCluster, Object
-from guards.naming import CLUSTER_LABEL, RUN_DEADLINE, WORKFLOW_TEMPLATE
 from guards.parameters import Parameters, Scope
+from guards.shared.durations import parse_duration
+from guards.shared.naming import CLUSTER_LABEL, RUN_DEADLINE, WORKFLOW_TEMPLATE
 from guards.talos.certificate import from_pem
+from workflows.live.gate import exempt_deployments
+from workflows.live.insight import Insight
+from workflows.live.situation import Reader, Situation
 from workflows.manifests.pinning import UNLIMITED
 from workflows.plan.commit import Change, Removal, applied
 from workflows.plan.preconditions import probed
-from workflows.status.gate import exempt_deployments
-from workflows.status.insight import Insight
-from workflows.status.situation import Reader, Situation
 
 if TYPE_CHECKING:
     from workflows.plan.changes import Place
@@ -74,8 +74,8 @@ class Ahead:
     """The changes of exempt MachineDeployments, which are not in the poll."""
 
     @property
-    def look(self) -> Look:
-        return self.now.look
+    def poll(self) -> Poll:
+        return self.now.poll
 
 
 def look_ahead(
@@ -86,8 +86,8 @@ def look_ahead(
     `reader` must read all pools. `deadline` is used if the applied WorkflowTemplate sets none. Raises KubeError or
     Unreadable.
     """
-    now = reader.look()
-    snapshot, of_runs = now.look.snapshot, now.mode.applied_to(parameters)
+    now = reader.poll()
+    snapshot, of_runs = now.poll.snapshot, now.mode.applied_to(parameters)
     committed = tuple(_here(files.exempt, snapshot.cluster)) if files else ()
     preview = {"canary": parameters.canary or of_runs.canary, "exempt": (*of_runs.exempt, *committed)}
     preview |= {"waive": (*of_runs.waive, *parameters.waive)} if files else {}
@@ -101,15 +101,15 @@ def look_ahead(
         snapshot = applied(snapshot, _here(files.rolled, snapshot.cluster))
     else:  # the probes read live objects, which a commit has yet to change
         snapshot = probed(reader.cluster, parameters, snapshot, applied=now.mode.from_template)
-    ledger, holder = Fence(reader.cluster, reader.poller.clock, parameters).peek()
-    look = advance(with_history(Memory(started_at=snapshot.taken_at), ledger), snapshot, parameters)
+    ledger, holder = LeaseLock(reader.cluster, reader.poller.clock, parameters).peek()
+    poll = advance(with_history(RunState(started_at=snapshot.taken_at), ledger), snapshot, parameters)
     holder = None if now.live else holder  # the new run would wait for the lock, and find the Lease free
-    result = preflight(look, ledger, None, holder)
-    refused = refusals(look, ledger, holder) if result.decision is Decision.REFUSED else ()
+    result = preflight(poll, ledger, None, holder)
+    refused = refusals(poll, ledger, holder) if result.decision is Decision.REFUSED else ()
     if (why := gate_of(snapshot).missing) and result.decision in (Decision.ROLL, Decision.REFUSED):
-        result, refused = without_gate(look, why), ()
+        result, refused = without_gate(poll, why), ()
     return Ahead(
-        now=replace(now, look=look),
+        now=replace(now, poll=poll),
         result=result,
         refusals=tuple(refused),
         manages_itself=_manages_itself(reader.cluster, parameters),
@@ -117,7 +117,7 @@ def look_ahead(
         written=_objections(files, snapshot) if files else (),
         elsewhere=tuple(_elsewhere(files, snapshot)) if files else (),
         removals=tuple(_removals(snapshot, [*_here(files.removed, snapshot.cluster)] if files else [])),
-        unread=tuple(dict.fromkeys((*_unreadable(look), *(_unread(files, snapshot) if files else ())))),
+        unread=tuple(dict.fromkeys((*_unreadable(poll), *(_unread(files, snapshot) if files else ())))),
         deadline=_deadline(reader.cluster, now.namespace, deadline),
         exempt=exempt,
     )
@@ -156,14 +156,14 @@ def _removals(snapshot: Snapshot, written: list[Removal]) -> Iterator[Removal]:
     yield from left.values()
 
 
-def _unreadable(look: Look) -> Iterator[str]:
+def _unreadable(poll: Poll) -> Iterator[str]:
     """Yield the names of an unsupported control plane, and of pools whose machines cannot be compared with their
     templates.
     """
-    reference = look.snapshot.cluster.control_plane_ref
-    if reference and Scope.CONTROL_PLANE in look.scopes and not look.snapshot.pools_of(Scope.CONTROL_PLANE):
+    reference = poll.snapshot.cluster.control_plane_ref
+    if reference and Scope.CONTROL_PLANE in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         yield str(reference)
-    yield from (str(pool) for pool in look.pools if pool.unknown)
+    yield from (str(pool) for pool in poll.pools if pool.unknown)
 
 
 def _unread(files: "Files", snapshot: Snapshot) -> Iterator[str]:

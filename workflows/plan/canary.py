@@ -4,17 +4,17 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import timedelta
 from functools import partial
 
-from guards.canary import of_pool
 from guards.core.gate.canary import leads
 from guards.core.gate.order import pools_in_order
 from guards.core.model import Pool
-from guards.core.rollout.done import outdated
+from guards.core.rollout.tracking.completion import outdated
 from guards.core.wording import few
-from guards.durations import format_duration
 from guards.parameters import Scope
+from guards.shared.canary import of_pool
+from guards.shared.durations import format_duration
+from workflows.live.gate import is_gated
+from workflows.live.insight import Insight, Level
 from workflows.plan.ahead import Ahead
-from workflows.status.gate import is_gated
-from workflows.status.insight import Insight, Level
 
 
 def canary_insights(canary: str, counts: Mapping[Pool, int], holds: Callable[[Pool, Pool], bool]) -> Iterator[Insight]:
@@ -41,7 +41,7 @@ def canary_insights(canary: str, counts: Mapping[Pool, int], holds: Callable[[Po
 
 
 def soak_and_stops(ahead: Ahead) -> Iterator[Insight]:
-    look = ahead.look
-    pools = (pool for pool in pools_in_order(look) if pool in look.pools and not pool.exempt)
-    counts = {pool: len(outdated(look.snapshot, pool)) for pool in pools if is_gated(look.snapshot)}
-    return canary_insights(look.parameters.canary, counts, partial(leads, look))
+    poll = ahead.poll
+    pools = (pool for pool in pools_in_order(poll) if pool in poll.pools and not pool.exempt)
+    counts = {pool: len(outdated(poll.snapshot, pool)) for pool in pools if is_gated(poll.snapshot)}
+    return canary_insights(poll.parameters.canary, counts, partial(leads, poll))

@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator
 
-from guards.check_specs import decode
 from guards.checks.outcome import State
 from guards.kube.api.client import Client
 from guards.parameters import Parameters
-from workflows.status.checks import try_checks
-from workflows.status.insight import Insight, Level
-from workflows.status.situation import Situation
+from guards.shared.check_specs import decode
+from workflows.live.checks import try_checks
+from workflows.live.insight import Insight, Level
+from workflows.live.situation import Situation
 
 IMPACTS = {
     State.PASSING: "",

@@ -9,7 +9,8 @@ import typer
 
 from guards.exits import Exit
 from guards.parameters import Scope
-from workflows.status.command import console, reader
+from workflows.live.reader import reader
+from workflows.status.command import console
 from workflows.terminal.console import Output, Problem, emit, reported
 from workflows.terminal.helm import Helm, with_helm
 from workflows.terminal.options import (
@@ -18,10 +19,10 @@ from workflows.terminal.options import (
 )
 
 if TYPE_CHECKING:
+    from workflows.live.insight import Insight
     from workflows.plan.ahead import Ahead
     from workflows.plan.document import Commits, Plan
     from workflows.plan.files import Files
-    from workflows.status.insight import Insight
 
 EXAMPLES = """\b
 examples:
@@ -95,7 +96,7 @@ def _read(commits: str, helm: str | None) -> "Files":
 
 
 def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insight, ...]]":
-    from guards.kube.lease.fence import Unreadable
+    from guards.kube.lease.lock import Unreadable
     from workflows.plan.ahead import certificate_ends, look_ahead
     from workflows.plan.checks import check_insights
     from workflows.plan.hooks import hook_insights

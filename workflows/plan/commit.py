@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from guards.core.model import Machine, MachineSet, Pool, Snapshot
-from guards.core.rollout.exemptions import left_to_delete
+from guards.core.rollout.rules.exemptions import left_to_delete
 from guards.parameters import Scope
 
 NEW_SET = MachineSet("new", "new", generation=1, replicas=0, outdated=False)

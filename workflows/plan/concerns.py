@@ -8,26 +8,26 @@ from guards.core.gate.plan import plan
 from guards.core.gate.preconditions import reasons_not_to_start
 from guards.core.gate.retries import back_off
 from guards.core.gate.versions import waits_for_control_plane
-from guards.core.rollout.brake import pause_commands
-from guards.core.rollout.done import is_outdated
 from guards.core.rollout.preflight import refused_too_soon
+from guards.core.rollout.rules.pause_commands import pause_commands
+from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.wording import few
 from guards.exits import Exit
 from guards.parameters import Scope
-from guards.rules import PRECONDITIONS
-from guards.windows import openings, parse_windows
+from guards.shared.rules import PRECONDITIONS
+from guards.shared.windows import openings, parse_windows
+from workflows.live.gate import is_gated
+from workflows.live.gate_insights import gate_health, gate_insights, split_commands
+from workflows.live.insight import Insight, Level, whole, worst_first
+from workflows.live.insights import held_up, in_passing, unread
+from workflows.live.progress import time_left
+from workflows.live.screen import about
 from workflows.plan.ahead import Ahead
 from workflows.plan.canary import soak_and_stops
 from workflows.plan.deadline import past_the_deadline
 from workflows.plan.enforced import how_it_starts
 from workflows.plan.preconditions import precondition_insights
 from workflows.plan.versions import delayed_workers
-from workflows.status.gate import is_gated
-from workflows.status.gate_insights import gate_health, gate_insights, split_commands
-from workflows.status.insight import Insight, Level, whole, worst_first
-from workflows.status.insights import held_up, in_passing, unread
-from workflows.status.pace import time_left
-from workflows.status.screen import about
 
 SOON = timedelta(days=1)
 """The assumed maximum duration of a rollout that has no estimate."""
@@ -42,36 +42,36 @@ def concerns(ahead: Ahead) -> tuple[Insight, ...]:
 
 
 def _refused(ahead: Ahead) -> Iterator[Insight]:
-    listed = reasons_not_to_start(ahead.look)
+    listed = reasons_not_to_start(ahead.poll)
     for finding in (each for each in ahead.refusals if each not in listed):
-        what, typed = split_commands(finding) if ahead.look.snapshot.gate else (whole(finding), ())
+        what, typed = split_commands(finding) if ahead.poll.snapshot.gate else (whole(finding), ())
         yield Insight(
             level=Level.ERROR, rule=finding.rule, what=what, impact="Preflight will refuse a run.", commands=typed
         )
-    if ahead.result.exit is not Exit.DONE and not ahead.refusals and not gate_of(ahead.look.snapshot).missing:
+    if ahead.result.exit is not Exit.DONE and not ahead.refusals and not gate_of(ahead.poll.snapshot).missing:
         yield Insight(level=Level.ERROR, what=ahead.result.text)
-    if ahead.refusals and (awaited := refused_too_soon(ahead.look, ahead.now.ledger)):
+    if ahead.refusals and (awaited := refused_too_soon(ahead.poll, ahead.now.ledger)):
         yield Insight(level=Level.WARNING, what=f"A run would poll again before refusing: {awaited}")
 
 
 def _preconditions(ahead: Ahead) -> Iterator[Insight]:
-    return precondition_insights(ahead.look)
+    return precondition_insights(ahead.poll)
 
 
 def _of_files(ahead: Ahead) -> Iterator[Insight]:
-    all_live = not (ahead.unread or ahead.elsewhere) and ahead.look.parameters.scope is Scope.ALL
+    all_live = not (ahead.unread or ahead.elsewhere) and ahead.poll.parameters.scope is Scope.ALL
     yield from (each for each in ahead.written if not (all_live and each.rule in _JUDGED_LIVE))
     if ahead.elsewhere:
         yield Insight(
             level=Level.WARNING,
             what=f"Not in this plan: {few(ahead.elsewhere)}",
-            impact=f"{ahead.look.snapshot.cluster.name} has no such pools. Select another with --cluster or --context.",
+            impact=f"{ahead.poll.snapshot.cluster.name} has no such pools. Select another with --cluster or --context.",
         )
 
 
 def _moving_all_the_same(ahead: Ahead) -> Iterator[Insight]:
     """Warn that Cluster API is replacing machines even though preflight would refuse a run."""
-    typed = pause_commands(ahead.look.snapshot)
+    typed = pause_commands(ahead.poll.snapshot)
     if ahead.refusals and typed and not ahead.commits:
         yield Insight(
             level=Level.WARNING,
@@ -82,20 +82,20 @@ def _moving_all_the_same(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _versions(ahead: Ahead) -> Iterator[Insight]:
-    snapshot = ahead.look.snapshot
-    rolling = [pool for pool in ahead.look.pools if is_outdated(snapshot, pool)]
+    snapshot = ahead.poll.snapshot
+    rolling = [pool for pool in ahead.poll.pools if is_outdated(snapshot, pool)]
     waiting = [pool for pool in rolling if waits_for_control_plane(snapshot, pool)]
     yield from delayed_workers(waiting, gated=is_gated(snapshot))
 
 
 def _window(ahead: Ahead) -> Iterator[Insight]:
     """Report whether the rollout fits into the current or next maintenance window."""
-    windows, now = parse_windows(ahead.look.parameters.windows), ahead.look.snapshot.server_time
-    if not windows or not any(is_outdated(ahead.look.snapshot, pool) for pool in ahead.look.pools):
+    windows, now = parse_windows(ahead.poll.parameters.windows), ahead.poll.snapshot.server_time
+    if not windows or not any(is_outdated(ahead.poll.snapshot, pool) for pool in ahead.poll.pools):
         return
-    (begin, end), gated = openings(windows, now)[0], is_gated(ahead.look.snapshot)
-    left, open_for = time_left(ahead.look, ahead.now.usual), end - max(begin, now).astimezone(UTC)
-    delays = sum((back_off(ahead.look, turn.pool) for turn in plan(ahead.look) if not turn.pool.exempt), timedelta(0))
+    (begin, end), gated = openings(windows, now)[0], is_gated(ahead.poll.snapshot)
+    left, open_for = time_left(ahead.poll, ahead.now.usual), end - max(begin, now).astimezone(UTC)
+    delays = sum((back_off(ahead.poll, turn.pool) for turn in plan(ahead.poll) if not turn.pool.exempt), timedelta(0))
     which = f"the maintenance window {begin:%a %d %b %H:%M} – {end:%a %H:%M %Z}"
     if left is None:
         yield Insight(level=Level.INFO, what=f"The rollout may not fit in {which}: no estimate yet")
@@ -111,8 +111,8 @@ def _window(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _itself(ahead: Ahead) -> Iterator[Insight]:
-    name = ahead.look.snapshot.cluster.name
-    if not any(is_outdated(ahead.look.snapshot, pool) for pool in ahead.look.pools):
+    name = ahead.poll.snapshot.cluster.name
+    if not any(is_outdated(ahead.poll.snapshot, pool) for pool in ahead.poll.pools):
         return
     if ahead.manages_itself is None:
         yield Insight(
@@ -139,8 +139,8 @@ def _credential(ahead: Ahead) -> Iterator[Insight]:
 
     It is needed to watch or pause the run.
     """
-    left = time_left(ahead.look, ahead.now.usual)
-    ends, now = ahead.credential_ends, ahead.look.snapshot.server_time
+    left = time_left(ahead.poll, ahead.now.usual)
+    ends, now = ahead.credential_ends, ahead.poll.snapshot.server_time
     if ends is not None and ends < now + (left.time if left else SOON):
         yield Insight(
             level=Level.WARNING,
@@ -151,11 +151,11 @@ def _credential(ahead: Ahead) -> Iterator[Insight]:
 
 def _gate(ahead: Ahead) -> Iterator[Insight]:
     yield from gate_health(ahead.now)
-    snapshot, refused = ahead.look.snapshot, {finding.rule for finding in ahead.refusals} - {"override"}
+    snapshot, refused = ahead.poll.snapshot, {finding.rule for finding in ahead.refusals} - {"override"}
     skipped = refused | {"check", *PRECONDITIONS}  # `plan` evaluates and lists these separately
-    found = (each for each in gate_insights(ahead.now, ahead.look) if each.rule not in skipped)
+    found = (each for each in gate_insights(ahead.now, ahead.poll) if each.rule not in skipped)
     yield from (each for each in found if not ahead.commits or each.rule == "override")
-    turns = [turn for turn in plan(ahead.look) if not turn.pool.exempt]
+    turns = [turn for turn in plan(ahead.poll) if not turn.pool.exempt]
     if ahead.commits and is_gated(snapshot) and turns:
         yield how_it_starts(snapshot.cluster.namespace, snapshot.cluster.name, [turn.pool.scope for turn in turns])
 
@@ -164,7 +164,7 @@ def _of_status(ahead: Ahead) -> Iterator[Insight]:
     """Yield the findings that `status` also reports."""
     for source in (held_up, unread, in_passing):
         found = source(ahead.now)  # in watch mode, `_window` reports on the windows in more detail
-        yield from (insight for insight in found if insight.rule != "window" or ahead.look.parameters.enforce)
+        yield from (insight for insight in found if insight.rule != "window" or ahead.poll.parameters.enforce)
 
 
 SOURCES: tuple[Callable[[Ahead], Iterator[Insight]], ...] = (

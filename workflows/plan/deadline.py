@@ -3,21 +3,21 @@
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.rollout.done import outdated
-from guards.durations import format_duration
+from guards.core.rollout.tracking.completion import outdated
+from guards.shared.durations import format_duration
+from workflows.live.gate import is_gated
+from workflows.live.insight import Insight, Level
+from workflows.live.progress import time_left
+from workflows.live.screen import about
 from workflows.plan.ahead import Ahead
-from workflows.status.gate import is_gated
-from workflows.status.insight import Insight, Level
-from workflows.status.pace import time_left
-from workflows.status.screen import about
 
 PER_MACHINE = timedelta(minutes=30)
 """The time assumed for a bare-metal machine while no run has measured it."""
 
 
 def past_the_deadline(ahead: Ahead) -> Iterator[Insight]:
-    snapshot, run = ahead.look.snapshot, ahead.now.live
-    left = time_left(ahead.look, ahead.now.usual)
+    snapshot, run = ahead.poll.snapshot, ahead.now.live
+    left = time_left(ahead.poll, ahead.now.usual)
     needed = left.time if left else _assumed(ahead)
     used = snapshot.server_time - run.began_at if run and run.began_at else timedelta(0)
     if run and (own := ahead.now.ledger.progress) and ahead.now.ledger.progress_run == run.uid:
@@ -36,6 +36,6 @@ def past_the_deadline(ahead: Ahead) -> Iterator[Insight]:
 
 def _assumed(ahead: Ahead) -> timedelta:
     """Estimate the rollout's duration from PER_MACHINE. Pools roll out in parallel unless they are gated."""
-    snapshot = ahead.look.snapshot
-    counts = [len(outdated(snapshot, pool)) for pool in ahead.look.pools]
+    snapshot = ahead.poll.snapshot
+    counts = [len(outdated(snapshot, pool)) for pool in ahead.poll.pools]
     return PER_MACHINE * (sum(counts) if is_gated(snapshot) else max(counts, default=0))

@@ -5,10 +5,17 @@ from datetime import datetime
 
 from guards.core.gate.order import in_order, pools_in_order
 from guards.core.model import Pool, Snapshot
-from guards.core.rollout.done import is_outdated
+from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision
 from guards.exits import Exit
 from guards.parameters import Scope
+from workflows.live.base_document import Document
+from workflows.live.document import TimeLeft, document, in_order_of_age
+from workflows.live.gate import is_gated
+from workflows.live.gate_status import GateStatus, gate_status
+from workflows.live.insight import Insight, Level, worst_first
+from workflows.live.progress import AT_REST, phase
+from workflows.live.replacements import replacements_of
 from workflows.plan.ahead import Ahead
 from workflows.plan.changes import Place
 from workflows.plan.classes import NEW_VERSION
@@ -18,13 +25,6 @@ from workflows.plan.enforced import how_it_starts
 from workflows.plan.files import ANYWHERE, Files
 from workflows.plan.order import is_settled
 from workflows.plan.waits import waits
-from workflows.status.base_document import Document
-from workflows.status.document import TimeLeft, document, in_order_of_age
-from workflows.status.gate import is_gated
-from workflows.status.gate_status import GateStatus, gate_status
-from workflows.status.insight import Insight, Level, worst_first
-from workflows.status.pace import AT_REST, phase
-from workflows.status.replacements import replacements_of
 
 
 class Going(Document):
@@ -105,9 +105,9 @@ class Plan(Document):
 
 def of_cluster(ahead: Ahead, checks: Iterable[Insight] = ()) -> Plan:
     """Build the plan for a live cluster. `checks` are the results of the health checks."""
-    snapshot, result = ahead.look.snapshot, ahead.result
+    snapshot, result = ahead.poll.snapshot, ahead.result
     seen, found = document(ahead.now), worst_first((*concerns(ahead), *checks))
-    pools = [p for p in pools_in_order(ahead.look) if p in ahead.look.pools] if snapshot.gate else ahead.look.pools
+    pools = [p for p in pools_in_order(ahead.poll) if p in ahead.poll.pools] if snapshot.gate else ahead.poll.pools
     moot = result.decision is Decision.CONVERGED and (ahead.removals or ahead.unread)  # preflight has seen neither
     # Without the applied soak times and checks, preflight treats a stored replacement as closed.
     unclosed = result.decision is Decision.CONVERGED and any(each.departed_at for each in replacements_of(ahead.now))
@@ -129,7 +129,7 @@ def of_cluster(ahead: Ahead, checks: Iterable[Insight] = ()) -> Plan:
         ),
         insights=found,
         enforced=is_gated(snapshot),
-        gate=gate_status(ahead.now, ahead.look),
+        gate=gate_status(ahead.now, ahead.poll),
         removals=tuple(map(_removal, ahead.removals)),
         unread=ahead.unread,
     )

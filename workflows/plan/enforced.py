@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable, Mapping
 
-from guards.cli_hints import cli_hint
 from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
 from guards.parameters import Scope
+from guards.shared.cli_hints import cli_hint
+from workflows.live.insight import Insight, Level
 from workflows.plan.changes import Place, place_of
-from workflows.status.insight import Insight, Level
 from workflows.verify.rules.exempt import run_values
 from workflows.verify.rules.parallel import gated
 from workflows.verify.tree import Tree

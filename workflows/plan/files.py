@@ -5,11 +5,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from guards.canary import pool_key
 from guards.core.gate.versions import heeds_control_plane, numbers
-from guards.core.rollout.strategy import strategy_of
+from guards.core.rollout.rules.strategy import strategy_of
 from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
+from guards.shared.canary import pool_key
+from workflows.live.insight import Insight, Level, worst_first
 from workflows.plan import protection
 from workflows.plan.changes import Place, place_of, rolled, written
 from workflows.plan.commit import Change, Removal
@@ -21,7 +22,6 @@ from workflows.plan.templates import Missing, missing_templates
 from workflows.plan.trees import two_trees
 from workflows.plan.unread import has_unread_sources, unapplied, unread_objects, unread_sources
 from workflows.plan.versions import delayed_workers, version_skew, version_step
-from workflows.status.insight import Insight, Level, worst_first
 from workflows.verify.findings import Finding
 from workflows.verify.findings import Level as Severity
 from workflows.verify.judge import OF_A_CHANGE, Rule, broken

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from guards.hooks import Phase, parse_hooks
-from workflows.status.insight import Insight, Level
+from guards.shared.hooks import Phase, parse_hooks
+from workflows.live.insight import Insight, Level
 
 
 def hook_insights(parameter: str) -> Iterator[Insight]:

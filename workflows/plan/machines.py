@@ -5,9 +5,9 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from guards.core.wording import few
 from guards.parameters import Scope
+from workflows.live.insight import Insight, Level
 from workflows.plan.changes import Place, place_of
 from workflows.plan.commit import Removal
-from workflows.status.insight import Insight, Level
 from workflows.verify.objects import Object
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import Tree

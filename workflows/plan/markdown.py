@@ -3,11 +3,11 @@
 import re
 from collections.abc import Iterator
 
-from guards.text import printable
+from guards.shared.text import printable
+from workflows.live.insight import Insight, Level
+from workflows.live.screen import MARKS
 from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.screen import about, about_removal, headline, nothing, plans_of, time_of, title, versions_of
-from workflows.status.insight import Insight, Level
-from workflows.status.screen import MARKS
 
 MARKUP = re.compile(r"([\\`*_\[\]<>|~])")
 

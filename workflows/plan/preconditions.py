@@ -12,17 +12,17 @@ from guards.core.gate.preconditions import (
     pools_to_replace,
     unmet,
 )
-from guards.core.look import Look
 from guards.core.model import Snapshot
 from guards.core.outcomes import Outcome, Status
+from guards.core.poll import Poll
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters
-from guards.preconditions import Probe, parse_probes
 from guards.probes.context import Tools
 from guards.probes.prober import Prober
+from guards.shared.preconditions import Probe, parse_probes
 from guards.talos.talosctl import Unavailable, installed
-from workflows.status.checks import secrets_in
-from workflows.status.insight import Insight, Level, whole
+from workflows.live.checks import secrets_in
+from workflows.live.insight import Insight, Level, whole
 
 _LOCAL = (Probe.REFERENCES, Probe.HOSTS)
 """Probes that contact only the management cluster. `plan` evaluates them even if runs do not."""
@@ -56,22 +56,22 @@ def _not_applied(secret: str, _key: str) -> bytes | None:
     raise Unusable(f"no applied WorkflowTemplate names Secret {secret}; export and sync")
 
 
-def precondition_insights(look: Look) -> Iterator[Insight]:
+def precondition_insights(poll: Poll) -> Iterator[Insight]:
     """Yield a finding for each unmet precondition, and notes on those that were not checked."""
-    for each in unmet(look):
+    for each in unmet(poll):
         level = Level.ERROR if each.status is Status.FAILED else Level.WARNING
         yield Insight(
-            level=level, rule=each.rule, machine=each.machine, what=whole(finding(each)), impact=_impact(look, each)
+            level=level, rule=each.rule, machine=each.machine, what=whole(finding(each)), impact=_impact(poll, each)
         )
-    yield from (Insight(level=Level.INFO, rule=each.rule, what=whole(each)) for each in not_checked(look))
-    if any(pool in look.pools for pool in pools_to_replace(look.snapshot)) and (off := disabled_probes(look)):
+    yield from (Insight(level=Level.INFO, rule=each.rule, what=whole(each)) for each in not_checked(poll))
+    if any(pool in poll.pools for pool in pools_to_replace(poll.snapshot)) and (off := disabled_probes(poll)):
         yield Insight(level=Level.INFO, what=f"Not checked: {', '.join(f'preconditions.{each}' for each in off)}")
 
 
-def _impact(look: Look, outcome: Outcome) -> str:
+def _impact(poll: Poll, outcome: Outcome) -> str:
     probe = next((probe for probe, rules in RULES_OF.items() if outcome.rule in rules), None)
-    if not look.parameters.enforce:
+    if not poll.parameters.enforce:
         return "Nothing holds Cluster API in watch mode."
-    if probe and probe not in parse_probes(look.parameters.preconditions):
+    if probe and probe not in parse_probes(poll.parameters.preconditions):
         return f"Runs do not check this, and would grant permits. Enable preconditions.{probe} in rollout.yaml."
     return "No run grants a permit." if outcome.status is Status.FAILED else "A run evaluates it in its own pod."

@@ -3,19 +3,19 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
-from guards.canary import pool_key
 from guards.core.gate.accounting import gate_of, is_open
 from guards.core.model import Pool, Snapshot
 from guards.kube.access import MACHINE_DEPLOYMENT, ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.registry import POOL_KINDS
 from guards.kube.fields import annotation, label
 from guards.kube.ports import Object
-from guards.naming import permit_name
 from guards.parameters import Scope
+from guards.shared.canary import pool_key
+from guards.shared.naming import permit_name
+from workflows.live.insight import Insight, Level
 from workflows.manifests.admission import protection
 from workflows.plan.changes import Place
 from workflows.plan.commit import Removal
-from workflows.status.insight import Insight, Level
 from workflows.verify.objects import same_namespace
 from workflows.verify.tree import Tree
 

@@ -8,10 +8,10 @@ from textwrap import wrap
 from guards.core.verdict import Decision
 from guards.core.wording import few, plural
 from guards.parameters import Scope
-from guards.text import printable
+from guards.shared.text import printable
+from workflows.live.screen import Styled, insight_lines
+from workflows.live.screen import about as duration
 from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
-from workflows.status.screen import Styled, insight_lines
-from workflows.status.screen import about as duration
 
 
 def screen(found: Plan | Commits, width: int) -> Iterator[Styled]:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from guards.core.wording import few
 from guards.kube.access import CLUSTER
-from guards.preconditions import is_waived
+from guards.shared.preconditions import is_waived
 from workflows.plan.changes import Place, place_of
 from workflows.plan.enforced import names_in
 from workflows.plan.unread import is_incomplete

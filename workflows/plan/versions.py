@@ -6,8 +6,8 @@ from guards.core.gate.upgrade_path import minor, unsupported_step
 from guards.core.gate.versions import never_created
 from guards.core.model import Pool
 from guards.parameters import Scope
-from guards.preconditions import is_waived
-from workflows.status.insight import Insight, Level
+from guards.shared.preconditions import is_waived
+from workflows.live.insight import Insight, Level
 
 
 def version_step(kind: str, name: str, before: str, wanted: str, waivers: Collection[str]) -> Iterator[Insight]:

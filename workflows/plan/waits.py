@@ -4,20 +4,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfoNotFoundError
 
-from guards.canary import pool_key
-from guards.check_specs import Check, decode
 from guards.core.gate.accounting import GRACE
 from guards.core.gate.retries import DEFAULT_SYNC_PERIOD
 from guards.core.gate.windows import RESUMING
 from guards.core.model import Pool
 from guards.core.wording import few
-from guards.durations import format_duration
 from guards.flags import BadInput, read_parameters
 from guards.parameters import Parameters, Scope
-from guards.windows import openings, parse_windows
+from guards.shared.canary import pool_key
+from guards.shared.check_specs import Check, decode
+from guards.shared.durations import format_duration
+from guards.shared.windows import openings, parse_windows
+from workflows.live.insight import Insight, Level
 from workflows.plan.canary import canary_insights
 from workflows.plan.hooks import hook_insights
-from workflows.status.insight import Insight, Level
 
 _USED = ("clusterName", "enforce", "windows", "canary", "checks", "hooks", "controlPlaneTimeout", "workersTimeout")
 _ANY_DAY = datetime(2030, 1, 1, tzinfo=UTC)

@@ -11,11 +11,11 @@ from typing import Annotated, Any
 
 from pydantic import Field, PlainSerializer, PlainValidator, ValidationError
 
-from guards.canary import pool_key
-from guards.check_specs import decode
-from guards.core.rollout.strategy import resolve
-from guards.durations import format_duration, parse_duration
+from guards.core.rollout.rules.strategy import resolve
 from guards.parameters import DEFAULT_REMEDIATIONS, CanaryText, Scope
+from guards.shared.canary import pool_key
+from guards.shared.check_specs import decode
+from guards.shared.durations import format_duration, parse_duration
 from guards.simulator.founding import INITIAL
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 from guards.core.model import Pool as Seen
 from guards.core.model import Snapshot
-from guards.core.rollout.pace import pace
+from guards.core.rollout.tracking.timings import pace
 from guards.kube.access import MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
 from guards.kube.capi.drains import drain_timeout
 from guards.kube.capi.listings import served_at
@@ -12,11 +12,11 @@ from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound, NotServed
 from guards.kube.fields import text
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
 from guards.parameters import Parameters, Scope
+from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
+from workflows.live.progress import Source, Usual
 from workflows.manifests.applied import applied_values, config_maps_in
 from workflows.rehearse.blueprint import Blueprint, Pool, apart, patch_version
-from workflows.status.pace import Source, Usual
 
 TELLING = timedelta(minutes=3)
 """The shortest estimate of a control-plane deletion time that is trusted."""
@@ -32,7 +32,7 @@ def blueprint(cluster: ManagementCluster, clock: Clock, asked: Parameters, run_p
     `run_parameters` maps parameter names to text values. Raises the errors of guards.kube.errors, or NothingToRehearse.
     """
     everything = asked.model_copy(update={"scope": Scope.ALL, "enforce": False})
-    snapshot = Observer(cluster, clock, everything).look()
+    snapshot = Observer(cluster, clock, everything).poll()
     labels = f"{CLUSTER_LABEL}={asked.cluster_name}"
     drains = dict(cluster.list(MACHINE_DEPLOYMENT, asked.cluster_namespace, labels, _drain))
     control_planes = [_pool(snapshot, pool) for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]

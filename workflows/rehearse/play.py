@@ -11,14 +11,14 @@ from typing import Any
 from guards.core.history import Event
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
-from guards.journal import LINE_LIMIT, Journal
 from guards.kube.argo.suspensions import node_for
+from guards.output.journal import LINE_LIMIT, Journal
 from guards.parameters import SCOPES, Parameters
+from guards.shared.text import printable
 from guards.simulator.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step
-from guards.text import printable
 from workflows.rehearse.rehearsal import Line, Rehearsal, Worst
 from workflows.rehearse.slots import Film
 from workflows.yamls.hints import did_you_mean

@@ -6,9 +6,9 @@ from typing import Annotated
 import typer
 
 from guards.exits import Exit
-from workflows.status.command import OF_A_RUN, reader
-from workflows.status.layout import columns
+from workflows.live.reader import OF_A_RUN, reader
 from workflows.terminal.console import Output, Problem, emit, reported
+from workflows.terminal.layout import columns
 from workflows.terminal.options import (
     Which,
     parameter_flags,

@@ -12,12 +12,12 @@ from guards.kube.argo.timelines import log_of
 from guards.kube.argo.workflow import pods_of
 from guards.kube.fields import created, instant
 from guards.kube.ports import Object
+from workflows.live.document import run_status
+from workflows.live.run import read_run
 from workflows.report.record import Line, Mark, Permit, Report, Slot, Step
 from workflows.report.remains import Remains
 from workflows.report.replacements import replacements
 from workflows.report.slots import slots
-from workflows.status.document import run_status
-from workflows.status.run import read_run
 
 
 def compose(found: Remains) -> Report:
@@ -25,7 +25,7 @@ def compose(found: Remains) -> Report:
     run = read_run(found.workflow)
     past, steps = history(found.workflow), tuple(_steps(found.workflow))
     ended = run.ended_at or max((step.ended_at for step in steps), default=created(found.workflow))
-    snapshot = found.now.look.snapshot
+    snapshot = found.now.poll.snapshot
     places = slots(past.events, ended, snapshot.machines)
     marks = [*_marks(past.events), *_acts(found, run.uid), *_warnings(found, places, run.created_at, ended)]
     marks += [Mark(at=each.since, what=f"the run {each}") for each in stays(found.workflow)]

@@ -7,8 +7,8 @@ from html import escape
 from itertools import groupby
 
 from guards.core.history import State
+from workflows.live.screen import about
 from workflows.report.record import Report, Slot, Span
-from workflows.status.screen import about
 
 WIDTH, LEFT, RIGHT = 1040, 250, 66
 """Widths in pixels of the picture, the name column left of the bars, and the duration column right of them."""

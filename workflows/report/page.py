@@ -5,11 +5,11 @@ from datetime import timedelta
 from html import escape
 from statistics import median
 
+from workflows.live.screen import about
 from workflows.report.drawing import CLASSES, drawing
 from workflows.report.record import Line, Mark, Report
 from workflows.report.style import STYLE
 from workflows.report.text import HEADING, cells, clock, mark, outcome, sentence_and_brake, started
-from workflows.status.screen import about
 
 POLICY = "default-src 'none'; style-src 'unsafe-inline'"
 """The page's Content-Security-Policy, which stops the browser from running or loading anything."""

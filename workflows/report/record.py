@@ -6,8 +6,8 @@ Times come from the run's own log.
 from datetime import datetime, timedelta
 
 from guards.core.history import State
-from workflows.status.base_document import Document
-from workflows.status.document import RunStatus
+from workflows.live.base_document import Document
+from workflows.live.document import RunStatus
 
 
 class Span(Document):

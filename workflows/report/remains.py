@@ -11,9 +11,9 @@ from guards.kube.capi.events import REPORTER
 from guards.kube.errors import Forbidden, Malformed
 from guards.kube.fields import created, instant, text
 from guards.kube.ports import Object
-from workflows.status.run import Run, read_run
+from workflows.live.run import Run, read_run
+from workflows.live.situation import Reader, Situation, labels_of
 from workflows.status.runs import remembered
-from workflows.status.situation import Reader, Situation, labels_of
 
 
 class NothingLeft(Exception):
@@ -45,7 +45,7 @@ def remains(reader: Reader, name: str = "") -> Remains:
 
     Raises NothingLeft or the errors of guards.kube.errors.
     """
-    now = reader.look()
+    now = reader.poll()
     runs = reader.cluster.list(WORKFLOW, reader.namespace, labels_of(reader.parameters), read_run)
     run = _wanted(runs, name)
     if run is None:

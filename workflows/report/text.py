@@ -5,11 +5,11 @@ import sys
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
-from guards.durations import format_duration
-from guards.text import printable
+from guards.shared.durations import format_duration
+from guards.shared.text import printable
+from workflows.live.screen import about, starter
 from workflows.report.record import Mark, Report, Slot
-from workflows.status.layout import table, wrapped
-from workflows.status.screen import about, starter
+from workflows.terminal.layout import table, wrapped
 
 WIDTH = 100
 """Maximum width of wrapped text, in columns."""

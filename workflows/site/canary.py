@@ -6,7 +6,7 @@ from typing import Annotated, Protocol
 
 from pydantic import AfterValidator
 
-from guards.durations import parse_duration
+from guards.shared.durations import parse_duration
 from workflows.site.forms import Part
 
 

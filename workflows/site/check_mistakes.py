@@ -8,8 +8,8 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 
-from guards.check_specs import ObjectCheck
 from guards.checks.expression import CelMissing, Expression
+from guards.shared.check_specs import ObjectCheck
 
 _NAMESPACED = {
     "": "configmaps endpoints events limitranges persistentvolumeclaims pods podtemplates replicationcontrollers "

@@ -9,12 +9,12 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, Field, ValidationError, ValidationInfo, model_validator
 from pydantic_core import InitErrorDetails
 
-from guards.canary import pool_key
-from guards.check_specs import TENANT, Check, ObjectCheck, PrometheusCheck, admin_secret
 from guards.checks.expression import CelMissing, why_invalid
-from guards.durations import parse_duration
 from guards.kube.access import pluralized
 from guards.parameters import Scope
+from guards.shared.canary import pool_key
+from guards.shared.check_specs import TENANT, Check, ObjectCheck, PrometheusCheck, admin_secret
+from guards.shared.durations import parse_duration
 from workflows.site.check_mistakes import object_mistakes, passable_query, valid_selector
 from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESOURCE, KindName, Name, Part
 

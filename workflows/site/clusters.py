@@ -19,10 +19,10 @@ from pydantic import (
 from pydantic.alias_generators import to_camel
 from pydantic.config import JsonDict
 
-from guards.canary import pool_key
 from guards.kube.access import INFRASTRUCTURE, Kind, infrastructure_kind, no_infrastructure
 from guards.parameters import Scope
-from guards.windows import parse_window
+from guards.shared.canary import pool_key
+from guards.shared.windows import parse_window
 from workflows.site.canary import Approval, PoolApproval, Soak
 from workflows.site.checks import Checks
 from workflows.site.forms import (

@@ -6,9 +6,9 @@ from typing import Annotated, Any
 from pydantic import BaseModel, ConfigDict, Field, GetJsonSchemaHandler, model_validator
 from pydantic.alias_generators import to_camel
 
-from guards.check_specs import TENANT
 from guards.kube.capi.control_planes.registry import PROVIDERS
 from guards.parameters import Notify as _Notify
+from guards.shared.check_specs import TENANT
 
 DNS_LABEL = r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
 KIND = r"^[A-Z][A-Za-z0-9]{0,62}$"

@@ -10,9 +10,9 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import InitErrorDetails
 
-from guards.canary import pool_key
-from guards.hooks import Phase
 from guards.parameters import Scope
+from guards.shared.canary import pool_key
+from guards.shared.hooks import Phase
 from workflows.site.clusters import Cluster, Pool
 from workflows.site.hooks import Hook, Hooks
 

@@ -10,8 +10,8 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema, model_validator
 
-from guards.durations import parse_duration
-from guards.hooks import VALUES, Phase
+from guards.shared.durations import parse_duration
+from guards.shared.hooks import VALUES, Phase
 from workflows.site.forms import FORMS, LOCATION, NOT_BLANK, Name, Part
 from workflows.site.pods import ObjectName
 from workflows.yamls.hints import did_you_mean

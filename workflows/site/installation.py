@@ -10,8 +10,8 @@ from pydantic import (
     model_validator,
 )
 
-from guards.durations import parse_duration
-from guards.naming import RUN_DEADLINE
+from guards.shared.durations import parse_duration
+from guards.shared.naming import RUN_DEADLINE
 from workflows.site.forms import (
     BUS_VERSION,
     DIGEST,

@@ -14,14 +14,14 @@ from pydantic import (
     model_validator,
 )
 
-from guards.canary import parse_canary, pool_key
-from guards.check_specs import encode
-from guards.hooks import Phase
 from guards.kube.access import TALOS_CONTROL_PLANE, Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
 from guards.parameters import Notify, Scope
+from guards.shared.canary import parse_canary, pool_key
+from guards.shared.check_specs import encode
+from guards.shared.hooks import Phase
 from workflows.site.canary import Approval, Level, Soak, canary_parameter
 from workflows.site.checks import FOR_EXPORT, Checks, checks_of, require_valid_checks
 from workflows.site.clusters import (

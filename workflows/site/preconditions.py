@@ -4,7 +4,7 @@ from typing import Annotated
 
 from pydantic import AfterValidator, Field
 
-from guards.preconditions import Probe, valid_waiver
+from guards.shared.preconditions import Probe, valid_waiver
 from workflows.site.forms import IMAGE, Name, Part
 from workflows.site.installation import Image
 

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster, Object
-from guards.naming import CLUSTER_LABEL, MARK
+from guards.shared.naming import CLUSTER_LABEL, MARK
 
 T = TypeVar("T")
 

@@ -1,6 +1,5 @@
 """The `status`, `watch`, `explain`, `runs` and `stop` commands: their options, output and exit codes."""
 
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from datetime import timedelta
@@ -11,9 +10,9 @@ import typer
 
 from guards.exits import Exit
 from guards.kube.access import CLUSTER
-from guards.parameters import ASKED
-from workflows.status.layout import columns, wrapped
+from workflows.live.reader import OF_A_RUN, reader
 from workflows.terminal.console import Output, Problem, emit, reported, say, say_result
+from workflows.terminal.layout import columns, wrapped
 from workflows.terminal.options import (
     Which,
     parameter_flags,
@@ -24,12 +23,8 @@ if TYPE_CHECKING:
     from rich.console import Console
 
     from guards.core.verdict import Result
-    from guards.kube.api.client import Client
-    from workflows.status.situation import Reader, Situation
-    from workflows.terminal.options import Target
+    from workflows.live.situation import Reader, Situation
 
-OF_A_RUN = tuple(knob.name for knob in ASKED if knob.name not in ("clusterName", "clusterNamespace"))
-"""Names of all run parameters except those that select the Cluster."""
 
 NO_ACTIVE_RUN = "no run is active; waiting for the next one. For the last one: capi-rollout report"
 
@@ -84,14 +79,14 @@ def status(
     output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TABLE,
 ) -> None:
     """Show what is being replaced or held, what it waits for, the time left, and what needs attention."""
-    from workflows.status.document import document
+    from workflows.live.document import document
     from workflows.status.show import show
 
     if every:
         return _status_of_all(which, Output.TABLE if output is Form.WIDE else Output(output))
     where = which.target()
     with which.connected() as client:
-        found = document(reader(client, where).look())
+        found = document(reader(client, where).poll())
     if output in (Form.TABLE, Form.WIDE):
         return show(found, console(), wide=output is Form.WIDE)
     return emit(found.model_dump(mode="json", by_alias=True), Output(output), table="", name=found.cluster)
@@ -128,7 +123,7 @@ def watch(
     ] = Stream.TABLE,
 ) -> None:
     """Follow the active run until it finishes, and exit with its code. If there is none, wait for the next."""
-    from workflows.status.armed import armed
+    from workflows.pause.armed import armed
 
     where = which.target()
     with which.connected() as client, left_alone():
@@ -143,7 +138,7 @@ def explain(which: Which) -> None:
 
     where = which.target()
     with which.connected() as client:
-        paragraph, commands = explanation(reader(client, where).look())
+        paragraph, commands = explanation(reader(client, where).poll())
     typer.echo(
         "\n".join([*wrapped(as_typed(paragraph), columns(), ""), *(f"  {as_typed(command)}" for command in commands)])
     )
@@ -180,7 +175,7 @@ def stop(which: Which) -> None:
 
     where = which.target()
     with which.connected() as client:
-        now = reader(client, where).look()
+        now = reader(client, where).poll()
         if now.live is None:
             nothing = f"{where.parameters.cluster_name} has no active run. Next: capi-rollout runs"
             raise Problem(Exit.REFUSED, nothing)
@@ -191,20 +186,6 @@ def stop(which: Which) -> None:
 
 def _braked(what: str) -> None:
     say(f"brake: {what}")
-
-
-def reader(client: "Client", where: "Target", name: str = "") -> "Reader":
-    """Return a Reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
-    from guards.journal import Journal
-    from guards.kube.capi.observe import Observer
-    from guards.run import Poller
-    from workflows.status.mode import detect
-    from workflows.status.situation import Reader
-
-    client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
-    mode = detect(client, where.namespace, where.parameters)
-    poller = Poller(Observer(client, client, mode.applied_to(where.parameters)), client, Journal(sys.stderr))
-    return Reader(client, poller, where.namespace, name, (client.reads, poller.observer.pace), mode)
 
 
 def to_the_end(

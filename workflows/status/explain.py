@@ -4,24 +4,24 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from guards.core.gate.plan import plan
-from guards.core.look import Look
+from guards.core.poll import Poll
 from guards.core.rollout.decide import decide
-from guards.core.rollout.done import unfinished
-from guards.core.rollout.exemptions import left_to_delete
-from guards.core.rollout.sight import OUTAGE_LIMIT
-from guards.core.rollout.stall import timeout
+from guards.core.rollout.rules.exemptions import left_to_delete
+from guards.core.rollout.tracking.completion import unfinished
+from guards.core.rollout.tracking.connectivity import OUTAGE_LIMIT
+from guards.core.rollout.tracking.stall import timeout
 from guards.core.verdict import Verdict
-from guards.durations import format_duration
 from guards.parameters import Scope
-from workflows.status.document import estimate
-from workflows.status.gate import exempt_deployments
-from workflows.status.insight import Insight, Level
-from workflows.status.insights import in_the_queue, insights, of_gate
-from workflows.status.pace import AT_REST, phase
-from workflows.status.replacements import describe, left_open, replacements_of
-from workflows.status.screen import about
-from workflows.status.situation import Situation
-from workflows.status.suspended import suspended_in_argo
+from guards.shared.durations import format_duration
+from workflows.live.document import estimate
+from workflows.live.gate import exempt_deployments
+from workflows.live.insight import Insight, Level
+from workflows.live.insights import in_the_queue, insights, of_gate
+from workflows.live.progress import AT_REST, phase
+from workflows.live.replacements import describe, left_open, replacements_of
+from workflows.live.screen import about
+from workflows.live.situation import Situation
+from workflows.live.suspended import suspended_in_argo
 
 
 def explanation(now: Situation) -> tuple[str, tuple[str, ...]]:
@@ -40,7 +40,7 @@ def _of_rollout(now: Situation) -> tuple[str, tuple[str, ...]]:
     if suspended := list(suspended_in_argo(now)):
         suspended += [each for each in insights(now) if each.level is Level.ERROR]
         return " ".join(map(_reason, suspended)), tuple(command for each in suspended for command in each.commands)
-    if now.look.memory.waiting_since and (held := [each for each in of_gate(now) if _is_wait(each, now.look)]):
+    if now.poll.memory.waiting_since and (held := [each for each in of_gate(now) if _is_wait(each, now.poll)]):
         held += [*in_the_queue(now), *(each for each in insights(now) if each.level is not Level.INFO)]
         return " ".join(map(_reason, dict.fromkeys(held))), tuple(dict.fromkeys(c for i in held for c in i.commands))
     scope = _waited_for(now)
@@ -56,26 +56,26 @@ def _of_rollout(now: Situation) -> tuple[str, tuple[str, ...]]:
         return " ".join([*map(_reason, gated), *queue]), tuple(commands)
     sentences = [reason.impact if reason.logged else _reason(reason)] if reason else []
     if scope is not None and (reason is None or reason.level is not Level.ERROR):
-        verdict = decide(now.look, scope)
+        verdict = decide(now.poll, scope)
         if reason is None or not (reason.machine or reason.what in verdict.sentence):
             sentences.insert(0, _sentence(verdict.sentence))  # the same message as in the step's log
         sentences += [_reason(each) for each in of_gate(now)][:1]
         sentences += [*_deadline(now, scope, verdict), *_left(now)]
-    return " ".join([*sentences, *queue]), reason.commands if reason else _to_look_at(now.look)
+    return " ".join([*sentences, *queue]), reason.commands if reason else _to_look_at(now.poll)
 
 
 def _at_rest(now: Situation) -> str:
     if replacements_of(now):
         return "No machine is outdated, but the rollout is not complete."
-    if left := left_to_delete(now.look.snapshot):
+    if left := left_to_delete(now.poll.snapshot):
         return f"No run has anything to do: {'; '.join(left)}."
-    total = sum(pool.replicas for pool in now.look.pools)
-    exempt = ", not counting exempt pools" if exempt_deployments(now.look.parameters) else ""
+    total = sum(pool.replicas for pool in now.poll.pools)
+    exempt = ", not counting exempt pools" if exempt_deployments(now.poll.parameters) else ""
     return f"No rollout is in progress: all {total} machines are up to date and available{exempt}."
 
 
-def _is_wait(insight: Insight, look: Look) -> bool:
-    return any(insight.rule == wait.rule for wait in look.memory.waits)
+def _is_wait(insight: Insight, poll: Poll) -> bool:
+    return any(insight.rule == wait.rule for wait in poll.memory.waits)
 
 
 def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
@@ -96,7 +96,7 @@ def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
 
 def _waited_for(now: Situation) -> Scope | None:
     """Return the unfinished scope that a step is monitoring, else the first unfinished one, or None."""
-    scopes = [scope for scope in now.look.scopes_with_pools if unfinished(now.look.snapshot, (scope,))]
+    scopes = [scope for scope in now.poll.scopes_with_pools if unfinished(now.poll.snapshot, (scope,))]
     return max(scopes, key=lambda scope: _is_watched(now, scope), default=None)
 
 
@@ -104,23 +104,23 @@ def _is_watched(now: Situation, scope: Scope) -> bool:
     return now.live is not None and now.watcher is not None and now.ledger.progress_step == scope
 
 
-def _to_look_at(look: Look) -> tuple[str, ...]:
+def _to_look_at(poll: Poll) -> tuple[str, ...]:
     """Return the `kubectl describe` command for the first machine in transition, if any."""
-    command = f"kubectl -n {look.snapshot.cluster.namespace} describe machine"
-    return tuple(f"{command} {machine.name}" for machine in look.machines if phase(machine) not in AT_REST)[:1]
+    command = f"kubectl -n {poll.snapshot.cluster.namespace} describe machine"
+    return tuple(f"{command} {machine.name}" for machine in poll.machines if phase(machine) not in AT_REST)[:1]
 
 
 def _deadline(now: Situation, scope: Scope, verdict: Verdict) -> Iterator[str]:
     """Yield when the active run last saw progress, when it will time out, and when it polls next."""
     if not _is_watched(now, scope) or verdict.exit is not None:
         return
-    progress, limit = timeout(now.look, scope)
+    progress, limit = timeout(now.poll, scope)
     until = progress.at + limit
-    if unseen_since := now.look.memory.outage_since:
+    if unseen_since := now.poll.memory.outage_since:
         until = min(until, unseen_since + OUTAGE_LIMIT)
     yield (
-        f"The last progress was at {_clock(progress.at, now.look)} ({progress.what}); without more, the run "
-        f"fails at {_clock(until, now.look)}. It polls again within {format_duration(verdict.look_within)}."
+        f"The last progress was at {_clock(progress.at, now.poll)} ({progress.what}); without more, the run "
+        f"fails at {_clock(until, now.poll)}. It polls again within {format_duration(verdict.poll_within)}."
     )
 
 
@@ -138,5 +138,5 @@ def _sentence(text: str) -> str:
     return f"{text.rstrip('.')}."
 
 
-def _clock(instant: datetime, look: Look) -> str:
-    return f"{instant + look.snapshot.server_ahead:%H:%M:%S} UTC"
+def _clock(instant: datetime, poll: Poll) -> str:
+    return f"{instant + poll.snapshot.server_ahead:%H:%M:%S} UTC"

@@ -6,23 +6,23 @@ from enum import StrEnum
 from typing import TypeVar, cast
 
 from guards.core.gate.removals import removals
-from guards.core.rollout.done import is_outdated, unfinished
-from guards.core.rollout.exemptions import left_to_delete
-from guards.journal import Journal
+from guards.core.rollout.rules.exemptions import left_to_delete
+from guards.core.rollout.tracking.completion import is_outdated, unfinished
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
 from guards.kube.ports import Clock, ManagementCluster
-from guards.run import Poller
-from guards.text import printable
-from workflows.status.base_document import Document
+from guards.output.journal import Journal
+from guards.runner.loop import Poller
+from guards.shared.text import printable
+from workflows.live.base_document import Document
+from workflows.live.document import Status, document
+from workflows.live.gate import is_gated
+from workflows.live.insight import Level
+from workflows.live.mode import detect
+from workflows.live.screen import activity
+from workflows.live.situation import Reader, Situation
 from workflows.status.batch import Batch
-from workflows.status.document import Status, document
-from workflows.status.gate import is_gated
-from workflows.status.insight import Level
-from workflows.status.layout import table
-from workflows.status.mode import detect
-from workflows.status.screen import activity
-from workflows.status.situation import Reader, Situation
+from workflows.terminal.layout import table
 from workflows.terminal.target import Target
 
 T = TypeVar("T")
@@ -78,7 +78,7 @@ def _row(cluster: ManagementCluster, clock: Clock, target: Target) -> ClusterRow
     try:
         mode = detect(cluster, target.namespace, target.parameters)
         poller = _Once(Observer(cluster, clock, mode.applied_to(target.parameters)), clock, Journal(sys.stderr))
-        now = Reader(cluster, poller, target.namespace, mode=mode).look()
+        now = Reader(cluster, poller, target.namespace, mode=mode).poll()
     except KubeError as error:
         return ClusterRow(cluster=name, namespace=namespace, state=State.UNREADABLE, error=str(error), exit=error.exit)
     status = document(now)
@@ -87,19 +87,19 @@ def _row(cluster: ManagementCluster, clock: Clock, target: Target) -> ClusterRow
 
 
 def _state(now: Situation, status: Status) -> State:
-    snapshot = now.look.snapshot
+    snapshot = now.poll.snapshot
     if now.unread:
         return State.UNREADABLE
     if now.live and now.live.in_queue:
         return State.QUEUED
-    if now.live and (now.live.suspended_for or now.look.memory.waits):
+    if now.live and (now.live.suspended_for or now.poll.memory.waits):
         return State.WAITING
     if any(is_outdated(snapshot, pool) for pool in snapshot.pools) or (status.gate and status.gate.pending):
         only_exempt = all(
-            pool.exempt for pool in snapshot.pools if is_outdated(snapshot, pool) or removals(now.look, pool)
+            pool.exempt for pool in snapshot.pools if is_outdated(snapshot, pool) or removals(now.poll, pool)
         )
         return State.HELD if is_gated(snapshot) and now.live is None and not only_exempt else State.ROLLING
-    if not snapshot.pools or unfinished(snapshot, now.look.scopes_with_pools):
+    if not snapshot.pools or unfinished(snapshot, now.poll.scopes_with_pools):
         return State.ROLLING if now.live else State.DEGRADED
     if (status.gate and status.gate.replacements) or left_to_delete(snapshot):
         return State.ROLLING if now.live else State.HELD

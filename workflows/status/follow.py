@@ -4,15 +4,15 @@ from collections.abc import Callable, Iterator
 from datetime import timedelta
 
 from guards.core.verdict import Result
-from guards.durations import format_duration
 from guards.exits import Exit
 from guards.kube.errors import NotFound
-from guards.text import printable
-from workflows.status.document import Status, document
-from workflows.status.outcome import unknown
-from workflows.status.pace import Phase
-from workflows.status.screen import activity
-from workflows.status.situation import Reader, Situation
+from guards.shared.durations import format_duration
+from guards.shared.text import printable
+from workflows.live.document import Status, document
+from workflows.live.outcome import unknown
+from workflows.live.progress import Phase
+from workflows.live.screen import activity
+from workflows.live.situation import Reader, Situation
 
 PERIOD = timedelta(seconds=10)
 """Longest time between two polls. A watch event triggers one earlier."""
@@ -33,7 +33,7 @@ def follow(
     started = reader.poller.clock.now()
     while True:
         try:
-            now = reader.look()
+            now = reader.poll()
         except NotFound as error:
             return unknown(str(error))
         show(document(now))

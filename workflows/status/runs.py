@@ -6,21 +6,21 @@ from datetime import datetime
 from guards.core.gate.accounting import outstanding
 from guards.core.gate.plan import plan
 from guards.core.gate.records import is_guarded
-from guards.core.ledger import Ledger
-from guards.core.rollout.brake import pause_commands
+from guards.core.lease_state import LeaseState
+from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.kube.access import WORKFLOW
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters
-from workflows.status.document import RunStatus, run_status
-from workflows.status.edit import edit
-from workflows.status.gate import active_overrides, is_gated
-from workflows.status.insight import ours
-from workflows.status.layout import table
-from workflows.status.next_run import submit_command
-from workflows.status.replacements import describe, replacements_of
-from workflows.status.run import Run, read_run
-from workflows.status.screen import about, activity, last_word, starter
-from workflows.status.situation import Situation, labels_of
+from workflows.live.document import RunStatus, run_status
+from workflows.live.edit import edit
+from workflows.live.gate import active_overrides, is_gated
+from workflows.live.insight import ours
+from workflows.live.next_run import submit_command
+from workflows.live.replacements import describe, replacements_of
+from workflows.live.run import Run, read_run
+from workflows.live.screen import about, activity, last_word, starter
+from workflows.live.situation import Situation, labels_of
+from workflows.terminal.layout import table
 
 
 def runs_of(cluster: ManagementCluster, namespace: str, parameters: Parameters) -> tuple[RunStatus, ...]:
@@ -51,7 +51,7 @@ def _row(run: RunStatus, now: datetime) -> tuple[str, ...]:
     )
 
 
-def remembered(ledger: Ledger, name: str = "") -> str:
+def remembered(ledger: LeaseState, name: str = "") -> str:
     """Describe the last run's outcome from the Lease, which outlives the Workflow.
 
     Empty if there is none, or if it is not the run `name`.
@@ -93,7 +93,7 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
 
 def after_stop(now: Situation) -> Iterator[str]:
     """Yield what happens to the rollout without the stopped run."""
-    snapshot = now.look.snapshot
+    snapshot = now.poll.snapshot
     close = f"  {ours('gate close', snapshot)}"
     if not is_gated(snapshot):
         if brake := pause_commands(snapshot):
@@ -102,11 +102,11 @@ def after_stop(now: Situation) -> Iterator[str]:
         return
     if active_overrides(snapshot):
         yield from ("An override still admits removals. To close it:", close)
-    elif any(not turn.pool.exempt for turn in plan(now.look)) and not now.queued:
+    elif any(not turn.pool.exempt for turn in plan(now.poll)) and not now.queued:
         yield from ("The rollout is held after the current machine. To continue:", f"  {submit_command(now)}")
-    elif (waiting := [r for r in replacements_of(now) if is_guarded(now.look, r.pool)]) and not now.queued:
+    elif (waiting := [r for r in replacements_of(now) if is_guarded(now.poll, r.pool)]) and not now.queued:
         yield from (f"{describe(waiting[0])}. To close it with a new run:", f"  {submit_command(now)}")
-    yield from (f"{turn.pool} is exempt and keeps rolling out." for turn in plan(now.look) if turn.pool.exempt)
+    yield from (f"{turn.pool} is exempt and keeps rolling out." for turn in plan(now.poll) if turn.pool.exempt)
     if now.queued:
         yield from ("A queued run will continue the rollout. Once it starts:", f"  {ours('stop', snapshot)}")
     if permits := outstanding(snapshot):

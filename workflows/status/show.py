@@ -5,16 +5,16 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
+from workflows.live.screen import COMMAND, Styled, screen
 from workflows.status.follow import changes
-from workflows.status.layout import continued
-from workflows.status.screen import COMMAND, Styled, screen
+from workflows.terminal.layout import continued
 from workflows.terminal.program import as_typed
 
 if TYPE_CHECKING:
     from rich.console import Console
     from rich.text import Text
 
-    from workflows.status.document import Status
+    from workflows.live.document import Status
 
 PIPE = 100
 """Output width in columns when there is no terminal."""

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.core.verdict import Result
-from guards.durations import parse_duration
 from guards.exits import Exit
+from guards.shared.durations import parse_duration
 from workflows.status import command as status
-from workflows.status.layout import columns
 from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, say_result
+from workflows.terminal.layout import columns
 from workflows.terminal.options import Target, Which, parameter_flags
 
 if TYPE_CHECKING:

@@ -7,10 +7,10 @@ from enum import StrEnum
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import KubeError
-from guards.text import printable
-from workflows.status.layout import table
-from workflows.status.outcome import Unfinished
+from guards.shared.text import printable
+from workflows.live.outcome import Unfinished
 from workflows.submission.workflow import CreateUnconfirmed
+from workflows.terminal.layout import table
 from workflows.terminal.problem import Problem
 from workflows.terminal.target import Target
 

@@ -14,10 +14,10 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, NotServed, Unauthenticated, Unreachable
 from guards.kube.fields import label
 from guards.kube.ports import Object
-from guards.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE, RunMetadata, instance_labels, run_metadata
-from workflows.status.outcome import Follower
-from workflows.status.run import read_run
-from workflows.status.situation import labels_of
+from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE, RunMetadata, instance_labels, run_metadata
+from workflows.live.outcome import Follower
+from workflows.live.run import read_run
+from workflows.live.situation import labels_of
 from workflows.submission.backend import Backend
 from workflows.terminal.person import SUBMITTED_BY, whoami
 from workflows.terminal.problem import Problem

@@ -13,7 +13,7 @@ import typer
 
 from guards.exits import Exit
 from guards.kube.errors import KubeError
-from guards.text import printable
+from guards.shared.text import printable
 from workflows.terminal.problem import Problem as Problem
 from workflows.terminal.program import as_typed
 

@@ -9,8 +9,8 @@ from typing import Any
 import typer
 from typer.core import TyperCommand
 
-from guards.cli_hints import MODULE, PROGRAM
 from guards.parameters import ASKED
+from guards.shared.cli_hints import MODULE, PROGRAM
 
 Row = tuple[str, str, str]
 """An option or argument: usage, default and description."""

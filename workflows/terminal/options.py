@@ -12,7 +12,7 @@ import typer
 
 from guards.exits import Exit
 from guards.kube.errors import NotConfigured, Unauthenticated, Unreachable
-from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, Knob
+from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, ParameterSpec
 from workflows.terminal.console import Problem, say
 from workflows.terminal.target import ARGO_NAMESPACE as ARGO_NAMESPACE
 from workflows.terminal.target import Target as Target
@@ -96,7 +96,7 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
     return decorate
 
 
-def _flag(knob: Knob) -> inspect.Parameter:
+def _flag(knob: ParameterSpec) -> inspect.Parameter:
     text = f"{knob.help} [default: {_OWN_DEFAULT.get(knob.name, knob.default or 'empty')}]"
     kind: Any = str | None
     if knob.default in ("true", "false"):
@@ -111,7 +111,7 @@ def _flag(knob: Knob) -> inspect.Parameter:
     )
 
 
-def _shape(knob: Knob) -> str:
+def _shape(knob: ParameterSpec) -> str:
     """Return the flag's metavar: its choices, or the value type inferred from its default."""
     if knob.name == "clusterName":
         return "[NAMESPACE/]NAME"

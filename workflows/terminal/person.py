@@ -4,7 +4,7 @@ import getpass
 import os
 import platform
 
-from guards.naming import MARK
+from guards.shared.naming import MARK
 
 SUBMITTED_BY = f"{MARK}submitted-by"
 """The Workflow annotation that records who submitted the run."""

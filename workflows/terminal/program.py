@@ -5,7 +5,7 @@ import shlex
 import sys
 from pathlib import Path
 
-from guards.cli_hints import MODULE, PROGRAM
+from guards.shared.cli_hints import MODULE, PROGRAM
 
 _VERBS = (
     "approve|brake|doctor|explain|export|gate open|gate close|init|plan|rehearse|release|report|runs|schema|status|"

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
-from guards.naming import RUN_DEADLINE
 from guards.parameters import Parameters
+from guards.shared.naming import RUN_DEADLINE
 from workflows.terminal.problem import Problem
 from workflows.yamls.hints import did_you_mean
 

@@ -6,9 +6,9 @@ from datetime import timedelta
 
 from guards.core.gate.health import is_stable
 from guards.core.gate.order import by_priority, certainly_first, living
-from guards.core.look import Look, age
 from guards.core.model import Machine, MachineSet, Pool, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Permit
+from guards.core.poll import Poll, age
 from guards.parameters import Scope
 
 GRACE = timedelta(seconds=40)
@@ -56,14 +56,14 @@ def outstanding(snapshot: Snapshot) -> tuple[Permit, ...]:
     return tuple(p for p in gate_of(snapshot).permits if p.revoked_at is None and usable_by(p, snapshot))
 
 
-def counted(look: Look) -> tuple[Permit, ...]:
+def counted(poll: Poll) -> tuple[Permit, ...]:
     """Return everything that may still admit a write: permits, recently revoked ones, and one-machine overrides."""
-    return look.once(_counted)
+    return poll.once(_counted)
 
 
-def _counted(look: Look) -> tuple[Permit, ...]:
-    current = (p for p in _entries(look.snapshot) if p.revoked_at is None or age(p.revoked_at, look) < GRACE)
-    return tuple(permit for permit in current if usable_by(permit, look.snapshot))
+def _counted(poll: Poll) -> tuple[Permit, ...]:
+    current = (p for p in _entries(poll.snapshot) if p.revoked_at is None or age(p.revoked_at, poll) < GRACE)
+    return tuple(permit for permit in current if usable_by(permit, poll.snapshot))
 
 
 def _entries(snapshot: Snapshot) -> tuple[Permit, ...]:
@@ -77,24 +77,24 @@ def is_open(snapshot: Snapshot, pool: Pool) -> bool:
     return pool.exempt or any((each.kind, each.name) in targets for each in gate_of(snapshot).overrides)
 
 
-def overridden(look: Look, permit: Permit) -> bool:
+def overridden(poll: Poll, permit: Permit) -> bool:
     """Return whether a one-machine override already admits the same write."""
-    unspent = (o for o in gate_of(look.snapshot).overrides if usable_by(o.as_permit, look.snapshot))
+    unspent = (o for o in gate_of(poll.snapshot).overrides if usable_by(o.as_permit, poll.snapshot))
     return any(replace(o.as_permit, uid=o.uid or permit.uid, ready=permit.ready) == permit for o in unspent)
 
 
-def remaining(look: Look, pool: Pool, permits: Iterable[Permit] = ()) -> int:
+def remaining(poll: Poll, pool: Pool, permits: Iterable[Permit] = ()) -> int:
     """Count the pool's stable machines that certainly stay if the given permits are used."""
-    snapshot, permits = look.snapshot, tuple(permits)
+    snapshot, permits = poll.snapshot, tuple(permits)
     if pool.scope is Scope.CONTROL_PLANE:
-        return sum(is_stable(m, look) and not any(_names(p, m) for p in permits) for m in snapshot.machines_in(pool))
-    return sum(_remaining_in(look, pool, each, permits) for each in pool.sets)
+        return sum(is_stable(m, poll) and not any(_names(p, m) for p in permits) for m in snapshot.machines_in(pool))
+    return sum(_remaining_in(poll, pool, each, permits) for each in pool.sets)
 
 
-def _remaining_in(look: Look, pool: Pool, machine_set: MachineSet, permits: tuple[Permit, ...]) -> int:
-    machines = living(members(look.snapshot, pool, machine_set))
-    down = {m.uid for m in machines if not is_stable(m, look)}
-    lost = max(0, len(machines) - _floor(machine_set, permits) - certainly_first(look.snapshot, pool, machines, down))
+def _remaining_in(poll: Poll, pool: Pool, machine_set: MachineSet, permits: tuple[Permit, ...]) -> int:
+    machines = living(members(poll.snapshot, pool, machine_set))
+    down = {m.uid for m in machines if not is_stable(m, poll)}
+    lost = max(0, len(machines) - _floor(machine_set, permits) - certainly_first(poll.snapshot, pool, machines, down))
     return max(0, len(machines) - len(down) - lost)
 
 
@@ -102,9 +102,9 @@ def _floor(machine_set: MachineSet, permits: Iterable[Permit]) -> int:
     return min([machine_set.replicas, *(p.floor or 0 for p in permits if _names(p, machine_set))])
 
 
-def expected_to_go(look: Look, pool: Pool) -> list[Machine]:
+def expected_to_go(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the machines that have not departed yet, but whose removal is permitted or already written."""
-    snapshot, permits = look.snapshot, counted(look)
+    snapshot, permits = poll.snapshot, counted(poll)
     if pool.scope is Scope.CONTROL_PLANE:
         return [m for m in snapshot.machines_in(pool) if any(_names(p, m) for p in permits)]
     going: list[Machine] = []
@@ -115,17 +115,17 @@ def expected_to_go(look: Look, pool: Pool) -> list[Machine]:
     return going
 
 
-def has_permit(look: Look, machine: Machine) -> bool:
+def has_permit(poll: Poll, machine: Machine) -> bool:
     """Return whether a run has permitted the machine's removal."""
     return any(
-        accounts_for(p, machine, look.snapshot) or (p in counted(look) and p.uid == machine.machine_set)
-        for p in gate_of(look.snapshot).permits
+        accounts_for(p, machine, poll.snapshot) or (p in counted(poll) and p.uid == machine.machine_set)
+        for p in gate_of(poll.snapshot).permits
     )
 
 
-def unavailable(look: Look, pool: Pool, proposed: Iterable[Permit] = ()) -> int:
+def unavailable(poll: Poll, pool: Pool, proposed: Iterable[Permit] = ()) -> int:
     """Count the pool's replicas without a stable machine, if all counted and `proposed` permits are used."""
-    return max(0, pool.replicas - remaining(look, pool, (*counted(look), *proposed)))
+    return max(0, pool.replicas - remaining(poll, pool, (*counted(poll), *proposed)))
 
 
 def accounts_for(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:

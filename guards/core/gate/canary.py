@@ -3,73 +3,73 @@
 import hashlib
 from collections.abc import Iterator
 
-from guards.canary import Canary, of_pool
 from guards.core.gate import commands
 from guards.core.gate.health import TOGETHER, changed_at
 from guards.core.gate.order import living, pools_in_order
 from guards.core.gate.removals import Removal
-from guards.core.look import Look
 from guards.core.model import Pool, Snapshot
+from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.core.wording import few, names
 from guards.parameters import Scope
+from guards.shared.canary import Canary, of_pool
 
 
-def settings(look: Look, pool: Pool) -> Canary:
+def settings(poll: Poll, pool: Pool) -> Canary:
     """Return the soak time and the stops that apply to a pool."""
-    return of_pool(look.parameters.canary, pool.scope, pool.name)
+    return of_pool(poll.parameters.canary, pool.scope, pool.name)
 
 
-def approval(look: Look, pool: Pool, _removal: Removal) -> Iterator[Wait]:
+def approval(poll: Poll, pool: Pool, _removal: Removal) -> Iterator[Wait]:
     """Yield a wait if an approval stop before the pool's next removal has not been approved.
 
     Stops are derived only from the Machines, so a new pod or run cannot miss one.
     """
-    if not look.parameters.canary:
+    if not poll.parameters.canary:
         return
-    pending = {stop: seen for stop, seen in _stops(look, pool) if not _is_approved(look, stop)}
+    pending = {stop: seen for stop, seen in _stops(poll, pool) if not _is_approved(poll, stop)}
     if pending:
-        spec = spec_id(look.snapshot)
+        spec = spec_id(poll.snapshot)
         reason = f"waiting for approval of spec {spec}"
         key = " ".join(f"{spec}:{stop}" for stop in pending)
-        command = commands.cli(look, "approve", f"--spec {spec}")
+        command = commands.cli(poll, "approve", f"--spec {spec}")
         yield Wait("approval", reason, "; ".join(pending.values()), suspends=True, key=key, command=command)
 
 
-def _stops(look: Look, pool: Pool) -> Iterator[tuple[str, str]]:
+def _stops(poll: Poll, pool: Pool) -> Iterator[tuple[str, str]]:
     """Yield the id and the description of each stop before the pool's next removal."""
-    snapshot, pools = look.snapshot, pools_in_order(look)
+    snapshot, pools = poll.snapshot, pools_in_order(poll)
     for each in pools[: pools.index(pool) + 1]:
         new = [m for m in living(snapshot.machines_in(each)) if not m.outdated]
-        if new and settings(look, each).after_first_machine and (each is pool or leads(look, each, pool)):
+        if new and settings(poll, each).after_first_machine and (each is pool or leads(poll, each, pool)):
             yield each.uid, f"{each}: {names(new)} has the new spec{_version(each)}"
-    if pool.scope is Scope.WORKERS and of_pool(look.parameters.canary).before_workers:
+    if pool.scope is Scope.WORKERS and of_pool(poll.parameters.canary).before_workers:
         workers = [p for p in pools if p.scope is Scope.WORKERS and any(m.outdated for m in snapshot.machines_in(p))]
         yield "workers", f"the workers are next: {few(f'{p.name}{_version(p)}' for p in workers)}"
 
 
-def leads(look: Look, single: Pool, later: Pool) -> bool:
+def leads(poll: Poll, single: Pool, later: Pool) -> bool:
     """Return whether a single-machine pool was updated before a later pool, so that its approval
     stop holds that pool.
     """
     if single.replicas != 1:
         return False
-    old = [changed_at(m) for m in look.snapshot.machines_in(later) if m.outdated]
-    newer = old and any(changed_at(m) > min(old) + TOGETHER for m in look.snapshot.machines_in(single))
-    return bool(old) and (_has_rolled(look, single) or bool(newer))
+    old = [changed_at(m) for m in poll.snapshot.machines_in(later) if m.outdated]
+    newer = old and any(changed_at(m) > min(old) + TOGETHER for m in poll.snapshot.machines_in(single))
+    return bool(old) and (_has_rolled(poll, single) or bool(newer))
 
 
-def _has_rolled(look: Look, pool: Pool) -> bool:
-    pin = look.memory.pinned.get(pool.uid)
-    return (pin is not None and not pin.idle) or any(m.outdated for m in look.snapshot.machines_in(pool))
+def _has_rolled(poll: Poll, pool: Pool) -> bool:
+    pin = poll.memory.pinned.get(pool.uid)
+    return (pin is not None and not pin.idle) or any(m.outdated for m in poll.snapshot.machines_in(pool))
 
 
 def _version(pool: Pool) -> str:
     return f" ({pool.version})" if pool.version else ""
 
 
-def _is_approved(look: Look, stop: str) -> bool:
-    return f"{spec_id(look.snapshot)}:{stop}" in look.memory.workflow.approved
+def _is_approved(poll: Poll, stop: str) -> bool:
+    return f"{spec_id(poll.snapshot)}:{stop}" in poll.memory.workflow.approved
 
 
 def spec_id(snapshot: Snapshot) -> str:

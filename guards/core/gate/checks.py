@@ -4,15 +4,15 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from guards.check_specs import Check, decode
 from guards.core.gate.health import never_had_a_node
 from guards.core.gate.roster import is_back, key_of
-from guards.core.look import Look, age
-from guards.core.memory import Memory
 from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import Poll, age
+from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import names
-from guards.durations import format_duration
+from guards.shared.check_specs import Check, decode
+from guards.shared.durations import format_duration
 
 ROUTINE = "routine"
 """The notification key shared by the waits that occur for every machine, so that they are announced once."""
@@ -23,31 +23,31 @@ SILENT applies if the kubelet stops responding, and REPORTED if it reports the f
 """
 
 
-def checks_of(look: Look, pools: Collection[str]) -> list[Check]:
+def checks_of(poll: Poll, pools: Collection[str]) -> list[Check]:
     """Return the checks that guard any of these pool keys. A check of a misspelled pool guards every pool."""
-    checks = decode(look.parameters.checks)
-    others = {key_of(pool) for pool in look.snapshot.pools}.difference(pools) if checks else ()
+    checks = decode(poll.parameters.checks)
+    others = {key_of(pool) for pool in poll.snapshot.pools}.difference(pools) if checks else ()
     return [check for check in checks if check.pool not in others]
 
 
-def longest_stable_for(look: Look, pool: Pool) -> timedelta:
+def longest_stable_for(poll: Poll, pool: Pool) -> timedelta:
     """Return how long a new pod must see the checks pass before it may permit the pool's next removal."""
-    return timedelta(seconds=max((check.stable_seconds for check in checks_of(look, [key_of(pool)])), default=0))
+    return timedelta(seconds=max((check.stable_seconds for check in checks_of(poll, [key_of(pool)])), default=0))
 
 
-def check_wait(look: Look, check: Check, after: datetime | None, occasion: str) -> Wait | None:
+def check_wait(poll: Poll, check: Check, after: datetime | None, occasion: str) -> Wait | None:
     """Return a wait unless the check has passed for `stableFor`, counted from no earlier than `after`."""
-    reading = look.snapshot.readings.get(check)
+    reading = poll.snapshot.readings.get(check)
     if reading is None:
         return Wait("check", f"check {check} has not been evaluated yet", key=ROUTINE)
     if reading.passing_since is None:
         return Wait("check", f"check {check} does not pass", reading.seen, key=f"{check} {occasion}")
-    if not reading.is_fresh(look.now):
+    if not reading.is_fresh(poll.now):
         return Wait("check", f"check {check} has no current result", key=f"{check} {occasion}")
     period, since = timedelta(seconds=check.stable_seconds), reading.passing_since
     by_server = since + reading.server_ahead
     if after:
-        since, by_server = max(since, look.now - age(after, look)), max(by_server, after)
+        since, by_server = max(since, poll.now - age(after, poll)), max(by_server, after)
     if reading.started_at >= since + period:
         return None
     reason = f"check {check} passes, and must do so for {format_duration(period)}"
@@ -59,28 +59,28 @@ def is_failing(wait: Wait) -> bool:
     return wait.rule == "check" and wait.key != ROUTINE
 
 
-def why_not_skipped(look: Look, check: Check, broken: Machine) -> Iterator[str]:
+def why_not_skipped(poll: Poll, check: Check, broken: Machine) -> Iterator[str]:
     """Yield the reasons why this failing check holds the repair of a broken machine."""
     if not check.skip_for_repair:
         yield "the check does not set skipForRepair"
-    passed, failed_at = look.memory.passed.get(str(check)), broken.node_ready_since
+    passed, failed_at = poll.memory.passed.get(str(check)), broken.node_ready_since
     detection = SILENT if broken.node_ready is Ready.UNKNOWN else REPORTED
     if not (passed and failed_at and passed[0] <= failed_at <= passed[1] + detection):
         yield f"this run did not see the check pass until {broken.name} failed"
-    others = (m for m in look.snapshot.machines if m is not broken and not never_had_a_node(m))
-    if down := [m for m in others if not is_back(m, look)]:
+    others = (m for m in poll.snapshot.machines if m is not broken and not never_had_a_node(m))
+    if down := [m for m in others if not is_back(m, poll)]:
         yield f"{names(down)} is not available"
-    for pool in look.snapshot.pools:
-        if sum(not never_had_a_node(m) for m in look.snapshot.machines_in(pool)) < pool.replicas:
+    for pool in poll.snapshot.pools:
+        if sum(not never_had_a_node(m) for m in poll.snapshot.machines_in(pool)) < pool.replicas:
             yield f"{pool} lacks a machine"
 
 
-def note_passes(look: Look) -> Memory:
+def note_passes(poll: Poll) -> RunState:
     """Record the latest period of consecutive passes of each check that sets `skipForRepair`."""
-    ahead = look.snapshot.server_ahead
+    ahead = poll.snapshot.server_ahead
     passed = {
         str(check): (reading.passed[0] + ahead, reading.passed[1] + ahead)
-        for check, reading in look.snapshot.readings.items()
+        for check, reading in poll.snapshot.readings.items()
         if check.skip_for_repair and reading.passed
     }
-    return replace(look.memory, passed={**look.memory.passed, **passed})
+    return replace(poll.memory, passed={**poll.memory.passed, **passed})

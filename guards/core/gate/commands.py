@@ -3,10 +3,10 @@
 import json
 import shlex
 
-from guards.cli_hints import cli_hint
-from guards.core.look import Look
 from guards.core.model import Machine, Pool
-from guards.naming import DELETE_MACHINE, NUDGE_ANNOTATION, permit_name
+from guards.core.poll import Poll
+from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import DELETE_MACHINE, NUDGE_ANNOTATION, permit_name
 
 DOCTOR = "capi-rollout doctor"
 _CONTROLLERS = {
@@ -17,26 +17,26 @@ _CONTROLLERS = {
 """Kind of pool -> namespace and name of its controller's Deployment in a default installation."""
 
 
-def cli(look: Look, verb: str, flags: str = "") -> str:
+def cli(poll: Poll, verb: str, flags: str = "") -> str:
     """Return a command line of this project's CLI for the polled Cluster."""
-    cluster, runs = look.snapshot.cluster, look.parameters.workflow_namespace
+    cluster, runs = poll.snapshot.cluster, poll.parameters.workflow_namespace
     elsewhere = f"-n {runs}" if verb in ("submit", "approve") and runs not in ("", "argo") else ""
     return cli_hint(verb, cluster.name, cluster.namespace, flags, elsewhere)
 
 
-def kubectl(look: Look, arguments: str) -> str:
+def kubectl(poll: Poll, arguments: str) -> str:
     """Return a kubectl command in the Cluster's namespace."""
-    return f"kubectl -n {look.snapshot.cluster.namespace} {arguments}"
+    return f"kubectl -n {poll.snapshot.cluster.namespace} {arguments}"
 
 
-def override(look: Look, machine: Machine) -> str:
+def override(poll: Poll, machine: Machine) -> str:
     """Return the command that permits one machine regardless of any hold."""
-    return cli(look, "gate open", f"--machine {machine.name} --reason REASON")
+    return cli(poll, "gate open", f"--machine {machine.name} --reason REASON")
 
 
-def nudge(look: Look, pool: Pool) -> str:
+def nudge(poll: Poll, pool: Pool) -> str:
     """Return the command that makes a pool's controller retry at once."""
-    return kubectl(look, f"annotate {pool.kind.lower()} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
+    return kubectl(poll, f"annotate {pool.kind.lower()} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
 
 
 def controller_log(pool: Pool) -> str:
@@ -47,23 +47,23 @@ def controller_log(pool: Pool) -> str:
     return f"kubectl -n {namespace} logs deployment/{name} --since=20m"
 
 
-def mark(look: Look, machine: str) -> str:
+def mark(poll: Poll, machine: str) -> str:
     """Return the command that makes a controller remove this Machine first."""
-    return kubectl(look, f"annotate machine {machine} {DELETE_MACHINE}=true")
+    return kubectl(poll, f"annotate machine {machine} {DELETE_MACHINE}=true")
 
 
-def unmark(look: Look, machine: str) -> str:
+def unmark(poll: Poll, machine: str) -> str:
     """Return the command that undoes `mark`."""
-    return kubectl(look, f"annotate machine {machine} {DELETE_MACHINE}-")
+    return kubectl(poll, f"annotate machine {machine} {DELETE_MACHINE}-")
 
 
-def resume(look: Look) -> str:
+def resume(poll: Poll) -> str:
     """Return the `argo resume` command for this Workflow."""
-    return f"argo resume -n {look.parameters.workflow_namespace} {look.parameters.workflow_name}"
+    return f"argo resume -n {poll.parameters.workflow_namespace} {poll.parameters.workflow_name}"
 
 
-def close(look: Look, replacement: str) -> str:
+def close(poll: Poll, replacement: str) -> str:
     """Return the command that closes a replacement's record, whatever it waits for."""
     patch = json.dumps({"status": {"replacements": {replacement: None}}}, separators=(",", ":"))
-    name = permit_name(look.snapshot.cluster.name)
-    return kubectl(look, f"patch rolloutpermit {name} --subresource status --type merge -p {shlex.quote(patch)}")
+    name = permit_name(poll.snapshot.cluster.name)
+    return kubectl(poll, f"patch rolloutpermit {name} --subresource status --type merge -p {shlex.quote(patch)}")

@@ -13,31 +13,31 @@ from guards.core.gate.records import is_guarded, open_replacements, other_replac
 from guards.core.gate.removals import Loss, Removal, loss_of
 from guards.core.gate.roster import key_of
 from guards.core.gate.versions import waits_for_control_plane
-from guards.core.look import Look, is_young
 from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import Poll, is_young
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 from guards.core.wording import few
 from guards.parameters import Scope
 
 
-def skips_the_queue(look: Look, removal: Removal) -> bool:
+def skips_the_queue(poll: Poll, removal: Removal) -> bool:
     """Return whether the removal is exempt from the rollout order, maintenance windows and approvals."""
-    alone = removal.loss is Loss.BROKEN and not other_replacements(look, removal.machines, broken=True)
+    alone = removal.loss is Loss.BROKEN and not other_replacements(poll, removal.machines, broken=True)
     return alone or removal.loss is Loss.NOTHING
 
 
-def counted_against(look: Look, pool: Pool, removal: Removal) -> list[Replacement]:
+def counted_against(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
     """Return the other open replacements where a soak time or a check applies to either pool."""
-    others = other_replacements(look, removal.machines, broken=removal.loss is Loss.BROKEN)
-    guarded = is_guarded(look, key_of(pool))
-    return [each for each in others if guarded or is_guarded(look, each.pool)]
+    others = other_replacements(poll, removal.machines, broken=removal.loss is Loss.BROKEN)
+    guarded = is_guarded(poll, key_of(pool))
+    return [each for each in others if guarded or is_guarded(poll, each.pool)]
 
 
-def holding(look: Look, pool: Pool, removal: Removal) -> list[Replacement]:
+def holding(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
     """Return the other open replacements if this removal would exceed the limit on them, otherwise an empty list."""
-    others = counted_against(look, pool, removal)
-    return others if len(others) + len(with_data(removal)) > most_open(look) else []
+    others = counted_against(poll, pool, removal)
+    return others if len(others) + len(with_data(removal)) > most_open(poll) else []
 
 
 def with_data(removal: Removal) -> list[Machine]:
@@ -45,103 +45,103 @@ def with_data(removal: Removal) -> list[Machine]:
     return [m for m in removal.machines if m.node or m.has_host] if removal.loss is not Loss.NOTHING else []
 
 
-def soak(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
+def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield the soak waits of the replacements that hold this removal, and of a degraded successor being removed."""
-    for record in holding(look, pool, removal):
-        yield from soak_of(look, record)
+    for record in holding(poll, pool, removal):
+        yield from soak_of(poll, record)
     serving = {m.name: m.node_ready_since for m in removal.machines if m.node_ready is Ready.TRUE}
-    for record in open_replacements(look):
+    for record in open_replacements(poll):
         if record.available_at is None and (since := serving.get(record.successor)):
-            yield from soak_of(look, replace(record, available_at=since))
+            yield from soak_of(poll, replace(record, available_at=since))
 
 
-def hooks_after(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
+def hooks_after(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield the pending hooks of the replacements that hold this removal, and those that run against its machine."""
     going = {machine.name for machine in removal.machines}
-    own = [each for each in open_replacements(look) if each.successor in going and is_due(look, each)]
-    for record in dict.fromkeys([*holding(look, pool, removal), *own]):
-        yield from after_hooks(look, record)
+    own = [each for each in open_replacements(poll) if each.successor in going and is_due(poll, each)]
+    for record in dict.fromkeys([*holding(poll, pool, removal), *own]):
+        yield from after_hooks(poll, record)
 
 
-def hooks_before(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
+def hooks_before(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a wait for the hooks that must succeed before each of the removal's machines is removed."""
     for machine in with_data(removal):
-        yield from wait_for(lacking(look, key_of(pool), machine.name))
+        yield from wait_for(lacking(poll, key_of(pool), machine.name))
 
 
-def health_checks(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
+def health_checks(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a wait for each check that has not passed for long enough, the failing ones first."""
-    found = list(check_waits(look, pool, removal.machines, broken=removal.loss is Loss.BROKEN))
+    found = list(check_waits(poll, pool, removal.machines, broken=removal.loss is Loss.BROKEN))
     if pool.scope is Scope.CONTROL_PLANE and any(map(is_failing, found)):
-        yield from _cycle(look, removal)
+        yield from _cycle(poll, removal)
     yield from sorted(found, key=lambda wait: not is_failing(wait))
 
 
-def check_waits(look: Look, pool: Pool, machines: Collection[Machine], *, broken: bool) -> Iterator[Wait]:
+def check_waits(poll: Poll, pool: Pool, machines: Collection[Machine], *, broken: bool) -> Iterator[Wait]:
     """Yield a wait for each unsatisfied health check of the pool, or of any pool with a replacement in progress."""
-    started = [each for each in open_replacements(look) if each.departed_at]
-    after, occasion = _last_disturbance(look, pool, started), f"{pool} {few(m.name for m in machines)}"
-    for check in checks_of(look, [key_of(pool), *(each.pool for each in started)]):
-        wait = check_wait(look, check, after, occasion)
+    started = [each for each in open_replacements(poll) if each.departed_at]
+    after, occasion = _last_disturbance(poll, pool, started), f"{pool} {few(m.name for m in machines)}"
+    for check in checks_of(poll, [key_of(pool), *(each.pool for each in started)]):
+        wait = check_wait(poll, check, after, occasion)
         if wait and broken and is_failing(wait):
-            reasons = [why for machine in machines for why in why_not_skipped(look, check, machine)]
-            reasons += [f"{each} is open" for each in other_replacements(look, machines) if each.departed_at]
+            reasons = [why for machine in machines for why in why_not_skipped(poll, check, machine)]
+            reasons += [f"{each} is open" for each in other_replacements(poll, machines) if each.departed_at]
             reason = f"it is broken, but {wait.reason}, and {'; '.join(dict.fromkeys(reasons))}"
-            override = commands.override(look, next(iter(machines)))
+            override = commands.override(poll, next(iter(machines)))
             wait = replace(wait, reason=reason, command=override, urgent=True) if reasons else None
         if wait:
             yield wait
 
 
-def _last_disturbance(look: Look, pool: Pool, started: list[Replacement]) -> datetime | None:
+def _last_disturbance(poll: Poll, pool: Pool, started: list[Replacement]) -> datetime | None:
     """Return when a machine last left, arrived, failed or recovered. Checks need `stableFor` to reflect that."""
     times = [each.available_at or each.gone_at or each.departed_at for each in started]
-    times += [m.ready_since for m in look.snapshot.machines if m.node and not _is_scale_up(look, m)]
-    times += [m.ready_since for m in look.snapshot.machines_in(pool) if m.node]
+    times += [m.ready_since for m in poll.snapshot.machines if m.node and not _is_scale_up(poll, m)]
+    times += [m.ready_since for m in poll.snapshot.machines_in(pool) if m.node]
     return max(filter(None, times), default=None)
 
 
-def _is_scale_up(look: Look, machine: Machine) -> bool:
+def _is_scale_up(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine is a recent addition to a pool that is not being rolled out.
 
     Such machines of other pools do not restart `stableFor`, or an autoscaler could hold the rollout forever.
     """
-    rolled = {(pin.scope, pin.name) for pin in look.memory.pinned.values() if not pin.idle}
-    during_the_run = machine.created_at >= look.memory.started_at + look.snapshot.server_ahead
-    return during_the_run and is_young(machine, look) and (machine.scope, machine.pool) not in rolled
+    rolled = {(pin.scope, pin.name) for pin in poll.memory.pinned.values() if not pin.idle}
+    during_the_run = machine.created_at >= poll.memory.started_at + poll.snapshot.server_ahead
+    return during_the_run and is_young(machine, poll) and (machine.scope, machine.pool) not in rolled
 
 
-def _cycle(look: Look, removal: Removal) -> Iterator[Wait]:
+def _cycle(poll: Poll, removal: Removal) -> Iterator[Wait]:
     """Yield a wait that reports a deadlock between the control plane and the workers.
 
     The control plane waits for a check, the check for a worker, and the worker for the control plane.
     """
-    short = [pool for pool in look.snapshot.pools if stranded_replicas(look, pool)]
+    short = [pool for pool in poll.snapshot.pools if stranded_replicas(poll, pool)]
     if short:
         reason = (
             f"a check fails while {few(map(str, short))} lacks a machine, which Cluster API creates only after the "
             "control plane's upgrade. Revert the control plane's version, or permit its machines one by one"
         )
-        yield Wait("cycle", reason, key=str(removal), command=commands.override(look, removal.machines[0]), urgent=True)
+        yield Wait("cycle", reason, key=str(removal), command=commands.override(poll, removal.machines[0]), urgent=True)
 
 
-def blocked_replicas(look: Look, pool: Pool) -> int:
+def blocked_replicas(poll: Poll, pool: Pool) -> int:
     """Count the workers that Cluster API does not create until the control plane has its new version."""
-    missing = pool.replicas - len(look.snapshot.machines_in(pool))
-    return missing if missing > 0 and waits_for_control_plane(look.snapshot, pool) else 0
+    missing = pool.replicas - len(poll.snapshot.machines_in(pool))
+    return missing if missing > 0 and waits_for_control_plane(poll.snapshot, pool) else 0
 
 
-def stranded_replicas(look: Look, pool: Pool) -> int:
+def stranded_replicas(poll: Poll, pool: Pool) -> int:
     """Count the blocked replicas, and the unavailable workers that cannot be replaced for the same reason."""
-    return blocked_replicas(look, pool) + len(stranded_workers(look, pool))
+    return blocked_replicas(poll, pool) + len(stranded_workers(poll, pool))
 
 
-def stranded_workers(look: Look, pool: Pool) -> list[str]:
+def stranded_workers(poll: Poll, pool: Pool) -> list[str]:
     """Name the workers whose repair waits for the control plane. A degraded one gets `repairAfter` to recover."""
 
     def is_lost(machine: Machine) -> bool:
-        lasting = unchanged_for(machine, look) >= look.parameters.repair_after
-        return loss_of(look, machine) <= (Loss.DEGRADED if lasting else Loss.BROKEN)
+        lasting = unchanged_for(machine, poll) >= poll.parameters.repair_after
+        return loss_of(poll, machine) <= (Loss.DEGRADED if lasting else Loss.BROKEN)
 
-    lost = [m.name for m in living(look.snapshot.machines_in(pool)) if m.outdated and is_lost(m)]
-    return lost if lost and waits_for_control_plane(look.snapshot, pool) else []
+    lost = [m.name for m in living(poll.snapshot.machines_in(pool)) if m.outdated and is_lost(m)]
+    return lost if lost and waits_for_control_plane(poll.snapshot, pool) else []

@@ -6,7 +6,7 @@ from itertools import combinations
 
 from guards.core.model import Machine, Pool, Ready
 from guards.core.outcomes import Outcome, Status
-from guards.labels import Selector
+from guards.shared.labels import Selector
 
 DRAIN_LABEL = "cluster.x-k8s.io/drain"
 _FINISHED = ("Succeeded", "Failed")

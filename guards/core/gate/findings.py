@@ -17,51 +17,51 @@ from guards.core.gate.records import open_replacements, pool_of
 from guards.core.gate.removals import Loss, loss_of
 from guards.core.gate.unused import unused_permits
 from guards.core.gate.windows import too_short_for_back_off
-from guards.core.look import Look
 from guards.core.model import Machine, Pool
 from guards.core.permits import MACHINE, MACHINE_SET
+from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.core.wording import few
 from guards.parameters import Scope
-from guards.text import printable
+from guards.shared.text import printable
 
 
-def findings(look: Look) -> Iterator[Finding]:
+def findings(poll: Poll) -> Iterator[Finding]:
     """Yield all gate findings for the log and the status screen. Yield nothing in watch mode."""
-    if look.parameters.enforce:
-        yield from map(_state, plan(look))
-        yield from _further_waits(look)
-        yield from replacements(look)
-        yield from unused_permits(look)
-        yield from (each for turn in plan(look) for each in too_short_for_back_off(look, turn.pool))
-        yield from _overrides(look)
-        yield from repairs(look)
-        for machine in unpermitted(look.snapshot):
+    if poll.parameters.enforce:
+        yield from map(_state, plan(poll))
+        yield from _further_waits(poll)
+        yield from replacements(poll)
+        yield from unused_permits(poll)
+        yield from (each for turn in plan(poll) for each in too_short_for_back_off(poll, turn.pool))
+        yield from _overrides(poll)
+        yield from repairs(poll)
+        for machine in unpermitted(poll.snapshot):
             causes = "expected after a manual delete or a remediation; otherwise the gate was bypassed"
             yield Finding("unpermitted", f"is being removed without a permit: {causes}", f"Machine {machine.name}")
-        for machine in unpermitted_updates(look.snapshot):
+        for machine in unpermitted_updates(poll.snapshot):
             text = f"is being updated in place without a permit; check the gate: {commands.DOCTOR}"
             yield Finding("unpermitted", text, f"Machine {machine.name}")
 
 
-def replacements(look: Look) -> Iterator[Finding]:
+def replacements(poll: Poll) -> Iterator[Finding]:
     """Yield each replacement whose machine has departed, with what it waits for."""
-    for record in open_replacements(look):
+    for record in open_replacements(poll):
         if record.departed_at:
-            subject = str(pool_of(look, record) or record.pool)
+            subject = str(pool_of(poll, record) or record.pool)
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}", subject)
 
 
-def summary(look: Look) -> str:
+def summary(poll: Poll) -> str:
     """Return a one-line summary of the gate's state for the first pools in the plan."""
-    first = [*map(_state, plan(look)[:3]), *_further_waits(look)] or [*replacements(look)][:3]
+    first = [*map(_state, plan(poll)[:3]), *_further_waits(poll)] or [*replacements(poll)][:3]
     return "; ".join(map(str, first)) or "no removal is pending"
 
 
-def _further_waits(look: Look) -> list[Finding]:
+def _further_waits(poll: Poll) -> list[Finding]:
     """Return findings for the deliberate waits other than the first one of each pool."""
-    closing = (each for each in look.memory.waits if not each.before)
-    later = (replace(each, command="") for turn in plan(look) for each in turn.waits[1:])  # too early for a command
+    closing = (each for each in poll.memory.waits if not each.before)
+    later = (replace(each, command="") for turn in plan(poll) for each in turn.waits[1:])  # too early for a command
     return [each.finding for each in (*later, *closing)]
 
 
@@ -72,79 +72,79 @@ def _state(turn: Turn) -> Finding:
     return Finding(turn.hold.rule, f"{turn.removals[0]} {state}: {turn.hold.text}", str(turn.pool))
 
 
-def ways_out(look: Look) -> Iterator[Finding]:
+def ways_out(poll: Poll) -> Iterator[Finding]:
     """Yield override commands for replacing unavailable machines when too many are down for a run to grant permits."""
-    for turn in plan(look):
+    for turn in plan(poll):
         down = (m for removal in turn.removals if removal.is_repair for m in removal.machines)
         if (machine := next(down, None)) and not (turn.hold and turn.hold.rule in ("quorum", "override", "unknown")):
-            text = f"to replace it without a run: {commands.override(look, machine)}"
+            text = f"to replace it without a run: {commands.override(poll, machine)}"
             yield Finding("override", text, f"Machine {machine.name}")
 
 
-def _overrides(look: Look) -> Iterator[Finding]:
-    for each in gate_of(look.snapshot).overrides:
-        if each.kind not in (MACHINE, MACHINE_SET) or each.as_permit in counted(look):
+def _overrides(poll: Poll) -> Iterator[Finding]:
+    for each in gate_of(poll.snapshot).overrides:
+        if each.kind not in (MACHINE, MACHINE_SET) or each.as_permit in counted(poll):
             who = printable(f"{each.by}: {each.reason}", 200)
-            text = f"opened by {who}; to close: {commands.cli(look, 'gate close')}"
+            text = f"opened by {who}; to close: {commands.cli(poll, 'gate close')}"
             yield Finding("override", text, f"{each.kind} {each.name}")
 
 
-def repairs(look: Look) -> Iterator[Finding]:
+def repairs(poll: Poll) -> Iterator[Finding]:
     """Yield manual repair instructions for broken machines that no controller removes by itself."""
-    yield from manual_repairs(look)
-    for machine in living(look.snapshot.machines_of(Scope.CONTROL_PLANE)):
+    yield from manual_repairs(poll)
+    for machine in living(poll.snapshot.machines_of(Scope.CONTROL_PLANE)):
         if machine.leaving:
-            yield _manual_delete(look, machine, "is leaving etcd and is not deleted yet. If that lasts")
+            yield _manual_delete(poll, machine, "is leaving etcd and is not deleted yet. If that lasts")
 
 
-def manual_repairs(look: Look) -> Iterator[Finding]:
+def manual_repairs(poll: Poll) -> Iterator[Finding]:
     """Yield instructions for the unavailable machines that stay until an operator annotates or deletes them."""
-    for turn in plan(look):
+    for turn in plan(poll):
         going = {m.uid for removal in turn.removals if removal.free for m in removal.machines}
-        machines = living(look.snapshot.machines_in(turn.pool))
+        machines = living(poll.snapshot.machines_in(turn.pool))
         for machine in machines:
             unwanted = machine.outdated or len(machines) > turn.pool.replicas
             if (
                 unwanted
-                and _needs_help(look, turn.pool, machine)
+                and _needs_help(poll, turn.pool, machine)
                 and not (machine.leaving or is_skipped(turn.pool, machine))
             ):
                 yield from _repair(
-                    look, turn.pool, machine, goes=machine.uid in going or _outranks(look, turn.pool, machine)
+                    poll, turn.pool, machine, goes=machine.uid in going or _outranks(poll, turn.pool, machine)
                 )
 
 
-def _outranks(look: Look, pool: Pool, worker: Machine) -> bool:
+def _outranks(poll: Poll, pool: Pool, worker: Machine) -> bool:
     """Return whether the worker's MachineSet removes it before any healthy machine."""
-    peers = (m for m in living(look.snapshot.machines_in(pool)) if m.machine_set == worker.machine_set)
-    healthy = [m for m in peers if loss_of(look, m) is Loss.HEALTHY]
-    return bool(worker.machine_set) and bool(certainly_first(look.snapshot, pool, [worker, *healthy], {worker.uid}))
+    peers = (m for m in living(poll.snapshot.machines_in(pool)) if m.machine_set == worker.machine_set)
+    healthy = [m for m in peers if loss_of(poll, m) is Loss.HEALTHY]
+    return bool(worker.machine_set) and bool(certainly_first(poll.snapshot, pool, [worker, *healthy], {worker.uid}))
 
 
-def _needs_help(look: Look, pool: Pool, machine: Machine) -> bool:
+def _needs_help(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the machine needs repair or never joined. One that may only be rebooting does not count."""
-    never_joined = pool.scope is Scope.CONTROL_PLANE and not machine.node and is_down(machine, look)
-    return never_joined or loss_of(look, machine) is not Loss.HEALTHY
+    never_joined = pool.scope is Scope.CONTROL_PLANE and not machine.node and is_down(machine, poll)
+    return never_joined or loss_of(poll, machine) is not Loss.HEALTHY
 
 
-def _repair(look: Look, pool: Pool, machine: Machine, *, goes: bool) -> Iterator[Finding]:
+def _repair(poll: Poll, pool: Pool, machine: Machine, *, goes: bool) -> Iterator[Finding]:
     if machine.name in pool.remediating:
         return
     if pool.scope is Scope.CONTROL_PLANE and pool.expendable is None and not (machine.node and pool.etcd_healthy):
         cause = "is down and etcd is not healthy" if machine.node else "has not joined"
-        yield _manual_delete(look, machine, f"{cause}, so the provider removes no machine. If it does not recover")
+        yield _manual_delete(poll, machine, f"{cause}, so the provider removes no machine. If it does not recover")
     elif not goes:
         text = "is unavailable, but the controller may remove a healthy machine first. If it does not recover"
-        yield Finding("delete-machine", f"{text}: {commands.mark(look, machine.name)}", f"Machine {machine.name}")
+        yield Finding("delete-machine", f"{text}: {commands.mark(poll, machine.name)}", f"Machine {machine.name}")
 
 
-def _manual_delete(look: Look, machine: Machine, when: str) -> Finding:
-    peers = [m for m in living(look.snapshot.machines_of(Scope.CONTROL_PLANE)) if m is not machine]
+def _manual_delete(poll: Poll, machine: Machine, when: str) -> Finding:
+    peers = [m for m in living(poll.snapshot.machines_of(Scope.CONTROL_PLANE)) if m is not machine]
     nodes = ",".join(m.addresses[0] if m.addresses else m.name for m in peers)
     return Finding(
         "manual-delete",
         f"{when}: (1) check that all other members are healthy and have one leader: talosctl -n {nodes} etcd status; "
         f"(2) check that they are a majority of: talosctl -n {nodes} etcd members; "
-        f"(3) only then: {commands.kubectl(look, f'delete machine {machine.name}')}",
+        f"(3) only then: {commands.kubectl(poll, f'delete machine {machine.name}')}",
         f"Machine {machine.name}",
     )

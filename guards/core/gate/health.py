@@ -2,9 +2,10 @@
 
 from datetime import datetime, timedelta
 
-from guards.core.look import (
+from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import (
     AFTER_UPDATE,
-    Look,
+    Poll,
     age,
     has_settled,
     is_available,
@@ -13,7 +14,6 @@ from guards.core.look import (
     is_settling,
     updated_at,
 )
-from guards.core.model import Machine, Pool, Ready
 from guards.parameters import Scope
 
 STABLE_AFTER = timedelta(seconds=5)
@@ -24,37 +24,37 @@ TOGETHER = timedelta(seconds=30)
 """The largest age difference at which machines count as created together with their Cluster, not by a rollout."""
 
 
-def is_stable(machine: Machine, look: Look) -> bool:
+def is_stable(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine counts as available when a permit is decided."""
-    if is_settling(machine, look):
+    if is_settling(machine, poll):
         return False
-    return is_available(machine) and has_settled(machine) and unchanged_for(machine, look) >= STABLE_AFTER
+    return is_available(machine) and has_settled(machine) and unchanged_for(machine, poll) >= STABLE_AFTER
 
 
-def is_down(machine: Machine, look: Look) -> bool:
+def is_down(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine has been unavailable for a while, and no in-place update explains that."""
     if is_hidden(machine) or machine.updating:
         return False
-    if (ended := updated_at(machine)) and age(ended, look) < AFTER_UPDATE:
+    if (ended := updated_at(machine)) and age(ended, poll) < AFTER_UPDATE:
         return False
-    return (not is_ready(machine) or bool(machine.unmet)) and unchanged_for(machine, look) >= DOWN_AFTER
+    return (not is_ready(machine) or bool(machine.unmet)) and unchanged_for(machine, poll) >= DOWN_AFTER
 
 
-def is_broken(machine: Machine, look: Look) -> bool:
+def is_broken(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine's Node has not been Ready for `repairAfter`."""
-    return is_down(machine, look) and _node_down_for(machine, look) >= look.parameters.repair_after
+    return is_down(machine, poll) and _node_down_for(machine, poll) >= poll.parameters.repair_after
 
 
-def is_degraded(machine: Machine, look: Look) -> bool:
+def is_degraded(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is unavailable although its Node may be serving.
 
     That covers pressure, readiness gates, infrastructure conditions, and a Node that Cluster API cannot find.
     """
-    if not is_down(machine, look):
+    if not is_down(machine, poll):
         return False
     if machine.node:
         return is_ready(machine) or machine.node_ready is Ready.TRUE
-    return unchanged_for(machine, look) >= look.parameters.repair_after
+    return unchanged_for(machine, poll) >= poll.parameters.repair_after
 
 
 def never_had_a_node(machine: Machine) -> bool:
@@ -62,13 +62,13 @@ def never_had_a_node(machine: Machine) -> bool:
     return machine.scope is Scope.WORKERS and not (machine.node or machine.has_host)
 
 
-def _node_down_for(machine: Machine, look: Look) -> timedelta:
+def _node_down_for(machine: Machine, poll: Poll) -> timedelta:
     """Return how long the Node has not been Ready, counting only time in which Cluster API could reach the cluster."""
-    cluster = look.snapshot.cluster
+    cluster = poll.snapshot.cluster
     known = machine.node and machine.node_ready is not Ready.TRUE and cluster.remote_connection is Ready.TRUE
     if not known or machine.node_ready_since is None:
         return timedelta(0)
-    return age(max(filter(None, (machine.node_ready_since, cluster.remote_connection_since))), look)
+    return age(max(filter(None, (machine.node_ready_since, cluster.remote_connection_since))), poll)
 
 
 def available_since(machine: Machine, pool: Pool | None) -> datetime:
@@ -82,15 +82,15 @@ def changed_at(machine: Machine) -> datetime:
     return updated_at(machine) or machine.created_at
 
 
-def next_change(look: Look) -> timedelta:
+def next_change(poll: Poll) -> timedelta:
     """Return the time until a machine becomes stable, down or broken without any event."""
-    machines = look.snapshot.machines
-    left = [(STABLE_AFTER if is_available(m) else DOWN_AFTER) - unchanged_for(m, look) for m in machines]
-    left += [AFTER_UPDATE - unchanged_for(m, look) for m in machines if is_settling(m, look)]
-    left += [look.parameters.repair_after - _node_down_for(m, look) for m in machines if not is_ready(m)]
+    machines = poll.snapshot.machines
+    left = [(STABLE_AFTER if is_available(m) else DOWN_AFTER) - unchanged_for(m, poll) for m in machines]
+    left += [AFTER_UPDATE - unchanged_for(m, poll) for m in machines if is_settling(m, poll)]
+    left += [poll.parameters.repair_after - _node_down_for(m, poll) for m in machines if not is_ready(m)]
     return min((each for each in left if each > timedelta(0)), default=timedelta.max)
 
 
-def unchanged_for(machine: Machine, look: Look) -> timedelta:
+def unchanged_for(machine: Machine, poll: Poll) -> timedelta:
     """Return the age of the machine's Ready condition."""
-    return age(machine.ready_since or machine.created_at, look)
+    return age(machine.ready_since or machine.created_at, poll)

@@ -23,19 +23,19 @@ from guards.core.gate.removals import Loss, Removal, removals
 from guards.core.gate.roster import key_of
 from guards.core.gate.successors import no_successor, unfinished_control_plane
 from guards.core.gate.windows import no_window
-from guards.core.look import Look, is_hidden, is_in_update, is_paused, is_ready
 from guards.core.model import Pool, Ready
+from guards.core.poll import Poll, is_hidden, is_in_update, is_paused, is_ready
 from guards.core.verdict import Finding
 from guards.core.wording import few, names
-from guards.naming import HOLD_ANNOTATION
 from guards.parameters import SCOPES, BudgetScope, Scope
+from guards.shared.naming import HOLD_ANNOTATION
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
     """A removal that needs a permit, with the context that the hold functions evaluate."""
 
-    look: Look
+    poll: Poll
     pool: Pool
     removal: Removal
     claimed: Mapping[str, int]
@@ -48,36 +48,36 @@ Hold = Callable[[Request], Iterator[Finding]]
 
 
 def _not_ours_to_permit(request: Request) -> Iterator[Finding]:
-    look, pool = request.look, request.pool
-    if missing := gate_of(look.snapshot).missing:
+    poll, pool = request.poll, request.pool
+    if missing := gate_of(poll.snapshot).missing:
         yield Finding("gate", f"{missing}; next: {commands.DOCTOR}")
     if pool.ungated:
         yield Finding("gate", pool.ungated)
-    if is_open(look.snapshot, pool):
+    if is_open(poll.snapshot, pool):
         yield Finding("override", f"the pool is {'exempt' if pool.exempt else 'open'} and rolls without permits")
     if pool.wrong_strategy:
         yield Finding("strategy", pool.wrong_strategy)
-    if overridden(look, request.removal.permit):
+    if overridden(poll, request.removal.permit):
         yield Finding("override", "an operator has permitted it")
-    if not look.parameters.covers(pool.scope):
-        submit = commands.cli(look, "submit", f"--scope {pool.scope}")
+    if not poll.parameters.covers(pool.scope):
+        submit = commands.cli(poll, "submit", f"--scope {pool.scope}")
         yield Finding("scope", f"not in this run's scope; next: {submit}")
-    if look.memory.restored:
-        yield Finding("new-run", f"the management cluster was restored; next: {commands.cli(look, 'submit')}")
+    if poll.memory.restored:
+        yield Finding("new-run", f"the management cluster was restored; next: {commands.cli(poll, 'submit')}")
 
 
 def _stopped_by_operator(request: Request) -> Iterator[Finding]:
-    look, cluster = request.look, request.look.snapshot.cluster
+    poll, cluster = request.poll, request.poll.snapshot.cluster
     if cluster.hold is not None:
-        lift = commands.kubectl(look, f"annotate cluster {cluster.name} {HOLD_ANNOTATION}-")
-        submit = commands.cli(look, "submit")
+        lift = commands.kubectl(poll, f"annotate cluster {cluster.name} {HOLD_ANNOTATION}-")
+        submit = commands.cli(poll, "submit")
         yield Finding("hold", f"annotation {HOLD_ANNOTATION} is {cluster.hold!r}; to continue: {lift}; {submit}")
-    if paused := look.blocking_pauses or request.pool.paused:
+    if paused := poll.blocking_pauses or request.pool.paused:
         yield Finding("paused", f"{few(paused)} is paused")
 
 
 def _health_unknown(request: Request) -> Iterator[Finding]:
-    snapshot, pool = request.look.snapshot, request.pool
+    snapshot, pool = request.poll.snapshot, request.pool
     if snapshot.cluster.remote_connection is not Ready.TRUE:
         yield Finding("unknown", "Cluster API does not report a connection to the workload cluster")
     if stale := [m for m in living(snapshot.machines) if is_hidden(m)]:
@@ -88,13 +88,13 @@ def _health_unknown(request: Request) -> Iterator[Finding]:
 
 def _quorum(request: Request) -> Iterator[Finding]:
     """Hold a control-plane removal unless it is the only one, regardless of the budget, and all peers are healthy."""
-    look, pool = request.look, request.pool
+    poll, pool = request.poll, request.pool
     if pool.scope is not Scope.CONTROL_PLANE:
         return
-    (target,), machines = request.removal.machines, look.snapshot.machines_of(pool.scope)
-    if waiting := [m for m in machines if m is not target and not is_stable(m, look)]:
+    (target,), machines = request.removal.machines, poll.snapshot.machines_of(pool.scope)
+    if waiting := [m for m in machines if m is not target and not is_stable(m, poll)]:
         yield Finding("quorum", f"waiting for {names(waiting)}")
-    if is_in_update(target, look) and not request.removal.is_repair:
+    if is_in_update(target, poll) and not request.removal.is_repair:
         yield Finding("quorum", f"waiting for the in-place update of {target.name} to finish and settle")
     if len(machines) < pool.replicas:
         yield Finding("quorum", f"waiting for a replacement ({len(machines)} of {pool.replicas} machines exist)")
@@ -106,58 +106,58 @@ def _quorum(request: Request) -> Iterator[Finding]:
         yield Finding("quorum", f"waiting for {target.name} to come back, or to count as broken")
     if not excused and (not pool.etcd_healthy or (pool.held_up and is_ready(target))):
         yield Finding("quorum", few(pool.held_up) or "the provider does not report etcd as healthy")
-    if other := [p for p in counted(look) if p.name != target.name and usable_by(p, look.snapshot) is pool]:
+    if other := [p for p in counted(poll) if p.name != target.name and usable_by(p, poll.snapshot) is pool]:
         yield Finding("quorum", f"the permit for {other[0]} may still be used")
 
 
 def _no_longer_free(request: Request) -> Iterator[Finding]:
     """Hold a free removal if it would reduce availability once another permit of its pool is also used."""
-    look, pool, removal = request.look, request.pool, request.removal
-    if removal.free and unavailable(look, pool, [removal.permit]) > unavailable(look, pool):
+    poll, pool, removal = request.poll, request.pool, request.removal
+    if removal.free and unavailable(poll, pool, [removal.permit]) > unavailable(poll, pool):
         yield Finding("budget", "an earlier permit of this pool may still be used")
 
 
 def _control_plane_first(request: Request) -> Iterator[Finding]:
-    look = request.look
+    poll = request.poll
     if request.pool.scope is not Scope.WORKERS:
         return
-    yield from needs_control_plane_run(look)
-    for pool in look.snapshot.pools_of(Scope.CONTROL_PLANE):
-        if removals(look, pool) or unavailable(look, pool) or pool.pending:
+    yield from needs_control_plane_run(poll)
+    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+        if removals(poll, pool) or unavailable(poll, pool) or pool.pending:
             yield Finding("order", "the control plane goes first")
-    yield from _control_plane_unsettled(look)
-    yield from unfinished_control_plane(look)
+    yield from _control_plane_unsettled(poll)
+    yield from unfinished_control_plane(poll)
 
 
-def _control_plane_unsettled(look: Look) -> Iterator[Finding]:
-    for pool in look.snapshot.pools_of(Scope.CONTROL_PLANE):
-        if (count := len(look.snapshot.machines_in(pool))) < pool.replicas:
+def _control_plane_unsettled(poll: Poll) -> Iterator[Finding]:
+    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+        if (count := len(poll.snapshot.machines_in(pool))) < pool.replicas:
             yield Finding("order", f"waiting for the control plane ({count} of {pool.replicas} machines exist)")
         if doubts := [*pool.unknown, *pool.held_up, *([] if pool.etcd_healthy else ["etcd health is not reported"])]:
             yield Finding("order", f"{pool} has not settled: {few(doubts)}")
     # Even for an unsupported control-plane kind, its Machines show whether it is stable.
-    machines = look.snapshot.machines_of(Scope.CONTROL_PLANE)
+    machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     if moving := [m for m in machines if m.deleting_since is not None or m.leaving or not is_ready(m)]:
         yield Finding("order", f"waiting for the control plane ({names(moving)})")
-    if updating := [m for m in machines if is_in_update(m, look)]:
+    if updating := [m for m in machines if is_in_update(m, poll)]:
         yield Finding("order", f"waiting for the in-place update of {names(updating)}")
 
 
-def needs_control_plane_run(look: Look) -> Iterator[Finding]:
+def needs_control_plane_run(poll: Poll) -> Iterator[Finding]:
     """Yield a finding if the control plane waits for permits that this run cannot grant."""
-    for pool in look.snapshot.pools_of(Scope.CONTROL_PLANE):
-        if not look.parameters.covers(pool.scope) and removals(look, pool) and not is_open(look.snapshot, pool):
-            submit = commands.cli(look, "submit", "--scope all")
+    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+        if not poll.parameters.covers(pool.scope) and removals(poll, pool) and not is_open(poll.snapshot, pool):
+            submit = commands.cli(poll, "submit", "--scope all")
             yield Finding("new-run", f"{pool} must roll first; unless the trigger has queued a run: {submit}")
 
 
-def has_new_template(look: Look, pool: Pool) -> bool:
+def has_new_template(poll: Poll, pool: Pool) -> bool:
     """Return whether a commit during the run has outdated workers of the pool, which only a new run may replace."""
-    pinned = look.memory.pinned
+    pinned = poll.memory.pinned
     if pool.scope is not Scope.WORKERS or not pinned or pool.from_topology:
         return False
     changed = pool.uid not in pinned or pinned[pool.uid].template != pool.template
-    return changed and any(m.outdated and is_ready(m) for m in living(look.snapshot.machines_in(pool)))
+    return changed and any(m.outdated and is_ready(m) for m in living(poll.snapshot.machines_in(pool)))
 
 
 def _template_changed(request: Request) -> Iterator[Finding]:
@@ -166,50 +166,50 @@ def _template_changed(request: Request) -> Iterator[Finding]:
     The same commit may change the control plane one sync wave later. The topology controller, by contrast, changes the
     control plane first.
     """
-    look = request.look
-    if has_new_template(look, request.pool):
-        submit = commands.cli(look, "submit")
+    poll = request.poll
+    if has_new_template(poll, request.pool):
+        submit = commands.cli(poll, "submit")
         yield Finding("new-run", f"its template changed during this run; unless the trigger has queued a run: {submit}")
 
 
 def _no_successor(request: Request) -> Iterator[Finding]:
-    return no_successor(request.look, request.pool, request.removal)
+    return no_successor(request.poll, request.pool, request.removal)
 
 
 def _one_machine_per_pool(request: Request) -> Iterator[Finding]:
-    look, pool = request.look, request.pool
+    poll, pool = request.poll, request.pool
     if pool.scope is not Scope.WORKERS:
         return
-    machines = look.snapshot.machines_in(pool)
+    machines = poll.snapshot.machines_in(pool)
     going = request.removal.machines if request.removal.is_repair else ()
-    if remaining(look, pool) + len(going) < pool.replicas or len(living(machines)) < len(machines):
-        waiting = [m for m in machines if not is_stable(m, look) and m not in going]
+    if remaining(poll, pool) + len(going) < pool.replicas or len(living(machines)) < len(machines):
+        waiting = [m for m in machines if not is_stable(m, poll) and m not in going]
         yield Finding("budget", f"waiting for {names(waiting) if waiting else 'a replacement'}")
-    if updating := [m for m in machines if is_in_update(m, look) and m not in going]:  # even with a surplus
+    if updating := [m for m in machines if is_in_update(m, poll) and m not in going]:  # even with a surplus
         yield Finding("budget", f"waiting for the in-place update of {names(updating)}")
-    if unavailable(look, pool, [request.removal.permit]) > 1:
+    if unavailable(poll, pool, [request.removal.permit]) > 1:
         yield Finding("budget", "an earlier permit of this pool may still be used")
 
 
 def _budget(request: Request) -> Iterator[Finding]:
-    look, pool, limit = request.look, request.pool, request.look.parameters.max_concurrent_unavailable
-    scopes = SCOPES if look.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
-    peers = [p for p in look.snapshot.pools if p is not pool and p.scope in scopes and request.claimed[p.uid]]
+    poll, pool, limit = request.poll, request.pool, request.poll.parameters.max_concurrent_unavailable
+    scopes = SCOPES if poll.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
+    peers = [p for p in poll.snapshot.pools if p is not pool and p.scope in scopes and request.claimed[p.uid]]
     orphans = [
-        m for m in look.snapshot.machines if m.foreign and m.scope in scopes and (m.deleting_since or not is_ready(m))
+        m for m in poll.snapshot.machines if m.foreign and m.scope in scopes and (m.deleting_since or not is_ready(m))
     ]
     if sum(request.claimed[peer.uid] for peer in peers) + len(orphans) < limit:
         return
-    if sum(stranded_replicas(look, peer) for peer in peers) >= limit:
+    if sum(stranded_replicas(poll, peer) for peer in peers) >= limit:
         yield Finding(
             "cycle",
             f"{few(map(str, peers))} lacks a machine that Cluster API creates only after the control plane's upgrade, "
-            f"which the shared budget blocks; next: {commands.cli(look, 'submit', '--budget-scope scope')}, "
-            f"or for one machine: {commands.override(look, request.removal.machines[0])}",
+            f"which the shared budget blocks; next: {commands.cli(poll, 'submit', '--budget-scope scope')}, "
+            f"or for one machine: {commands.override(poll, request.removal.machines[0])}",
         )
     for peer in peers:
-        if not look.parameters.covers(peer.scope) and any(each.free for each in removals(look, peer)):
-            yield Finding("new-run", f"{peer} needs repair first; next: {commands.cli(look, 'submit', '--scope all')}")
+        if not poll.parameters.covers(peer.scope) and any(each.free for each in removals(poll, peer)):
+            yield Finding("new-run", f"{peer} needs repair first; next: {commands.cli(poll, 'submit', '--scope all')}")
     yield Finding("budget", f"waiting for {few([*map(str, peers), *(m.name for m in orphans)])} (budget {limit})")
 
 
@@ -234,11 +234,11 @@ def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
 
     Under a shared budget the control plane cannot roll out before an unavailable worker is replaced.
     """
-    look = request.look
-    if look.parameters.budget_scope is not BudgetScope.CLUSTER:
+    poll = request.poll
+    if poll.parameters.budget_scope is not BudgetScope.CLUSTER:
         yield from _control_plane_first(request)
     elif request.pool.scope is Scope.WORKERS:
-        yield from _control_plane_unsettled(look)
+        yield from _control_plane_unsettled(poll)
 
 
 def _open_replacement(request: Request) -> Iterator[Finding]:
@@ -246,33 +246,33 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
 
     A replacement whose successor is available holds it through deliberate waits instead: its soak time and checks.
     """
-    look, pool, removal = request.look, request.pool, request.removal
-    limit, guarded = most_open(look), is_guarded(look, key_of(pool))
+    poll, pool, removal = request.poll, request.pool, request.removal
+    limit, guarded = most_open(poll), is_guarded(poll, key_of(pool))
     if guarded and len(going := with_data(removal)) > limit:
         yield Finding(
             "scale-down",
             f"Cluster API would remove {len(going)} machines in one write, and the soak time, checks or hooks allow "
-            f"{limit} at a time. Set replicas to {len(living(look.snapshot.machines_in(pool)))} in git, submit, and "
-            f"scale down after the rollout; to remove them together: {commands.override(look, going[0])}",
+            f"{limit} at a time. Set replicas to {len(living(poll.snapshot.machines_in(pool)))} in git, submit, and "
+            f"scale down after the rollout; to remove them together: {commands.override(poll, going[0])}",
         )
-    for record in holding(look, pool, removal):
-        own = pool_of(look, record)
-        if pool.scope is Scope.CONTROL_PLANE and own and record.successor in stranded_workers(look, own):
+    for record in holding(poll, pool, removal):
+        own = pool_of(poll, record)
+        if pool.scope is Scope.CONTROL_PLANE and own and record.successor in stranded_workers(poll, own):
             yield Finding(
                 "cycle",
                 f"{record} is open, and {record.successor} can be replaced only after the control plane's upgrade. "
                 "Revert the control plane's version, or for one machine: "
-                f"{commands.override(look, removal.machines[0])}",
+                f"{commands.override(poll, removal.machines[0])}",
             )
         if record.available_at is None:
             yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
-    others = {each.name for each in counted_against(look, pool, removal)}
-    earlier = [m for p, each in request.allowed if guarded or is_guarded(look, key_of(p)) for m in with_data(each)]
+    others = {each.name for each in counted_against(poll, pool, removal)}
+    earlier = [m for p, each in request.allowed if guarded or is_guarded(poll, key_of(p)) for m in with_data(each)]
     opening = [m for m in earlier if m.name not in others]
     count = len(others) + len(opening) + len(with_data(removal))
     if opening and count > limit:
         yield Finding("replacement", f"the replacement of {names(opening)} comes first")
-    rolling = [each for each in _about_to_remove(request) if guarded or is_guarded(look, key_of(each))]
+    rolling = [each for each in _about_to_remove(request) if guarded or is_guarded(poll, key_of(each))]
     if rolling and count + len(rolling) > limit:
         yield Finding("replacement", f"{few(map(str, rolling))} is open and rolls without permits")
 
@@ -282,21 +282,21 @@ def _about_to_remove(request: Request) -> Iterator[Pool]:
 
     A pool that is already replacing a machine is counted through its record.
     """
-    look = request.look
-    busy = {each.pool for each in open_replacements(look) if each.available_at is None}
-    for pool in look.snapshot.pools:
+    poll = request.poll
+    busy = {each.pool for each in open_replacements(poll) if each.available_at is None}
+    for pool in poll.snapshot.pools:
         outranked = request.removal.loss is Loss.BROKEN and request.pool.scope is Scope.CONTROL_PLANE
-        idle = pool.exempt or is_paused(pool) or key_of(pool) in busy or blocked_replicas(look, pool)
-        if is_open(look.snapshot, pool) and removals(look, pool) and not (idle or outranked):
+        idle = pool.exempt or is_paused(pool) or key_of(pool) in busy or blocked_replicas(poll, pool)
+        if is_open(poll.snapshot, pool) and removals(poll, pool) and not (idle or outranked):
             yield pool
 
 
 def _no_usable_window(request: Request) -> Iterator[Finding]:
-    return no_window(request.look, request.pool)
+    return no_window(request.poll, request.pool)
 
 
 def _failed_precondition(request: Request) -> Iterator[Finding]:
-    return precondition_holds(request.look, request.pool, request.removal)
+    return precondition_holds(request.poll, request.pool, request.removal)
 
 
 ALWAYS: tuple[Hold, ...] = (_not_ours_to_permit, _stopped_by_operator, _health_unknown, _quorum, _no_longer_free)
@@ -313,7 +313,7 @@ BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
 def first_hold(request: Request) -> Finding | None:
     """Return the first reason to withhold the permit; None if it may be granted."""
     loss = request.removal.loss
-    if loss is Loss.BROKEN and not skips_the_queue(request.look, request.removal):
+    if loss is Loss.BROKEN and not skips_the_queue(request.poll, request.removal):
         loss = Loss.DEGRADED
     # Preconditions come last because they end the run: a replacement in progress is first supervised to completion.
     holds = (*ALWAYS, *BY_LOSS[loss], _failed_precondition)

@@ -6,65 +6,65 @@ from dataclasses import replace
 from guards.core.gate.accounting import expected_to_go, gate_of
 from guards.core.gate.checks import ROUTINE
 from guards.core.gate.roster import key_of
-from guards.core.look import Look, is_hidden
 from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import Poll, is_hidden
 from guards.core.replacements import Departure, Replacement
 from guards.core.rounds import HookRun, Round
 from guards.core.verdict import Wait
-from guards.hooks import Phase, hooks_of, parse_hooks
+from guards.shared.hooks import Phase, hooks_of, parse_hooks
 
 AROUND_A_MACHINE = (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE)
 
 
-def has_machine_hooks(look: Look, key: str) -> bool:
+def has_machine_hooks(poll: Poll, key: str) -> bool:
     """Return whether a hook runs before or after each machine of the pool with this key."""
-    return any(hooks_of(look.parameters.hooks, phase, [key]) for phase in AROUND_A_MACHINE)
+    return any(hooks_of(poll.parameters.hooks, phase, [key]) for phase in AROUND_A_MACHINE)
 
 
-def most_open(look: Look) -> int:
+def most_open(poll: Poll) -> int:
     """Return how many replacements may be open. The Workflow runs the hooks of one machine at a time."""
-    serial = any(has_machine_hooks(look, key) for key in parse_hooks(look.parameters.hooks))
-    return 1 if serial else look.parameters.max_concurrent_unavailable
+    serial = any(has_machine_hooks(poll, key) for key in parse_hooks(poll.parameters.hooks))
+    return 1 if serial else poll.parameters.max_concurrent_unavailable
 
 
-def round_of(look: Look, machine: str) -> Round | None:
+def round_of(poll: Poll, machine: str) -> Round | None:
     """Return the machine's unfinished round, or None if it has none."""
-    return next((each for each in look.memory.rounds if each.machine == machine and not each.finished), None)
+    return next((each for each in poll.memory.rounds if each.machine == machine and not each.finished), None)
 
 
-def calling_rounds(look: Look) -> list[Round]:
+def calling_rounds(poll: Poll) -> list[Round]:
     """Return the unfinished rounds whose current stage runs hooks."""
-    return [each for each in look.memory.rounds if each.stage.runs_hooks and not each.finished]
+    return [each for each in poll.memory.rounds if each.stage.runs_hooks and not each.finished]
 
 
-def is_in_hooks(look: Look) -> bool:
+def is_in_hooks(poll: Poll) -> bool:
     """Return whether the Workflow has been asked to run hooks, and they are not known to have finished."""
-    return bool(calling_rounds(look))
+    return bool(calling_rounds(poll))
 
 
-def run_of(look: Look, machine: str, phase: Phase) -> HookRun | None:
+def run_of(poll: Poll, machine: str, phase: Phase) -> HookRun | None:
     """Return the finished hook run of this phase in the machine's unfinished round. Earlier rounds are ignored."""
-    current = round_of(look, machine)
-    runs = look.memory.workflow.display.hooks
+    current = round_of(poll, machine)
+    runs = poll.memory.workflow.display.hooks
     return next((each for each in runs if current and (each.round, each.phase) == (current.number, phase)), None)
 
 
-def has_running_hooks(look: Look) -> bool:
+def has_running_hooks(poll: Poll) -> bool:
     """Return whether a round has called hooks that have not finished."""
-    return any(run_of(look, each.machine, phase) is None for each in calling_rounds(look) for phase in each.calls)
+    return any(run_of(poll, each.machine, phase) is None for each in calling_rounds(poll) for phase in each.calls)
 
 
-def _has_succeeded(look: Look, machine: str, phase: Phase) -> bool:
-    return (run := run_of(look, machine, phase)) is not None and not run.failure
+def _has_succeeded(poll: Poll, machine: str, phase: Phase) -> bool:
+    return (run := run_of(poll, machine, phase)) is not None and not run.failure
 
 
-def lacking(look: Look, key: str, machine: str) -> dict[Phase, tuple[str, ...]]:
+def lacking(poll: Poll, key: str, machine: str) -> dict[Phase, tuple[str, ...]]:
     """Return the hooks that must still succeed before the machine gets a permit."""
-    runs = (each for each in look.memory.workflow.display.hooks if each.phase is Phase.BEFORE_ROLLOUT)
+    runs = (each for each in poll.memory.workflow.display.hooks if each.phase is Phase.BEFORE_ROLLOUT)
     done = {name for each in runs if not each.failure for name in each.names}
-    once = tuple(name for name in hooks_of(look.parameters.hooks, Phase.BEFORE_ROLLOUT, [key]) if name not in done)
-    prepared = _has_succeeded(look, machine, Phase.BEFORE_MACHINE)
-    each_time = () if prepared else hooks_of(look.parameters.hooks, Phase.BEFORE_MACHINE, [key])
+    once = tuple(name for name in hooks_of(poll.parameters.hooks, Phase.BEFORE_ROLLOUT, [key]) if name not in done)
+    prepared = _has_succeeded(poll, machine, Phase.BEFORE_MACHINE)
+    each_time = () if prepared else hooks_of(poll.parameters.hooks, Phase.BEFORE_MACHINE, [key])
     found = {Phase.BEFORE_ROLLOUT: once, Phase.BEFORE_MACHINE: each_time}
     return {phase: names for phase, names in found.items() if names}
 
@@ -76,60 +76,60 @@ def wait_for(hooks: Mapping[Phase, tuple[str, ...]]) -> Iterator[Wait]:
         yield Wait("hook", f"waiting for the hooks {what}", key=ROUTINE)
 
 
-def after_hooks(look: Look, record: Replacement) -> Iterator[Wait]:
+def after_hooks(poll: Poll, record: Replacement) -> Iterator[Wait]:
     """Yield a wait while the record's `afterMachine` hooks have not succeeded."""
-    names = hooks_of(look.parameters.hooks, Phase.AFTER_MACHINE, [record.pool])
+    names = hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool])
     return wait_for({Phase.AFTER_MACHINE: names} if record.pending else {})
 
 
-def successor_of(look: Look, record: Replacement) -> Machine | None:
+def successor_of(poll: Poll, record: Replacement) -> Machine | None:
     """Return the record's successor, if it exists."""
-    return _machine(look, record.successor)
+    return _machine(poll, record.successor)
 
 
-def is_due(look: Look, record: Replacement) -> bool:
+def is_due(poll: Poll, record: Replacement) -> bool:
     """Return whether pending hooks may start: the Machine is gone, and the Node of its successor is Ready."""
     if not record.pending or record.gone_at is None:
         return False
-    if (successor := successor_of(look, record)) is None:
+    if (successor := successor_of(poll, record)) is None:
         return record.scale_down
     return successor.node_ready is Ready.TRUE and not (is_hidden(successor) or successor.updating)
 
 
-def departure_of(look: Look, name: str) -> Departure:
+def departure_of(poll: Poll, name: str) -> Departure:
     """Return a Machine's current details and `beforeMachine` results, as input for its `afterMachine` hooks."""
-    if (machine := _machine(look, name)) is None:
+    if (machine := _machine(poll, name)) is None:
         return Departure(machine=name)
-    run = run_of(look, name, Phase.BEFORE_MACHINE)
+    run = run_of(poll, name, Phase.BEFORE_MACHINE)
     # A result that was too long stays as an empty entry, so that no other hook's result takes its place.
     results = {hook: run.results.get(hook) for hook in run.names} if run and not run.failure else {}
     prepared = {hook: result or "" for hook, result in results.items() if result != ""}
     return Departure(name, machine.node, ",".join(machine.addresses), machine.version, prepared)
 
 
-def with_pending_hooks(look: Look, record: Replacement) -> Replacement:
+def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
     """Return the record with its pending `afterMachine` hooks updated.
 
     The hooks' input values are kept from the time of the permit until the hooks have succeeded for that Machine.
     """
-    if not hooks_of(look.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
+    if not hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
         return replace(record, permitted=None, pending=())
-    stored = next((each for each in gate_of(look.snapshot).records.replacements if each.name == record.name), None)
+    stored = next((each for each in gate_of(poll.snapshot).records.replacements if each.name == record.name), None)
     pending, permitted = (stored.pending, stored.permitted) if stored else ((), None)
-    name = _just_departed(look, record, stored)
+    name = _just_departed(poll, record, stored)
     if name and all(each.machine != name for each in pending):
-        pending += (permitted if permitted and permitted.machine == name else departure_of(look, name),)
-    left = tuple(each for each in pending if not _has_succeeded(look, each.machine, Phase.AFTER_MACHINE))
+        pending += (permitted if permitted and permitted.machine == name else departure_of(poll, name),)
+    left = tuple(each for each in pending if not _has_succeeded(poll, each.machine, Phase.AFTER_MACHINE))
     restarted = pending and not left and record.available_at  # the soak time and the checks follow the hooks
     return replace(
         record,
-        permitted=_permitted(look, record, permitted),
+        permitted=_permitted(poll, record, permitted),
         pending=left,
-        available_at=look.snapshot.server_time if restarted else record.available_at,
+        available_at=poll.snapshot.server_time if restarted else record.available_at,
     )
 
 
-def _just_departed(look: Look, record: Replacement, stored: Replacement | None) -> str:
+def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:
     """Return the name of the Machine that has just departed and needs `afterMachine` hooks. Empty if there is none.
 
     A successor that was never Ready leaves nothing to clean up, so it adds no hooks. One that disappeared between polls
@@ -137,28 +137,28 @@ def _just_departed(look: Look, record: Replacement, stored: Replacement | None) 
     """
     if stored and stored.departed_at:
         is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
-        unseen = stored.permitted is None and _machine(look, record.departed) is None
+        unseen = stored.permitted is None and _machine(poll, record.departed) is None
         if is_same or not (stored.was_ready or unseen):
             return ""
     return record.departed or (record.successor if record.in_place else "")
 
 
-def _permitted(look: Look, record: Replacement, stored: Departure | None) -> Departure | None:
+def _permitted(poll: Poll, record: Replacement, stored: Departure | None) -> Departure | None:
     """Return the hook input for the record's Machine that is expected to depart, or None if there is none.
 
     Stored hook results are kept, because a revoked permit can still be used after its round has ended.
     """
-    pool = next((pool for pool in look.snapshot.pools if key_of(pool) == record.pool), None)
+    pool = next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
     name = record.successor if record.departed_at else record.name
-    if pool is None or not _is_expected(look, pool, name):
+    if pool is None or not _is_expected(poll, pool, name):
         return None
-    now = departure_of(look, name)
+    now = departure_of(poll, name)
     return stored if stored and stored.machine == name and not now.prepared else now
 
 
-def _is_expected(look: Look, pool: Pool, name: str) -> bool:
-    return any(machine.name == name for machine in expected_to_go(look, pool))
+def _is_expected(poll: Poll, pool: Pool, name: str) -> bool:
+    return any(machine.name == name for machine in expected_to_go(poll, pool))
 
 
-def _machine(look: Look, name: str) -> Machine | None:
-    return next((machine for machine in look.snapshot.machines if machine.name == name), None)
+def _machine(poll: Poll, name: str) -> Machine | None:
+    return next((machine for machine in poll.snapshot.machines if machine.name == name), None)

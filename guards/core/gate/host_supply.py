@@ -12,8 +12,8 @@ from guards.core.hosts import Claim, Host, HostState, Inventory, Problem
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.outcomes import Outcome, Status
 from guards.core.wording import few
-from guards.preconditions import is_waived
-from guards.rules import RuleId
+from guards.shared.preconditions import is_waived
+from guards.shared.rules import RuleId
 
 _SHORTAGE = "too few other hosts are free"
 

@@ -6,8 +6,8 @@ Sources: `selectMachineForScaleDown` in the Talos provider, and machineset_delet
 import math
 from collections.abc import Collection, Iterable
 
-from guards.core.look import Look
 from guards.core.model import Machine, Pool, Snapshot
+from guards.core.poll import Poll
 from guards.parameters import Scope
 
 MARKED, UPDATING, UNHEALTHY, HEALTHY = 80.0, 75.0, 50.0, 20.0
@@ -18,11 +18,11 @@ MARGIN = 1e-9
 """The tolerance within which two deletion priorities count as equal: the controller computes them at another time."""
 
 
-def pools_in_order(look: Look) -> list[Pool]:
+def pools_in_order(poll: Poll) -> list[Pool]:
     """Return the pools in rollout order: the control plane, those listed in `workerOrder`, then the rest by name."""
-    named = look.parameters.worker_order
+    named = poll.parameters.worker_order
     return sorted(
-        look.snapshot.pools,
+        poll.snapshot.pools,
         key=lambda p: (p.scope is Scope.WORKERS, named.index(p.name) if p.name in named else len(named), p.name),
     )
 

@@ -14,9 +14,9 @@ from guards.core.gate.records import open_replacements
 from guards.core.gate.removals import Removal, removals
 from guards.core.gate.versions import awaits_version
 from guards.core.gate.waits import waits
-from guards.core.look import Look, is_ready
 from guards.core.model import Pool
 from guards.core.permits import Permit
+from guards.core.poll import Poll, is_ready
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import names
 from guards.parameters import Scope
@@ -42,28 +42,28 @@ class Turn:
         return self.hold is not None and self.hold.rule in FINAL and not self.waits
 
 
-def plan(look: Look) -> tuple[Turn, ...]:
+def plan(poll: Poll) -> tuple[Turn, ...]:
     """Return the pools with pending removals in rollout order; none in watch mode."""
-    return look.once(_plan) if look.parameters.enforce else ()
+    return poll.once(_plan) if poll.parameters.enforce else ()
 
 
-def _plan(look: Look) -> tuple[Turn, ...]:
-    pending = [(pool, found) for pool in pools_in_order(look) if (found := removals(look, pool))]
-    claimed = {pool.uid: unavailable(look, pool) for pool in look.snapshot.pools}
-    claimed |= {pool.uid: max(1, claimed[pool.uid]) for pool, _ in pending if is_open(look.snapshot, pool)}
+def _plan(poll: Poll) -> tuple[Turn, ...]:
+    pending = [(pool, found) for pool in pools_in_order(poll) if (found := removals(poll, pool))]
+    claimed = {pool.uid: unavailable(poll, pool) for pool in poll.snapshot.pools}
+    claimed |= {pool.uid: max(1, claimed[pool.uid]) for pool, _ in pending if is_open(poll.snapshot, pool)}
     turns: dict[str, Turn] = {}
     # Unavailable machines are first in line.
     for pool, found in sorted(pending, key=lambda each: not any(removal.is_repair for removal in each[1])):
         earlier = tuple((turn.pool, removal) for turn in turns.values() for removal in turn.allowed)
-        turns[pool.uid] = _turn(look, pool, found, claimed, earlier)
+        turns[pool.uid] = _turn(poll, pool, found, claimed, earlier)
         # A later pool must not overtake this one while it is between two machines.
-        if pool not in look.parked and not awaits_version(look.snapshot, pool):
+        if pool not in poll.parked and not awaits_version(poll.snapshot, pool):
             claimed[pool.uid] = max(1, claimed[pool.uid])
     return tuple(turns[pool.uid] for pool, _ in pending)
 
 
 def _turn(
-    look: Look,
+    poll: Poll,
     pool: Pool,
     found: tuple[Removal, ...],
     claimed: dict[str, int],
@@ -73,14 +73,14 @@ def _turn(
     holds: list[Finding] = []
     deliberate: list[Wait] = []
     for removal in found:
-        hold = first_hold(Request(look, pool, removal, claimed, (*earlier, *((pool, each) for each in allowed))))
-        if hold and (causes := _causes_of(hold, look, pool, removal)):
-            final = next(precondition_holds(look, pool, removal), None)
+        hold = first_hold(Request(poll, pool, removal, claimed, (*earlier, *((pool, each) for each in allowed))))
+        if hold and (causes := _causes_of(hold, poll, pool, removal)):
+            final = next(precondition_holds(poll, pool, removal), None)
             holds += [final] if final else []
             deliberate += [] if final else causes
         elif hold:
             holds.append(hold)
-        elif its_waits := waits(look, pool, removal):
+        elif its_waits := waits(poll, pool, removal):
             deliberate += its_waits
         else:
             allowed.append(removal)
@@ -88,79 +88,79 @@ def _turn(
     return Turn(pool, found, tuple(allowed), next(iter(holds), None), tuple(deliberate))
 
 
-def _causes_of(hold: Finding, look: Look, pool: Pool, removal: Removal) -> list[Wait]:
+def _causes_of(hold: Finding, poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     """Return the failed preconditions that may be behind a hold while no machine is being replaced.
 
     A controller that lacks a template creates no MachineSet and updates no status, so such a hold never ends.
     """
-    if hold.rule not in ("order", "unknown") or _is_replacing(look):
+    if hold.rule not in ("order", "unknown") or _is_replacing(poll):
         return []
-    failed = (each for each in precondition_waits(look, pool, removal) if each.urgent)
+    failed = (each for each in precondition_waits(poll, pool, removal) if each.urgent)
     return [replace(each, pool=str(pool), before=str(removal)) for each in failed]
 
 
-def wanted(look: Look, step: Scope) -> tuple[Permit, ...]:
+def wanted(poll: Poll, step: Scope) -> tuple[Permit, ...]:
     """Return the permits that should exist while the run is in this step."""
     return tuple(
         removal.permit
-        for turn in plan(look)
+        for turn in plan(poll)
         for removal in turn.allowed
-        if removal.free or turn.pool.scope in look.up_to(step)
+        if removal.free or turn.pool.scope in poll.up_to(step)
     )
 
 
-def current_sets(look: Look, permits: Iterable[Permit]) -> dict[str, str]:
+def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
     """Return the MachineSet that must stay current for each MachineDeployment with one of these permits."""
     uids = {permit.uid for permit in permits}
-    pools = (pool for pool in look.snapshot.pools if any(each.uid in uids for each in pool.sets))
+    pools = (pool for pool in poll.snapshot.pools if any(each.uid in uids for each in pool.sets))
     return {pool.name: each.name for pool in pools for each in pool.sets if not each.outdated}
 
 
-def has_repairs(look: Look) -> bool:
+def has_repairs(poll: Poll) -> bool:
     """Return whether the run has work despite an exhausted budget.
 
     That is a free removal, a due hook, or an outdated machine that is not Ready.
     """
-    turns = [turn for turn in plan(look) if look.parameters.covers(turn.pool.scope)]
-    machines = (machine for turn in turns for machine in look.snapshot.machines_in(turn.pool))
+    turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
+    machines = (machine for turn in turns for machine in poll.snapshot.machines_in(turn.pool))
     free = any(removal.free for turn in turns for removal in turn.removals)
-    return free or _has_due_hooks(look) or any(m.outdated and not is_ready(m) for m in living(machines))
+    return free or _has_due_hooks(poll) or any(m.outdated and not is_ready(m) for m in living(machines))
 
 
-def has_work(look: Look) -> bool:
+def has_work(poll: Poll) -> bool:
     """Return whether there is a permit to grant or a hook to run, even if no machine is outdated."""
-    return _has_due_hooks(look) or any(look.parameters.covers(turn.pool.scope) for turn in plan(look))
+    return _has_due_hooks(poll) or any(poll.parameters.covers(turn.pool.scope) for turn in plan(poll))
 
 
-def _has_due_hooks(look: Look) -> bool:
+def _has_due_hooks(poll: Poll) -> bool:
     """Return whether any `afterMachine` hook is due. A successor's readiness gate may be waiting for it."""
-    return any(is_due(look, record) for record in open_replacements(look))
+    return any(is_due(poll, record) for record in open_replacements(poll))
 
 
-def dead_end(look: Look, step: Scope = Scope.WORKERS) -> Finding | None:
+def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
     """Return why the run cannot finish this step however long it waits; None if it can."""
-    if not look.parameters.enforce or wanted(look, step):
+    if not poll.parameters.enforce or wanted(poll, step):
         return None
-    first = next((t for t in plan(look) if t.pool.scope in look.up_to(step) and t.pool not in look.parked), None)
-    if first and first.hold and first.final and not (first.hold.rule == "hold" and _is_replacing(look)):
+    first = next((t for t in plan(poll) if t.pool.scope in poll.up_to(step) and t.pool not in poll.parked), None)
+    if first and first.hold and first.final and not (first.hold.rule == "hold" and _is_replacing(poll)):
         return replace(first.hold, subject=str(first.pool))
-    if any(blocked_replicas(look, pool) for pool in look.pools):
-        return next(needs_control_plane_run(look), None)
-    return None if first else next(_repairs_of_another_run(look), None)
+    if any(blocked_replicas(poll, pool) for pool in poll.pools):
+        return next(needs_control_plane_run(poll), None)
+    return None if first else next(_repairs_of_another_run(poll), None)
 
 
-def _repairs_of_another_run(look: Look) -> Iterator[Finding]:
+def _repairs_of_another_run(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each pool outside the run's scope whose successor must itself be replaced.
 
     Such a replacement cannot close, because this run cannot grant the permit.
     """
-    successors = {each.successor for each in open_replacements(look)}
-    for turn in plan(look):
+    successors = {each.successor for each in open_replacements(poll)}
+    for turn in plan(poll):
         stuck = [m for removal in turn.removals if removal.is_repair for m in removal.machines if m.name in successors]
-        if stuck and not look.parameters.covers(turn.pool.scope):
-            submit = commands.cli(look, "submit", "--scope all")
+        if stuck and not poll.parameters.covers(turn.pool.scope):
+            submit = commands.cli(poll, "submit", "--scope all")
             yield Finding("new-run", f"{names(stuck)} must be replaced again; next: {submit}", str(turn.pool))
 
 
-def _is_replacing(look: Look) -> bool:
-    return any(unavailable(look, pool) > blocked_replicas(look, pool) for pool in look.pools)
+def _is_replacing(poll: Poll) -> bool:
+    return any(unavailable(poll, pool) > blocked_replicas(poll, pool) for pool in poll.pools)

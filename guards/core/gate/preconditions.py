@@ -6,12 +6,12 @@ from dataclasses import replace
 from guards.core.gate.order import living
 from guards.core.gate.removals import Loss, Removal
 from guards.core.gate.upgrade_path import version_outcomes
-from guards.core.look import Look, is_paused
 from guards.core.model import Pool, Snapshot
 from guards.core.outcomes import Outcome, Status
+from guards.core.poll import Poll, is_paused
 from guards.core.verdict import Finding, Wait
-from guards.preconditions import Probe, is_waived, parse_probes
-from guards.rules import PRECONDITIONS, RuleId
+from guards.shared.preconditions import Probe, is_waived, parse_probes
+from guards.shared.rules import PRECONDITIONS, RuleId
 
 NEEDS_COMMIT = frozenset({"minor-skip", "downgrade", "kubelet-skew", "version-skew", "talos-config"})
 """The precondition failures that only a new spec can fix. They end the run, which waits for all other failures."""
@@ -34,31 +34,31 @@ def pools_to_replace(snapshot: Snapshot) -> list[Pool]:
     return [pool for pool in snapshot.pools if pool.replicas and not pool.exempt and has_old_machines(pool)]
 
 
-def outcomes(look: Look) -> tuple[Outcome, ...]:
+def outcomes(poll: Poll) -> tuple[Outcome, ...]:
     """Return every precondition of the run's pools that has not passed, including waived and skipped ones."""
-    return look.once(_outcomes)
+    return poll.once(_outcomes)
 
 
-def _outcomes(look: Look) -> tuple[Outcome, ...]:
-    snapshot, probed = look.snapshot, look.snapshot.probed.outcomes
-    pools = [pool for pool in pools_to_replace(snapshot) if pool in look.pools and not is_paused(pool)]
+def _outcomes(poll: Poll) -> tuple[Outcome, ...]:
+    snapshot, probed = poll.snapshot, poll.snapshot.probed.outcomes
+    pools = [pool for pool in pools_to_replace(snapshot) if pool in poll.pools and not is_paused(pool)]
     found = [each for pool in pools for each in version_outcomes(snapshot, pool)]
     found += [each for pool in pools for group in probed.values() for each in group if each.pool == str(pool)]
-    for probe in parse_probes(look.parameters.preconditions):
-        if probe not in probed and look.parameters.enforce and not look.memory.observes:
+    for probe in parse_probes(poll.parameters.preconditions):
+        if probe not in probed and poll.parameters.enforce and not poll.memory.observes:
             text = f"preconditions.{probe} has not been evaluated"
             found += [Outcome(RULES_OF[probe][0], Status.UNKNOWN, str(pool), pool.name, text) for pool in pools]
     return tuple(found)
 
 
-def unmet(look: Look) -> list[Outcome]:
+def unmet(poll: Poll) -> list[Outcome]:
     """Return the preconditions that withhold permits, failures first."""
-    found = (each for each in outcomes(look) if each.status is not Status.SKIPPED and not _waived(look, each))
+    found = (each for each in outcomes(poll) if each.status is not Status.SKIPPED and not _waived(poll, each))
     return sorted(found, key=lambda each: each.status is not Status.FAILED)
 
 
-def _waived(look: Look, outcome: Outcome) -> bool:
-    return is_waived(look.parameters.waive, outcome.rule, outcome.name)
+def _waived(poll: Poll, outcome: Outcome) -> bool:
+    return is_waived(poll.parameters.waive, outcome.rule, outcome.name)
 
 
 def finding(outcome: Outcome) -> Finding:
@@ -68,39 +68,39 @@ def finding(outcome: Outcome) -> Finding:
     return Finding(outcome.rule, f"{lead}{outcome.text}; {waiver}", outcome.pool)
 
 
-def reasons_not_to_start(look: Look) -> list[Finding]:
+def reasons_not_to_start(poll: Poll) -> list[Finding]:
     """Return a finding for each failed precondition that is not waived."""
-    return [finding(each) for each in unmet(look) if each.status is Status.FAILED]
+    return [finding(each) for each in unmet(poll) if each.status is Status.FAILED]
 
 
-def needing_a_commit(look: Look) -> Iterator[Finding]:
+def needing_a_commit(poll: Poll) -> Iterator[Finding]:
     """Yield the precondition failures that need a new commit and therefore end the run."""
-    return (each for each in reasons_not_to_start(look) if each.rule in NEEDS_COMMIT)
+    return (each for each in reasons_not_to_start(poll) if each.rule in NEEDS_COMMIT)
 
 
-def not_checked(look: Look) -> Iterator[Finding]:
+def not_checked(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each waived or skipped precondition. These have not passed, but hold no permit."""
-    for each in outcomes(look):
-        if _waived(look, each):
+    for each in outcomes(poll):
+        if _waived(poll, each):
             yield Finding(each.rule, f"waived: {each.text}", each.pool)
         elif each.status is Status.SKIPPED:
             yield Finding(each.rule, f"not checked: {each.text}", each.pool)
 
 
-def disabled_probes(look: Look) -> list[Probe]:
+def disabled_probes(poll: Poll) -> list[Probe]:
     """Return the probes that are neither enabled nor evaluated."""
-    known = {*parse_probes(look.parameters.preconditions), *look.snapshot.probed.outcomes}
+    known = {*parse_probes(poll.parameters.preconditions), *poll.snapshot.probed.outcomes}
     return [probe for probe in Probe if probe not in known]
 
 
-def _holding(look: Look, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome, str]]:
+def _holding(poll: Poll, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome, str]]:
     """Yield each unmet precondition that holds this removal, with its message.
 
     Any of them holds every machine whose Node works. A broken one waits only for what would keep its own successor from
     starting, and one that never served may go whatever its host reports, so that a revert can recover.
     """
     going = {machine.name for machine in removal.machines} if removal.loss is not Loss.NOTHING else set()
-    for each in unmet(look):
+    for each in unmet(poll):
         own = each.pool == str(pool)
         if removal.loss > Loss.BROKEN or (removal.machines and _concerns(each, pool, going)):
             yield each, finding(each).text if own else f"{each.pool}: {finding(each).text}"
@@ -110,21 +110,21 @@ def _concerns(outcome: Outcome, pool: Pool, machines: Collection[str]) -> bool:
     return outcome.pool == str(pool) and (not outcome.machine or outcome.machine in machines)
 
 
-def against_a_successor(look: Look, pool: Pool, machine: str) -> list[Finding]:
+def against_a_successor(poll: Poll, pool: Pool, machine: str) -> list[Finding]:
     """Return the unmet preconditions that may keep the successor of this machine from starting."""
-    return [finding(each) for each in unmet(look) if _concerns(each, pool, [machine])]
+    return [finding(each) for each in unmet(poll) if _concerns(each, pool, [machine])]
 
 
-def precondition_holds(look: Look, pool: Pool, removal: Removal) -> Iterator[Finding]:
+def precondition_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield the precondition failures that hold this removal until a new commit fixes them."""
-    for each, text in _holding(look, pool, removal):
+    for each, text in _holding(poll, pool, removal):
         if each.status is Status.FAILED and each.rule in NEEDS_COMMIT:
             yield Finding(each.rule, text)
 
 
-def precondition_waits(look: Look, pool: Pool, removal: Removal) -> Iterator[Wait]:
+def precondition_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a wait for each unmet precondition. A failed one is marked urgent, so that it pages immediately."""
-    for each, text in _holding(look, pool, removal):
+    for each, text in _holding(poll, pool, removal):
         wait = Wait(each.rule, text, key=f"{each.rule}/{each.name}")
         yield replace(wait, urgent=each.status is Status.FAILED)
 
@@ -133,6 +133,6 @@ def is_precondition(wait: Wait) -> bool:
     return wait.rule in PRECONDITIONS
 
 
-def are_current(look: Look) -> bool:
+def are_current(poll: Poll) -> bool:
     """Return whether the enabled probes were evaluated for the current poll, which a permit requires."""
-    return not look.parameters.preconditions or look.snapshot.probed.at == look.now
+    return not poll.parameters.preconditions or poll.snapshot.probed.at == poll.now

@@ -4,49 +4,49 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.canary import parse_canary
 from guards.core.gate.checks import check_wait, checks_of, is_failing, longest_stable_for
 from guards.core.gate.health import changed_at
 from guards.core.gate.hooks import after_hooks, has_machine_hooks, is_due, with_pending_hooks
 from guards.core.gate.roster import key_of
 from guards.core.gate.tracking import tracked
 from guards.core.gate.versions import waits_for_control_plane
-from guards.core.look import Look, age
 from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, age
 from guards.core.replacements import Records, Replacement
 from guards.core.verdict import Wait
-from guards.durations import format_duration
 from guards.parameters import Scope
+from guards.shared.canary import parse_canary
+from guards.shared.durations import format_duration
 
 
-def records(look: Look) -> Records:
+def records(poll: Poll) -> Records:
     """Return the records to store in the RolloutPermit: the machine roster and the replacements that are still open."""
-    return look.once(_records)
+    return poll.once(_records)
 
 
-def open_replacements(look: Look) -> tuple[Replacement, ...]:
+def open_replacements(poll: Poll) -> tuple[Replacement, ...]:
     """Return the open replacements, oldest first; none in watch mode."""
-    return records(look).replacements
+    return records(poll).replacements
 
 
-def _records(look: Look) -> Records:
-    current = (with_pending_hooks(look, each) for each in tracked(look).replacements)
-    found = ((each, _waiting_for(look, each)) for each in current)
+def _records(poll: Poll) -> Records:
+    current = (with_pending_hooks(poll, each) for each in tracked(poll).replacements)
+    found = ((each, _waiting_for(poll, each)) for each in current)
     still_open = (replace(each, waiting_for=what) for each, what in found if what)
-    return replace(tracked(look), replacements=tuple(sorted(still_open, key=lambda r: (r.opened_at, r.name))))
+    return replace(tracked(poll), replacements=tuple(sorted(still_open, key=lambda r: (r.opened_at, r.name))))
 
 
-def _waiting_for(look: Look, record: Replacement) -> str:
+def _waiting_for(poll: Poll, record: Replacement) -> str:
     """Return what keeps the record open; empty if nothing does."""
     if record.departed_at is None:
         return f"the controller to start removing {record.name}"
     if record.gone_at is None:
         return f"the deletion of {record.departed}"
-    if awaits_control_plane(look, record):
+    if awaits_control_plane(poll, record):
         return "the control plane's new version, before which Cluster API creates no worker"
-    if record.available_at is None and not is_due(look, record):
+    if record.available_at is None and not is_due(poll, record):
         return f"{record.successor} to become available" if record.successor else "a new Machine"
-    return ", ".join(map(_subject, closing_waits_of(look, record)))
+    return ", ".join(map(_subject, closing_waits_of(poll, record)))
 
 
 def _subject(wait: Wait) -> str:
@@ -58,63 +58,63 @@ def _subject(wait: Wait) -> str:
     return f"{name} (failing)" if is_failing(wait) else name
 
 
-def closing_waits_of(look: Look, record: Replacement) -> Iterator[Wait]:
+def closing_waits_of(poll: Poll, record: Replacement) -> Iterator[Wait]:
     """Yield the waits before a record can close: due hooks first, then an available successor's
     soak time and checks.
     """
     if record.pending:
-        yield from after_hooks(look, record) if record.available_at or is_due(look, record) else ()
+        yield from after_hooks(poll, record) if record.available_at or is_due(poll, record) else ()
     elif record.available_at is not None:
-        yield from soak_of(look, record)
-        checks = checks_of(look, [record.pool])
-        yield from filter(None, (check_wait(look, check, record.available_at, record.name) for check in checks))
+        yield from soak_of(poll, record)
+        checks = checks_of(poll, [record.pool])
+        yield from filter(None, (check_wait(poll, check, record.available_at, record.name) for check in checks))
 
 
-def soak_of(look: Look, record: Replacement) -> Iterator[Wait]:
+def soak_of(poll: Poll, record: Replacement) -> Iterator[Wait]:
     """Yield a wait for the remainder of the successor's soak time, if any."""
-    time, since = soak_time(look, record.pool), record.available_at
-    if since and not record.scale_down and (soaked := age(since, look)) < time:
+    time, since = soak_time(poll, record.pool), record.available_at
+    if since and not record.scale_down and (soaked := age(since, poll)) < time:
         seen = f"{record.successor} became available at {since:%H:%M:%S} UTC"
-        until = look.snapshot.server_time + time - soaked
-        yield Wait("soak", f"{pool_of(look, record) or record.pool} soaks for {format_duration(time)}", seen, until)
+        until = poll.snapshot.server_time + time - soaked
+        yield Wait("soak", f"{pool_of(poll, record) or record.pool} soaks for {format_duration(time)}", seen, until)
 
 
-def soak_time(look: Look, key: str) -> timedelta:
+def soak_time(poll: Poll, key: str) -> timedelta:
     """Return the soak time of the pool with this key."""
-    known = parse_canary(look.parameters.canary)
+    known = parse_canary(poll.parameters.canary)
     settings = known.get(key) or known.get("")
     return settings.soak if settings else timedelta(0)
 
 
-def has_overrun(look: Look, record: Replacement) -> bool:
+def has_overrun(poll: Poll, record: Replacement) -> bool:
     """Return whether the record should have closed by now, had its successor stayed available."""
-    successor = next((m for m in look.snapshot.machines_of(record.scope) if m.name == record.successor), None)
-    if successor is None or not record.was_ready or (pool := pool_of(look, record)) is None:
+    successor = next((m for m in poll.snapshot.machines_of(record.scope) if m.name == record.successor), None)
+    if successor is None or not record.was_ready or (pool := pool_of(poll, record)) is None:
         return False
-    waits = pool.min_ready + max(soak_time(look, record.pool), longest_stable_for(look, pool))
-    return age(changed_at(successor), look) > look.progress_timeout(record.scope) + waits
+    waits = pool.min_ready + max(soak_time(poll, record.pool), longest_stable_for(poll, pool))
+    return age(changed_at(successor), poll) > poll.progress_timeout(record.scope) + waits
 
 
-def is_guarded(look: Look, key: str) -> bool:
+def is_guarded(poll: Poll, key: str) -> bool:
     """Return whether a soak time, a check or a hook for each machine applies to the pool with this key."""
-    return bool(soak_time(look, key) or checks_of(look, [key])) or has_machine_hooks(look, key)
+    return bool(soak_time(poll, key) or checks_of(poll, [key])) or has_machine_hooks(poll, key)
 
 
-def pool_of(look: Look, record: Replacement) -> Pool | None:
+def pool_of(poll: Poll, record: Replacement) -> Pool | None:
     """Return the record's pool; None if it was deleted or is of an unsupported kind."""
-    return next((pool for pool in look.snapshot.pools if key_of(pool) == record.pool), None)
+    return next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
 
 
-def awaits_control_plane(look: Look, record: Replacement) -> bool:
+def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
     """Return whether the replica gets no working machine until the control plane has its new version."""
-    if record.gone_at is None or record.scale_down or (pool := pool_of(look, record)) is None:
+    if record.gone_at is None or record.scale_down or (pool := pool_of(poll, record)) is None:
         return False
-    outdated = any(m.name == record.successor and m.outdated for m in look.snapshot.machines_in(pool))
+    outdated = any(m.name == record.successor and m.outdated for m in poll.snapshot.machines_in(pool))
     vacant = not record.successor or (outdated and not record.was_ready)
-    return vacant and waits_for_control_plane(look.snapshot, pool)
+    return vacant and waits_for_control_plane(poll.snapshot, pool)
 
 
-def other_replacements(look: Look, machines: Collection[Machine], *, broken: bool = False) -> list[Replacement]:
+def other_replacements(poll: Poll, machines: Collection[Machine], *, broken: bool = False) -> list[Replacement]:
     """Return the open replacements that count against the removal of these machines, which belong to one pool.
 
     A record does not hold its own permit, nor the removal of its own unavailable successor.
@@ -123,10 +123,10 @@ def other_replacements(look: Look, machines: Collection[Machine], *, broken: boo
     control_plane = any(machine.scope is Scope.CONTROL_PLANE for machine in machines)
 
     def counts(record: Replacement) -> bool:
-        if control_plane and record.scope is Scope.WORKERS and (broken or awaits_control_plane(look, record)):
+        if control_plane and record.scope is Scope.WORKERS and (broken or awaits_control_plane(poll, record)):
             return False
         if record.departed_at is None:
             return record.name not in going
         return record.successor not in going or record.available_at is not None
 
-    return list(filter(counts, open_replacements(look)))
+    return list(filter(counts, open_replacements(poll)))

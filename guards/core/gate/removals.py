@@ -8,9 +8,9 @@ from guards.core.gate.accounting import members, remaining
 from guards.core.gate.health import is_broken, is_degraded, is_down, never_had_a_node
 from guards.core.gate.order import by_priority, certainly_first, living
 from guards.core.gate.tracking import never_ready
-from guards.core.look import Look
 from guards.core.model import Machine, MachineSet, Pool, Ready
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
+from guards.core.poll import Poll
 from guards.core.wording import names
 from guards.parameters import Scope
 
@@ -50,30 +50,30 @@ class Removal:
         return names(self.machines) if self.machines else f"an unfilled replica of MachineSet {self.permit.name}"
 
 
-def removals(look: Look, pool: Pool) -> tuple[Removal, ...]:
+def removals(poll: Poll, pool: Pool) -> tuple[Removal, ...]:
     """Return the pool's next removals, whether or not they are safe now. At most one of them reduces availability."""
-    return tuple(_control_plane(look, pool) if pool.scope is Scope.CONTROL_PLANE else _workers(look, pool))
+    return tuple(_control_plane(poll, pool) if pool.scope is Scope.CONTROL_PLANE else _workers(poll, pool))
 
 
-def loss_of(look: Look, machine: Machine) -> Loss:
+def loss_of(poll: Poll, machine: Machine) -> Loss:
     """Classify the impact of removing one machine. One that may only be rebooting is HEALTHY: it still holds data."""
-    if not is_down(machine, look):
+    if not is_down(machine, poll):
         return Loss.HEALTHY
-    if never_had_a_node(machine) or machine.name in never_ready(look):
+    if never_had_a_node(machine) or machine.name in never_ready(poll):
         return Loss.NOTHING
-    return Loss.BROKEN if is_broken(machine, look) else Loss.DEGRADED if is_degraded(machine, look) else Loss.HEALTHY
+    return Loss.BROKEN if is_broken(machine, poll) else Loss.DEGRADED if is_degraded(machine, poll) else Loss.HEALTHY
 
 
-def _control_plane(look: Look, pool: Pool) -> Iterator[Removal]:
-    machines = [m for m in living(look.snapshot.machines_in(pool)) if not m.leaving]
+def _control_plane(poll: Poll, pool: Pool) -> Iterator[Removal]:
+    machines = [m for m in living(poll.snapshot.machines_in(pool)) if not m.leaving]
     surplus = len(machines) > pool.replicas
     if surplus or any(m.outdated for m in machines):
-        first = by_priority(look.snapshot, pool, machines)[0]
-        loss = min(loss_of(look, first), Loss.SURPLUS if surplus else Loss.HEALTHY)
+        first = by_priority(poll.snapshot, pool, machines)[0]
+        loss = min(loss_of(poll, first), Loss.SURPLUS if surplus else Loss.HEALTHY)
         yield Removal(Permit(MACHINE, first.name, first.uid), (first,), loss)
 
 
-def _workers(look: Look, pool: Pool) -> Iterator[Removal]:
+def _workers(poll: Poll, pool: Pool) -> Iterator[Removal]:
     """Yield the next removals of a MachineDeployment.
 
     Cluster API removes unavailable replicas from every old MachineSet, and available ones only from the oldest.
@@ -82,30 +82,30 @@ def _workers(look: Look, pool: Pool) -> Iterator[Removal]:
     if not old:
         return
     # The controller removes the surplus and the rollout's one machine in a single write.
-    spare = max(0, remaining(look, pool) - pool.replicas + 1)
-    found = [removal for each in old if (removal := _shrink(look, pool, each, spare if each is old[0] else 0))]
-    yield from found or [_removal(look, pool, old[0], old[0].replicas - 1, Loss.HEALTHY)]
+    spare = max(0, remaining(poll, pool) - pool.replicas + 1)
+    found = [removal for each in old if (removal := _shrink(poll, pool, each, spare if each is old[0] else 0))]
+    yield from found or [_removal(poll, pool, old[0], old[0].replicas - 1, Loss.HEALTHY)]
 
 
-def _shrink(look: Look, pool: Pool, machine_set: MachineSet, spare: int) -> Removal | None:
-    machines = living(members(look.snapshot, pool, machine_set))
-    down = {m.uid for m in machines if loss_of(look, m) is not Loss.HEALTHY}
-    first = certainly_first(look.snapshot, pool, machines, down)
+def _shrink(poll: Poll, pool: Pool, machine_set: MachineSet, spare: int) -> Removal | None:
+    machines = living(members(poll.snapshot, pool, machine_set))
+    down = {m.uid for m in machines if loss_of(poll, m) is not Loss.HEALTHY}
+    first = certainly_first(poll.snapshot, pool, machines, down)
     kept = len(machines) - first
     most = 1 + max(0, sum(each.replicas for each in pool.sets) - pool.replicas)  # the most that one write can remove
     floor = max(0, kept - spare, machine_set.replicas - most)
     if floor >= machine_set.replicas:
         return None
     if spare and kept >= spare:
-        return _removal(look, pool, machine_set, floor, Loss.HEALTHY)
+        return _removal(poll, pool, machine_set, floor, Loss.HEALTHY)
     # Unavailable machines can tie in the deletion order, so any of them may be the one that goes.
-    at_risk = by_priority(look.snapshot, pool, machines)[: max(first, len(machines) - floor)]
-    loss = max(loss_of(look, m) for m in at_risk) if len(machines) > floor else Loss.NOTHING
-    return _removal(look, pool, machine_set, floor, min(loss, Loss.SURPLUS))
+    at_risk = by_priority(poll.snapshot, pool, machines)[: max(first, len(machines) - floor)]
+    loss = max(loss_of(poll, m) for m in at_risk) if len(machines) > floor else Loss.NOTHING
+    return _removal(poll, pool, machine_set, floor, min(loss, Loss.SURPLUS))
 
 
-def _removal(look: Look, pool: Pool, machine_set: MachineSet, floor: int, loss: Loss) -> Removal:
-    machines = by_priority(look.snapshot, pool, living(members(look.snapshot, pool, machine_set)))
+def _removal(poll: Poll, pool: Pool, machine_set: MachineSet, floor: int, loss: Loss) -> Removal:
+    machines = by_priority(poll.snapshot, pool, living(members(poll.snapshot, pool, machine_set)))
     going = machines[max(0, len(machines) - machine_set.replicas) : max(0, len(machines) - floor)]
     # The set's status may still count a machine that has just left or failed, and would reach that value again later.
     ready = machine_set.ready and min(machine_set.ready, sum(m.ready is Ready.TRUE for m in machines))

@@ -9,9 +9,9 @@ from guards.core.gate.accounting import is_open, remaining
 from guards.core.gate.health import available_since, changed_at
 from guards.core.gate.order import living
 from guards.core.gate.versions import waits_for_control_plane
-from guards.core.look import Look, is_ready
-from guards.core.memory import Memory
 from guards.core.model import Pool
+from guards.core.poll import Poll, is_ready
+from guards.core.run_state import RunState
 from guards.parameters import required_of
 
 KEPT = 3
@@ -27,14 +27,14 @@ class Estimate:
     measured: bool = False
 
 
-def estimate(look: Look, pool: Pool) -> Estimate:
+def estimate(poll: Poll, pool: Pool) -> Estimate:
     """Return the slowest of the pool's last replacements, or the best guess if none was measured."""
-    if measured := look.memory.replacement_times.get(str(pool)):
+    if measured := poll.memory.replacement_times.get(str(pool)):
         return Estimate(max(measured), "the slowest of its last replacements", measured=True)
-    ready = (m for m in look.snapshot.machines_in(pool) if is_ready(m))
+    ready = (m for m in poll.snapshot.machines_in(pool) if is_ready(m))
     if seconds := median_seconds(m.ready_since - m.created_at for m in ready if m.ready_since):
         return Estimate(timedelta(seconds=round(2 * seconds)), "twice the time that its machines took to start")
-    return Estimate(look.progress_timeout(pool.scope), "its progress timeout, for lack of a history")
+    return Estimate(poll.progress_timeout(pool.scope), "its progress timeout, for lack of a history")
 
 
 def median_seconds(durations: Iterable[timedelta]) -> float | None:
@@ -43,32 +43,32 @@ def median_seconds(durations: Iterable[timedelta]) -> float | None:
     return median(seconds) if seconds else None
 
 
-def note_replacement_times(look: Look) -> Memory:
+def note_replacement_times(poll: Poll) -> RunState:
     """Update the measured replacement times in the run state, excluding time spent waiting for another pool."""
-    memory, snapshot = look.memory, look.snapshot
-    if not look.parameters.enforce:
+    memory, snapshot = poll.memory, poll.snapshot
+    if not poll.parameters.enforce:
         return memory
     running: dict[str, datetime] = {}
     times = {str(p): memory.replacement_times[str(p)] for p in snapshot.pools if str(p) in memory.replacement_times}
-    for pool in look.pools:
-        since = memory.replacing_since.get(pool.uid) or _departure(look, pool)
+    for pool in poll.pools:
+        since = memory.replacing_since.get(pool.uid) or _departure(poll, pool)
         if since is None or is_open(snapshot, pool) or waits_for_control_plane(snapshot, pool):
             continue
-        if remaining(look, pool) < pool.replicas:
+        if remaining(poll, pool) < pool.replicas:
             running[pool.uid] = since
-        elif (ended := _arrival(look, pool, since)) and ended > since:
+        elif (ended := _arrival(poll, pool, since)) and ended > since:
             took = timedelta(seconds=round((ended - since).total_seconds()))
             times[str(pool)] = (*times.get(str(pool), ()), took)[-KEPT:]
     return replace(memory, replacing_since=running, replacement_times=times)
 
 
-def _departure(look: Look, pool: Pool) -> datetime | None:
-    going = (m for m in look.snapshot.machines_in(pool) if m.deleting_since or m.leaving or m.updating)
-    return min((m.deleting_since or look.snapshot.server_time for m in going), default=None)
+def _departure(poll: Poll, pool: Pool) -> datetime | None:
+    going = (m for m in poll.snapshot.machines_in(pool) if m.deleting_since or m.leaving or m.updating)
+    return min((m.deleting_since or poll.snapshot.server_time for m in going), default=None)
 
 
-def _arrival(look: Look, pool: Pool, since: datetime) -> datetime | None:
-    successors = [m for m in living(look.snapshot.machines_in(pool)) if changed_at(m) >= since.replace(microsecond=0)]
-    if successors and required_of(look.parameters.required_conditions, pool.scope):
-        return look.snapshot.server_time  # the time at which the last condition was met is unknown
+def _arrival(poll: Poll, pool: Pool, since: datetime) -> datetime | None:
+    successors = [m for m in living(poll.snapshot.machines_in(pool)) if changed_at(m) >= since.replace(microsecond=0)]
+    if successors and required_of(poll.parameters.required_conditions, pool.scope):
+        return poll.snapshot.server_time  # the time at which the last condition was met is unknown
     return max((available_since(machine, pool) for machine in successors), default=None)

@@ -2,8 +2,8 @@
 
 from datetime import timedelta
 
-from guards.core.look import Look
 from guards.core.model import Pool
+from guards.core.poll import Poll
 from guards.parameters import Scope
 
 DEFAULT_SYNC_PERIOD = timedelta(minutes=10)
@@ -23,17 +23,17 @@ def backs_off(pool: Pool) -> bool:
     return not (pool.scope is Scope.CONTROL_PLANE and pool.provider == "talos")
 
 
-def back_off(look: Look, pool: Pool) -> timedelta:
+def back_off(poll: Poll, pool: Pool) -> timedelta:
     """Return how long to expect a pool's first permit to stay unused after a long hold."""
-    return min(_sync_period(look, pool) or DEFAULT_SYNC_PERIOD, LONGEST_BACK_OFF) if backs_off(pool) else timedelta(0)
+    return min(_sync_period(poll, pool) or DEFAULT_SYNC_PERIOD, LONGEST_BACK_OFF) if backs_off(pool) else timedelta(0)
 
 
-def longest_delay(look: Look, pool: Pool) -> timedelta:
+def longest_delay(poll: Poll, pool: Pool) -> timedelta:
     """Return the time after which back-off no longer explains an unused permit."""
-    return min((_sync_period(look, pool) or LONGEST_BACK_OFF) * JITTER + RECONCILE, LONGEST_BACK_OFF)
+    return min((_sync_period(poll, pool) or LONGEST_BACK_OFF) * JITTER + RECONCILE, LONGEST_BACK_OFF)
 
 
-def _sync_period(look: Look, pool: Pool) -> timedelta:
+def _sync_period(poll: Poll, pool: Pool) -> timedelta:
     """Return the sync period of the pool's controller, or zero if it is unknown."""
     covered = pool.scope is Scope.WORKERS or pool.provider in RESYNCING_PROVIDERS
-    return look.parameters.sync_period if covered else timedelta(0)
+    return poll.parameters.sync_period if covered else timedelta(0)

@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.canary import pool_key
 from guards.core.gate.accounting import gate_of
 from guards.core.gate.health import TOGETHER, changed_at, is_stable, never_had_a_node
 from guards.core.gate.order import pools_in_order
-from guards.core.look import Look, is_in_update, is_ready
 from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.replacements import Cause, Replacement
 from guards.parameters import Scope
+from guards.shared.canary import pool_key
 
 DEPARTING = "@departing"
 
@@ -39,16 +39,16 @@ def key_of(pool: Pool) -> str:
     return pool_key(pool.scope, pool.name)
 
 
-def groups(look: Look) -> Iterator[Group]:
+def groups(poll: Poll) -> Iterator[Group]:
     """Yield the live pools, and the deleted ones that still have machines on record."""
-    snapshot, stored = look.snapshot, gate_of(look.snapshot).records
+    snapshot, stored = poll.snapshot, gate_of(poll.snapshot).records
     live = [Group(key_of(p), p, snapshot.machines_in(p), 0 if p.deleting else p.replicas) for p in snapshot.pools]
     if not snapshot.pools_of(Scope.CONTROL_PLANE):
         machines, desired = snapshot.machines_of(Scope.CONTROL_PLANE), snapshot.cluster.control_plane_replicas
-        live.append(Group(Scope.CONTROL_PLANE, None, machines, desired or look.memory.control_plane_size))
+        live.append(Group(Scope.CONTROL_PLANE, None, machines, desired or poll.memory.control_plane_size))
     yield from live
     known = {*stored.roster, *(each.pool for each in stored.replacements)}
-    yield from map(Group, sorted(known.difference(look.parameters.exempt, (each.key for each in live))))
+    yield from map(Group, sorted(known.difference(poll.parameters.exempt, (each.key for each in live))))
 
 
 def is_departing(machine: Machine) -> bool:
@@ -77,17 +77,17 @@ def departures(before: frozenset[str], now: frozenset[str]) -> list[str]:
     return sorted({*map(name_in, left), *map(name_in, leaving)})
 
 
-def inferred(look: Look, group: Group) -> Iterator[Replacement]:
+def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
     """Yield the replacements that may be in progress in a pool without a stored roster.
 
     A successor or a vacancy is only inferred if there are signs of a rollout. Otherwise the pool is new or scaling up.
     """
-    now = look.snapshot.server_time
+    now = poll.snapshot.server_time
 
     def record(name: str, *, departed: str = "", successor: Machine | None = None) -> Replacement:
         in_place = successor is not None and entry_of(successor) != successor.name
         # Earlier releases kept their last permit, which proves that a newer machine is a successor.
-        new = successor is not None and not in_place and _follows_a_permit(look, successor)
+        new = successor is not None and not in_place and _follows_a_permit(poll, successor)
         return Replacement(
             name=name, pool=group.key, cause=Cause.INFERRED, opened_at=now, departed=departed, departed_at=now,
             successor=successor.name if successor else "", in_place=in_place, was_ready=bool(successor) and not new,
@@ -96,35 +96,35 @@ def inferred(look: Look, group: Group) -> Iterator[Replacement]:
     departing = [m for m in group.machines if is_departing(m) and not never_had_a_node(m)]
     yield from (record(m.name, departed=m.name) for m in departing)
     hosted = sorted((m for m in group.staying if not never_had_a_node(m)), key=changed_at)
-    unconfirmed = group.pool is not None and group.pool.uid in look.memory.unconfirmed
+    unconfirmed = group.pool is not None and group.pool.uid in poll.memory.unconfirmed
     rolling = unconfirmed or any(m.outdated for m in group.machines)
-    oldest = _oldest_outdated(look, group.pool)
+    oldest = _oldest_outdated(poll, group.pool)
     updated = {
         m.uid for m in hosted if not m.outdated and (unconfirmed or (oldest and changed_at(m) > oldest + TOGETHER))
     }
-    new = [m for m in hosted if m.uid in updated or is_in_update(m, look) or _follows_a_permit(look, m)]
-    yield from (record(m.name, successor=m) for m in new if m is new[-1] or not is_back(m, look))
+    new = [m for m in hosted if m.uid in updated or is_in_update(m, poll) or _follows_a_permit(poll, m)]
+    yield from (record(m.name, successor=m) for m in new if m is new[-1] or not is_back(m, poll))
     vacant = group.replicas - len(hosted) - len(departing) if rolling else 0
     yield from (record(f"{group.key.rpartition('/')[2]}-replica-{number + 1}") for number in range(vacant))
 
 
-def is_back(machine: Machine, look: Look) -> bool:
+def is_back(machine: Machine, poll: Poll) -> bool:
     """Return whether a successor is available. For an unsupported control plane, only Ready can be checked."""
-    return is_ready(machine) and not machine.updating if machine.foreign else is_stable(machine, look)
+    return is_ready(machine) and not machine.updating if machine.foreign else is_stable(machine, poll)
 
 
-def _follows_a_permit(look: Look, machine: Machine) -> bool:
-    last = max((p.granted_at for p in gate_of(look.snapshot).permits if p.granted_at), default=None)
+def _follows_a_permit(poll: Poll, machine: Machine) -> bool:
+    last = max((p.granted_at for p in gate_of(poll.snapshot).permits if p.granted_at), default=None)
     if last is None or changed_at(machine) < last:
         return False
-    return any(m.created_at < last for m in look.snapshot.machines)  # a restore makes every Machine newer
+    return any(m.created_at < last for m in poll.snapshot.machines)  # a restore makes every Machine newer
 
 
-def _oldest_outdated(look: Look, pool: Pool | None) -> datetime | None:
+def _oldest_outdated(poll: Poll, pool: Pool | None) -> datetime | None:
     """Return when the oldest outdated machine of this or a later pool got its spec, or None if there is none.
 
     Pools are created and rolled out in order, so the machines of earlier pools are no evidence of a rollout.
     """
-    pools = pools_in_order(look)
+    pools = pools_in_order(poll)
     later = pools[pools.index(pool) :] if pool else pools
-    return min((changed_at(m) for each in later for m in look.snapshot.machines_in(each) if m.outdated), default=None)
+    return min((changed_at(m) for each in later for m in poll.snapshot.machines_in(each) if m.outdated), default=None)

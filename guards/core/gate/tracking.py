@@ -7,8 +7,8 @@ from datetime import timedelta
 from guards.core.gate.accounting import expected_to_go, gate_of, has_permit
 from guards.core.gate.health import available_since, never_had_a_node
 from guards.core.gate.roster import Group, departures, entry_of, groups, inferred, is_back, is_departing, name_in
-from guards.core.look import Look, is_hidden, is_ready, others
 from guards.core.model import Machine, Ready
+from guards.core.poll import Poll, is_hidden, is_ready, others
 from guards.core.replacements import Cause, Records, Replacement
 from guards.parameters import required_of
 
@@ -19,89 +19,89 @@ During a longer gap its Node may have been Ready.
 """
 
 
-def tracked(look: Look) -> Records:
+def tracked(poll: Poll) -> Records:
     """Return the records as of this poll, including those that can be closed."""
-    return look.once(_tracked) if look.parameters.enforce else Records()
+    return poll.once(_tracked) if poll.parameters.enforce else Records()
 
 
-def never_ready(look: Look) -> frozenset[str]:
+def never_ready(poll: Poll) -> frozenset[str]:
     """Return the names of the newly created successors whose Node has certainly never been Ready."""
-    return frozenset(each.successor for each in tracked(look).replacements if each.successor and not each.was_ready)
+    return frozenset(each.successor for each in tracked(poll).replacements if each.successor and not each.was_ready)
 
 
-def with_watched_successors(look: Look) -> Look:
+def with_watched_successors(poll: Poll) -> Poll:
     """Record when each successor was last confirmed as never Ready. A Node with unknown status confirms nothing."""
-    hidden = {m.name for m in others(look.snapshot) if m.node and is_hidden(m)}
-    earlier = {name: at for name, at in look.memory.never_ready.items() if name in hidden}
-    return look.remembering(never_ready=earlier | dict.fromkeys(never_ready(look) - hidden, look.now))
+    hidden = {m.name for m in others(poll.snapshot) if m.node and is_hidden(m)}
+    earlier = {name: at for name, at in poll.memory.never_ready.items() if name in hidden}
+    return poll.remembering(never_ready=earlier | dict.fromkeys(never_ready(poll) - hidden, poll.now))
 
 
-def _tracked(look: Look) -> Records:
-    found = list(groups(look))
-    replacements = tuple(each for group in found for each in _of_pool(look, group, _stored(look)))
+def _tracked(poll: Poll) -> Records:
+    found = list(groups(poll))
+    replacements = tuple(each for group in found for each in _of_pool(poll, group, _stored(poll)))
     roster = {group.key: group.roster for group in found if group.pool or group.machines}
-    return Records(replacements, roster, look.snapshot.cluster.uid)
+    return Records(replacements, roster, poll.snapshot.cluster.uid)
 
 
-def _stored(look: Look) -> Records:
+def _stored(poll: Poll) -> Records:
     """Return the stored records, or empty ones if the Cluster was recreated under the same name.
 
     A Cluster restored from a backup keeps its Machines' names, and therefore its records.
     """
-    stored = gate_of(look.snapshot).records
-    if stored.cluster_uid == look.snapshot.cluster.uid:
+    stored = gate_of(poll.snapshot).records
+    if stored.cluster_uid == poll.snapshot.cluster.uid:
         return stored
     names = {name_in(entry) for roster in stored.roster.values() for entry in roster}
-    return stored if any(m.name in names for m in look.snapshot.machines) else Records()
+    return stored if any(m.name in names for m in poll.snapshot.machines) else Records()
 
 
-def _of_pool(look: Look, group: Group, stored: Records) -> Iterator[Replacement]:
+def _of_pool(poll: Poll, group: Group, stored: Records) -> Iterator[Replacement]:
     own = {each.name: each for each in stored.replacements if each.pool == group.key}
     records = {name: each for name, each in own.items() if each.departed_at}
     if (roster := stored.roster.get(group.key)) is None:
         roster = group.roster
-        records = records or {each.name: each for each in inferred(look, group)}
+        records = records or {each.name: each for each in inferred(poll, group)}
     machines = {machine.name: machine for machine in group.machines}
     for name in departures(roster, group.roster):
         record = next((each for each in records.values() if each.successor == name), None)
-        record = record or _opened(look, group, name, machines.get(name), own.get(name))
-        records[record.name] = _departed(look, record, name, machines.get(name))
-    started = list(_with_successors(look, group, list(records.values()), set(map(name_in, roster))))
-    if stored.cluster_uid not in ("", look.snapshot.cluster.uid):  # a restore loses the proof that a successor is new
+        record = record or _opened(poll, group, name, machines.get(name), own.get(name))
+        records[record.name] = _departed(poll, record, name, machines.get(name))
+    started = list(_with_successors(poll, group, list(records.values()), set(map(name_in, roster))))
+    if stored.cluster_uid not in ("", poll.snapshot.cluster.uid):  # a restore loses the proof that a successor is new
         started = [replace(each, was_ready=True) for each in started]
-    yield from (_followed(look, group, each, machines.get(each.successor)) for each in started)
+    yield from (_followed(poll, group, each, machines.get(each.successor)) for each in started)
     taken = {*records, *(each.successor for each in started)}
-    for machine in expected_to_go(look, group.pool) if group.pool else ():
+    for machine in expected_to_go(poll, group.pool) if group.pool else ():
         if machine.name not in taken and not never_had_a_node(machine):
-            yield _opened(look, group, machine.name, machine, own.get(machine.name))
+            yield _opened(poll, group, machine.name, machine, own.get(machine.name))
 
 
-def _opened(look: Look, group: Group, name: str, machine: Machine | None, known: Replacement | None) -> Replacement:
+def _opened(poll: Poll, group: Group, name: str, machine: Machine | None, known: Replacement | None) -> Replacement:
     """Return the record for a departing machine: `known`, if it was stored with the machine's permit, or a new one."""
     if known and not known.departed_at:
         return known
-    cause = Cause.INFERRED if machine is None else Cause.PERMIT if has_permit(look, machine) else Cause.UNPERMITTED
-    return Replacement(name=name, pool=group.key, cause=cause, opened_at=look.snapshot.server_time)
+    cause = Cause.INFERRED if machine is None else Cause.PERMIT if has_permit(poll, machine) else Cause.UNPERMITTED
+    return Replacement(name=name, pool=group.key, cause=cause, opened_at=poll.snapshot.server_time)
 
 
-def _departed(look: Look, record: Replacement, name: str, machine: Machine | None) -> Replacement:
+def _departed(poll: Poll, record: Replacement, name: str, machine: Machine | None) -> Replacement:
     """Return the record restarted for a Machine that is being deleted, is gone or was updated in place."""
     at = machine and machine.deleting_since
     fresh = Replacement(
         name=record.name, pool=record.pool, cause=record.cause, opened_at=record.opened_at,
-        departed_at=at or look.snapshot.server_time,
+        departed_at=at or poll.snapshot.server_time,
     )  # fmt: skip
     if machine is None or is_departing(machine):
         return replace(fresh, departed=name)
     return replace(fresh, successor=name, in_place=entry_of(machine) != name, was_ready=True)
 
 
-def _with_successors(look: Look, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
+def _with_successors(poll: Poll, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
     """Yield the records with a successor assigned to each vacancy, chosen from the Machines not in `known`.
 
     The choice is provisional until the Machine has a host.
     """
-    now, staying, names = look.snapshot.server_time, group.staying, {m.name for m in look.snapshot.machines}
+    now, staying, names = poll.snapshot.server_time, group.staying, {m.name for m in poll.snapshot.machines}
     new = [machine for machine in staying if machine.name not in known]
     vacancies = group.replicas - len(staying)
     for stored in sorted(records, key=lambda each: (each.departed_at, each.name), reverse=True):
@@ -136,32 +136,32 @@ def _likeliest(record: Replacement, new: list[Machine]) -> Machine | None:
     return max(possible, key=rank, default=None)
 
 
-def _followed(look: Look, group: Group, record: Replacement, successor: Machine | None) -> Replacement:
+def _followed(poll: Poll, group: Group, record: Replacement, successor: Machine | None) -> Replacement:
     if successor is None:
         return replace(record, available_at=record.gone_at if record.scale_down else None)
-    if record.was_ready or _may_have_been_ready(look, record, successor):
+    if record.was_ready or _may_have_been_ready(poll, record, successor):
         record = replace(record, was_ready=True, node_changed_at=None)
     elif successor.node and not is_hidden(successor):
         record = replace(record, node_changed_at=successor.node_ready_since)
-    if record.gone_at is None or not is_back(successor, look):
+    if record.gone_at is None or not is_back(successor, poll):
         return replace(record, available_at=None)
     since = available_since(successor, group.pool)
     # The time at which `requiredConditions` were all met is unknown, so use the first poll that sees them met.
-    required = required_of(look.parameters.required_conditions, record.scope)
-    first_seen = record.available_at or (look.snapshot.server_time if required else since)
+    required = required_of(poll.parameters.required_conditions, record.scope)
+    first_seen = record.available_at or (poll.snapshot.server_time if required else since)
     return replace(record, available_at=max(since, first_seen))
 
 
-def _may_have_been_ready(look: Look, record: Replacement, successor: Machine) -> bool:
+def _may_have_been_ready(poll: Poll, record: Replacement, successor: Machine) -> bool:
     """Return whether the successor's Node is or may have been Ready, for example while no pod was polling."""
     if is_ready(successor) or successor.node_ready is Ready.TRUE:
         return True
     if not successor.node or is_hidden(successor):
         return False
-    cluster, since = look.snapshot.cluster, successor.node_ready_since
+    cluster, since = poll.snapshot.cluster, successor.node_ready_since
     reconnected = cluster.remote_connection_since and cluster.remote_connection_since > successor.created_at
     if reconnected or cluster.paused or successor.paused or successor.was_paused:
         return True  # Cluster API has not observed the Node continuously, so its conditions prove nothing
     unchanged = since is not None and (since == record.node_changed_at or since <= successor.created_at + LONGEST_GAP)
-    confirmed = None if look.snapshot.after_failure else look.memory.never_ready.get(successor.name)
-    return not (unchanged or (confirmed is not None and look.now - confirmed <= LONGEST_GAP))
+    confirmed = None if poll.snapshot.after_failure else poll.memory.never_ready.get(successor.name)
+    return not (unchanged or (confirmed is not None and poll.now - confirmed <= LONGEST_GAP))

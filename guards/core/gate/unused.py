@@ -8,12 +8,12 @@ from guards.core.gate.accounting import counted, gate_of, is_open, unavailable, 
 from guards.core.gate.order import by_priority, living
 from guards.core.gate.plan import plan
 from guards.core.gate.retries import LONGEST_BACK_OFF, backs_off, longest_delay
-from guards.core.look import Look, age, is_ready
 from guards.core.model import Machine, Pool
 from guards.core.permits import MACHINE, Permit
+from guards.core.poll import Poll, age, is_ready
 from guards.core.verdict import Finding
-from guards.durations import format_duration
 from guards.parameters import Scope
+from guards.shared.durations import format_duration
 
 PROMPT = timedelta(seconds=10)
 """The time within which a controller that is not backing off uses a permit."""
@@ -24,65 +24,65 @@ A provider may be waiting for a machine to boot.
 """
 
 
-def may_still_retry(look: Look) -> bool:
+def may_still_retry(poll: Poll) -> bool:
     """Return whether a timeout must be postponed because a controller may still retry.
 
     `syncPeriod` is ignored, because it may be wrong.
     """
-    return _set_was_rejected(look) or any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(look))
+    return _set_was_rejected(poll) or any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(poll))
 
 
-def _set_was_rejected(look: Look) -> bool:
+def _set_was_rejected(poll: Poll) -> bool:
     """Return whether the policy may recently have rejected a new MachineSet.
 
     The policy does so until the permit for the previous spec is revoked.
     """
-    recent = (p for p in gate_of(look.snapshot).permits if p.revoked_at and age(p.revoked_at, look) < LONGEST_BACK_OFF)
-    pools = filter(None, (usable_by(permit, look.snapshot) for permit in recent))
+    recent = (p for p in gate_of(poll.snapshot).permits if p.revoked_at and age(p.revoked_at, poll) < LONGEST_BACK_OFF)
+    pools = filter(None, (usable_by(permit, poll.snapshot) for permit in recent))
     return any(pool.sets and not any(each.replicas for each in pool.sets if not each.outdated) for pool in pools)
 
 
-def _admitted(look: Look) -> Iterator[tuple[Pool, Permit, timedelta]]:
+def _admitted(poll: Poll) -> Iterator[tuple[Pool, Permit, timedelta]]:
     """Yield the permitted writes that no controller has made yet, each with how long it has been permitted."""
-    running = look.now - look.memory.started_at
-    for permit in counted(look):
-        if permit.revoked_at is None and (pool := usable_by(permit, look.snapshot)):
-            yield pool, permit, age(permit.granted_at, look) if permit.granted_at else running
-    for turn in plan(look):
-        if is_open(look.snapshot, turn.pool) and not turn.pool.exempt and not unavailable(look, turn.pool):
-            opened = (age(each.at, look) for each in gate_of(look.snapshot).overrides if each.at)
+    running = poll.now - poll.memory.started_at
+    for permit in counted(poll):
+        if permit.revoked_at is None and (pool := usable_by(permit, poll.snapshot)):
+            yield pool, permit, age(permit.granted_at, poll) if permit.granted_at else running
+    for turn in plan(poll):
+        if is_open(poll.snapshot, turn.pool) and not turn.pool.exempt and not unavailable(poll, turn.pool):
+            opened = (age(each.at, poll) for each in gate_of(poll.snapshot).overrides if each.at)
             yield turn.pool, turn.removals[0].permit, min(opened, default=running)
 
 
-def unused_permits(look: Look) -> Iterator[Finding]:
+def unused_permits(poll: Poll) -> Iterator[Finding]:
     """Yield the cause of each unused permit or override. Paused pools are reported separately."""
-    for pool, permit, waited in _admitted(look):
-        if waited >= PROMPT and not (pool.paused or look.snapshot.cluster.paused):
-            yield from _cause(look, pool, permit, waited)
+    for pool, permit, waited in _admitted(poll):
+        if waited >= PROMPT and not (pool.paused or poll.snapshot.cluster.paused):
+            yield from _cause(poll, pool, permit, waited)
 
 
-def _cause(look: Look, pool: Pool, permit: Permit, waited: timedelta) -> Iterator[Finding]:
-    machines = by_priority(look.snapshot, pool, living(look.snapshot.machines_in(pool)))
+def _cause(poll: Poll, pool: Pool, permit: Permit, waited: timedelta) -> Iterator[Finding]:
+    machines = by_priority(poll.snapshot, pool, living(poll.snapshot.machines_in(pool)))
     machine = next((m for m in machines if permit.kind == MACHINE and m.name == permit.name), None)
-    unused, retry = f"{permit} has an unused permit", f"to retry now: {commands.nudge(look, pool)}"
-    limit = longest_delay(look, pool)
+    unused, retry = f"{permit} has an unused permit", f"to retry now: {commands.nudge(poll, pool)}"
+    limit = longest_delay(poll, pool)
     if error := _reported(pool, machine):
         # The quotes keep `status` from offering a command that is part of the error.
         yield Finding("unused-permit", f'{unused}, and the controller reports "{error}"; {retry}', str(pool))
-    elif machine and machine is not machines[0] and not is_open(look.snapshot, pool):
+    elif machine and machine is not machines[0] and not is_open(poll.snapshot, pool):
         text = f"{unused}, because the provider removes {machines[0].name} first"
         if machines[0].goes_first:
-            text += f"; to change that: {commands.unmark(look, machines[0].name)}"
+            text += f"; to change that: {commands.unmark(poll, machines[0].name)}"
         else:
-            text += f"; to change that: {commands.mark(look, machine.name)}"
+            text += f"; to change that: {commands.mark(poll, machine.name)}"
         yield Finding("delete-machine", text, str(pool))
     elif _was_rejected(pool) and waited <= limit:
         text = f"{unused}: the controller backs off after rejected writes, for up to {format_duration(limit)}; {retry}"
-        yield Finding("back-off", text + _other_domain(look, pool, machine), str(pool))
+        yield Finding("back-off", text + _other_domain(poll, pool, machine), str(pool))
     elif waited >= PATIENCE:
         text = f"{unused}, and the cause is unknown: the controller reports no error"
         text += f"; read its log: {commands.controller_log(pool)}; {retry}"
-        yield Finding("unused-permit", text + _other_domain(look, pool, machine), str(pool))
+        yield Finding("unused-permit", text + _other_domain(poll, pool, machine), str(pool))
 
 
 def _reported(pool: Pool, machine: Machine | None) -> str:
@@ -104,9 +104,9 @@ def _was_rejected(pool: Pool) -> bool:
     return not all(each.outdated for each in pool.sets)
 
 
-def _other_domain(look: Look, pool: Pool, machine: Machine | None) -> str:
+def _other_domain(poll: Poll, pool: Pool, machine: Machine | None) -> str:
     """Return the hint for a provider that may break a tie between failure domains in another way than predicted."""
-    by_domain = backs_off(pool) and len(look.snapshot.cluster.failure_domains) > 1
-    if machine is None or machine.goes_first or not by_domain or is_open(look.snapshot, pool):
+    by_domain = backs_off(pool) and len(poll.snapshot.cluster.failure_domains) > 1
+    if machine is None or machine.goes_first or not by_domain or is_open(poll.snapshot, pool):
         return ""
-    return f"; if the provider prefers another failure domain: {commands.mark(look, machine.name)}"
+    return f"; if the provider prefers another failure domain: {commands.mark(poll, machine.name)}"

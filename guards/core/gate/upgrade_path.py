@@ -7,7 +7,7 @@ from guards.core.model import Pool, Snapshot
 from guards.core.outcomes import Outcome, Status
 from guards.core.wording import names
 from guards.parameters import Scope
-from guards.rules import RuleId
+from guards.shared.rules import RuleId
 
 
 def minor(version: str) -> int | None:

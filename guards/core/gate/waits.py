@@ -11,22 +11,22 @@ from guards.core.gate.preconditions import precondition_waits
 from guards.core.gate.records import closing_waits_of, pool_of
 from guards.core.gate.removals import Loss, Removal
 from guards.core.gate.windows import window
-from guards.core.look import Look
 from guards.core.model import Pool
+from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 
-Feature = Callable[[Look, Pool, Removal], Iterator[Wait]]
+Feature = Callable[[Poll, Pool, Removal], Iterator[Wait]]
 """A function that yields the deliberate waits of a removal."""
 
 
-def suspended_in_argo(look: Look, _pool: Pool, _removal: Removal) -> Iterator[Wait]:
+def suspended_in_argo(poll: Poll, _pool: Pool, _removal: Removal) -> Iterator[Wait]:
     """Yield a wait while the Workflow is suspended in Argo.
 
     Argo's Suspend does not affect a running pod, so the pod itself must stop granting permits.
     """
-    if look.memory.workflow.suspended:
-        yield Wait("suspended", "the Workflow is suspended in Argo", key="argo", command=commands.resume(look))
+    if poll.memory.workflow.suspended:
+        yield Wait("suspended", "the Workflow is suspended in Argo", key="argo", command=commands.resume(poll))
 
 
 ALWAYS: tuple[Feature, ...] = (suspended_in_argo, precondition_waits)
@@ -36,21 +36,21 @@ LAST: tuple[Feature, ...] = (hooks_before,)
 """The wait functions, in the order in which they are awaited. Approval is requested only after earlier waits end."""
 
 
-def waits(look: Look, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
+def waits(poll: Poll, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
     """Return the deliberate waits that must end before a removal is permitted."""
     subject, before = str(pool), str(removal)
-    if look.memory.observes:
-        return tuple(each for each in look.memory.waits if each.pool == subject and each.before)
+    if poll.memory.observes:
+        return tuple(each for each in poll.memory.waits if each.pool == subject and each.before)
     features = ALWAYS + (() if removal.loss is Loss.NOTHING else FOR_DATA)
-    features += () if skips_the_queue(look, removal) else SCHEDULED
+    features += () if skips_the_queue(poll, removal) else SCHEDULED
     features += LAST
-    return tuple(replace(each, pool=subject, before=before) for find in features for each in find(look, pool, removal))
+    return tuple(replace(each, pool=subject, before=before) for find in features for each in find(poll, pool, removal))
 
 
-def waits_to_close(look: Look, record: Replacement) -> list[Wait]:
+def waits_to_close(poll: Poll, record: Replacement) -> list[Wait]:
     """Return the waits that must end before a replacement closes, for use when no further removal follows."""
-    subject = str(pool_of(look, record) or record.pool)
-    if look.memory.observes:
-        return [each for each in look.memory.waits if each.pool == subject and not each.before]
-    found = sorted(closing_waits_of(look, record), key=lambda wait: wait.rule == "check" and not is_failing(wait))
+    subject = str(pool_of(poll, record) or record.pool)
+    if poll.memory.observes:
+        return [each for each in poll.memory.waits if each.pool == subject and not each.before]
+    found = sorted(closing_waits_of(poll, record), key=lambda wait: wait.rule == "check" and not is_failing(wait))
     return [replace(each, pool=subject) for each in found]

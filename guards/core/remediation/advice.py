@@ -9,15 +9,15 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
 from guards.core.evidence import Answer, Round, Target, Unanswered
-from guards.core.ledger import Act, Action, Ledger, State, open_act, spent
-from guards.core.look import Look, age, is_hidden
-from guards.core.memory import Memory
+from guards.core.lease_state import Action, LeaseState, RemediationRecord, State, open_act, spent
 from guards.core.model import Machine, Ready, Snapshot
+from guards.core.poll import Poll, age, is_hidden
 from guards.core.remediation.ladder import Rung, has_stayed_silent, is_itself, is_unreachable, rung
 from guards.core.remediation.objections import Case, beside, may_come_up, objections
+from guards.core.run_state import RunState
 from guards.core.verdict import Finding
-from guards.durations import format_duration
 from guards.parameters import Scope
+from guards.shared.durations import format_duration
 
 PROOF_PERIOD = timedelta(minutes=5)
 """The time allowed for an action's effect to appear. A machine that has not rebooted by then missed the request."""
@@ -62,16 +62,16 @@ def _is_suspect(machine: Machine) -> bool:
     return machine.ready is not Ready.TRUE and not is_hidden(machine) and not busy
 
 
-def targets(look: Look, scope: Scope) -> tuple[Target, ...]:
+def targets(poll: Poll, scope: Scope) -> tuple[Target, ...]:
     """Return the machines whose Talos API must be queried before a remediation action in `scope`."""
     return tuple(
         Target(m.uid, m.name, m.node, m.addresses, m.scope is Scope.CONTROL_PLANE)
-        for each in beside(look, scope)
-        for m in look.snapshot.machines_of(each)
+        for each in beside(poll, scope)
+        for m in poll.snapshot.machines_of(each)
     )
 
 
-def note_answers(memory: Memory, answers: Round, watched: tuple[Machine, ...], now: datetime) -> Memory:
+def note_answers(memory: RunState, answers: Round, watched: tuple[Machine, ...], now: datetime) -> RunState:
     """Record in the run state since when each `watched` machine has been unreachable, after a round
     of Talos queries.
     """
@@ -102,29 +102,29 @@ def _others_answer(machine: Machine, answers: Round) -> bool:
     return 2 * sum(isinstance(answer, Answer) for answer in others) > len(others)
 
 
-def stuck_since(machine: Machine, look: Look, ledger: Ledger) -> datetime:
+def stuck_since(machine: Machine, poll: Poll, ledger: LeaseState) -> datetime:
     """Return the time of a down machine's latest milestone, failure or remediation action.
 
     Cluster API's failure time counts too, because the machine may have been healthy between polls. A failure without a
     timestamp counts as just now.
     """
     acts = [act.at for act in ledger.acts if act.uid == machine.uid and not act.given_back]
-    failed = look.now - age(machine.ready_since or look.snapshot.server_time, look)
-    return max(look.memory.milestones[machine.uid].at, look.memory.down_since[machine.uid], failed, *acts)
+    failed = poll.now - age(machine.ready_since or poll.snapshot.server_time, poll)
+    return max(poll.memory.milestones[machine.uid].at, poll.memory.down_since[machine.uid], failed, *acts)
 
 
-def candidate(look: Look, ledger: Ledger, scope: Scope) -> Machine | None:
+def candidate(poll: Poll, ledger: LeaseState, scope: Scope) -> Machine | None:
     """Return the scope's first machine that has been down for `stuckAfter` without a milestone, or None."""
-    for machine in suspects(look.snapshot, scope):
-        if look.now - stuck_since(machine, look, ledger) >= look.parameters.stuck_after:
+    for machine in suspects(poll.snapshot, scope):
+        if poll.now - stuck_since(machine, poll, ledger) >= poll.parameters.stuck_after:
             return machine
     return None
 
 
-def proof_of(act: Act, look: Look, answers: Round) -> State:
+def proof_of(act: RemediationRecord, poll: Poll, answers: Round) -> State:
     """Return the state of an unconfirmed remediation action, according to this poll."""
-    now = look.now
-    machine = next((m for m in look.snapshot.machines if m.uid == act.uid), None)
+    now = poll.now
+    machine = next((m for m in poll.snapshot.machines if m.uid == act.uid), None)
     own = answers.machines.get(act.uid)
     if act.action is Action.DELETE:
         if machine is None or machine.deleting_since is not None:
@@ -132,15 +132,15 @@ def proof_of(act: Act, look: Look, answers: Round) -> State:
         return State.UNPROVEN if now - act.at >= PROOF_PERIOD else act.state
     if machine is None:
         return State.UNPROVEN
-    if isinstance(own, Answer) and is_itself(machine, own, look.snapshot.machines):
+    if isinstance(own, Answer) and is_itself(machine, own, poll.snapshot.machines):
         if _has_booted_since(act, own, answers.begun_at):
             return State.PROVEN
         if now - act.at >= PROOF_PERIOD:
             return State.UNPROVEN
-    return State.NOT_BACK if has_stayed_silent(machine, look) else act.state
+    return State.NOT_BACK if has_stayed_silent(machine, poll) else act.state
 
 
-def _has_booted_since(act: Act, own: Answer, asked_at: datetime) -> bool:
+def _has_booted_since(act: RemediationRecord, own: Answer, asked_at: datetime) -> bool:
     """Return whether the machine has rebooted since the action, by both its boot time and its kernel uptime.
 
     Setting a clock shifts only the boot time. The uptime must also be lower than it was at the action, which holds
@@ -151,24 +151,24 @@ def _has_booted_since(act: Act, own: Answer, asked_at: datetime) -> bool:
     return min(booted, asked_at - own.up_for) >= since and own.up_for < act.at - before
 
 
-def advise(look: Look, ledger: Ledger, scope: Scope, answers: Round) -> Advice:
+def advise(poll: Poll, ledger: LeaseState, scope: Scope, answers: Round) -> Advice:
     """Decide on remediation from one poll and one round of Talos queries. Both must already be in the run state."""
     pending = open_act(ledger)
     if pending is not None:
         return Advice(findings=(Finding("act", f"{pending}: waiting for confirmation"),))
-    stuck = candidate(look, ledger, scope)
+    stuck = candidate(poll, ledger, scope)
     if stuck is None:
         return NOTHING
 
     def against(*findings: Finding, exhausted: bool) -> Advice:
-        return Advice(findings=tuple(_about(stuck, look, ledger, one) for one in findings), exhausted=exhausted)
+        return Advice(findings=tuple(_about(stuck, poll, ledger, one) for one in findings), exhausted=exhausted)
 
-    ends = stuck.uid not in look.memory.down_before or not _goes_on(look, scope)
-    next_rung = rung(stuck, look, ledger, answers)
+    ends = stuck.uid not in poll.memory.down_before or not _goes_on(poll, scope)
+    next_rung = rung(stuck, poll, ledger, answers)
     if isinstance(next_rung, Finding):
         return against(next_rung, exhausted=ends)
-    case = Case(stuck, next_rung, look, ledger, answers)
-    over = list(_budget(look, ledger))
+    case = Case(stuck, next_rung, poll, ledger, answers)
+    over = list(_budget(poll, ledger))
     if over and not may_come_up(case):
         return against(*over, exhausted=ends)
     if forbidden := list(objections(case)) or over:
@@ -176,16 +176,16 @@ def advise(look: Look, ledger: Ledger, scope: Scope, answers: Round) -> Advice:
     return Advice(Order(next_rung, stuck, evidence(case)))
 
 
-def _goes_on(look: Look, scope: Scope) -> bool:
+def _goes_on(poll: Poll, scope: Scope) -> bool:
     """Return whether the scope progressed within `stuckAfter`.
 
     With a budget of two, a rollout can continue alongside a machine that was down before it began.
     """
-    return look.now - look.memory.progress[scope].at < look.parameters.stuck_after
+    return poll.now - poll.memory.progress[scope].at < poll.parameters.stuck_after
 
 
-def _budget(look: Look, ledger: Ledger) -> Iterator[Finding]:
-    gone, allowed = spent(ledger, look.snapshot), look.parameters.max_remediations
+def _budget(poll: Poll, ledger: LeaseState) -> Iterator[Finding]:
+    gone, allowed = spent(ledger, poll.snapshot), poll.parameters.max_remediations
     if len(gone) >= allowed:
         acts = "; ".join(str(act) for act in gone[-3:])
         yield Finding(
@@ -194,16 +194,16 @@ def _budget(look: Look, ledger: Ledger) -> Iterator[Finding]:
         )
 
 
-def _about(machine: Machine, look: Look, ledger: Ledger, finding: Finding) -> Finding:
-    since = stuck_since(machine, look, ledger)
+def _about(machine: Machine, poll: Poll, ledger: LeaseState, finding: Finding) -> Finding:
+    since = stuck_since(machine, poll, ledger)
     return Finding(
         finding.rule,
-        f"Machine {machine.name} has been stuck since {since:%H:%M:%S} UTC (last: {_last(machine, look.memory)}), "
+        f"Machine {machine.name} has been stuck since {since:%H:%M:%S} UTC (last: {_last(machine, poll.memory)}), "
         f"not remediated: {finding.text}",
     )
 
 
-def _last(machine: Machine, memory: Memory) -> str:
+def _last(machine: Machine, memory: RunState) -> str:
     return str(memory.milestones[machine.uid].rank)
 
 
@@ -212,8 +212,8 @@ def evidence(case: Case) -> str:
 
     It has the time stuck, the machine's and its peers' responses, its UID and resourceVersion, and the poll time.
     """
-    machine, own, memory, now = case.machine, case.own, case.look.memory, case.look.now
-    since = format_duration(now - stuck_since(machine, case.look, case.ledger))
+    machine, own, memory, now = case.machine, case.own, case.poll.memory, case.poll.now
+    since = format_duration(now - stuck_since(machine, case.poll, case.ledger))
     talos = f"stage {own.stage}, booted at {_instant(own.boot_time)}" if isinstance(own, Answer) else "no answer"
     machines, etcd = case.answers.machines, case.answers.etcd
     others = [uid for uid, answer in machines.items() if uid != machine.uid and isinstance(answer, Answer)]

@@ -3,8 +3,8 @@
 from datetime import datetime, timedelta
 
 from guards.core.evidence import Credential
-from guards.durations import format_duration
 from guards.parameters import Parameters
+from guards.shared.durations import format_duration
 
 ADMIN, OPERATOR = "os:admin", "os:operator"
 VALID_FOR = timedelta(minutes=10)

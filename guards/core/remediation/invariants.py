@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from guards.core.evidence import Answer, EtcdView, Round
-from guards.core.ledger import Act, Action, Ledger, State
-from guards.core.look import Look
+from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
 from guards.core.model import Machine, Ready, Snapshot
+from guards.core.poll import Poll
 from guards.core.remediation.advice import Order
 from guards.parameters import BudgetScope, Parameters, Remediate, Scope
 
@@ -21,12 +21,12 @@ class Violated(AssertionError):
     """Raised when an action would violate a safety invariant. The message names the invariants and the action."""
 
 
-def assert_before_act(order: Order, look: Look, answers: Round, ledger: Ledger) -> None:
+def assert_before_act(order: Order, poll: Poll, answers: Round, ledger: LeaseState) -> None:
     """Raise Violated if the action would break a safety invariant.
 
     `ledger` is the stored Lease state, which must already contain this action's intent.
     """
-    broken = [*_invariants(order, look, answers, ledger)]
+    broken = [*_invariants(order, poll, answers, ledger)]
     if broken:
         raise Violated(f"{order.rung.action} of Machine {order.machine.name} would violate {'; '.join(broken)}")
 
@@ -41,10 +41,10 @@ def too_old(snapshot: Snapshot, answers: Round, now: datetime, server_ahead: tim
     return max(now - oldest, now + server_ahead - oldest - snapshot.server_ahead) > EVIDENCE_AGE
 
 
-def _invariants(order: Order, look: Look, answers: Round, ledger: Ledger) -> Iterator[str]:
+def _invariants(order: Order, poll: Poll, answers: Round, ledger: LeaseState) -> Iterator[str]:
     """Yield the violated invariants, computed only from raw facts and never from a rule's results."""
     machine, action = order.machine, order.rung.action
-    snapshot, parameters = look.snapshot, look.parameters
+    snapshot, parameters = poll.snapshot, poll.parameters
     beside = [scope for scope in Scope if parameters.covers(scope)]
     if machine.scope is Scope.CONTROL_PLANE and parameters.budget_scope is BudgetScope.SCOPE:
         beside = [machine.scope]  # workers depend on the control plane, but not the reverse
@@ -58,7 +58,7 @@ def _invariants(order: Order, look: Look, answers: Round, ledger: Ledger) -> Ite
     if action is Action.DELETE and machine.name in unsafe:
         yield "S-2 (the provider's hook would not remove its etcd member)"
     yield from _counted(machine, action, ledger, snapshot, parameters)
-    if machine.foreign or machine.paused or machine.deleting_since or snapshot.cluster.uid != look.memory.cluster_uid:
+    if machine.foreign or machine.paused or machine.deleting_since or snapshot.cluster.uid != poll.memory.cluster_uid:
         yield "S-6 (outside the acting scope)"
     if not machine.uid or not machine.resource_version:
         yield "S-9 (no UID or resourceVersion for the preconditions)"
@@ -76,7 +76,7 @@ def _invariants(order: Order, look: Look, answers: Round, ledger: Ledger) -> Ite
 
 
 def _counted(
-    machine: Machine, action: Action, ledger: Ledger, snapshot: Snapshot, parameters: Parameters
+    machine: Machine, action: Action, ledger: LeaseState, snapshot: Snapshot, parameters: Parameters
 ) -> Iterator[str]:
     """Yield the violated invariants about what the Lease must record before the call is sent (S-4, S-5, S-8)."""
     real = [act for act in ledger.acts if not (act.action is Action.REBOOT and act.state is State.REFUSED)]
@@ -85,7 +85,7 @@ def _counted(
         yield "S-4 (more actions than maxRemediations)"
     if sum(act.uid == machine.uid and act.action is action for act in real) != 1:
         yield "S-5 (not exactly one action of this kind on this Machine)"
-    intents: list[Act] = [act for act in ledger.acts if act.state is State.INTENDED]
+    intents: list[RemediationRecord] = [act for act in ledger.acts if act.state is State.INTENDED]
     if [(act.uid, act.action) for act in intents] != [(machine.uid, action)]:
         yield "S-8 (no recorded intent, or more than this one)"
 

@@ -4,13 +4,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from guards.core.evidence import Answer, NoAnswer, Round, Unanswered, same_host
-from guards.core.ledger import REFUSALS, Action, Ledger, State, act_on, refusals
-from guards.core.look import Look
+from guards.core.lease_state import REFUSALS, Action, LeaseState, State, act_on, refusals
 from guards.core.model import Machine, Snapshot
+from guards.core.poll import Poll
 from guards.core.remediation.quorum import is_member
 from guards.core.verdict import Finding
-from guards.durations import format_duration
 from guards.parameters import Remediate, Scope
+from guards.shared.durations import format_duration
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,54 +24,54 @@ class Rung:
     """The machine's boot time before the reboot, in Unix seconds."""
 
 
-def rung(machine: Machine, look: Look, ledger: Ledger, answers: Round) -> Rung | Finding:
+def rung(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Rung | Finding:
     """Return the next action for a stuck machine, or a Finding if none is left for the rest of this run."""
     deleted, rebooted = (act_on(ledger, machine.uid, action) for action in (Action.DELETE, Action.REBOOT))
     if deleted is not None:
-        return Finding("R-ladder", f"{deleted}: it is not repeated; check: {_describe(machine, look.snapshot)}")
+        return Finding("R-ladder", f"{deleted}: it is not repeated; check: {_describe(machine, poll.snapshot)}")
     if rebooted is None:
-        return _reboot(machine, look, ledger, answers)
+        return _reboot(machine, poll, ledger, answers)
     if rebooted.state not in (State.PROVEN, State.NOT_BACK):
-        return Finding("R-ladder", f"{rebooted}: it is not repeated; check: {_describe(machine, look.snapshot)}")
-    return _delete(machine, look, answers, f"{rebooted} did not fix it")
+        return Finding("R-ladder", f"{rebooted}: it is not repeated; check: {_describe(machine, poll.snapshot)}")
+    return _delete(machine, poll, answers, f"{rebooted} did not fix it")
 
 
-def _reboot(machine: Machine, look: Look, ledger: Ledger, answers: Round) -> Rung | Finding:
+def _reboot(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Rung | Finding:
     """Return the first action, normally a reboot. Escalate to a delete if the Talos API has stayed unreachable."""
     refused = refusals(ledger, machine.uid)
     if len(refused) >= REFUSALS:
         reason_why = f"Talos has refused {len(refused)} reboots (the last at {refused[-1].at:%H:%M:%S} UTC)"
-        return Finding("R-ladder", f"{reason_why}; check: {_describe(machine, look.snapshot)}")
+        return Finding("R-ladder", f"{reason_why}; check: {_describe(machine, poll.snapshot)}")
     own = answers.machines.get(machine.uid)
     if isinstance(own, Answer):
         return Rung(Action.REBOOT, "", own.boot_time)
-    if not is_unreachable(own) or not has_stayed_silent(machine, look):
+    if not is_unreachable(own) or not has_stayed_silent(machine, poll):
         return Rung(Action.REBOOT, "")
-    silent = format_duration(look.now - look.memory.silent_since[machine.uid])
-    return _delete(machine, look, answers, f"cannot be rebooted: unreachable for {silent}")
+    silent = format_duration(poll.now - poll.memory.silent_since[machine.uid])
+    return _delete(machine, poll, answers, f"cannot be rebooted: unreachable for {silent}")
 
 
-def has_stayed_silent(machine: Machine, look: Look) -> bool:
+def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine has been unreachable in every query round for `stuckAfter`.
 
     A shorter period may be a restart, or may hide a state that forbids an action.
     """
-    since = look.memory.silent_since.get(machine.uid)
-    return since is not None and look.now - since >= look.parameters.stuck_after
+    since = poll.memory.silent_since.get(machine.uid)
+    return since is not None and poll.now - since >= poll.parameters.stuck_after
 
 
-def _delete(machine: Machine, look: Look, answers: Round, reason: str) -> Rung | Finding:
-    if look.parameters.remediate is Remediate.REBOOT:
+def _delete(machine: Machine, poll: Poll, answers: Round, reason: str) -> Rung | Finding:
+    if poll.parameters.remediate is Remediate.REBOOT:
         return Finding(
             "R-ladder",
-            f"{reason}, and remediate is reboot, so it is not deleted; check: {_describe(machine, look.snapshot)}",
+            f"{reason}, and remediate is reboot, so it is not deleted; check: {_describe(machine, poll.snapshot)}",
         )
-    outdated = [*machine.outdated, *_unknown(machine, look.snapshot)]
-    if outdated and not left_etcd(machine, look.snapshot, answers):
+    outdated = [*machine.outdated, *_unknown(machine, poll.snapshot)]
+    if outdated and not left_etcd(machine, poll.snapshot, answers):
         return Finding(
             "R-ladder",
             f"{reason}, and it is outdated ({outdated[0]}): its replacement might be built from the old "
-            f"template again, so its controller must replace it; check: {_describe(machine, look.snapshot)}",
+            f"template again, so its controller must replace it; check: {_describe(machine, poll.snapshot)}",
         )
     return Rung(Action.DELETE, reason)
 

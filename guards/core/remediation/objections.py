@@ -15,16 +15,16 @@ from guards.core.gate.preconditions import against_a_successor
 from guards.core.gate.records import other_replacements
 from guards.core.gate.removals import Loss, loss_of
 from guards.core.gate.successors import not_created
-from guards.core.ledger import REFUSED_AGAIN_AFTER, Action, Ledger, refusals
-from guards.core.look import Look, has_settled, is_available, is_settling
+from guards.core.lease_state import REFUSED_AGAIN_AFTER, Action, LeaseState, refusals
 from guards.core.model import Machine, Ready
+from guards.core.poll import Poll, has_settled, is_available, is_settling
 from guards.core.remediation.ladder import Rung, has_stayed_silent, is_maintenance, is_unreachable
 from guards.core.remediation.quorum import why_not_lose
 from guards.core.verdict import Finding
 from guards.core.wording import names, with_causes
-from guards.durations import format_duration
 from guards.parameters import BudgetScope, Scope
-from guards.values import Deletion
+from guards.shared.durations import format_duration
+from guards.shared.values import Deletion
 
 STEADY_LOOKS = 3
 STEADY_PERIOD = timedelta(seconds=60)
@@ -43,8 +43,8 @@ class Case:
 
     machine: Machine
     rung: Rung
-    look: Look
-    ledger: Ledger
+    poll: Poll
+    ledger: LeaseState
     answers: Round
 
     @property
@@ -57,32 +57,32 @@ class Case:
 
         None for a reboot, or if there is no such hook.
         """
-        pools = self.look.snapshot.pools if self.rung.action is Action.DELETE else ()
+        pools = self.poll.snapshot.pools if self.rung.action is Action.DELETE else ()
         return next((each for pool in pools for each in pool.deletions if each.machine == self.machine.name), None)
 
     @cached_property
     def others(self) -> tuple[Machine, ...]:
         """Return all other machines in the scopes that must be healthy for this action, including deleting ones."""
-        machines = (m for scope in self._scopes for m in self.look.snapshot.machines_of(scope))
+        machines = (m for scope in self._scopes for m in self.poll.snapshot.machines_of(scope))
         return tuple(m for m in machines if m.uid != self.machine.uid)
 
     @property
     def slots(self) -> int:
         """Return the total desired replicas of the scopes that must be healthy for this action."""
-        return sum(pool.replicas for scope in self._scopes for pool in self.look.snapshot.pools_of(scope))
+        return sum(pool.replicas for scope in self._scopes for pool in self.poll.snapshot.pools_of(scope))
 
     @property
     def _scopes(self) -> tuple[Scope, ...]:
-        return beside(self.look, self.machine.scope)
+        return beside(self.poll, self.machine.scope)
 
 
-def beside(look: Look, scope: Scope) -> tuple[Scope, ...]:
+def beside(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
     """Return the scopes whose other machines must all be healthy before a remediation action in `scope`.
 
     For a worker this includes the control plane, without which no successor is created. The reverse applies only under
     a shared budget, because a worker may be missing as a result of the stalled control plane.
     """
-    return look.scopes if look.parameters.budget_scope is BudgetScope.CLUSTER else look.up_to(scope)
+    return poll.scopes if poll.parameters.budget_scope is BudgetScope.CLUSTER else poll.up_to(scope)
 
 
 def objections(case: Case) -> Iterator[Finding]:
@@ -97,32 +97,32 @@ def may_come_up(case: Case) -> bool:
 
 
 def _marks(case: Case) -> Iterator[Finding]:
-    machine, cluster = case.machine, case.look.snapshot.cluster
+    machine, cluster = case.machine, case.poll.snapshot.cluster
     if machine.foreign:
         yield Finding("R-foreign", f"it {machine.foreign}")
-    foreign = [m for m in case.look.snapshot.machines_of(Scope.CONTROL_PLANE) if m.foreign]
-    if foreign and Scope.CONTROL_PLANE in case.look.scopes:  # otherwise its owner was not read
+    foreign = [m for m in case.poll.snapshot.machines_of(Scope.CONTROL_PLANE) if m.foreign]
+    if foreign and Scope.CONTROL_PLANE in case.poll.scopes:  # otherwise its owner was not read
         yield Finding(
             "R-foreign",
             f"{names(foreign)} carries the control plane's label and does not belong to it: the provider counts it",
         )
     for why in machine.remediation_blocked_by:
         yield Finding("R-hands-off", why)
-    for what in case.look.paused:
+    for what in case.poll.paused:
         yield Finding("R-paused", f"{what} is paused: nothing would be replaced")
     if cluster.hold is not None:
         yield Finding("R-hold", f"Cluster {cluster.name} is held: {cluster.hold!r}")
     if cluster.deleting:
         yield Finding("R-deleting", f"Cluster {cluster.name} is being deleted")
-    if machine.uid in case.look.memory.down_before:
+    if machine.uid in case.poll.memory.down_before:
         yield Finding("R-before", "it was already down when this run started")
 
 
 def _memory(case: Case) -> Iterator[Finding]:
     """Forbid remediation for the rest of the run if its state is unreliable: after a restore or a failed persist."""
-    if case.look.memory.restored:
-        yield Finding("R-restored", f"{case.look.memory.restored}: this run's machine state may be out of date")
-    if case.look.memory.forgetful:
+    if case.poll.memory.restored:
+        yield Finding("R-restored", f"{case.poll.memory.restored}: this run's machine state may be out of date")
+    if case.poll.memory.forgetful:
         yield Finding("R-memory", "an earlier pod of this run could not persist all of its machine state")
 
 
@@ -131,7 +131,7 @@ def _own_node(case: Case) -> Iterator[Finding]:
 
     All of the machine's names are compared, because Cluster API may not find that Node if its providerID differs.
     """
-    ours, own = case.look.parameters.node_name, case.own
+    ours, own = case.poll.parameters.node_name, case.own
     itself = (own.hostname,) if isinstance(own, Answer) else ()
     called = (case.machine.node, *case.machine.hostnames, *itself)
     if not ours or any(same_host(ours, name) for name in called):
@@ -152,7 +152,7 @@ def _neighbours(case: Case) -> Iterator[Finding]:
     if updating:
         reasons = "; ".join(f"{m.name}: {m.updating}" for m in updating)
         yield Finding("R-updating", f"a machine is being updated in place ({reasons}): it must not be interrupted")
-    if settling := [m for m in everybody if is_settling(m, case.look)]:
+    if settling := [m for m in everybody if is_settling(m, case.poll)]:
         yield Finding("R-updating", f"{names(settling)} has not settled after an in-place update")
     down = [m for m in case.others if m.deleting_since is None and not (is_available(m) and has_settled(m))]
     if down:
@@ -163,11 +163,11 @@ def _neighbours(case: Case) -> Iterator[Finding]:
 
 
 def _sight(case: Case) -> Iterator[Finding]:
-    cluster, steady = case.look.snapshot.cluster, case.look.memory.steady
+    cluster, steady = case.poll.snapshot.cluster, case.poll.memory.steady
     if cluster.remote_connection is not Ready.TRUE:
         why = cluster.remote_connection_message or "no such condition"
         yield Finding("R-sight", f"RemoteConnectionProbe is {cluster.remote_connection} ({why}), must be True")
-    if steady is None or not steady.lasted(case.look.now, STEADY_LOOKS, STEADY_PERIOD):
+    if steady is None or not steady.lasted(case.poll.now, STEADY_LOOKS, STEADY_PERIOD):
         yield Finding(
             "R-sight",
             f"connectivity and clocks have been stable for less than {format_duration(STEADY_PERIOD)}",
@@ -206,7 +206,7 @@ def _target(case: Case) -> Iterator[Finding]:
         yield from _stage(case, own)
     elif not is_unreachable(own):
         yield Finding("R-silence", f"it is not known to be unreachable: {own.text if own else 'it was not queried'}")
-    elif case.rung.action is Action.REBOOT or not has_stayed_silent(case.machine, case.look):
+    elif case.rung.action is Action.REBOOT or not has_stayed_silent(case.machine, case.poll):
         assert isinstance(own, Unanswered)
         yield Finding("R-silence", f"{own.text}; {_what_silence_counts(case)}")
     if case.rung.action is Action.DELETE and not case.machine.infrastructure_ready:
@@ -214,9 +214,9 @@ def _target(case: Case) -> Iterator[Finding]:
 
 
 def _what_silence_counts(case: Case) -> str:
-    since = case.look.memory.silent_since.get(case.machine.uid)
+    since = case.poll.memory.silent_since.get(case.machine.uid)
     if since is not None:
-        return f"counts as a failed reboot at {since + case.look.parameters.stuck_after:%H:%M:%S} UTC"
+        return f"counts as a failed reboot at {since + case.poll.parameters.stuck_after:%H:%M:%S} UTC"
     if not case.machine.kubelet_silent:
         return "its kubelet still reports: only the connection from this pod is broken (route, firewall, apid)"
     return "inconclusive while most other machines are unreachable too, or none is queried"
@@ -227,14 +227,14 @@ def _refused(case: Case) -> Iterator[Finding]:
     refused = refusals(case.ledger, case.machine.uid)
     if case.rung.action is Action.REBOOT and refused:
         again = refused[-1].at + REFUSED_AGAIN_AFTER
-        if case.look.now < again:
+        if case.poll.now < again:
             yield Finding("R-refused", f"{refused[-1]}: retrying at {again:%H:%M:%S} UTC")
 
 
 def _identity(case: Case, own: Answer) -> Iterator[Finding]:
     if case.machine.node and not same_host(case.machine.node, own.hostname):
         yield Finding("R-identity", f"{own.address} answers as {own.hostname}, expected {case.machine.node}")
-    for other in case.look.snapshot.machines:
+    for other in case.poll.snapshot.machines:
         if other.uid != case.machine.uid and same_host(other.node, own.hostname):
             yield Finding("R-identity", f"{own.address} answers as {own.hostname}, the node of {other.name}")
 
@@ -242,11 +242,11 @@ def _identity(case: Case, own: Answer) -> Iterator[Finding]:
 def _stage(case: Case, own: Answer) -> Iterator[Finding]:
     if own.stage not in WORKING_STAGES:
         yield Finding("R-stage", f"Talos is in stage {own.stage}, must be {' or '.join(WORKING_STAGES)}")
-    if own.up_for < case.look.parameters.stuck_after:
+    if own.up_for < case.poll.parameters.stuck_after:
         yield Finding(
             "R-stage",
             f"it booted {format_duration(own.up_for)} ago: it has until stuckAfter "
-            f"({format_duration(case.look.parameters.stuck_after)}) to come up",
+            f"({format_duration(case.poll.parameters.stuck_after)}) to come up",
         )
 
 
@@ -267,18 +267,18 @@ def _data(case: Case) -> Iterator[Finding]:
 
     A successor that was never Ready holds no data.
     """
-    look, machine = case.look, case.machine
-    pool = next((each for each in look.snapshot.pools_of(machine.scope) if each.name == machine.pool), None)
-    if case.rung.action is not Action.DELETE or not look.parameters.enforce or pool is None:
+    poll, machine = case.poll, case.machine
+    pool = next((each for each in poll.snapshot.pools_of(machine.scope) if each.name == machine.pool), None)
+    if case.rung.action is not Action.DELETE or not poll.parameters.enforce or pool is None:
         return
-    vacant = list(not_created(look, pool)) if pool.scope is Scope.WORKERS else []
-    yield from (Finding("R-successor", each.text) for each in vacant or against_a_successor(look, pool, machine.name))
-    if (loss := loss_of(look, machine)) is Loss.NOTHING:
+    vacant = list(not_created(poll, pool)) if pool.scope is Scope.WORKERS else []
+    yield from (Finding("R-successor", each.text) for each in vacant or against_a_successor(poll, pool, machine.name))
+    if (loss := loss_of(poll, machine)) is Loss.NOTHING:
         return
     broken = loss is Loss.BROKEN
-    for record in other_replacements(look, [machine], broken=broken):
+    for record in other_replacements(poll, [machine], broken=broken):
         yield Finding("R-data", f"{record} is open, and waits for {record.waiting_for}")
-    for wait in check_waits(look, pool, [machine], broken=broken):
+    for wait in check_waits(poll, pool, [machine], broken=broken):
         yield Finding("R-data", replace(wait, command="").text)
 
 

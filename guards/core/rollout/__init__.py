@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Iterator
 
-from guards.core.look import Look
+from guards.core.poll import Poll
 from guards.core.verdict import Finding
 
-Rule = Callable[[Look], Iterator[Finding]]
+Rule = Callable[[Poll], Iterator[Finding]]
 """The type of a rollout rule: a function that yields blocking or informational findings for a poll."""

@@ -13,143 +13,143 @@ from guards.core.gate.preconditions import are_current
 from guards.core.gate.records import awaits_control_plane, open_replacements, soak_of, soak_time
 from guards.core.gate.roster import key_of
 from guards.core.gate.tracking import tracked
-from guards.core.look import Look, age
+from guards.core.poll import Poll, age
 from guards.core.replacements import Departure, Replacement
-from guards.core.rollout.done import unfinished
-from guards.core.rollout.waiting import unclosed
+from guards.core.rollout.rules.waiting import unclosed
+from guards.core.rollout.tracking.completion import unfinished
 from guards.core.rounds import Round
-from guards.hooks import Phase, encode_call, hooks_of, pool_name
 from guards.parameters import Scope
-from guards.stages import Stage
-from guards.text import printable
+from guards.shared.hooks import Phase, encode_call, hooks_of, pool_name
+from guards.shared.stages import Stage
+from guards.shared.text import printable
 
 KEPT = 100
 """The maximum number of stored rounds that await their Workflow node, limited by the size of the Lease."""
 SOON = timedelta(seconds=3)
 
 
-def with_rounds(look: Look, step: Scope) -> Look:
+def with_rounds(poll: Poll, step: Scope) -> Poll:
     """Advance each unfinished round, and start a round for each machine that needs one."""
-    display = look.memory.workflow.display
+    display = poll.memory.workflow.display
     if not display.active:
-        return look
-    wanted = {each.machine: each for each in (*_of_records(look, step), *_of_removals(look, step))}
-    rounds = [each if each.finished else _moved(look, each, wanted.get(each.machine)) for each in look.memory.rounds]
+        return poll
+    wanted = {each.machine: each for each in (*_of_records(poll, step), *_of_removals(poll, step))}
+    rounds = [each if each.finished else _moved(poll, each, wanted.get(each.machine)) for each in poll.memory.rounds]
     for each in sorted(wanted.values(), key=lambda each: not each.stage.runs_hooks):
         rounds = _make_way(rounds, each)
         running = [other.machine for other in rounds if not other.finished]
         too_early = running and each.stage is Stage.CHECK_BEFORE
         if each.machine not in running and not (too_early or display.full):
             number = max([display.shown, *(other.number for other in rounds)]) + 1
-            rounds.append(replace(each, number=number, stages=_stages(look, each), since=look.snapshot.server_time))
+            rounds.append(replace(each, number=number, stages=_stages(poll, each), since=poll.snapshot.server_time))
     current = [each for each in rounds if each.number >= display.shown or not each.finished]
-    return look.remembering(rounds=tuple(current[-KEPT:]), rounds_ended=False)
+    return poll.remembering(rounds=tuple(current[-KEPT:]), rounds_ended=False)
 
 
-def needs_current_preconditions(look: Look, step: Scope) -> bool:
+def needs_current_preconditions(poll: Poll, step: Scope) -> bool:
     """Return whether hooks would start to prepare a machine on the results of an earlier poll."""
-    if are_current(look):
+    if are_current(poll):
         return False
     before, after = (
         {each.number for each in state.memory.rounds if each.stage is Stage.PREPARE}
-        for state in (look, with_rounds(look, step))
+        for state in (poll, with_rounds(poll, step))
     )
     return bool(after - before)
 
 
-def without_rounds(look: Look, why: str) -> Look:
+def without_rounds(poll: Poll, why: str) -> Poll:
     """End all unfinished rounds because their step is ending."""
-    if not look.memory.workflow.display.active:
-        return look
-    still_open = {"", *(record.name for record in open_replacements(look))}
+    if not poll.memory.workflow.display.active:
+        return poll
+    still_open = {"", *(record.name for record in open_replacements(poll))}
     rounds = tuple(
         each if each.finished else _ended(each, printable(why, 200) if each.record in still_open else "")
-        for each in look.memory.rounds
+        for each in poll.memory.rounds
     )
-    return look.remembering(rounds=rounds, rounds_ended=True)
+    return poll.remembering(rounds=rounds, rounds_ended=True)
 
 
-def next_look(look: Look) -> timedelta:
+def next_poll(poll: Poll) -> timedelta:
     """Return how soon to reread the Workflow. It must be polled, because no event signals the end of a hook."""
-    running = (each.since for each in calling_rounds(look) if each.since)
-    return min((max(age(since, look) / 4, SOON) for since in running), default=timedelta.max)
+    running = (each.since for each in calling_rounds(poll) if each.since)
+    return min((max(age(since, poll) / 4, SOON) for since in running), default=timedelta.max)
 
 
-def _of_records(look: Look, step: Scope) -> Iterator[Round]:
+def _of_records(poll: Poll, step: Scope) -> Iterator[Round]:
     """Yield the rounds needed for open replacements.
 
     A step that is about to end starts none and leaves the record to the next step, since the round would only fail.
     """
-    ending = not (unfinished(look.snapshot, look.up_to(step)) or unclosed(look, step))
-    for record in open_replacements(look):
-        if record.departed_at is None or awaits_control_plane(look, record):
+    ending = not (unfinished(poll.snapshot, poll.up_to(step)) or unclosed(poll, step))
+    for record in open_replacements(poll):
+        if record.departed_at is None or awaits_control_plane(poll, record):
             continue
-        shown = [each.machine for each in look.memory.rounds if each.record == record.name and not each.finished]
+        shown = [each.machine for each in poll.memory.rounds if each.record == record.name and not each.finished]
         if ending and not shown:
             continue
         pending = {each.machine: each for each in record.pending}
-        for machine in dict.fromkeys([*shown, *pending]) or [_latest(look, record)]:
-            due = machine in pending and is_due(look, record)
-            calls = {Phase.AFTER_MACHINE: _after(look, record, pending[machine])} if due else {}
-            stage = Stage.FINISH if due else Stage.REPLACE if machine in pending else _waits_for(look, record, machine)
+        for machine in dict.fromkeys([*shown, *pending]) or [_latest(poll, record)]:
+            due = machine in pending and is_due(poll, record)
+            calls = {Phase.AFTER_MACHINE: _after(poll, record, pending[machine])} if due else {}
+            stage = Stage.FINISH if due else Stage.REPLACE if machine in pending else _waits_for(poll, record, machine)
             yield Round(0, machine, record.pool, stage, record=record.name, calls=calls)
 
 
-def _latest(look: Look, record: Replacement) -> str:
-    return record.departed if round_of(look, record.departed) else record.name
+def _latest(poll: Poll, record: Replacement) -> str:
+    return record.departed if round_of(poll, record.departed) else record.name
 
 
-def _waits_for(look: Look, record: Replacement, machine: str) -> Stage:
+def _waits_for(poll: Poll, record: Replacement, machine: str) -> Stage:
     if record.available_at is None or record.pending:
-        current = round_of(look, machine)
+        current = round_of(poll, machine)
         return Stage.AVAILABLE if current and current.stage is Stage.FINISH else Stage.REPLACE
-    return Stage.SOAK if any(soak_of(look, record)) else Stage.CHECK
+    return Stage.SOAK if any(soak_of(poll, record)) else Stage.CHECK
 
 
-def _of_removals(look: Look, step: Scope) -> Iterator[Round]:
+def _of_removals(poll: Poll, step: Scope) -> Iterator[Round]:
     """Yield the rounds needed for pending removals.
 
     Only one machine is prepared at a time, and only after all due `afterMachine` hooks have run.
     """
-    may_prepare = not any(is_due(look, record) for record in open_replacements(look))
-    pending = ((turn, removal) for turn in plan(look) for removal in turn.removals)
+    may_prepare = not any(is_due(poll, record) for record in open_replacements(poll))
+    pending = ((turn, removal) for turn in plan(poll) for removal in turn.removals)
     for turn, removal in sorted(pending, key=lambda each: not each[1].is_repair):
         key, waits = key_of(turn.pool), [each for each in turn.waits if each.before == str(removal)]
         only_hooks = {each.rule for each in waits} == {"hook"}
-        in_step = removal.free or turn.pool.scope in look.up_to(step)
+        in_step = removal.free or turn.pool.scope in poll.up_to(step)
         for machine in with_data(removal) if in_step else ():
             if removal in turn.allowed:
                 yield Round(0, machine.name, key, Stage.REPLACE)
             elif any(each.rule == "check" for each in waits) and not any(each.suspends for each in waits):
                 yield Round(0, machine.name, key, Stage.CHECK_BEFORE)
-            elif may_prepare and only_hooks and (calls := _before(look, key, machine.name)):
+            elif may_prepare and only_hooks and (calls := _before(poll, key, machine.name)):
                 may_prepare = False
                 yield Round(0, machine.name, key, Stage.PREPARE, calls=calls)
 
 
-def _moved(look: Look, current: Round, wanted: Round | None) -> Round:
-    name = current.record or _record_of(look, current.machine)
-    record = next((each for each in open_replacements(look) if each.name == name), None)
-    stored = (each.machine for other in gate_of(look.snapshot).records.replacements for each in other.pending)
+def _moved(poll: Poll, current: Round, wanted: Round | None) -> Round:
+    name = current.record or _record_of(poll, current.machine)
+    record = next((each for each in open_replacements(poll) if each.name == name), None)
+    stored = (each.machine for other in gate_of(poll.snapshot).records.replacements for each in other.pending)
     if record is None and current.stage is Stage.FINISH and current.machine in stored:
         return current  # hooks count only in an unfinished round, so their success must be stored first
-    if name and (record is None or awaits_control_plane(look, record)):
+    if name and (record is None or awaits_control_plane(poll, record)):
         return _ended(current, f"it waits for {record.waiting_for}" if record else "")
     if wanted is None:
-        chosen = (m.name for turn in plan(look) for removal in turn.removals for m in removal.machines)
-        written = (m.name for pool in look.snapshot.pools for m in expected_to_go(look, pool))
+        chosen = (m.name for turn in plan(poll) for removal in turn.removals for m in removal.machines)
+        written = (m.name for pool in poll.snapshot.pools for m in expected_to_go(poll, pool))
         stays = name or current.machine in (*chosen, *written)
         return replace(current, record=name) if stays else _ended(current, "Cluster API no longer removes it next")
     if wanted.stage.rank > current.stage.rank:
-        return replace(current, stage=wanted.stage, calls=wanted.calls, since=look.snapshot.server_time, record=name)
+        return replace(current, stage=wanted.stage, calls=wanted.calls, since=poll.snapshot.server_time, record=name)
     if wanted.stage.runs_hooks and wanted.stage is not current.stage:
         return _ended(current, "its hooks run in a new round")
     return replace(current, record=name)
 
 
-def _record_of(look: Look, machine: str) -> str:
+def _record_of(poll: Poll, machine: str) -> str:
     """Return the name of the replacement in which the machine departed, including one that closes at this poll."""
-    for record in tracked(look).replacements:
+    for record in tracked(poll).replacements:
         if record.departed_at and machine in (record.name, record.departed, record.in_place and record.successor):
             return record.name
     return ""
@@ -177,42 +177,42 @@ def _ended(current: Round, abandoned: str) -> Round:
     return Round(current.number, current.machine, current.pool, stage, abandoned=abandoned)
 
 
-def _stages(look: Look, new: Round) -> tuple[Stage, ...]:
+def _stages(poll: Poll, new: Round) -> tuple[Stage, ...]:
     configured = {
         Stage.CHECK_BEFORE: new.stage is Stage.CHECK_BEFORE,
-        Stage.AVAILABLE: hooks_of(look.parameters.hooks, Phase.AFTER_MACHINE, [new.pool]),
-        Stage.SOAK: soak_time(look, new.pool),
-        Stage.CHECK: checks_of(look, [new.pool]),
+        Stage.AVAILABLE: hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [new.pool]),
+        Stage.SOAK: soak_time(poll, new.pool),
+        Stage.CHECK: checks_of(poll, [new.pool]),
     }
     return tuple(stage for stage, applies in configured.items() if applies)
 
 
-def _before(look: Look, key: str, machine: str) -> dict[Phase, str]:
-    values = _values(look, key, departure_of(look, machine))
-    return {phase: encode_call(dict.fromkeys(names, values)) for phase, names in lacking(look, key, machine).items()}
+def _before(poll: Poll, key: str, machine: str) -> dict[Phase, str]:
+    values = _values(poll, key, departure_of(poll, machine))
+    return {phase: encode_call(dict.fromkeys(names, values)) for phase, names in lacking(poll, key, machine).items()}
 
 
-def _after(look: Look, record: Replacement, departure: Departure) -> str:
-    successor = successor_of(look, record)
-    values = _values(look, record.pool, departure)
+def _after(poll: Poll, record: Replacement, departure: Departure) -> str:
+    successor = successor_of(poll, record)
+    values = _values(poll, record.pool, departure)
     values |= {"successor": successor.name, "successor_node": successor.node} if successor else {}
-    before = hooks_of(look.parameters.hooks, Phase.BEFORE_MACHINE, [record.pool])
+    before = hooks_of(poll.parameters.hooks, Phase.BEFORE_MACHINE, [record.pool])
     only = departure.prepared.get(before[0], "") if len(before) == 1 else ""
-    names = hooks_of(look.parameters.hooks, Phase.AFTER_MACHINE, [record.pool])
+    names = hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool])
     results = {name: departure.prepared.get(name, only) for name in names}
     return encode_call({name: values | {"prepared": result} for name, result in results.items()})
 
 
-def _values(look: Look, key: str, departure: Departure) -> dict[str, str]:
-    cluster = look.snapshot.cluster
+def _values(poll: Poll, key: str, departure: Departure) -> dict[str, str]:
+    cluster = poll.snapshot.cluster
     return {
         "cluster": cluster.name,
         "namespace": cluster.namespace,
-        "run": look.parameters.workflow_name,
+        "run": poll.parameters.workflow_name,
         "pool": pool_name(key),
         "machine": departure.machine,
         "node": departure.node,
         "addresses": departure.addresses,
         "old_version": departure.version,
-        "new_version": next((pool.version for pool in look.snapshot.pools if key_of(pool) == key), ""),
+        "new_version": next((pool.version for pool in poll.snapshot.pools if key_of(pool) == key), ""),
     }

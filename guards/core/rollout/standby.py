@@ -12,25 +12,25 @@ from guards.core.gate.holds import has_new_template
 from guards.core.gate.order import living
 from guards.core.gate.plan import dead_end, wanted
 from guards.core.gate.transitions import next_deadline
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.model import Machine, Pool
-from guards.core.rollout.attention import REMINDER, held_for, next_reminder
-from guards.core.rollout.breach import breaches
-from guards.core.rollout.configuration import budget_left, may_be_starting
-from guards.core.rollout.counts import budgets, spare
-from guards.core.rollout.done import unfinished
-from guards.core.rollout.hooks import due_hooks
-from guards.core.rollout.midrun import changed, refusal
-from guards.core.rollout.news import Message, urgent_message
-from guards.core.rollout.remarks import remarks
-from guards.core.rollout.sight import is_unreachable
-from guards.core.rollout.waiting import only_waits, unclosed, with_waits
+from guards.core.poll import Poll, may_be_starting
+from guards.core.rollout.messages.notifications import Message, urgent_message
+from guards.core.rollout.messages.remarks import remarks
+from guards.core.rollout.rules.budget import violations
+from guards.core.rollout.rules.counts import budgets, spare
+from guards.core.rollout.rules.hooks import due_hooks
+from guards.core.rollout.rules.requirements import budget_left
+from guards.core.rollout.rules.spec_changes import changed, refusal
+from guards.core.rollout.rules.waiting import only_waits, unclosed, with_waits
+from guards.core.rollout.tracking.attention import REMINDER, held_for, next_reminder
+from guards.core.rollout.tracking.completion import unfinished
+from guards.core.rollout.tracking.connectivity import is_unreachable
+from guards.core.run_state import RunState
 from guards.core.verdict import Approval, Decision, Finding, Verdict
 from guards.core.wording import few, with_causes
 from guards.exits import Exit
-from guards.naming import PATIENCE
 from guards.parameters import Scope
+from guards.shared.naming import PATIENCE
 
 POLL = timedelta(seconds=45)
 """The time between polls without a watch event. `pollInterval` does not apply, because a wait can last for days."""
@@ -52,7 +52,7 @@ class Standby:
     """The unfinished Workflow that the trigger has started for the control plane's new generation."""
 
 
-def note_suspend(memory: Memory, approval: Approval | None, *, suspended: bool) -> Memory:
+def note_suspend(memory: RunState, approval: Approval | None, *, suspended: bool) -> RunState:
     """Record whether Argo's Suspend is set while an approval is pending.
 
     The Resume that lifts the Suspend also completes the approval node.
@@ -62,58 +62,58 @@ def note_suspend(memory: Memory, approval: Approval | None, *, suspended: bool) 
     return replace(memory, suspended_approval=approval.id if suspended else "")
 
 
-def checked(approval: Approval | None, memory: Memory) -> Approval | None:
+def checked(approval: Approval | None, memory: RunState) -> Approval | None:
     """Return the approval, marked as void if it was given by a Resume that lifted a Suspend."""
     if approval and approval.resumed and approval.id == memory.suspended_approval:
         return replace(approval, void=True)
     return approval
 
 
-def while_waiting(look: Look, step: Scope) -> Look:
+def while_waiting(poll: Poll, step: Scope) -> Poll:
     """Record the current waits.
 
     All time in the `wait` step is waiting time, and any other hold may need an operator.
     """
-    before, after = look.memory, with_waits(look, step)
+    before, after = poll.memory, with_waits(poll, step)
     held_since = after.memory.held_since
     if not after.memory.waits and (_is_blocked(after) or not wanted(after, step)):
-        held_since = before.held_since or look.snapshot.server_time
+        held_since = before.held_since or poll.snapshot.server_time
     return after.remembering(
-        waiting_since=before.waiting_since or look.now, waited=before.waited, held_since=held_since
+        waiting_since=before.waiting_since or poll.now, waited=before.waited, held_since=held_since
     )
 
 
-def new_control_plane(look: Look) -> Pool | None:
+def new_control_plane(poll: Poll) -> Pool | None:
     """Return the control plane if its generation has changed since the run pinned it."""
-    pools, pinned = look.snapshot.pools_of(Scope.CONTROL_PLANE), look.memory.pinned
+    pools, pinned = poll.snapshot.pools_of(Scope.CONTROL_PLANE), poll.memory.pinned
     return next((pool for pool in pools if pool.generation != pinned[pool.uid].generation), None)
 
 
-def _permit_is_due(look: Look, standby: Standby) -> Iterator[str]:
-    if permits := wanted(look, standby.step):
+def _permit_is_due(poll: Poll, standby: Standby) -> Iterator[str]:
+    if permits := wanted(poll, standby.step):
         yield f"{few(map(str, permits))} can get a permit"
 
 
-def _hooks_are_due(look: Look, standby: Standby) -> Iterator[str]:
-    yield from (f"the hooks of {machine} are due" for machine in due_hooks(look, standby.step))
+def _hooks_are_due(poll: Poll, standby: Standby) -> Iterator[str]:
+    yield from (f"the hooks of {machine} are due" for machine in due_hooks(poll, standby.step))
 
 
-def _approval_has_ended(_look: Look, standby: Standby) -> Iterator[str]:
+def _approval_has_ended(_look: Poll, standby: Standby) -> Iterator[str]:
     if standby.approval and standby.approval.given:
         yield "the approval was given"
     if standby.approval and standby.approval.void:
         yield "the approval node has ended without an approval, for example by a Resume that lifted Argo's Suspend"
 
 
-def _other_approval_is_needed(look: Look, standby: Standby) -> Iterator[str]:
+def _other_approval_is_needed(poll: Poll, standby: Standby) -> Iterator[str]:
     """Yield a reason to continue if the pending approval is no longer needed, or a different one is.
 
     Yield nothing while a machine flaps: that changes which pool is next, and must not restart the step each time.
     """
-    found, asked = only_waits(look, standby.step), standby.approval.key if standby.approval else ""
+    found, asked = only_waits(poll, standby.step), standby.approval.key if standby.approval else ""
     needed = next((each for each in found if each.rule == "approval"), None)
-    recent = (m for m in look.snapshot.machines if unchanged_for(m, look) < look.parameters.repair_after)
-    if not found or any(m.node and not is_stable(m, look) for m in recent):
+    recent = (m for m in poll.snapshot.machines if unchanged_for(m, poll) < poll.parameters.repair_after)
+    if not found or any(m.node and not is_stable(m, poll) for m in recent):
         return
     if needed is None and asked and found[0].rule == "window":
         yield "the approval is no longer needed"
@@ -121,12 +121,12 @@ def _other_approval_is_needed(look: Look, standby: Standby) -> Iterator[str]:
         yield f"another approval is needed ({needed.seen})"
 
 
-def _nothing_is_left(look: Look, standby: Standby) -> Iterator[str]:
-    if not unfinished(look.snapshot, look.up_to(standby.step)) and not unclosed(look, standby.step):
+def _nothing_is_left(poll: Poll, standby: Standby) -> Iterator[str]:
+    if not unfinished(poll.snapshot, poll.up_to(standby.step)) and not unclosed(poll, standby.step):
         yield "no machine is left to replace"
 
 
-REASONS_TO_ROLL: tuple[Callable[[Look, Standby], Iterator[str]], ...] = (
+REASONS_TO_ROLL: tuple[Callable[[Poll, Standby], Iterator[str]], ...] = (
     _approval_has_ended,
     _permit_is_due,
     _hooks_are_due,
@@ -139,90 +139,92 @@ While one applies, the step must not suspend for the same wait, or the run would
 """
 
 
-def decide(look: Look, standby: Standby) -> tuple[Verdict, Decision | None]:
+def decide(poll: Poll, standby: Standby) -> tuple[Verdict, Decision | None]:
     """Return the `wait` step's verdict for one poll. The step ends only after relisting all kinds."""
-    findings, counts = (*breaches(look), *remarks(look)), tuple(each.line() for each in budgets(look))
-    if (end := _end(look, standby)) and look.snapshot.whole:
+    findings, counts = (*violations(poll), *remarks(poll)), tuple(each.line() for each in budgets(poll))
+    if (end := _end(poll, standby)) and poll.snapshot.whole:
         return replace(end[0], findings=findings, counts=counts), end[1]
     asked = standby.approval.key if standby.approval and standby.approval.pending else None
-    shown = next((each for each in look.memory.waits if each.key == asked), None)
-    within = timedelta(0) if end else _look_within(look, standby)
+    shown = next((each for each in poll.memory.waits if each.key == asked), None)
+    within = timedelta(0) if end else _poll_within(poll, standby)
     text = f"{standby.step}: waiting, no permit is granted"
     return Verdict(None, text, findings, within, counts, relist=bool(end), suspension=shown), None
 
 
-def _end(look: Look, standby: Standby) -> tuple[Verdict, Decision | None] | None:
-    cluster = look.snapshot.cluster
-    if cluster.deleting or cluster.uid != look.memory.cluster_uid:
-        return refusal(list(changed(look)), look.snapshot), None
-    if look.memory.workflow.suspended:  # Argo would start nothing after this pod
+def _end(poll: Poll, standby: Standby) -> tuple[Verdict, Decision | None] | None:
+    cluster = poll.snapshot.cluster
+    if cluster.deleting or cluster.uid != poll.memory.cluster_uid:
+        return refusal(list(changed(poll)), poll.snapshot), None
+    if poll.memory.workflow.suspended:  # Argo would start nothing after this pod
         return None
-    if standby.newer_run and (pool := new_control_plane(look)):
+    if standby.newer_run and (pool := new_control_plane(poll)):
         text = f"{pool} is at generation {pool.generation}, which {standby.newer_run} rolls out"
         return Verdict(
             Exit.DONE, f"superseded: Cluster {cluster.namespace}/{cluster.name}: {text}"
         ), Decision.SUPERSEDED
-    if _left_for_the_trigger(look, standby):
+    if _left_for_the_trigger(poll, standby):
         return None
-    if moved := list(changed(look)):
-        return refusal(moved, look.snapshot), None
-    if final := next(_needs_another_run(look, standby), None) or dead_end(look, standby.step):
+    if moved := list(changed(poll)):
+        return refusal(moved, poll.snapshot), None
+    if final := next(_needs_another_run(poll, standby), None) or dead_end(poll, standby.step):
         return Verdict(Exit.REFUSED, str(final)), None
-    reason = next((each for find in REASONS_TO_ROLL for each in find(look, standby)), None)
-    if reason is None or _is_blocked(look):
+    reason = next((each for find in REASONS_TO_ROLL for each in find(poll, standby)), None)
+    if reason is None or _is_blocked(poll):
         return None
     return Verdict(Exit.DONE, f"{standby.step} continues: {reason}"), Decision.ROLL
 
 
-def _is_blocked(look: Look) -> bool:
+def _is_blocked(poll: Poll) -> bool:
     """Return whether the preflight after the wait would fail the run for a possibly transient reason."""
-    return any(breaches(look)) or any(budget_left(look)) or bool(look.blocking_pauses) or is_unreachable(look.snapshot)
+    return (
+        any(violations(poll)) or any(budget_left(poll)) or bool(poll.blocking_pauses) or is_unreachable(poll.snapshot)
+    )
 
 
-def _left_for_the_trigger(look: Look, standby: Standby) -> timedelta:
-    workers, pinned = look.snapshot.pools_of(Scope.WORKERS), look.memory.pinned
-    if new_control_plane(look) or any(pool.template != pinned[pool.uid].template for pool in workers):
-        return max(standby.spec_since + TRIGGER_TIME - look.now, timedelta(0))
+def _left_for_the_trigger(poll: Poll, standby: Standby) -> timedelta:
+    workers, pinned = poll.snapshot.pools_of(Scope.WORKERS), poll.memory.pinned
+    if new_control_plane(poll) or any(pool.template != pinned[pool.uid].template for pool in workers):
+        return max(standby.spec_since + TRIGGER_TIME - poll.now, timedelta(0))
     return timedelta(0)
 
 
-def _needs_another_run(look: Look, standby: Standby) -> Iterator[Finding]:
-    submit = commands.cli(look, "submit")
-    for pool in look.snapshot.pools:
-        if has_new_template(look, pool) and not is_open(look.snapshot, pool) and pool not in look.parked:
+def _needs_another_run(poll: Poll, standby: Standby) -> Iterator[Finding]:
+    submit = commands.cli(poll, "submit")
+    for pool in poll.snapshot.pools:
+        if has_new_template(poll, pool) and not is_open(poll.snapshot, pool) and pool not in poll.parked:
             yield Finding("new-run", f"its template changed while this run waited; next: {submit}", str(pool))
     if standby.approval and standby.approval.rejected:
         yield Finding("approval", f"the approval node was failed, so the rollout stays held; next: {submit}")
 
 
-def _look_within(look: Look, standby: Standby) -> timedelta:
-    ends = [each.until - look.snapshot.server_time for each in look.memory.waits if each.until]
-    ends += [_left_for_the_trigger(look, standby) / 2 or POLL, next_reminder(look), next_deadline(look)]
+def _poll_within(poll: Poll, standby: Standby) -> timedelta:
+    ends = [each.until - poll.snapshot.server_time for each in poll.memory.waits if each.until]
+    ends += [_left_for_the_trigger(poll, standby) / 2 or POLL, next_reminder(poll), next_deadline(poll)]
     return max(min(POLL, *ends), timedelta(seconds=5))
 
 
-def alarms(look: Look) -> Iterator[Message]:
+def alarms(poll: Poll) -> Iterator[Message]:
     """Yield notifications for states that would fail or time out a step.
 
     Behind the closed gate they are only reported.
     """
-    check = commands.kubectl(look, "get machines")
-    down = [m for m in living(look.snapshot.machines) if is_down(m, look) and _should_serve(m, look)]
+    check = commands.kubectl(poll, "get machines")
+    down = [m for m in living(poll.snapshot.machines) if is_down(m, poll) and _should_serve(m, poll)]
     for machine in down:
         text = with_causes(f"Machine {machine.name} is unavailable while the run waits", [machine])
-        yield urgent_message(look, f"down {machine.uid} {_failed_on(machine)}", text, check)
-    if (over := list(breaches(look))) and (down or look.snapshot.whole):  # a cached pool may hide a scale change
-        text = f"{'; '.join(map(str, (*over, *ways_out(look))))}. The run keeps waiting, and grants no permit."
-        yield urgent_message(look, f"budget {max(map(_failed_on, down), default='')}", text, check)
-    if not look.memory.waits and held_for(look) >= PATIENCE:
-        since, days = look.memory.held_since, held_for(look) // REMINDER
-        why = "; ".join(map(str, (*over, *budget_left(look)))) or summary(look)
+        yield urgent_message(poll, f"down {machine.uid} {_failed_on(machine)}", text, check)
+    if (over := list(violations(poll))) and (down or poll.snapshot.whole):  # a cached pool may hide a scale change
+        text = f"{'; '.join(map(str, (*over, *ways_out(poll))))}. The run keeps waiting, and grants no permit."
+        yield urgent_message(poll, f"budget {max(map(_failed_on, down), default='')}", text, check)
+    if not poll.memory.waits and held_for(poll) >= PATIENCE:
+        since, days = poll.memory.held_since, held_for(poll) // REMINDER
+        why = "; ".join(map(str, (*over, *budget_left(poll)))) or summary(poll)
         text = f"Held since {since:%Y-%m-%d %H:%M} UTC. {why}"
-        yield urgent_message(look, f"held {since} {days}", text, commands.cli(look, "explain"))
+        yield urgent_message(poll, f"held {since} {days}", text, commands.cli(poll, "explain"))
 
 
-def _should_serve(machine: Machine, look: Look) -> bool:
-    return not may_be_starting(machine, look) and machine.uid not in spare(look)
+def _should_serve(machine: Machine, poll: Poll) -> bool:
+    return not may_be_starting(machine, poll) and machine.uid not in spare(poll)
 
 
 def _failed_on(machine: Machine) -> str:

@@ -15,7 +15,7 @@ from guards.kube.errors import (
     Unreachable,
 )
 from guards.kube.ports import Object
-from guards.text import printable
+from guards.shared.text import printable
 
 TRANSIENT = frozenset({429, 500, 502, 503, 504})
 """The HTTP statuses after which a read is retried."""

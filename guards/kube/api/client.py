@@ -23,8 +23,8 @@ from guards.kube.api.reviews import Reviews
 from guards.kube.api.transport import Limits, Response
 from guards.kube.api.watch import Alarm, Collection, Watcher, start
 from guards.kube.errors import NotFound, NotServed, Unreachable
-from guards.kube.pace import READS, WATCHES, Pace
 from guards.kube.ports import Object
+from guards.kube.rate_limit import READS, WATCHES, Pace
 
 T = TypeVar("T")
 

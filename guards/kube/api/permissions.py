@@ -20,8 +20,8 @@ from guards.kube.access import (
     Kind,
 )
 from guards.kube.ports import ManagementCluster
-from guards.naming import lease_name, permit_name
 from guards.parameters import Parameters, Scope
+from guards.shared.naming import lease_name, permit_name
 
 
 class Reviewer(Protocol):

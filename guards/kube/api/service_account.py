@@ -52,6 +52,6 @@ def _text(path: Path, expected: str) -> str:
     except OSError as error:
         text, seen = "", str(error.strerror)
     if not text:
-        look = f"kubectl describe pod, and see what is mounted at {path.parent}"
-        raise NotConfigured(f"{path}: {seen}, expected {expected}. Next: {look}")
+        poll = f"kubectl describe pod, and see what is mounted at {path.parent}"
+        raise NotConfigured(f"{path}: {seen}, expected {expected}. Next: {poll}")
     return text

@@ -11,7 +11,7 @@ from urllib3.connectionpool import HTTPConnectionPool, HTTPSConnectionPool
 from urllib3.util import create_urllib3_context, resolve_cert_reqs
 
 from guards.kube.api.endpoint import Endpoint
-from guards.text import split_login
+from guards.shared.text import split_login
 
 _PROBES = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 9}
 """client-go's TCP keep-alive settings: idle seconds (under both option names), the probe interval

@@ -8,9 +8,9 @@ from typing import Any, get_args
 from pydantic import TypeAdapter, ValidationError
 
 from guards.core.history import Ended, Event
-from guards.event_log import OUTPUT
 from guards.kube.fields import items, text
 from guards.kube.ports import Object
+from guards.output.event_log import OUTPUT
 
 _TYPES = {each.type: each for each in get_args(Event)}
 

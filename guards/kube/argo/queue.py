@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.durations import format_duration
 from guards.kube.argo.workflow import nodes_of, oldest_first, queue_nodes
 from guards.kube.fields import instant, text
 from guards.kube.ports import Object
-from guards.semaphore import LIMIT
+from guards.shared.durations import format_duration
+from guards.shared.semaphore import LIMIT
 
 NOTICEABLE = timedelta(seconds=3)
 """The shortest delay that counts as queueing.

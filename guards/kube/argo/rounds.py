@@ -5,12 +5,12 @@ import re
 from collections.abc import Iterator
 
 from guards.core.rounds import Display, HookRun
-from guards.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, run_in_call
 from guards.kube.argo.event_output import input_of, output
 from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.parameters import SCOPES
-from guards.stages import MACHINE, NEXT, NUMBER, POOL, REFERENCED, ROUNDS
+from guards.shared.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, run_in_call
+from guards.shared.stages import MACHINE, NEXT, NUMBER, POOL, REFERENCED, ROUNDS
 
 FULL = 900_000
 """The size in bytes at which a Workflow with compressed nodes is full.

@@ -8,7 +8,7 @@ from guards.kube.argo.event_output import input_of, output
 from guards.kube.argo.workflow import nodes_of, position
 from guards.kube.fields import instant, items, mapping, text
 from guards.kube.ports import Object
-from guards.suspension import APPROVAL, INDEFINITE, RELEASED, SUSPEND, WAIT, WAITING, WINDOW
+from guards.shared.suspension import APPROVAL, INDEFINITE, RELEASED, SUSPEND, WAIT, WAITING, WINDOW
 
 
 @dataclass(frozen=True, slots=True)

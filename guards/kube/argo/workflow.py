@@ -11,7 +11,6 @@ from datetime import timedelta
 
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
-from guards.hooks import Phase
 from guards.kube import legacy
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.event_output import end_of, output
@@ -20,9 +19,10 @@ from guards.kube.errors import KubeError, Malformed, NotFound
 from guards.kube.fields import describe, flag, instant, items, mapping, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
-from guards.semaphore import QUEUES
-from guards.stages import CONCLUDE, ROUNDS
-from guards.suspension import SUSPEND, WAIT
+from guards.shared.hooks import Phase
+from guards.shared.semaphore import QUEUES
+from guards.shared.stages import CONCLUDE, ROUNDS
+from guards.shared.suspension import SUSPEND, WAIT
 
 STEPS = ("preflight", "control-plane", "workers", WAIT)
 SETTLE = timedelta(seconds=30)

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from guards.kube.capi.conditions import NEW, OLD, Condition, condition
 from guards.kube.fields import items
 from guards.kube.ports import Object
-from guards.text import printable
-from guards.values import Ready
+from guards.shared.text import printable
+from guards.shared.values import Ready
 
 LONGEST_REASON = 200
 """The maximum number of characters kept from a condition's message."""

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from guards.kube.fields import instant, items, text, whole
 from guards.kube.ports import Object
-from guards.values import Ready
+from guards.shared.values import Ready
 
 _BADNESS = {Ready.TRUE: 0, Ready.UNKNOWN: 1, Ready.FALSE: 2}
 

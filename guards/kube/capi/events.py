@@ -5,10 +5,10 @@ A failure to create one is ignored, because the Lease and the Workflow are the a
 
 from dataclasses import dataclass
 
-from guards.core.ledger import Act
-from guards.core.look import Look
+from guards.core.lease_state import RemediationRecord
 from guards.core.model import Snapshot
-from guards.core.rollout.news import Message
+from guards.core.poll import Poll
+from guards.core.rollout.messages.notifications import Message
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, EVENT, EVENTS, MACHINE, Kind
@@ -16,7 +16,7 @@ from guards.kube.errors import KubeError
 from guards.kube.fields import required
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
-from guards.text import cut, printable
+from guards.shared.text import cut, printable
 
 NOTE_LIMIT = 1_024
 """The maximum size in bytes of an Event's note that the API server accepts."""
@@ -33,7 +33,9 @@ class _News:
     warning: bool = True
 
 
-def announce(cluster: ManagementCluster, clock: Clock, parameters: Parameters, snapshot: Snapshot, act: Act) -> None:
+def announce(
+    cluster: ManagementCluster, clock: Clock, parameters: Parameters, snapshot: Snapshot, act: RemediationRecord
+) -> None:
     """Record a remediation action as an Event on both the Machine and the Cluster."""
     about = ((MACHINE, act.machine, act.uid), (CLUSTER, snapshot.cluster.name, snapshot.cluster.uid))
     for kind, name, uid in about:
@@ -44,12 +46,12 @@ def announce(cluster: ManagementCluster, clock: Clock, parameters: Parameters, s
         )
 
 
-def announce_wait(cluster: ManagementCluster, clock: Clock, look: Look, message: Message) -> None:
+def announce_wait(cluster: ManagementCluster, clock: Clock, poll: Poll, message: Message) -> None:
     """Record an Event on the Cluster with the reason why the run is waiting. Do nothing outside a Workflow."""
-    about = (CLUSTER, look.snapshot.cluster.name, look.snapshot.cluster.uid)
-    if look.parameters.workflow_uid:
+    about = (CLUSTER, poll.snapshot.cluster.name, poll.snapshot.cluster.uid)
+    if poll.parameters.workflow_uid:
         _tell(
-            cluster, clock, look.parameters, about, _News(f"wait-{message.id}", "Watch", "RolloutWaits", message.text)
+            cluster, clock, poll.parameters, about, _News(f"wait-{message.id}", "Watch", "RolloutWaits", message.text)
         )
 
 

@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from guards.core.model import HealthCheck
-from guards.durations import go_seconds
 from guards.kube.errors import Malformed
 from guards.kube.fields import MAX_SECONDS, describe, items, required, seconds, selector, text
 from guards.kube.ports import Object
-from guards.labels import Selector
+from guards.shared.durations import go_seconds
+from guards.shared.labels import Selector
 
 DEFAULT_STARTUP = timedelta(minutes=10)
 """Cluster API's default node startup timeout, which applies if the field is absent."""

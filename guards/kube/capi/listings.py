@@ -7,8 +7,8 @@ from typing import Any, TypeVar
 from guards.kube.access import Kind
 from guards.kube.errors import Malformed, NotFound
 from guards.kube.fields import describe, required
-from guards.kube.pace import Pace
 from guards.kube.ports import ManagementCluster, Object
+from guards.kube.rate_limit import Pace
 
 T = TypeVar("T")
 Read = Callable[[Object, str], T]

@@ -29,7 +29,8 @@ from guards.kube.fields import (
     whole,
 )
 from guards.kube.ports import Object
-from guards.naming import (
+from guards.parameters import Scope, required_of
+from guards.shared.naming import (
     CONTROL_PLANE_LABEL,
     DELETE_MACHINE,
     ETCD_LEAVING,
@@ -37,7 +38,6 @@ from guards.naming import (
     REMEDIATE_MACHINE,
     SKIP_REMEDIATION,
 )
-from guards.parameters import Scope, required_of
 
 UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 """The reasons of NodeHealthy=Unknown which mean that Cluster API cannot inspect the Node, not that it is unhealthy."""

@@ -7,8 +7,8 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.served import first_served
 from guards.kube.fields import annotation, flag, text
 from guards.kube.ports import ManagementCluster, Object
-from guards.naming import PAUSED_ANNOTATION
 from guards.parameters import Parameters
+from guards.shared.naming import PAUSED_ANNOTATION
 
 
 def get_pool(cluster: ManagementCluster, namespace: str, pool: Pool) -> Object:

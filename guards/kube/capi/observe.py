@@ -8,10 +8,9 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from guards.check_specs import Check
 from guards.core.model import ClusterFacts, Ready, Reference, Snapshot
 from guards.core.readings import Reading
-from guards.core.rollout.exemptions import with_exemptions
+from guards.core.rollout.rules.exemptions import with_exemptions
 from guards.kube.access import (
     CLUSTER,
     MACHINE,
@@ -31,15 +30,16 @@ from guards.kube.capi.listings import Listings, served_at
 from guards.kube.capi.machine_events import machine_events
 from guards.kube.capi.provider import is_configured, with_provider
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
-from guards.kube.pace import LISTS, Pace
 from guards.kube.permits import read_gate
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.naming import CLUSTER_LABEL
+from guards.kube.rate_limit import LISTS, Pace
 from guards.parameters import SCOPES, Parameters, Scope
+from guards.shared.check_specs import Check
+from guards.shared.naming import CLUSTER_LABEL
 
 RELIST_ALL = timedelta(minutes=5)
 
-EVERY_LOOK = (CLUSTER, *(each.kind for each in registry.ADAPTERS), MACHINE)
+EVERY_POLL = (CLUSTER, *(each.kind for each in registry.ADAPTERS), MACHINE)
 """The kinds that are reread at every poll. Watches use a label that a Cluster and its control plane may lack."""
 
 
@@ -78,7 +78,7 @@ class Observer:
         self._listings = Listings(self.cluster, self.parameters.cluster_namespace, self._labels, self.pace)
         self._infrastructure = Infrastructure(self._listings)
 
-    def look(self, changed: Iterable[Kind] = ()) -> Snapshot:
+    def poll(self, changed: Iterable[Kind] = ()) -> Snapshot:
         """Return a current Snapshot of the Cluster. `changed` holds the kinds with watch events since the last poll."""
         now = self.clock.now()
         after_failure, self._unfinished = self._unfinished, True
@@ -86,7 +86,7 @@ class Observer:
             self._listings.forget(self.kinds)
             self._infrastructure.ask_again()
             self._whole_at = now
-        self._listings.forget((*changed, *EVERY_LOOK))
+        self._listings.forget((*changed, *EVERY_POLL))
         whole = not self.kinds
         if whole:
             self._adapter = None

@@ -2,7 +2,7 @@
 
 from guards.kube.fields import text
 from guards.kube.ports import Object
-from guards.values import Reference as Reference
+from guards.shared.values import Reference as Reference
 
 
 def reference(item: Object, *path: str) -> Reference:

@@ -38,7 +38,7 @@ from guards.kube.fields import (
     whole,
 )
 from guards.kube.ports import Object
-from guards.naming import MARK, PAUSED_ANNOTATION, SKIP_CHECKS
+from guards.shared.naming import MARK, PAUSED_ANNOTATION, SKIP_CHECKS
 
 NOTHING = Reference("", "", "")
 NO_TEMPLATE = Template("", NOTHING, None, NOTHING, "")

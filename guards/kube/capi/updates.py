@@ -9,7 +9,7 @@ from guards.kube.capi.causes import described
 from guards.kube.capi.conditions import Condition, condition
 from guards.kube.fields import annotation, created, text
 from guards.kube.ports import Object
-from guards.naming import IN_PLACE_PREFIX, PENDING_HOOKS, UPDATE_IN_PROGRESS, UPDATE_MACHINE
+from guards.shared.naming import IN_PLACE_PREFIX, PENDING_HOOKS, UPDATE_IN_PROGRESS, UPDATE_MACHINE
 
 PENDING_MOVE = f"{IN_PLACE_PREFIX}pending-acknowledge-move"
 _MOVES_TO = f"{IN_PLACE_PREFIX}move-machines-to-machineset"

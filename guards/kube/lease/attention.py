@@ -8,8 +8,8 @@ from datetime import datetime
 from guards.kube.access import LEASE
 from guards.kube.errors import NotFound
 from guards.kube.ports import ManagementCluster, Object
-from guards.naming import attention_lease_name
 from guards.parameters import Parameters
+from guards.shared.naming import attention_lease_name
 
 
 def publish_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> None:

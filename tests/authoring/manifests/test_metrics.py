@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from guards.core.ledger import Ledger, figures
+from guards.core.lease_state import LeaseState, figures
 from tests.authoring.reading import VERBS, part
 from workflows.manifests.metrics import FIGURES
 
@@ -20,7 +20,7 @@ def test_only_the_never_retried_report_step_emits_metrics(template: Any) -> None
 
 def test_metric_outputs_match_report_figures_and_default_to_zero(template: Any) -> None:
     outputs = {row["name"]: row["valueFrom"]["default"] for row in part(template, "report")["outputs"]["parameters"]}
-    assert tuple(figures(Ledger(), "")) == FIGURES
+    assert tuple(figures(LeaseState(), "")) == FIGURES
     assert [outputs[name] for name in FIGURES] == ["0", "0", "0"], "Argo refuses a metric that is not a number"
 
 

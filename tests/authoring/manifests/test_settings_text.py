@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.check_specs import Check, ObjectCheck, PrometheusCheck, encode
 from guards.flags import read_parameters, read_site_values
+from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode
 from tests.authoring.fleets import fleet
 from workflows import template
 from workflows.exporter.overlay import ROOT, TEMPLATE_FILE, rendered

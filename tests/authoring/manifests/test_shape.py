@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.hooks import Phase
-from guards.semaphore import QUEUES
+from guards.shared.hooks import Phase
+from guards.shared.semaphore import QUEUES
 from tests.authoring.hooked import EXAMPLE, NOTIFY
 from tests.authoring.reading import STEPS, Template, names, part, steps
 from tests.compat.programs import own_steps

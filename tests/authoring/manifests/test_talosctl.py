@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.naming import TALOSCTL
+from guards.shared.naming import TALOSCTL
 from workflows import export, template
 from workflows.site import Site
 

@@ -12,8 +12,8 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from guards.naming import WORKFLOW_TEMPLATE, triggered_workflow
-from guards.triggered import triggered_run
+from guards.kube.argo.triggered import triggered_run
+from guards.shared.naming import WORKFLOW_TEMPLATE, triggered_workflow
 from tests.authoring.reading import TAG
 from workflows.manifests import events
 from workflows.sensor import WORKFLOW_NAME

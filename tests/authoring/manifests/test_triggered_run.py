@@ -1,7 +1,7 @@
 """The exact name and content of the Workflow that is created for one generation of a TalosControlPlane."""
 
-from guards.naming import triggered_workflow
-from guards.triggered import triggered_run
+from guards.kube.argo.triggered import triggered_run
+from guards.shared.naming import triggered_workflow
 
 
 def test_triggered_run_has_expected_metadata_template_reference_and_arguments() -> None:

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from guards.hooks import Phase, hooks_of, parse_hooks
+from guards.shared.hooks import Phase, hooks_of, parse_hooks
 from tests.authoring.hooked import DRAIN, MINE, NOTIFY, named, written
 from workflows import Hook, Site, SiteError, export
 from workflows.exporter.overlay import rendered

@@ -134,8 +134,8 @@ def test_closing_the_last_replacement_record_with_kubectl_completes_the_run(new_
     lab.until(run, "a departure", lambda: lab.seen.departures)
     set_storage(lab, "rebuilding")
     lab.until(run, "the failing check", lambda: "failing" in lab.seen.replacements[worker].get("waitingFor", ""))
-    look = SimpleNamespace(snapshot=SimpleNamespace(cluster=SimpleNamespace(name=CLUSTER, namespace=lab.namespace)))
-    lab.execute(commands.close(look, worker))
+    poll = SimpleNamespace(snapshot=SimpleNamespace(cluster=SimpleNamespace(name=CLUSTER, namespace=lab.namespace)))
+    lab.execute(commands.close(poll, worker))
     lab.finish(run)
     assert (lab.seen.violations(), lab.seen.replacements, needs_attention(lab)) == ([], {}, False)
 

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from examples.hooks import cloudnativepg, longhorn, rook
-from guards.hooks import VALUES, Phase
+from guards.shared.hooks import VALUES, Phase
 from tests.hooks.ready_made.workload import Workload
 
 DESTRUCTIVE = pytest.mark.parametrize(

@@ -10,9 +10,9 @@ import pytest
 from google.protobuf.message import Message
 from grpclib.client import Stream
 
-from guards.journal import Journal
 from guards.kube.api.transport import Transport
 from guards.kube.errors import KubeError
+from guards.output.journal import Journal
 from guards.simulator import stored
 from guards.talos.ports import TalosError
 from tests.kube.api.canary import everything_said, leaks, plant

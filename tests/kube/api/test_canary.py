@@ -16,11 +16,11 @@ from grpclib.client import Stream
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import EVENT
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.transport import Transport
 from guards.kube.errors import Unreachable
+from guards.output.journal import Journal
 from guards.simulator import Simulation
 from guards.talos.client import TalosClient
 from guards.talos.cosi_pb2 import GetRequest

@@ -9,7 +9,7 @@ import pytest
 from guards.kube.access import CLUSTER, MACHINE
 from guards.kube.api.client import Client
 from guards.kube.api.watch import Watcher
-from guards.kube.pace import WATCHES
+from guards.kube.rate_limit import WATCHES
 from tests.kube.api.conftest import FakeTime
 from tests.kube.api.faulty import Faulty, Reply, Request, failure, reply
 from tests.kube.api.wire import event, page

@@ -14,11 +14,11 @@ import pytest
 
 from guards.core.history import Dropped, Ended, Event, MachineChanged, PermitChanged, Reported, Started, State, Waiting
 from guards.core.verdict import Finding, Result, Wait
-from guards.event_log import FINAL, RETRIED, EventLog
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.argo.event_output import events_of
 from guards.kube.argo.workflow import judge, of_message
+from guards.output.event_log import FINAL, RETRIED, EventLog
+from guards.output.journal import Journal
 from tests.core.builders import NOON, after, parameters
 from tests.status.world import node, run
 

@@ -10,7 +10,7 @@ from guards.flags import read_parameters
 from guards.kube.argo.queue import stays, waiting_since
 from guards.kube.argo.workflow import judge, read_steps
 from tests.status.world import node, run
-from workflows.status.outcome import result_of
+from workflows.live.outcome import result_of
 
 QUEUE = "run[1].queue"
 PARAMETERS = read_parameters({"clusterName": "homelab", "workflowUid": "u"})

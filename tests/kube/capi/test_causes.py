@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.rollout.done import unfinished, waits_for
+from guards.core.rollout.tracking.completion import unfinished, waits_for
 from guards.kube.capi.assemble import assemble
 from guards.kube.capi.causes import LONGEST_CAUSE, redacted
 from guards.kube.capi.rows import control_plane_row, deployment_row, machine_row, machine_set_row

@@ -7,17 +7,17 @@ from unittest.mock import Mock
 
 import pytest
 
-from guards.core.ledger import Act, Action, State
+from guards.core.lease_state import Action, RemediationRecord, State
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.access import CLUSTER, EVENT
 from guards.kube.capi.events import announce, announce_end
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden
-from guards.lease_session import NoLease
+from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
-from guards.run import Poller, supervise
+from guards.runner.loop import Poller, supervise
+from guards.runner.session import NoLease
 from guards.simulator import Simulation
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.stored import Stored
@@ -28,7 +28,7 @@ PARAMETERS = Parameters(
 )
 
 
-def announced(act: Act, parameters: Parameters = PARAMETERS, **more: Any) -> list[dict[str, Any]]:
+def announced(act: RemediationRecord, parameters: Parameters = PARAMETERS, **more: Any) -> list[dict[str, Any]]:
     """Return the Events created for the remediation action, and assert that they are in the Cluster's namespace."""
     cluster = Mock(**{"served_version.return_value": "v1beta2", **more})
     snapshot = Mock(**{"cluster.uid": "uid-homelab"})
@@ -45,7 +45,7 @@ def regarding(kind: str, name: str) -> dict[str, str]:
 
 @pytest.mark.parametrize(("action", "verb"), [(Action.REBOOT, "Reboot"), (Action.DELETE, "Delete")])
 def test_remediation_creates_events_on_machine_and_cluster(action: Action, verb: str) -> None:
-    act = Act(action, "w-1", "uid-w-1", AT, "run", "pool", 1, State.SENT, why="silent")
+    act = RemediationRecord(action, "w-1", "uid-w-1", AT, "run", "pool", 1, State.SENT, why="silent")
     common = {
         "apiVersion": "events.k8s.io/v1",
         "kind": "Event",
@@ -68,7 +68,7 @@ def test_remediation_creates_events_on_machine_and_cluster(action: Action, verb:
 
 
 def test_event_fields_are_truncated_and_rejected_event_does_not_block_next() -> None:
-    act = Act(Action.REBOOT, "w-1", "0123456789", AT, "run", "pool", 1, State.SENT, why="é" * 2_000)
+    act = RemediationRecord(Action.REBOOT, "w-1", "0123456789", AT, "run", "pool", 1, State.SENT, why="é" * 2_000)
     long = PARAMETERS.model_copy(update={"workflow_name": "r" * 200})
     first, second = announced(act, long, **{"create.side_effect": Forbidden("no")})
     assert first["metadata"]["name"] == "capi-rollout-reboot-01234567-machine"
@@ -113,7 +113,7 @@ def test_stalled_run_creates_one_event_with_logged_reason_only_in_a_pod(uid: str
     SCENARIOS["stuck-drain"].prepare(world)
     own = Parameters(cluster_name="homelab", workflow_name="roll-1", workflow_namespace="argo", workflow_uid=uid)
     poller = Poller(Observer(world, world, own), world, Journal(log))
-    assert supervise(poller, poller.look(), NoLease(Scope.WORKERS)).exit is Exit.TIMED_OUT
+    assert supervise(poller, poller.poll(), NoLease(Scope.WORKERS)).exit is Exit.TIMED_OUT
     told = [record.body for record in world.all("Event") if isinstance(record, Stored)]
     assert [(event["reason"], event["regarding"]["kind"]) for event in told] == [("RolloutWaits", "Cluster")] * events
     assert all(event["action"] == "Watch" for event in told)

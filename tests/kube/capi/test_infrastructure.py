@@ -11,7 +11,7 @@ from guards.kube.capi.infrastructure import Infrastructure
 from guards.kube.capi.listings import Listings
 from guards.kube.capi.references import Reference
 from guards.kube.errors import Forbidden, NotServed, Unreachable
-from guards.kube.pace import Pace
+from guards.kube.rate_limit import Pace
 from tests.kube.plain import Plain
 from tests.kube.wire import INFRASTRUCTURE, infrastructure_machine
 from tests.messages import says

@@ -6,8 +6,8 @@ from guards.core.gate.accounting import unpermitted
 from guards.core.gate.findings import findings
 from guards.core.rollout.decide import decide
 from guards.exits import Exit
-from guards.naming import DELETE_MACHINE
 from guards.parameters import Scope
+from guards.shared.naming import DELETE_MACHINE
 from tests.kube.kubeadm import NEW, OLD, Kubeadm, decision, permitted, refused_by
 
 
@@ -17,7 +17,7 @@ def lab(request: pytest.FixtureRequest) -> Kubeadm:
 
 
 def outdated(lab: Kubeadm) -> list[str]:
-    return [machine.name for machine in lab.look().machines if machine.outdated]
+    return [machine.name for machine in lab.poll().machines if machine.outdated]
 
 
 def mark(lab: Kubeadm, name: str) -> None:
@@ -39,14 +39,14 @@ def spread(lab: Kubeadm, *domains: str) -> None:
 
 
 def test_converged_kubeadm_cluster_is_read_without_talos_or_config_requests(lab: Kubeadm) -> None:
-    assert decision(lab.look()) == "converged"
+    assert decision(lab.poll()) == "converged"
     assert [each for each in lab.asked if "talos" in each or "config" in each] == []
 
 
 def test_default_max_surge_is_refused(lab: Kubeadm) -> None:
     lab.kcp["spec"] |= {"rollout": None, "rolloutStrategy": None}
     lab.outdate()
-    assert refused_by(lab.look()) == ["max-surge"]
+    assert refused_by(lab.poll()) == ["max-surge"]
 
 
 def test_outdated_machines_follow_up_to_date_condition(lab: Kubeadm) -> None:
@@ -68,11 +68,11 @@ def test_rollout_after_outdates_older_machines_once_it_has_passed(lab: Kubeadm, 
 
 def test_conditions_of_an_earlier_generation_neither_converge_nor_permit(lab: Kubeadm) -> None:
     lab.kcp["metadata"]["generation"] = 2
-    assert decision(lab.look()) == "roll"
+    assert decision(lab.poll()) == "roll"
     lab.outdate()
-    assert permitted(lab.look()) == []
+    assert permitted(lab.poll()) == []
     lab.report("homelab-cp", EtcdClusterHealthy="True", ControlPlaneComponentsHealthy="True")
-    assert permitted(lab.look()) == ["cp-1"], "status.observedGeneration stays behind while the gate holds"
+    assert permitted(lab.poll()) == ["cp-1"], "status.observedGeneration stays behind while the gate holds"
 
 
 @pytest.mark.parametrize(("name", "change"), [("cp-2", {"UpToDate": None}), ("homelab-cp", {"RollingOut": "True"})])
@@ -80,7 +80,7 @@ def test_not_converged_while_up_to_date_is_missing_or_rolling_out_is_true(
     lab: Kubeadm, name: str, change: dict[str, str]
 ) -> None:
     lab.report(name, **change)
-    assert decision(lab.look()) == "roll"
+    assert decision(lab.poll()) == "roll"
 
 
 @pytest.mark.parametrize("condition", ["EtcdClusterHealthy", "ControlPlaneComponentsHealthy"])
@@ -88,14 +88,14 @@ def test_not_converged_while_up_to_date_is_missing_or_rolling_out_is_true(
 def test_no_permit_unless_etcd_and_the_components_are_healthy(lab: Kubeadm, condition: str, status: str) -> None:
     lab.outdate()
     lab.report("homelab-cp", **{condition: status})
-    assert permitted(lab.look()) == []
+    assert permitted(lab.poll()) == []
 
 
 def test_external_etcd_needs_no_etcd_condition_for_permit(lab: Kubeadm) -> None:
     lab.kcp["spec"]["kubeadmConfigSpec"] = {"clusterConfiguration": {"etcd": {"external": {"endpoints": ["e"]}}}}
     lab.report("homelab-cp", EtcdClusterHealthy=None)
     lab.outdate()
-    assert permitted(lab.look()) == ["cp-1"]
+    assert permitted(lab.poll()) == ["cp-1"]
 
 
 @pytest.mark.parametrize(
@@ -112,23 +112,23 @@ def test_external_etcd_needs_no_etcd_condition_for_permit(lab: Kubeadm) -> None:
 def test_the_permit_follows_the_failure_domains(lab: Kubeadm, domains: str, old: str, expected: str) -> None:
     spread(lab, *domains)
     lab.outdate(*(f"cp-{number}" for number in old))
-    assert permitted(lab.look()) == [expected]
+    assert permitted(lab.poll()) == [expected]
 
 
 def test_delete_annotated_machine_goes_first_and_outdated_one_wins_among_them(lab: Kubeadm) -> None:
     lab.outdate("cp-1", "cp-3")
     mark(lab, "cp-2")
-    assert permitted(lab.look()) == ["cp-2"]
+    assert permitted(lab.poll()) == ["cp-2"]
     mark(lab, "cp-3")
-    assert permitted(lab.look()) == ["cp-3"]
+    assert permitted(lab.poll()) == ["cp-3"]
 
 
 def test_a_broken_machine_goes_first_if_all_other_members_are_healthy(lab: Kubeadm) -> None:
     lab.outdate()
     break_machine(lab, "cp-3")
-    assert permitted(lab.look()) == ["cp-3"]
+    assert permitted(lab.poll()) == ["cp-3"]
     lab.report("cp-1", EtcdMemberHealthy="Unknown")
-    assert permitted(lab.look()) == []
+    assert permitted(lab.poll()) == []
 
 
 def test_replacement_that_never_joined_needs_delete_machine_annotation(lab: Kubeadm) -> None:
@@ -136,10 +136,10 @@ def test_replacement_that_never_joined_needs_delete_machine_annotation(lab: Kube
     del lab.named("cp-3")["status"]["nodeRef"]
     lab.report("cp-3", Ready="False", EtcdMemberHealthy="Unknown")
     lab.report("homelab-cp", EtcdClusterHealthy="Unknown")
-    advice = {(each.rule, each.subject) for each in findings(lab.look()) if "delete" in each.rule}
-    assert (permitted(lab.look()), advice) == ([], {("delete-machine", "Machine cp-3")})
+    advice = {(each.rule, each.subject) for each in findings(lab.poll()) if "delete" in each.rule}
+    assert (permitted(lab.poll()), advice) == ([], {("delete-machine", "Machine cp-3")})
     mark(lab, "cp-3")
-    assert permitted(lab.look()) == ["cp-3"]
+    assert permitted(lab.poll()) == ["cp-3"]
 
 
 @pytest.mark.parametrize(
@@ -149,32 +149,32 @@ def test_replacement_that_never_joined_needs_delete_machine_annotation(lab: Kube
 )
 def test_a_failed_etcd_inspection_grants_nothing_and_is_no_violation(lab: Kubeadm, etcd, reason, code) -> None:
     lab.outdate()
-    before = lab.look()
+    before = lab.poll()
     for name in ("cp-1", "cp-2", "cp-3"):
         lab.report(name, "ReadyUnknown", Ready="Unknown")
         lab.report(name, reason, EtcdMemberHealthy=etcd)
-    look = lab.look(before)
-    assert (decide(look, Scope.CONTROL_PLANE).exit, permitted(look)) == (code, [])
+    poll = lab.poll(before)
+    assert (decide(poll, Scope.CONTROL_PLANE).exit, permitted(poll)) == (code, [])
 
 
 def test_a_scale_down_needs_a_permit_for_each_machine(lab: Kubeadm) -> None:
     for number in (4, 5):
         lab.add_member(number)
     spread(lab, *"abcbc")
-    assert (decision(lab.look()), permitted(lab.look())) == ("roll", ["cp-3"])
+    assert (decision(lab.poll()), permitted(lab.poll())) == ("roll", ["cp-3"])
 
 
 def test_only_kcp_remediation_may_delete_machine_without_permit(lab: Kubeadm) -> None:
     lab.named("cp-2")["metadata"]["deletionTimestamp"] = "2026-01-01T23:59:00Z"
     lab.report("cp-2", HealthCheckSucceeded="False")
-    assert [machine.name for machine in unpermitted(lab.look().snapshot)] == ["cp-2"]
+    assert [machine.name for machine in unpermitted(lab.poll().snapshot)] == ["cp-2"]
     lab.report("cp-2", OwnerRemediated="False")
-    assert unpermitted(lab.look().snapshot) == []
+    assert unpermitted(lab.poll().snapshot) == []
 
 
 def test_no_worker_permit_when_version_skew_prevents_replacement(lab: Kubeadm) -> None:
     lab.roll_workers(OLD)
     lab.set_control_plane_version(NEW)
-    assert permitted(lab.look()) == ["set-1"]
+    assert permitted(lab.poll()) == ["set-1"]
     lab.set_control_plane_version("v1.36.0")
-    assert (permitted(lab.look()), refused_by(lab.look())) == ([], ["version-skew"])
+    assert (permitted(lab.poll()), refused_by(lab.poll())) == ([], ["version-skew"])

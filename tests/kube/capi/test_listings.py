@@ -7,8 +7,8 @@ import pytest
 from guards.kube.access import MACHINE, MACHINE_SET, Kind
 from guards.kube.capi.listings import Listings, served_at
 from guards.kube.errors import Malformed
-from guards.kube.pace import Pace
 from guards.kube.ports import Object
+from guards.kube.rate_limit import Pace
 from tests.kube.plain import Plain
 from tests.kube.wire import machine, machine_set
 

@@ -85,7 +85,7 @@ def wants(server: Served, kind: str = "DevMachine", group: str = INFRASTRUCTURE,
 
 @pytest.mark.thorough
 def test_both_versions_give_the_same_snapshot(serve: Serve, clock: StandingClock) -> None:
-    new, old = (observer(serve(version), clock).look() for version in ("v1beta2", "v1beta1"))
+    new, old = (observer(serve(version), clock).poll() for version in ("v1beta2", "v1beta1"))
     assert new == old
     assert len(new.machines) == 6
     assert outdated(new) == {}
@@ -104,7 +104,7 @@ def test_old_and_new_infrastructure_kinds_are_compared_during_rollout(
     wants(server)
     new = server.objects[f"{CAPI}/{version}/machines"][0]
     new["spec"]["infrastructureRef"] = reference(version, INFRASTRUCTURE, "DevMachine", "cp-1-metal")
-    seen = observer(server, clock).look()
+    seen = observer(server, clock).poll()
     assert outdated(seen).keys() == {"cp-2", "cp-3"}, "an object of the same name and the other kind is another one"
 
 
@@ -116,7 +116,7 @@ def test_forbidden_infrastructure_kind_marks_pool_unknown_without_error(
     wants(server)
     server.denied.add((verb, "devmachines"))
     eye = observer(server, clock)
-    (why,) = plane(eye.look()).unknown
+    (why,) = plane(eye.poll()).unknown
     assert says(why, f"devmachines.{INFRASTRUCTURE}", f"{verb} in default", "v1beta2, machines: DevMachine")
     assert "list devmachines" not in server.asked()
     assert not any(kind.name == "DevMachine" for kind in eye.kinds), "nobody watches what may not be read"
@@ -126,22 +126,22 @@ def test_forbidden_kind_is_retried_only_at_full_relist(serve: Serve, clock: Stan
     server = serve()
     server.denied.add(("list", "metalmachines"))
     eye = observer(server, clock)
-    assert plane(eye.look()).unknown
+    assert plane(eye.poll()).unknown
     server.denied.clear()
     reviews = len(server.seen)
-    assert plane(eye.look()).unknown, "not asked at every look"
+    assert plane(eye.poll()).unknown, "not asked at every look"
     assert not any(request.method == "POST" for request in server.seen[reviews:])
     clock.wait(RELIST_ALL.total_seconds())
-    seen = eye.look()
+    seen = eye.poll()
     assert (plane(seen).unknown, outdated(seen)) == ((), {})
 
 
 def test_permission_revoked_during_run_marks_pool_unknown(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     eye = observer(server, clock)
-    assert not plane(eye.look()).unknown
+    assert not plane(eye.poll()).unknown
     server.denied.add(("list", "metalmachines"))
-    (why,) = plane(eye.look(eye.kinds)).unknown
+    (why,) = plane(eye.poll(eye.kinds)).unknown
     assert f"metalmachines.{INFRASTRUCTURE} cannot be read (list metalmachines" in why
 
 
@@ -151,11 +151,11 @@ def test_unserved_kind_marks_pool_unknown_and_names_provider_to_install(
 ) -> None:
     server = serve(version)
     wants(server, "NowhereMachine")
-    (why,) = plane(observer(server, clock).look()).unknown
+    (why,) = plane(observer(server, clock).poll()).unknown
     assert why.startswith(f"nowheremachines.{INFRASTRUCTURE} cannot be read (NowhereMachine: ")
     assert says(why, "provider of NowhereMachine", "v1beta2, machines: NowhereMachine")
     server.gone(INFRASTRUCTURE)
-    (first, second) = plane(observer(server, clock).look()).unknown
+    (first, second) = plane(observer(server, clock).poll()).unknown
     assert "no API group" in first
     assert "no API group" in second
 
@@ -171,7 +171,7 @@ def test_infrastructure_ref_to_non_infrastructure_kind_is_never_read(
     server.objects[f"{CAPI}/v1beta2/machines"][0]["spec"]["infrastructureRef"] = {
         "apiGroup": group, "kind": kind, "name": "cluster-talosconfig"
     }  # fmt: skip
-    (why,) = plane(observer(server, clock).look()).unknown
+    (why,) = plane(observer(server, clock).poll()).unknown
     assert "cluster-talosconfig is not read: its " in why
     assert {request.path for request in server.seen if "secret" in request.path.lower()} == set()
 
@@ -181,7 +181,7 @@ def test_resource_name_of_kind_comes_from_discovery(serve: Serve, clock: Standin
     server = serve(**{path: [infrastructure_machine("cp-1-metal", "Box", "v1", "box-0")]})
     box = reference("v1beta2", INFRASTRUCTURE, "Box", "cp-1-metal")
     server.objects[f"{CAPI}/v1beta2/machines"][0]["spec"]["infrastructureRef"] = box
-    seen = observer(server, clock).look()
+    seen = observer(server, clock).poll()
     assert "list boxen" in server.asked()
     assert outdated(seen).keys() == {"cp-1"}
     assert says(outdated(seen), "BoxTemplate box-0")
@@ -190,13 +190,13 @@ def test_resource_name_of_kind_comes_from_discovery(serve: Serve, clock: Standin
 def test_another_served_version_of_an_infrastructure_kind_is_followed(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     eye = observer(server, clock)
-    eye.look()
+    eye.poll()
     newer = METAL.replace("v1alpha3", "v1beta1")
     items = [infrastructure_machine(f"{name}-metal", version="v1beta1", template="metal-0") for name in NAMES]
     del server.objects[METAL]
     server.objects[newer] = items
     server.announce()
-    seen = eye.look(eye.kinds)
+    seen = eye.poll(eye.kinds)
     assert outdated(seen).keys() == set(NAMES)
     assert plane(seen).unknown == ()
 
@@ -215,15 +215,15 @@ def test_an_object_that_lost_its_label_is_still_compared(serve: Serve, clock: St
         rest = [each for each in server.objects[path] if each["metadata"]["name"] != item["metadata"]["name"]]
         server.objects[path] = [*rest, item]
     eye = observer(server, clock)
-    assert outdated(eye.look()).keys() == {"cp-1", "cp-2"}
+    assert outdated(eye.poll()).keys() == {"cp-1", "cp-2"}
     asked = len(server.asked())
-    assert outdated(eye.look()).keys() == {"cp-1", "cp-2"}
+    assert outdated(eye.poll()).keys() == {"cp-1", "cp-2"}
     assert not any("-metal" in one or "-config" in one for one in server.asked()[asked:]), "asked for once"
 
 
 def test_missing_config_or_infrastructure_machine_counts_as_up_to_date(serve: Serve, clock: StandingClock) -> None:
     server = serve(**{METAL: [infrastructure_machine("other")], CONFIGS: []})
-    seen = observer(server, clock).look()
+    seen = observer(server, clock).poll()
     assert (outdated(seen), plane(seen).unknown) == ({}, ())
     assert {f"get metalmachines/{name}-metal" for name in NAMES} < set(server.asked())
 
@@ -231,7 +231,7 @@ def test_missing_config_or_infrastructure_machine_counts_as_up_to_date(serve: Se
 def test_infrastructure_of_deleting_machine_is_not_fetched(serve: Serve, clock: StandingClock) -> None:
     server = serve(**{METAL: [infrastructure_machine(f"{name}-metal") for name in NAMES[1:]]})
     server.objects[f"{CAPI}/v1beta2/machines"][0]["metadata"]["deletionTimestamp"] = "2026-01-01T11:59:00Z"
-    observer(server, clock).look()
+    observer(server, clock).poll()
     assert not [one for one in server.asked() if one.startswith("get metalmachines")]
 
 
@@ -257,13 +257,13 @@ def test_change_of_served_api_version_is_followed_at_next_poll(
 ) -> None:
     server = serve(before)
     eye = observer(server, clock)
-    first = eye.look()
-    assert first.machines == observer(serve(after), clock).look().machines
+    first = eye.poll()
+    assert first.machines == observer(serve(after), clock).poll().machines
     upgraded(server, after, both=True)
-    assert eye.look().machines == first.machines
+    assert eye.poll().machines == first.machines
     upgraded(server, after, both=False)
-    assert eye.look().machines == first.machines
-    assert eye.look(eye.kinds).machines == first.machines
+    assert eye.poll().machines == first.machines
+    assert eye.poll(eye.kinds).machines == first.machines
     assert server.seen[-1].path.startswith(f"/apis/{CAPI}/{after}/")
 
 
@@ -271,7 +271,7 @@ def test_change_of_served_api_version_is_followed_at_next_poll(
 
 
 def looks(eye: Observer, *changed: Any) -> bool:
-    return eye.look(*changed).whole
+    return eye.poll(*changed).whole
 
 
 @pytest.mark.thorough
@@ -295,7 +295,7 @@ def test_poll_that_reuses_lists_of_failed_poll_is_not_whole(serve: Serve, clock:
     eye = observer(server, clock)
     server.denied.add(("list", "machinesets"))
     with pytest.raises(Forbidden, match="machinesets"):
-        eye.look()
+        eye.poll()
     server.denied.clear()
     assert not looks(eye), "the control plane's kinds are of the look before"
     assert looks(eye, eye.kinds)
@@ -304,26 +304,26 @@ def test_poll_that_reuses_lists_of_failed_poll_is_not_whole(serve: Serve, clock:
 def test_resource_version_regression_stays_in_all_later_snapshots(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     eye = observer(server, clock)
-    assert eye.look().restored == ""
+    assert eye.poll().restored == ""
     server.version = 9
     with pytest.raises(Unreachable, match="stale list"):
-        eye.look()
+        eye.poll()
     server.version = 11
-    assert "resourceVersion 9, but 10 was seen before" in eye.look().restored
-    assert "resourceVersion 9, but 10 was seen before" in eye.look().restored
+    assert "resourceVersion 9, but 10 was seen before" in eye.poll().restored
+    assert "resourceVersion 9, but 10 was seen before" in eye.poll().restored
 
 
 @pytest.mark.thorough
 def test_required_conditions_are_read_of_every_machine(serve: Serve, clock: StandingClock) -> None:
-    seen = observer(serve(), clock, requiredConditions="Ready, StorageSettled").look()
+    seen = observer(serve(), clock, requiredConditions="Ready, StorageSettled").poll()
     assert {each.unmet for each in seen.machines} == {("StorageSettled is missing",)}
-    assert {each.unmet for each in observer(serve(), clock).look().machines} == {()}
+    assert {each.unmet for each in observer(serve(), clock).poll().machines} == {()}
 
 
 def test_worker_of_unlisted_machine_set_is_orphaned(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     server.objects[f"{CAPI}/v1beta2/machines"][5]["metadata"]["ownerReferences"] = owned_by("MachineSet", "set-9")
-    seen = observer(server, clock).look()
+    seen = observer(server, clock).poll()
     assert [each.name for each in seen.machines if each.foreign] == ["w-3"]
 
 
@@ -332,12 +332,12 @@ def test_a_departure_is_seen_with_the_scale_down_that_caused_it(gone: bool, serv
     """The watch may announce the MachineSet later. Until then the removal would seem to have no permit."""
     server = serve()
     eye = observer(server, clock)
-    eye.look()
+    eye.poll()
     server.objects[f"{CAPI}/v1beta2/machinesets"] = [machine_set(replicas=2)]
     server.objects[f"{CAPI}/v1beta2/machinesets"][0]["metadata"]["resourceVersion"] = "9001"
-    assert eye.look().pools[1].sets[0].replicas == 3
+    assert eye.poll().pools[1].sets[0].replicas == 3
     machines = server.objects[f"{CAPI}/v1beta2/machines"]
     machines[-1]["metadata"] |= {"deletionTimestamp": "2026-01-01T12:00:00Z", "resourceVersion": "9002"}
     if gone:
         machines.pop()
-    assert eye.look().pools[1].sets[0].replicas == 2
+    assert eye.poll().pools[1].sets[0].replicas == 2

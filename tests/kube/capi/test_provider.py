@@ -5,12 +5,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from guards.core.ledger import Ledger
+from guards.core.lease_state import LeaseState
 from guards.core.rollout.decide import decide
 from guards.core.rollout.preflight import preflight
 from guards.exits import Exit
-from guards.journal import Journal
 from guards.kube.errors import Forbidden
+from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
 from guards.steps import Environment, run_step
 from tests.kube.kubeadm import NOW, OLD, Kubeadm, decision, permitted, refused_by
@@ -30,31 +30,31 @@ def test_enforce_mode_refuses_mismatched_control_plane_provider(
     lab: Kubeadm, configured: str, scope: str, readable: bool
 ) -> None:
     lab.fails = {} if readable else {GET: Forbidden("no")}
-    look = lab.look(controlPlaneProvider=configured, scope=scope)
-    assert refused_by(look) == ["provider"]
-    assert "controlPlaneProvider: kubeadm" in preflight(look, Ledger(), None, None).sentence
+    poll = lab.poll(controlPlaneProvider=configured, scope=scope)
+    assert refused_by(poll) == ["provider"]
+    assert "controlPlaneProvider: kubeadm" in preflight(poll, LeaseState(), None, None).sentence
 
 
 def test_rollout_of_ungated_control_plane_fails_run_and_suggests_pausing(lab: Kubeadm) -> None:
     lab.outdate()
-    look = lab.look(controlPlaneProvider="talos")
-    verdict = decide(look, Scope.CONTROL_PLANE)
-    assert (verdict.exit, permitted(look)) == (Exit.REFUSED, [])
+    poll = lab.poll(controlPlaneProvider="talos")
+    verdict = decide(poll, Scope.CONTROL_PLANE)
+    assert (verdict.exit, permitted(poll)) == (Exit.REFUSED, [])
     assert ["kubeadmcontrolplane homelab-cp" in command for command in verdict.commands] == [True]
 
 
 def test_watch_mode_refuses_provider_mismatch_only_if_control_plane_is_unreadable(lab: Kubeadm) -> None:
     watch = {"enforce": False, "controlPlaneProvider": "talos"}
-    assert decision(lab.look(**watch)) == "converged"
+    assert decision(lab.poll(**watch)) == "converged"
     lab.fails = {GET: Forbidden("no")}
-    assert refused_by(lab.look(**watch)) == ["provider"]
-    assert decision(lab.look(scope="workers", maxRemediations=2, **watch)) == "converged"
+    assert refused_by(lab.poll(**watch)) == ["provider"]
+    assert decision(lab.poll(scope="workers", maxRemediations=2, **watch)) == "converged"
 
 
 def test_missing_permission_for_configured_provider_raises_forbidden(lab: Kubeadm) -> None:
     lab.fails = {GET: Forbidden("no")}
     with pytest.raises(Forbidden):
-        lab.look()
+        lab.poll()
 
 
 @pytest.mark.parametrize(("denied", "expected"), [("talos", Exit.DONE), ("kubeadm", Exit.FORBIDDEN)])
@@ -67,7 +67,7 @@ def test_preflight_asks_for_the_permissions_of_the_live_kind(lab: Kubeadm, denie
 
 @pytest.mark.parametrize("scope", ["all", "workers"])
 def test_remediation_is_refused_for_kubeadm_control_plane(lab: Kubeadm, scope: str) -> None:
-    assert refused_by(lab.look(enforce=False, scope=scope, maxRemediations=1)) == ["provider"]
+    assert refused_by(lab.poll(enforce=False, scope=scope, maxRemediations=1)) == ["provider"]
 
 
 @pytest.mark.parametrize("enforce", [True, False])
@@ -75,7 +75,7 @@ def test_workers_scope_works_with_unsupported_control_plane_kind(lab: Kubeadm, e
     lab.cluster["spec"]["controlPlaneRef"]["kind"] = "RKE2ControlPlane"
     lab.roll_workers(OLD)
     asked = {"enforce": enforce, "controlPlaneProvider": "other"}
-    whole, workers = lab.look(**asked), lab.look(scope="workers", **asked)
+    whole, workers = lab.poll(**asked), lab.poll(scope="workers", **asked)
     assert refused_by(whole) == ["has-pools"]
-    assert "RKE2ControlPlane" in preflight(whole, Ledger(), None, None).sentence
+    assert "RKE2ControlPlane" in preflight(whole, LeaseState(), None, None).sentence
     assert (decision(workers), permitted(workers)) == ("roll", ["set-1"] if enforce else [])

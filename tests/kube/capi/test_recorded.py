@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from ci.cluster.record import KEPT, VERSION
-from guards.core.look import Look
-from guards.core.memory import Memory
 from guards.core.model import Snapshot
-from guards.core.rollout.counts import budgets
-from guards.core.rollout.done import outdated
+from guards.core.poll import Poll
+from guards.core.rollout.rules.counts import budgets
+from guards.core.rollout.tracking.completion import outdated
+from guards.core.run_state import RunState
 from guards.kube.capi import rows
 from guards.kube.capi.assemble import Rows, assemble
 from guards.parameters import Parameters, Scope
@@ -45,7 +45,7 @@ def read(lab: str, moment: str, plural: str, version: str) -> list[Any]:
     return [READERS[plural](item, version) for item in found]
 
 
-def look(lab: str, moment: str, version: str = "v1beta2") -> Snapshot:
+def make_poll(lab: str, moment: str, version: str = "v1beta2") -> Snapshot:
     """Return the Snapshot that a poll would have produced at this recorded moment."""
     (cluster,) = read(lab, moment, "clusters", version)
     planes = [rows.control_plane_row(item, "v1alpha3") for item in seen(lab, moment, CONTROL_PLANES)]
@@ -92,7 +92,7 @@ def test_both_versions_of_one_object_at_one_moment_give_equal_rows(lab: str, mom
 
 @EACH
 def test_both_versions_give_the_same_snapshot(lab: str, moment: str) -> None:
-    assert look(lab, moment, "v1beta1") == look(lab, moment, "v1beta2")
+    assert make_poll(lab, moment, "v1beta1") == make_poll(lab, moment, "v1beta2")
 
 
 @pytest.mark.parametrize("moment", RECORDINGS["talos"]["moments"])
@@ -110,9 +110,9 @@ def test_every_recorded_object_of_the_talos_providers_is_read(moment: str) -> No
 
 def count(lab: str, moment: str, scope: Scope) -> tuple[int, int, int, int, int]:
     """Return a scope's budget counts: (replicas, machines, available, not ready, deleting)."""
-    snapshot = look(lab, moment)
+    snapshot = make_poll(lab, moment)
     parameters = Parameters(cluster_name="homelab", scope=scope)
-    (counts,) = budgets(Look(snapshot, Memory(started_at=snapshot.taken_at), parameters))
+    (counts,) = budgets(Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters))
     machines = snapshot.machines_of(scope)
     return counts.slots, len(machines), len(counts.available), len(counts.not_ready), len(counts.deleting)
 
@@ -146,7 +146,7 @@ def test_machine_counts_match_each_recorded_rollout_moment(lab: str, moment: str
 
 @EACH_OF_A_ROLL
 def test_machines_with_old_version_are_outdated(lab: str, moment: str, scope: Scope, shown: str) -> None:
-    snapshot = look(lab, moment)
+    snapshot = make_poll(lab, moment)
     (pool,) = snapshot.pools_of(scope)
     label = "cluster.x-k8s.io/control-plane"
     old = {
@@ -161,13 +161,13 @@ def test_machines_with_old_version_are_outdated(lab: str, moment: str, scope: Sc
 
 
 def test_a_machine_without_conditions_is_unknown_and_not_stale() -> None:
-    parsed = [machine for machine in look("talos", "created").machines if machine.ready == "Unknown"]
+    parsed = [machine for machine in make_poll("talos", "created").machines if machine.ready == "Unknown"]
     assert parsed
     assert not any(machine.stale or machine.node or machine.foreign for machine in parsed)
 
 
 def test_talos_cluster_after_rollout_has_two_finished_pools_and_no_orphans() -> None:
-    snapshot = look("talos", "control-plane-rolled")
+    snapshot = make_poll("talos", "control-plane-rolled")
     assert [pool.kind for pool in snapshot.pools] == ["TalosControlPlane", "MachineDeployment"]
     assert not any(machine.foreign or machine.outdated or machine.stale for machine in snapshot.machines)
     assert not any(machine.unread or machine.updating for machine in snapshot.machines)

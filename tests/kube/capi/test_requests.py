@@ -22,7 +22,7 @@ from tests.kube.wire import (
     talos_config,
 )
 
-EVERY_LOOK = ["get clusters homelab", "get taloscontrolplanes homelab-cp", "list machines"]
+EVERY_POLL = ["get clusters homelab", "get taloscontrolplanes homelab-cp", "list machines"]
 CONTROL_PLANE = ["list metalmachines", "list talosconfigs"]
 WORKERS = ["list machinesets", "list machinedeployments"]
 CHECKS = ["list machinehealthchecks"]
@@ -39,13 +39,13 @@ class Eye:
         asked = {"clusterName": "homelab", "clusterNamespace": "fleet", "scope": scope, "requiredConditions": required}
         self.observer = Observer(self.cluster.port, self.clock, Parameters.model_validate(asked))
 
-    def look(self) -> Snapshot:
-        return self.observer.look()
+    def poll(self) -> Snapshot:
+        return self.observer.poll()
 
     def asks(self, *changed: object) -> list[str]:
         """Poll once, and return the get and list requests that were made."""
         self.cluster.forgotten()
-        self.observer.look(*changed)  # type: ignore[arg-type]
+        self.observer.poll(*changed)  # type: ignore[arg-type]
         read = [one for one in self.cluster.forgotten() if one.startswith(("get", "list"))]
         for one in read:
             by_name = one.startswith("get") or "machinehealthchecks" in one
@@ -56,9 +56,9 @@ class Eye:
 @pytest.mark.parametrize(
     ("scope", "asked"),
     [
-        (Scope.ALL, [*EVERY_LOOK, *CONTROL_PLANE, *WORKERS, *CHECKS]),
-        (Scope.CONTROL_PLANE, [*EVERY_LOOK, *CONTROL_PLANE, *CHECKS]),
-        (Scope.WORKERS, [EVERY_LOOK[0], EVERY_LOOK[2], *WORKERS, *CHECKS]),
+        (Scope.ALL, [*EVERY_POLL, *CONTROL_PLANE, *WORKERS, *CHECKS]),
+        (Scope.CONTROL_PLANE, [*EVERY_POLL, *CONTROL_PLANE, *CHECKS]),
+        (Scope.WORKERS, [EVERY_POLL[0], EVERY_POLL[2], *WORKERS, *CHECKS]),
     ],
 )
 def test_each_scope_reads_its_own_kinds_and_all_machines(scope: Scope, asked: list[str]) -> None:
@@ -68,14 +68,14 @@ def test_each_scope_reads_its_own_kinds_and_all_machines(scope: Scope, asked: li
 def test_later_polls_relist_machines_and_changed_kinds_and_everything_after_five_minutes() -> None:
     eye = Eye()
     everything = eye.asks()
-    assert eye.asks() == EVERY_LOOK
-    assert eye.asks([MACHINE_SET]) == [*EVERY_LOOK, "list machinesets"]
+    assert eye.asks() == EVERY_POLL
+    assert eye.asks([MACHINE_SET]) == [*EVERY_POLL, "list machinesets"]
     eye.clock.wait(299)
-    assert eye.asks() == EVERY_LOOK
+    assert eye.asks() == EVERY_POLL
     eye.clock.wait(1)
     assert eye.asks() == everything
     eye.clock.wait(299)
-    assert eye.asks() == EVERY_LOOK
+    assert eye.asks() == EVERY_POLL
 
 
 def test_snapshot_reflects_fetched_objects_and_clock() -> None:
@@ -85,17 +85,17 @@ def test_snapshot_reflects_fetched_objects_and_clock() -> None:
         infrastructure_machine("cp-1-metal", template="m"),
     ]
     eye.clock.ahead, eye.cluster.restored = timedelta(seconds=5), "resourceVersion 9, but 10 was seen before"
-    seen = eye.look()
+    seen = eye.poll()
     assert [why.split()[0] for why in seen.machines[0].outdated] == ["infrastructure", "controlPlaneConfig.data"]
     assert {each.unmet for each in seen.machines} == {("Settled is missing",)}
     assert (seen.taken_at, seen.server_ahead, seen.restored) == (eye.clock.at, eye.clock.ahead, eye.cluster.restored)
-    assert (seen.whole, eye.look().whole) == (True, False)
+    assert (seen.whole, eye.poll().whole) == (True, False)
 
 
 def test_infrastructure_that_may_not_be_read_leaves_the_control_plane_unknown() -> None:
     eye = Eye()
     eye.cluster.fails = {"may list metalmachines.infrastructure.cluster.x-k8s.io in fleet": Forbidden()}
-    assert [bool(pool.unknown) for pool in eye.look().pools] == [True, False]
+    assert [bool(pool.unknown) for pool in eye.poll().pools] == [True, False]
 
 
 def test_unlabelled_config_and_infrastructure_are_fetched_by_name_unless_machine_is_deleting() -> None:
@@ -114,18 +114,18 @@ def test_unlabelled_config_and_infrastructure_are_fetched_by_name_unless_machine
 def test_control_plane_of_unsupported_kind_is_not_read() -> None:
     eye = Eye()
     eye.cluster.objects[0]["spec"]["controlPlaneRef"]["kind"] = "RKE2ControlPlane"
-    assert eye.asks() == [EVERY_LOOK[0], EVERY_LOOK[2], *WORKERS, *CHECKS]
+    assert eye.asks() == [EVERY_POLL[0], EVERY_POLL[2], *WORKERS, *CHECKS]
     eye.cluster.objects[0]["spec"] = {}
-    assert [pool.kind for pool in eye.look().pools] == ["MachineDeployment"]
+    assert [pool.kind for pool in eye.poll().pools] == ["MachineDeployment"]
 
 
 def test_missing_control_plane_is_skipped_and_missing_cluster_raises_not_found() -> None:
     eye = Eye()
     del eye.cluster.objects[1]
-    assert [pool.kind for pool in eye.look().pools] == ["MachineDeployment"]
+    assert [pool.kind for pool in eye.poll().pools] == ["MachineDeployment"]
     del eye.cluster.objects[0]
     with pytest.raises(NotFound, match=r"^homelab; next: kubectl get clusters -A$"):
-        eye.look()
+        eye.poll()
 
 
 def test_infrastructure_kind_of_template_is_listed_before_any_machine_uses_it() -> None:
@@ -137,19 +137,19 @@ def test_infrastructure_kind_of_template_is_listed_before_any_machine_uses_it() 
 
 def test_owner_missing_from_cached_list_triggers_immediate_relist() -> None:
     eye = Eye()
-    eye.look()
+    eye.poll()
     eye.cluster.objects += [machine_set(name="set-2"), machine(name="w-2")]
     eye.cluster.objects[-1]["metadata"]["ownerReferences"][0]["uid"] = "uid-set-2"
-    assert eye.asks() == [*EVERY_LOOK, "list machinesets"]
-    assert [each.pool for each in eye.look().machines] == ["homelab-cp", "homelab-workers", "homelab-workers"]
+    assert eye.asks() == [*EVERY_POLL, "list machinesets"]
+    assert [each.pool for each in eye.poll().machines] == ["homelab-cp", "homelab-workers", "homelab-workers"]
     moved = eye.cluster.objects[-2]["metadata"]
     moved["ownerReferences"][0]["uid"], moved["resourceVersion"] = "uid-md-2", "11"
-    assert eye.asks([MACHINE_SET]) == [*EVERY_LOOK, "list machinesets", "list machinedeployments"]
+    assert eye.asks([MACHINE_SET]) == [*EVERY_POLL, "list machinesets", "list machinedeployments"]
 
 
 def test_each_listed_kind_with_cluster_label_is_watched_once() -> None:
     eye = Eye(Scope.WORKERS)
-    eye.look()
+    eye.poll()
     eye.cluster.forgotten()
     eye.observer.watch()
     watched = [f"watch {kind} in fleet {LABEL}" for kind in ("machinedeployments", "machines", "machinesets")]
@@ -162,10 +162,10 @@ def test_each_listed_kind_with_cluster_label_is_watched_once() -> None:
 def test_a_kind_that_is_first_read_in_mid_run_is_watched_from_then_on() -> None:
     eye = Eye()
     plane = eye.cluster.objects.pop(1)
-    eye.look()
+    eye.poll()
     eye.observer.watch()
     eye.cluster.objects.append(plane)
-    eye.look()
+    eye.poll()
     eye.cluster.forgotten()
     eye.observer.watch()
     assert eye.cluster.forgotten() == [f"watch {kind} in fleet {LABEL}" for kind in ("metalmachines", "talosconfigs")]
@@ -177,16 +177,16 @@ def test_health_checks_are_found_without_the_label_of_the_cluster() -> None:
     eye = Eye()
     check = {"apiVersion": "cluster.x-k8s.io/v1beta2", "kind": "MachineHealthCheck", "spec": {"clusterName": "homelab"}}
     eye.cluster.objects.append(check | {"metadata": {"name": "all", "uid": "1", "resourceVersion": "1"}})
-    assert [(one.name, one.machines) for one in eye.look().health_checks] == [("all", ("cp-1", "w-1"))]
+    assert [(one.name, one.machines) for one in eye.poll().health_checks] == [("all", ("cp-1", "w-1"))]
 
 
 def test_initial_polls_list_in_a_burst_and_later_ones_are_rate_limited() -> None:
     """The limit is a burst of 25 lists between two milestones, then nine a minute."""
     eye = Eye()
     for _ in range(19):
-        eye.look()
+        eye.poll()
     assert eye.observer.pace.owed() == pytest.approx(0, abs=1e-3), "six lists, then one a look"
-    eye.look()
+    eye.poll()
     assert eye.observer.pace.owed() == pytest.approx(60 / 9, abs=1e-3)
     eye.clock.wait(7)
     assert eye.observer.pace.owed() == 0

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.rollout.done import unfinished
+from guards.core.rollout.tracking.completion import unfinished
 from guards.parameters import SCOPES
 from tests.kube import wire
 from tests.kube.kubeadm import NEW, OLD, Kubeadm, decision, permitted, refused_by
@@ -24,13 +24,13 @@ def lab(request: pytest.FixtureRequest) -> Kubeadm:
 
 
 def open_scopes(lab: Kubeadm) -> list[str]:
-    return [scope for scope in SCOPES if unfinished(lab.look().snapshot, [scope])]
+    return [scope for scope in SCOPES if unfinished(lab.poll().snapshot, [scope])]
 
 
 def test_pending_upgrades_are_unfinished(lab: Kubeadm) -> None:
-    assert (decision(lab.look()), open_scopes(lab)) == ("roll", ["control-plane", "workers"])
+    assert (decision(lab.poll()), open_scopes(lab)) == ("roll", ["control-plane", "workers"])
     lab.set_control_plane_version(NEW)
-    assert (decision(lab.look()), open_scopes(lab)) == ("roll", ["workers"])
+    assert (decision(lab.poll()), open_scopes(lab)) == ("roll", ["workers"])
 
 
 def test_pending_pools_do_not_count_as_rolling_in_parallel(lab: Kubeadm) -> None:
@@ -39,21 +39,21 @@ def test_pending_pools_do_not_count_as_rolling_in_parallel(lab: Kubeadm) -> None
     second["metadata"]["labels"][f"{PREFIX}deployment-name"] = "a"
     lab.objects.append(second)
     lab.kcp["spec"]["version"] = NEW
-    assert decision(lab.look(enforce=False, budgetScope="cluster")) == "roll"
+    assert decision(lab.poll(enforce=False, budgetScope="cluster")) == "roll"
 
 
 def test_the_strategy_of_a_pending_pool_is_checked_before_the_run(lab: Kubeadm) -> None:
     lab.workers["spec"] |= {"rollout": None, "strategy": None}
-    assert "max-surge" in refused_by(lab.look())
+    assert "max-surge" in refused_by(lab.poll())
 
 
 def test_the_run_permits_workers_that_the_topology_changes_later(lab: Kubeadm) -> None:
     lab.set_control_plane_version(NEW)
-    first = lab.look()
+    first = lab.poll()
     lab.roll_workers(NEW)
-    assert permitted(lab.look(first)) == ["set-1"]
+    assert permitted(lab.poll(first)) == ["set-1"]
     lab.workers["metadata"]["labels"].pop(f"{PREFIX}deployment-name")
-    assert permitted(lab.look(first)) == [], "a deployment that is managed by hand needs a new run"
+    assert permitted(lab.poll(first)) == [], "a deployment that is managed by hand needs a new run"
 
 
 @pytest.mark.parametrize("control_plane", [OLD, NEW])
@@ -61,7 +61,7 @@ def test_no_worker_permit_while_its_topology_upgrade_is_pending(lab: Kubeadm, co
     """Cluster API would not create the replacement."""
     lab.set_control_plane_version(control_plane)
     lab.roll_workers(OLD)
-    assert (permitted(lab.look()), decision(lab.look())) == ([], "roll")
+    assert (permitted(lab.poll()), decision(lab.poll())) == ([], "roll")
 
 
 def test_workers_are_permitted_between_steps_of_chained_upgrade(lab: Kubeadm) -> None:
@@ -69,7 +69,7 @@ def test_workers_are_permitted_between_steps_of_chained_upgrade(lab: Kubeadm) ->
     lab.cluster["metadata"]["annotations"] = {"topology.internal.cluster.x-k8s.io/upgrade-step": "v1.38.0"}
     lab.set_control_plane_version("v1.38.0")
     lab.roll_workers("v1.38.0")
-    assert (open_scopes(lab), permitted(lab.look())) == (["workers"], ["set-1"])
+    assert (open_scopes(lab), permitted(lab.poll())) == (["workers"], ["set-1"])
 
 
 @pytest.mark.parametrize(
@@ -80,17 +80,17 @@ def test_a_deferred_deployment_is_not_awaited(lab: Kubeadm, entry: int, annotati
     entries = lab.cluster["spec"]["topology"]["workers"]["machineDeployments"]
     entries[entry]["metadata"] = {"annotations": {PREFIX + annotation: ""}}
     lab.set_control_plane_version(NEW)
-    assert decision(lab.look()) == expected
+    assert decision(lab.poll()) == expected
 
 
 def test_a_topology_that_is_not_applied_is_not_converged(lab: Kubeadm) -> None:
     lab.cluster["spec"]["topology"]["version"] = OLD
     lab.cluster["metadata"]["generation"] = 2
-    assert decision(lab.look()) == "roll"
+    assert decision(lab.poll()) == "roll"
     lab.report("homelab", "ReconcileFailed", TopologyReconciled="False")
-    assert decision(lab.look()) == "roll"
+    assert decision(lab.poll()) == "roll"
     lab.report("homelab", TopologyReconciled="True")
-    assert decision(lab.look()) == "converged"
+    assert decision(lab.poll()) == "converged"
 
 
 @pytest.mark.parametrize(("first_version", "expected"), [(OLD, "set-3"), (NEW, "set-1")])
@@ -111,4 +111,4 @@ def test_one_deployment_is_permitted_and_pending_deployment_does_not_block_it(
     for each in (old, new):
         each["metadata"]["ownerReferences"] = wire.owned_by("MachineDeployment", "second")
     lab.objects += [second, old, new, worker]
-    assert permitted(lab.look()) == [expected]
+    assert permitted(lab.poll()) == [expected]

@@ -14,22 +14,22 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 import pytest
 
-from guards.core.lasting import lasting_part, resumed, same
-from guards.core.ledger import Act, Action, LastRun, Ledger, Pace, State
-from guards.core.look import Look
-from guards.core.memory import Memory, Rank
+from guards.core.checkpoint import lasting_part, resumed, same
+from guards.core.lease_state import Action, LastRun, LeaseState, Pace, RemediationRecord, State
 from guards.core.model import Snapshot
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import decide
-from guards.core.rollout.fold import advance
-from guards.hooks import Phase
-from guards.kube.lease.ledger_annotations import LIMIT, annotations, fits, ledger_of
+from guards.core.run_state import Rank, RunState
+from guards.kube.lease.annotations import LIMIT, annotations, fits, lease_state_of
 from guards.parameters import Scope
-from guards.stages import Stage
+from guards.shared.hooks import Phase
+from guards.shared.stages import Stage
 from tests.core.builders import CP, HEALTHY_CP, NOON, WORKERS, after, down, machine, parameters, pool, snapshot, stale
 
-FIELDS = {field.name: field for field in fields(Memory)}
+FIELDS = {field.name: field for field in fields(RunState)}
 LASTING = [name for name, field in FIELDS.items() if field.metadata["lasting"]]
-HINTS = get_type_hints(Memory)
+HINTS = get_type_hints(RunState)
 
 
 def filled(hint: Any, number: int = 1) -> Any:
@@ -54,17 +54,17 @@ def filled(hint: Any, number: int = 1) -> Any:
     return plain[hint]
 
 
-def full(number: int = 1) -> Memory:
-    return Memory(**{name: filled(hint, number) for name, hint in HINTS.items()})
+def full(number: int = 1) -> RunState:
+    return RunState(**{name: filled(hint, number) for name, hint in HINTS.items()})
 
 
-def written(ledger: Ledger) -> dict[str, str]:
+def written(ledger: LeaseState) -> dict[str, str]:
     return {key: value for key, value in annotations(ledger).items() if value is not None}
 
 
-def read(kept: Mapping[str, str]) -> Ledger:
+def read(kept: Mapping[str, str]) -> LeaseState:
     metadata = {"name": "capi-rollout-homelab", "namespace": "default", "annotations": dict(kept)}
-    return ledger_of({"kind": "Lease", "metadata": metadata})
+    return lease_state_of({"kind": "Lease", "metadata": metadata})
 
 
 def default(field: "Field[Any]") -> Any:
@@ -84,12 +84,12 @@ def test_lasting_part_keeps_persisted_fields_and_resets_the_rest(name: str) -> N
 
 @pytest.mark.parametrize("name", LASTING)
 def test_every_persisted_field_round_trips_through_annotations(name: str) -> None:
-    ledger = Ledger(progress_run="run-1", progress_step="workers", progress=lasting_part(full()))
+    ledger = LeaseState(progress_run="run-1", progress_step="workers", progress=lasting_part(full()))
     again = read(written(ledger))
     assert again == ledger
     assert again.progress is not None
     assert getattr(again.progress, name) == getattr(full(), name)
-    alone = Ledger(progress=replace(Memory(started_at=NOON), **{name: getattr(full(), name)}))
+    alone = LeaseState(progress=replace(RunState(started_at=NOON), **{name: getattr(full(), name)}))
     assert read(written(alone)).progress == alone.progress
 
 
@@ -130,8 +130,10 @@ def many(count: int, state: Any, deployments: int = 1) -> Snapshot:
 STATES = {"healthy": machine, "down": down, "stale": stale}
 
 
-def acts(count: int) -> tuple[Act, ...]:
-    one = Act(Action.REBOOT, "homelab-workers-00000-abcde", "", NOON, uid(1), uid(2), 7, State.PROVEN, 1_767_000_000)
+def acts(count: int) -> tuple[RemediationRecord, ...]:
+    one = RemediationRecord(
+        Action.REBOOT, "homelab-workers-00000-abcde", "", NOON, uid(1), uid(2), 7, State.PROVEN, 1_767_000_000
+    )
     return tuple(replace(one, uid=uid(n), at=after(-n * 60), why="because " * 40) for n in range(count))
 
 
@@ -143,10 +145,10 @@ def test_lease_state_fits_size_limit_for_any_cluster_size(state: str, count: int
     told = parameters()
     before = many(count, machine, deployments)
     now = replace(many(count, STATES[state], deployments), taken_at=after(100))
-    memory = advance(advance(Memory(started_at=NOON), before, told).memory, now, told).memory
-    sentence = decide(Look(now, memory, told), WORKERS).sentence[:500]
+    memory = advance(advance(RunState(started_at=NOON), before, told).memory, now, told).memory
+    sentence = decide(Poll(now, memory, told), WORKERS).sentence[:500]
     generations = {each.uid: each.generation for each in now.pools}
-    ledger = Ledger(
+    ledger = LeaseState(
         acts=(*acts(done), replace(acts(1)[0], uid="uid-open", state=State.INTENDED)),
         outcome=LastRun(uid(3), "capi-homelab-x", generations, 3, sentence, NOON),
         progress_run=uid(4),
@@ -174,14 +176,14 @@ def test_duration_estimates_are_dropped_first_when_space_runs_out() -> None:
     assert read(written(replace(knowing(room - 9), paces=paces))).paces == paces
 
 
-def knowing(count: int) -> Ledger:
-    return Ledger(progress=Memory(started_at=NOON, unavailable=frozenset(uid(n) for n in range(count))))
+def knowing(count: int) -> LeaseState:
+    return LeaseState(progress=RunState(started_at=NOON, unavailable=frozenset(uid(n) for n in range(count))))
 
 
 def test_oversized_state_is_trimmed_and_marked_forgetful() -> None:
     """Trimming keeps the fields that name no single machine, and those that rule out a G3 exception."""
     memory = replace(lasting_part(full()), forgetful=False, unavailable=frozenset(uid(n) for n in range(5_000)))
-    again = read(written(Ledger(progress_run="run-1", progress_step="workers", progress=memory))).progress
+    again = read(written(LeaseState(progress_run="run-1", progress_step="workers", progress=memory))).progress
     assert again is not None
     assert again.forgetful
     for name in ("started_at", "progress", "outage_since", "jumping_since", "handover", "was_ready", "restored"):
@@ -193,7 +195,7 @@ def test_oversized_state_is_trimmed_and_marked_forgetful() -> None:
 @pytest.mark.parametrize(("more", "whole"), [(0, True), (1, False)])
 def test_state_size_limit_is_exactly_64_kib(more: int, whole: bool) -> None:
     ended = LastRun("run-1", "capi-x", {}, 3, "", NOON)
-    ledger = Ledger(outcome=ended, progress=lasting_part(full()))
+    ledger = LeaseState(outcome=ended, progress=lasting_part(full()))
     size = sum(len(key) + len(value.encode()) for key, value in written(ledger).items())
     ledger = replace(ledger, outcome=replace(ended, sentence="x" * (LIMIT - size + more)))
     assert fits(ledger) is whole
@@ -201,13 +203,13 @@ def test_state_size_limit_is_exactly_64_kib(more: int, whole: bool) -> None:
 
 
 def test_default_values_are_not_serialized() -> None:
-    assert set(annotations(Ledger()).values()) == {None}
-    kept = json.loads(written(Ledger(progress=Memory(started_at=NOON)))["capi-rollout/progress"])
+    assert set(annotations(LeaseState()).values()) == {None}
+    kept = json.loads(written(LeaseState(progress=RunState(started_at=NOON)))["capi-rollout/progress"])
     assert kept["memory"] == {"started_at": "2026-01-01T12:00:00Z"}
 
 
 def test_only_last_ten_remediation_records_keep_their_reason() -> None:
-    ledger = Ledger(acts=tuple(reversed(acts(12))))
+    ledger = LeaseState(acts=tuple(reversed(acts(12))))
     assert [bool(act.why) for act in read(written(ledger)).acts] == [False] * 2 + [True] * 10
 
 
@@ -223,15 +225,15 @@ def test_machines_outside_run_scope_use_no_lease_space(scope: str) -> None:
     own = pool(CP if scope == "control-plane" else WORKERS)
     seen = snapshot(*theirs, pools=(own,))
     told = parameters(scope=scope)
-    memory = advance(Memory(started_at=NOON), seen, told).memory
-    again = read(written(Ledger(progress_run="r", progress_step=scope, progress=lasting_part(memory)))).progress
+    memory = advance(RunState(started_at=NOON), seen, told).memory
+    again = read(written(LeaseState(progress_run="r", progress_step=scope, progress=lasting_part(memory)))).progress
     assert again is not None
     assert not again.forgetful
 
 
 def test_state_fits_with_thousands_of_machine_changes_or_notifications() -> None:
-    before = advance(Memory(started_at=NOON), snapshot(), parameters()).memory
+    before = advance(RunState(started_at=NOON), snapshot(), parameters()).memory
     many = snapshot(*(down(f"homelab-workers-{number:05}-abcde") for number in range(2000)), at=after(10))
     told = replace(before, told={f"{number:016}": True for number in range(3000)})
     for memory in (advance(before, many, parameters()).memory, told):
-        assert sum(map(len, written(Ledger(progress=lasting_part(memory))).values())) <= LIMIT
+        assert sum(map(len, written(LeaseState(progress=lasting_part(memory))).values())) <= LIMIT

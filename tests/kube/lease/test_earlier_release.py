@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from guards.core.ledger import Action, State
+from guards.core.lease_state import Action, State
 from guards.exits import Exit
 from guards.kube.access import LEASE
-from guards.kube.lease.ledger_annotations import ledger_of
+from guards.kube.lease.annotations import lease_state_of
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.stored import Stored
 from tests.remediation.bench import LEASE_NAME, MINUTE, UID, Bench, Killed, hang_at_birth, kill, next_run
@@ -54,7 +54,7 @@ def replaced(bench: Bench, moment: str) -> None:
     [("act-sent", [State.SENT]), ("reboot-proven", [State.PROVEN]), ("ended", [State.PROVEN, State.PROVEN])],
 )
 def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: str, states: list[State]) -> None:
-    ledger = ledger_of(RECORDED[moment])
+    ledger = lease_state_of(RECORDED[moment])
     assert [act.state for act in ledger.acts] == states
     assert ledger.acts[0].action is Action.REBOOT
     assert (ledger.acts[0].machine, ledger.acts[0].run, ledger.progress_run) == (NAME, UID, UID)
@@ -73,7 +73,7 @@ def test_pinned_key_takes_precedence_over_legacy_pins_key() -> None:
     pins = {uid: {**pin, "generation": 77} for uid, pin in kept["memory"]["pins"].items()}
     kept["memory"]["pinned"] = pins
     lease = {"metadata": {"annotations": {"capi-rollout/progress": json.dumps(kept)}}}
-    memory = ledger_of(lease).progress
+    memory = lease_state_of(lease).progress
     assert memory is not None
     assert {pin.generation for pin in memory.pinned.values()} == {77}
 
@@ -145,6 +145,6 @@ def test_lease_still_has_every_key_that_previous_release_requires(moment: str) -
 def test_remediation_states_and_ranks_are_known_to_previous_release() -> None:
     known = {"intended", "sent", "unknown", "proven", "not come back", "unproven", "refused"}
     assert {state.value for state in State} <= known
-    memory = ledger_of(RECORDED["act-sent"]).progress
+    memory = lease_state_of(RECORDED["act-sent"]).progress
     assert memory is not None
     assert {milestone.rank for milestone in memory.milestones.values()} <= set(range(4))

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from guards.core.ledger import Act, Action, LastRun, Ledger, State
+from guards.core.lease_state import Action, LastRun, LeaseState, RemediationRecord, State
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict
-from guards.kube.lease.fence import Fence, Lost, Unreadable
+from guards.kube.lease.lock import LeaseLock, Lost, Unreadable
 from guards.simulator import faults
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from tests.messages import says
@@ -27,12 +27,12 @@ def world(bench: Bench) -> Simulation:
     return bench.simulation
 
 
-def fence(bench: Bench) -> Fence:
+def fence(bench: Bench) -> LeaseLock:
     """Return a fresh LeaseLock, as a newly started process of the run would have."""
-    return Fence(bench.simulation, bench.simulation, bench.settings())
+    return LeaseLock(bench.simulation, bench.simulation, bench.settings())
 
 
-def holding(bench: Bench, ledger: Ledger | None = None) -> Fence:
+def holding(bench: Bench, ledger: LeaseState | None = None) -> LeaseLock:
     mine = fence(bench)
     assert mine.acquire(first_pod=True) is None
     if ledger is not None:
@@ -141,22 +141,24 @@ def test_lease_of_running_or_unknown_holder_is_never_taken_over(
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed", "Error"])
 def test_lease_held_by_finished_workflow_does_not_block(bench: Bench, world: Simulation, phase: str) -> None:
-    put_lease(world, Ledger(outcome=outcome(3, "uid-2")), OTHER)
+    put_lease(world, LeaseState(outcome=outcome(3, "uid-2")), OTHER)
     world.put_workflow("other", "uid-2", phase=phase)
-    assert fence(bench).peek() == (Ledger(outcome=outcome(3, "uid-2")), None)
+    assert fence(bench).peek() == (LeaseState(outcome=outcome(3, "uid-2")), None)
 
 
 @pytest.mark.parametrize(("holder", "told"), [("", "none"), (OTHER, OTHER)])
 @pytest.mark.parametrize(
     "kept",
     [
-        Ledger(outcome=outcome(None)),
-        Ledger(acts=(Act(Action.REBOOT, "w", "uid-w", Simulation().now(), UID, "p", 1, State.PROVEN),)),
+        LeaseState(outcome=outcome(None)),
+        LeaseState(
+            acts=(RemediationRecord(Action.REBOOT, "w", "uid-w", Simulation().now(), UID, "p", 1, State.PROVEN),)
+        ),
     ],
     ids=["its outcome", "its act"],
 )
 def test_lease_with_own_state_but_different_holder_is_reported_lost(
-    bench: Bench, world: Simulation, kept: Ledger, holder: str, told: str
+    bench: Bench, world: Simulation, kept: LeaseState, holder: str, told: str
 ) -> None:
     put_lease(world, kept, holder)
     later = fence(bench)
@@ -167,13 +169,13 @@ def test_lease_with_own_state_but_different_holder_is_reported_lost(
 
 def test_write_without_holding_lease_raises_lost(bench: Bench) -> None:
     with pytest.raises(Lost, match=f"Lease {LEASE_NAME} is not held"):
-        fence(bench).write(Ledger())
+        fence(bench).write(LeaseState())
 
 
 def test_write_removes_obsolete_annotations(bench: Bench, world: Simulation) -> None:
-    mine = holding(bench, Ledger(outcome=outcome(3)))
+    mine = holding(bench, LeaseState(outcome=outcome(3)))
     assert set(stored(world)) == {"capi-rollout/outcome"}
-    mine.write(Ledger())
+    mine.write(LeaseState())
     assert stored(world) == {}
     assert set(lease(world)) == {"apiVersion", "kind", "metadata", "spec"}
 
@@ -181,11 +183,11 @@ def test_write_removes_obsolete_annotations(bench: Bench, world: Simulation) -> 
 def test_two_processes_of_one_run_see_each_others_writes(bench: Bench) -> None:
     first, second = holding(bench), holding(bench)
     assert first.confirm()
-    second.write(Ledger(outcome=outcome(None)))
+    second.write(LeaseState(outcome=outcome(None)))
     with pytest.raises(Conflict, match=f"Lease {LEASE_NAME} was modified concurrently"):
-        first.write(Ledger())
-    assert first.ledger == second.ledger == Ledger(outcome=outcome(None))
-    second.write(Ledger(outcome=outcome(3)))
+        first.write(LeaseState())
+    assert first.ledger == second.ledger == LeaseState(outcome=outcome(None))
+    second.write(LeaseState(outcome=outcome(3)))
     assert not first.confirm(), "it says what this process did not know"
     assert first.confirm()
     assert not fence(bench).confirm(), "who has never read it has known nothing"
@@ -224,11 +226,11 @@ def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None
 
 
 def test_peek_returns_stored_state_and_no_blocker_for_own_or_free_lease(bench: Bench, world: Simulation) -> None:
-    assert fence(bench).peek() == (Ledger(), None)
-    holding(bench, Ledger(outcome=outcome(None)))
-    assert fence(bench).peek() == (Ledger(outcome=outcome(None)), None), "it is this run's own"
+    assert fence(bench).peek() == (LeaseState(), None)
+    holding(bench, LeaseState(outcome=outcome(None)))
+    assert fence(bench).peek() == (LeaseState(outcome=outcome(None)), None), "it is this run's own"
     fence(bench).release()
-    assert fence(bench).peek() == (Ledger(outcome=outcome(None)), None), "it is nobody's"
+    assert fence(bench).peek() == (LeaseState(outcome=outcome(None)), None), "it is nobody's"
     record = world.find("Lease", LEASE_NAME)
     assert record is not None
     record.annotations["capi-rollout/budget"] = "[{]"
@@ -262,7 +264,7 @@ def test_held_lease_with_unreadable_annotation_is_lost(bench: Bench, world: Simu
 def test_release_records_outcome_only_if_steps_of_this_run_did_not(
     bench: Bench, world: Simulation, known: LastRun, stored: tuple[int | None, str, dict[str, int]]
 ) -> None:
-    holding(bench, Ledger(outcome=known))
+    holding(bench, LeaseState(outcome=known))
     told = LastRun(UID, RUN, {}, 4, "told by the report", world.now())
     fence(bench).release(told)
     kept = fence(bench).peek()[0].outcome
@@ -280,6 +282,6 @@ def test_only_holder_can_release_lease(bench: Bench, world: Simulation) -> None:
 def test_release_keeps_earlier_failed_run_in_outcome(bench: Bench, world: Simulation) -> None:
     earlier, held = LastRun("uid-0", "run-0", {"pool": 1}, 3, "two were down", world.now()), fence(bench)
     held.acquire(first_pod=True)
-    held.write(Ledger(outcome=LastRun(UID, RUN, {}, None, "", world.now(), earlier)))
+    held.write(LeaseState(outcome=LastRun(UID, RUN, {}, None, "", world.now(), earlier)))
     held.release(LastRun(UID, RUN, {}, 0, "done", world.now()))
     assert held.peek()[0].outcome == LastRun(UID, RUN, {}, 0, "done", world.now(), earlier)

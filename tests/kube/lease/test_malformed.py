@@ -8,7 +8,7 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.errors import Malformed
-from guards.kube.lease.ledger_annotations import ledger_of
+from guards.kube.lease.annotations import lease_state_of
 from guards.simulator.scenarios import WORKERS
 from guards.steps import run_step
 from tests.remediation.bench import LEASE_NAME, Bench, next_run
@@ -114,10 +114,10 @@ def test_timestamps_are_accepted_only_in_years_2000_to_2999(at: str, readable: b
     """Other years come from a dead clock battery or a typo, and would give absurd durations or overflow."""
     kept = lease(budget=json.dumps(acts(at=at)))
     if readable:
-        assert f"{ledger_of(kept).acts[0].at:%Y-%m-%dT%H:%M:%SZ}" == at
+        assert f"{lease_state_of(kept).acts[0].at:%Y-%m-%dT%H:%M:%SZ}" == at
     else:
         with pytest.raises(Malformed, match="is not a timestamp"):
-            ledger_of(kept)
+            lease_state_of(kept)
 
 
 def command(message: str) -> None:
@@ -132,7 +132,7 @@ def command(message: str) -> None:
 def test_invalid_annotation_is_rejected_with_its_name_and_repair_command(case: str) -> None:
     name, content = {**WRONG, **UNNOTICED}[case]
     with pytest.raises(Malformed) as caught:
-        ledger_of(lease(**{name: json.dumps(content)}))
+        lease_state_of(lease(**{name: json.dumps(content)}))
     message = str(caught.value)
     assert f"annotation capi-rollout/{name}" in message
     assert f"-n default get lease {LEASE_NAME}" in message or f"-n default annotate lease {LEASE_NAME}" in message
@@ -158,7 +158,7 @@ MEANS = {
 )
 def test_error_names_path_of_invalid_value(name: str, text: str, where: str) -> None:
     with pytest.raises(Malformed) as caught:
-        ledger_of(lease(**{name: text}))
+        lease_state_of(lease(**{name: text}))
     assert where in str(caught.value)
 
 
@@ -169,18 +169,18 @@ WHOLE = {"budget": [ACT], "intent": acts(state="sent"), "outcome": OUTCOME, "pro
 @pytest.mark.parametrize("name", WHOLE)
 def test_truncated_or_corrupted_annotation_is_rejected(name: str) -> None:
     text = json.dumps(WHOLE[name])
-    assert ledger_of(lease(**{name: text}))
+    assert lease_state_of(lease(**{name: text}))
     for length in range(len(text)):
         with pytest.raises(Malformed, match=f"capi-rollout/{name}"):
-            ledger_of(lease(**{name: text[:length]}))
+            lease_state_of(lease(**{name: text[:length]}))
     for more in (text + text, text + "}", text[:-1] + ",NaN]", "\x00" + text, text.replace('"run-1"', "NaN")):
         with pytest.raises(Malformed, match=f"capi-rollout/{name}"):
-            ledger_of(lease(**{name: more}))
+            lease_state_of(lease(**{name: more}))
 
 
 def test_same_machine_reboot_in_budget_and_intent_is_rejected_as_duplicate() -> None:
     with pytest.raises(Malformed, match="capi-rollout/"):
-        ledger_of(lease(budget=json.dumps([ACT]), intent=json.dumps(acts(state="intended", run="run-2"))))
+        lease_state_of(lease(budget=json.dumps([ACT]), intent=json.dumps(acts(state="intended", run="run-2"))))
 
 
 @pytest.mark.thorough

@@ -7,7 +7,7 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.access import LEASE
-from guards.kube.lease.fence import Fence
+from guards.kube.lease.lock import LeaseLock
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
@@ -135,8 +135,8 @@ def pods(step: str, phase: str) -> dict[str, Any]:
 # the LeaseLock alone
 
 
-def fence(world: Simulation, bench: Bench) -> Fence:
-    return Fence(world, world, bench.settings())
+def fence(world: Simulation, bench: Bench) -> LeaseLock:
+    return LeaseLock(world, world, bench.settings())
 
 
 def test_lease_of_another_holder_with_our_progress_is_lost() -> None:

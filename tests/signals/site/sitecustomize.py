@@ -7,14 +7,14 @@ minute), and advance the monotonic clock to the server's simulated time.
 import os
 from datetime import timedelta
 
-from guards import naming
-from guards.kube import pace
+from guards.kube import rate_limit
 from guards.kube.api import watch
 from guards.kube.api.clock import ServerClock
+from guards.shared import naming
 
 naming.TALOS_FOLDER = naming.NOTIFY_FOLDER = os.environ["FOLDER_OF_THE_TEST"]
 watch.COALESCE = 0.01
-pace.READS = pace.LISTS = pace.WATCHES = (1_000_000, 1)
+rate_limit.READS = rate_limit.LISTS = rate_limit.WATCHES = (1_000_000, 1)
 
 _observe = ServerClock.observe
 

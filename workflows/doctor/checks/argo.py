@@ -6,13 +6,13 @@ from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import KubeError
 from guards.kube.fields import describe, items, label, mapping, whole
 from guards.kube.ports import Object
-from guards.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
+from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.checks.programs import release, running
+from workflows.doctor.collect import trigger_parts
 from workflows.doctor.controllers import IMAGE, Controller, config_map_of, managed_namespace
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import CONFIG_MAP, CRON_WORKFLOW, SENSOR
-from workflows.doctor.look import trigger_parts
 from workflows.doctor.rows import Mark, Row, bad, good, unknown
 from workflows.manifests.metadata import BACKSTOP
 from workflows.submission.workflow import APPLY

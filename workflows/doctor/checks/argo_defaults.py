@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.fields import at, describe, items, mapping, text, whole
 from guards.kube.ports import Object
-from guards.naming import RUN_KEPT, WORKFLOW_TEMPLATE
 from guards.parameters import KNOBS
-from guards.stages import ROUNDS
+from guards.shared.naming import RUN_KEPT, WORKFLOW_TEMPLATE
+from guards.shared.stages import ROUNDS
 from workflows.doctor.checks.argo import EXPORT, responsible
 from workflows.doctor.controllers import Controller, config_map_of
 from workflows.doctor.facts import Facts

@@ -6,15 +6,15 @@ from datetime import timedelta
 from pathlib import Path
 
 from guards.core.remediation.credential import unusable
-from guards.durations import format_duration
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.queue import waiting_since
 from guards.kube.argo.workflow import is_suspended
 from guards.kube.fields import created, describe, instant, label, mapping, text
-from guards.kube.lease.fence import FINISHED, Holder
+from guards.kube.lease.lock import FINISHED, Holder
 from guards.kube.ports import Object
-from guards.naming import TALOS_FOLDER, lease_name, talosconfig_key
 from guards.parameters import Parameters
+from guards.shared.durations import format_duration
+from guards.shared.naming import TALOS_FOLDER, lease_name, talosconfig_key
 from guards.talos.ports import BadCredential
 from guards.talos.talosconfig import judged
 from workflows.doctor.facts import Facts

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.kube.fields import text
-from guards.naming import policy_name
+from guards.shared.naming import policy_name
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVERYWHERE, POLICY

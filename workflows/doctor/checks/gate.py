@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator
 
-from guards.cli_hints import cli_hint
 from guards.core.permits import Override
 from guards.flags import BadInput
 from guards.kube.access import (
@@ -15,7 +14,8 @@ from guards.kube.errors import KubeError, NotServed
 from guards.kube.fields import describe, label, text, whole
 from guards.kube.permits import parse_gate
 from guards.kube.ports import Object
-from guards.naming import (
+from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import (
     GATE_DISABLED,
     GATE_LABEL,
     WORKFLOW_TEMPLATE,
@@ -28,11 +28,11 @@ from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import BINDING, EVERYWHERE, NAMESPACE, POLICY
 from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.live.mode import Liveness
 from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE
 from workflows.manifests.applied import applied_values
 from workflows.site import Cluster
-from workflows.status.mode import Liveness
 from workflows.submission.workflow import APPLY
 
 ClusterCheck = Callable[[Facts, Cluster], Iterator[Row]]

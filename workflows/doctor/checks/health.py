@@ -3,8 +3,8 @@
 import re
 from collections.abc import Iterator
 
-from guards.check_specs import PrometheusCheck
 from guards.checks.outcome import State
+from guards.shared.check_specs import PrometheusCheck
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Mark, Row, good, unknown
 

@@ -5,13 +5,13 @@ WorkflowTemplate and its image.
 from collections.abc import Iterator
 from typing import Any
 
-from guards.cli_hints import cli_hint
 from guards.core.wording import few
-from guards.hooks import PREFIX
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.fields import describe, items, mapping, text
 from guards.kube.ports import Object
-from guards.naming import WORKFLOW_TEMPLATE
+from guards.shared.cli_hints import cli_hint
+from guards.shared.hooks import PREFIX
+from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVERYWHERE, NAMESPACE, POD, SERVICE_ACCOUNT
 from workflows.doctor.rows import Row, bad, good, unknown

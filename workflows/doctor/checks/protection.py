@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.fields import annotation, describe, label
 from guards.kube.ports import Object
-from guards.naming import permit_name
+from guards.shared.naming import permit_name
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.checks.programs import CAPI, running
 from workflows.doctor.checks.providers import EXPORT, account_of
@@ -13,10 +13,10 @@ from workflows.doctor.controllers import option
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import BINDING, EVERYWHERE, POLICY
 from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.live.mode import Liveness
 from workflows.manifests.admission import objects
 from workflows.manifests.admission.protection import BUDGET_LABEL, CORE_ACCOUNT, EXEMPT_ANNOTATION
 from workflows.site import Cluster
-from workflows.status.mode import Liveness
 
 APPLY = f"capi-rollout export && {GRANT}"
 

@@ -12,7 +12,7 @@ from guards.kube.capi.control_planes.talos import Talos
 from guards.kube.errors import NotServed
 from guards.kube.fields import annotation, describe, label, text
 from guards.kube.ports import Object
-from guards.naming import CLUSTER_LABEL, CONTROL_PLANE_LABEL, policy_name
+from guards.shared.naming import CLUSTER_LABEL, CONTROL_PLANE_LABEL, policy_name
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.checks.programs import version_of
 from workflows.doctor.controllers import container_of, option

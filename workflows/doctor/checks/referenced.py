@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from guards.kube.fields import items, mapping, text
 from guards.kube.ports import Object
+from workflows.doctor.collect import references
 from workflows.doctor.facts import Facts
-from workflows.doctor.look import references
 from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.manifests.hooks import accounts_in
 from workflows.site.hooks import RESERVED_ACCOUNTS

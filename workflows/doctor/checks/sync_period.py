@@ -7,11 +7,11 @@ from collections.abc import Iterable, Iterator
 from datetime import timedelta
 
 from guards.core.gate.retries import DEFAULT_SYNC_PERIOD, LONGEST_BACK_OFF, RESYNCING_PROVIDERS
-from guards.durations import format_duration, go_seconds, parse_duration
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import Malformed
 from guards.kube.fields import describe, items, text, texts
 from guards.kube.ports import Object
+from guards.shared.durations import format_duration, go_seconds, parse_duration
 from workflows.doctor.checks.programs import CAPI
 from workflows.doctor.checks.providers import EXPORT
 from workflows.doctor.controllers import container_of, option

@@ -4,19 +4,19 @@ change triggered one.
 
 from collections.abc import Iterator
 
-from guards.backstop import read_generation
-from guards.cli_hints import cli_hint
-from guards.core.rollout.unattended import ControlPlaneGeneration, Need, judge
+from guards.core.rollout.resync import ControlPlaneGeneration, Need, judge
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import Malformed
 from guards.kube.fields import instant, items, label, text
 from guards.kube.ports import Object
-from guards.naming import MARK
 from guards.parameters import Scope
+from guards.runner.backstop import read_generation
+from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import MARK
 from workflows.doctor.checks.installed import GRANT
+from workflows.doctor.collect import trigger_parts
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVENT_BUS, POD, SENSOR
-from workflows.doctor.look import trigger_parts
 from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.sensor import NAME as TRIGGER
 

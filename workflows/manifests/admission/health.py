@@ -5,8 +5,8 @@ from textwrap import indent
 
 from guards.kube.access import MACHINE_DEPLOYMENT, ROLLOUT_PERMIT, TALOS_CONTROL_PLANE, Kind
 from guards.kube.capi.control_planes.registry import KINDS
-from guards.naming import CLUSTER_LABEL, PAUSED_ANNOTATION, permit_name
 from guards.parameters import Scope
+from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION, permit_name
 from workflows.manifests.admission.policy import submit_command
 from workflows.manifests.argocd import CHECKS, CONTROL_PLANE_HEALTH
 from workflows.site import Site

@@ -7,7 +7,7 @@ the last sync wave of the gate, which Argo CD prunes first. All waves precede th
 from guards.flags import read_parameters
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.adapter import DeleteGate
-from guards.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
+from guards.shared.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
 from workflows.manifests.admission import crd, policy, protection
 from workflows.manifests.metadata import PART_OF, SYNC_WAVE, Manifest, manifest
 from workflows.site import Cluster, Site

@@ -4,9 +4,10 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from guards.cli_hints import cli_hint
 from guards.kube.access import CAPI, MACHINE, MACHINE_SET, ROLLOUT_PERMIT
-from guards.naming import (
+from guards.parameters import Scope
+from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import (
     CLUSTER_LABEL,
     ETCD_LEAVING,
     GATE_DISABLED,
@@ -18,7 +19,6 @@ from guards.naming import (
     permit_name,
     policy_name,
 )
-from guards.parameters import Scope
 from workflows.manifests.metadata import Manifest
 
 PERMIT_API = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"

@@ -7,11 +7,11 @@ of the first one narrow. Both read the budget and the exempt pools from the meta
 import json
 from collections.abc import Iterable
 
-from guards.cli_hints import cli_hint
 from guards.kube.access import CAPI, CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.registry import KINDS, POOL_KINDS
-from guards.naming import CLUSTER_LABEL, MARK, permit_name
 from guards.parameters import Scope
+from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import CLUSTER_LABEL, MARK, permit_name
 from workflows.manifests.admission import policy
 from workflows.manifests.metadata import Manifest
 

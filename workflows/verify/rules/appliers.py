@@ -7,9 +7,9 @@ namespace.
 import os
 from collections.abc import Iterator
 
-from guards.cli_hints import cli_hint
 from guards.core.wording import few
 from guards.kube.access import CLUSTER
+from guards.shared.cli_hints import cli_hint
 from workflows.verify import shell
 from workflows.verify.appliers.arrivals import is_applier
 from workflows.verify.appliers.model import Applier, Elsewhere
@@ -50,8 +50,8 @@ def unread(tree: Tree) -> Iterator[Finding]:
         if item.is_a(CLUSTER) and (node := item.root.at("spec", "topology")):
             for why in topology.unseen(tree, applier, item):
                 text = f"its control plane and MachineDeployments are made from a ClusterClass, and {why}"
-                look = cli_hint("plan", shell.name(item.name, "CLUSTER"))
-                yield warning("unread", item, node.place, text, next=look)
+                poll = cli_hint("plan", shell.name(item.name, "CLUSTER"))
+                yield warning("unread", item, node.place, text, next=poll)
 
 
 def elsewhere(tree: Tree) -> Iterator[Finding]:

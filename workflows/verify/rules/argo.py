@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator
 
 from guards.kube.access import MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
-from guards.naming import WORKFLOW_TEMPLATE
+from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import EVENT_SOURCE, SENSOR, Object

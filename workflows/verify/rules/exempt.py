@@ -3,12 +3,12 @@
 from collections.abc import Mapping
 from contextlib import suppress
 
-from guards.canary import pool_key
 from guards.flags import BadInput
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.errors import Malformed
-from guards.naming import WORKFLOW_TEMPLATE
 from guards.parameters import Scope
+from guards.shared.canary import pool_key
+from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.manifests.applied import CONFIG_MAP, applied_values
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, Kind
 from guards.kube.capi.control_planes.registry import ADAPTERS
-from guards.naming import CLUSTER_LABEL
+from guards.shared.naming import CLUSTER_LABEL
 from workflows.verify.findings import Finding, finding
 from workflows.verify.objects import CLUSTER_CLASS, Object
 from workflows.verify.rules.changes import both, diff

@@ -73,8 +73,8 @@ def _argo_cd_waits(
         else:
             place = workers.place("metadata", "annotations", SYNC_WAVE)
             text = f"no {SETTINGS} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK}"
-            look = f"kubectl -n argocd get configmap {SETTINGS} -o yaml | grep -A6 {HEALTH_KEY}"
-            yield warning("health-override", workers, place, text, next=look)
+            poll = f"kubectl -n argocd get configmap {SETTINGS} -o yaml | grep -A6 {HEALTH_KEY}"
+            yield warning("health-override", workers, place, text, next=poll)
 
 
 def _check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from guards.core.rollout.strategy import in_parallel
+from guards.core.rollout.rules.strategy import in_parallel
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.kube.capi.rows import rollout_after_path
 from guards.kube.capi.templates import ROLLS
-from guards.naming import permit_name
+from guards.shared.naming import permit_name
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, finding
 from workflows.verify.objects import Object, same_namespace

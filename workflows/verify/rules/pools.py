@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.model import Pool, Strategy
-from guards.core.rollout.strategy import size_of, strategy_of
+from guards.core.rollout.rules.strategy import size_of, strategy_of
 from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.rows import deployment_strategy_path, strategy

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from guards.core.wording import few
 from guards.kube.access import BOOTSTRAP, CLUSTER, CONTROL_PLANE
-from guards.naming import CLUSTER_LABEL
+from guards.shared.naming import CLUSTER_LABEL
 from workflows.verify import shell
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level, finding, warning

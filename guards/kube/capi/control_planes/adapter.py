@@ -9,7 +9,7 @@ from guards.kube.access import TALOS_CONFIG, Kind, pluralized
 from guards.kube.capi.conditions import Condition
 from guards.kube.capi.templates import Fingerprints
 from guards.kube.ports import Object
-from guards.values import Deletion, Reference
+from guards.shared.values import Deletion, Reference
 
 Path = tuple[str, ...]
 Release = tuple[int, int, int]

@@ -14,8 +14,8 @@ from guards.kube.capi.control_planes.adapter import Adapter, Assessment, Control
 from guards.kube.capi.references import reference
 from guards.kube.fields import instant, mapping, required, whole
 from guards.kube.ports import Object
-from guards.naming import DELETE_MACHINE
-from guards.values import Ready
+from guards.shared.naming import DELETE_MACHINE
+from guards.shared.values import Ready
 
 _ETCD, _COMPONENTS = "EtcdClusterHealthy", "ControlPlaneComponentsHealthy"
 _ETCD_MEMBER = "EtcdMemberHealthy"

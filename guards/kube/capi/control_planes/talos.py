@@ -11,8 +11,8 @@ from guards.kube.capi.references import reference, unlike
 from guards.kube.capi.templates import only_empty_in_one, talos_differences, talos_fingerprints
 from guards.kube.fields import mapping, required
 from guards.kube.ports import Object
-from guards.text import printable
-from guards.values import Ready
+from guards.shared.text import printable
+from guards.shared.values import Ready
 
 CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")
 

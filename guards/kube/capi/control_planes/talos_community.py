@@ -12,7 +12,7 @@ from guards.kube.access import EVENT, Kind
 from guards.kube.capi.conditions import MISSING
 from guards.kube.capi.control_planes.adapter import Assessment, ControlPlane, DeleteGate, Member
 from guards.kube.capi.control_planes.talos import TALOS, Talos
-from guards.values import Deletion, DeletionStage
+from guards.shared.values import Deletion, DeletionStage
 
 HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 _INFRASTRUCTURE = ("spec", "machineTemplate", "spec", "infrastructureRef")

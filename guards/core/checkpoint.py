@@ -1,0 +1,90 @@
+"""Extract the part of the RunState that is persisted in the Lease, and restore it in the next pod."""
+
+from collections.abc import Mapping
+from dataclasses import fields, is_dataclass, replace
+from datetime import datetime, timedelta
+from typing import Any
+
+from guards.core.run_state import Rank, RunState
+from guards.core.verdict import Wait
+
+LONGEST_GAP = timedelta(minutes=5)
+"""The most time that counts as elapsed between the last Lease renewal and the next pod's first poll."""
+SHARPEST = timedelta(seconds=30)
+"""The clock tolerance between pods: one that starts this long before the last renewal has a different clock."""
+UNANSWERED = timedelta(days=14)
+"""The time after which a run that waits for an operator counts as inactive for the CapiRolloutHeld alert."""
+
+
+def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
+    """Return the state to keep across a suspension: the run's identity and counters.
+
+    The next pod evaluates the machines from scratch.
+    """
+    kept = (
+        "started_at", "cluster_uid", "restored", "forgetful", "pinned", "waits", "waiting_since", "waited", "told",
+        "held_since", "replaced", "updated_machines", "update_seen_at", "sizes", "arriving", "most_down",
+        "replacement_times", "passed", "control_plane_size", "rounds", "rounds_ended",
+    )  # fmt: skip
+    carried = {name: getattr(memory, name) for name in kept}
+    return RunState(**carried, suspensions=memory.suspensions + 1, suspended_until=wait.until or now + UNANSWERED)
+
+
+def handed_back(memory: RunState, now: datetime) -> RunState:
+    """Return the run state that the `wait` step passes to the next pod, which may be its own retry."""
+    kept = suspended(memory, Wait("next", "", until=now), now)
+    return replace(kept, suspensions=memory.suspensions, suspended_approval=memory.suspended_approval)
+
+
+def lasting_part(memory: RunState) -> RunState:
+    """Return the part of the run state that a restarted pod could not rebuild from the cluster.
+
+    Milestones are kept only for machines that are starting, deleting or down.
+    """
+    kept: dict[str, Any] = {one.name: getattr(memory, one.name) for one in fields(RunState) if one.metadata["lasting"]}
+    on_the_way = {
+        uid: one for uid, one in memory.milestones.items() if one.rank != Rank.READY or uid in memory.down_since
+    }
+    return RunState(**{**kept, "milestones": on_the_way})
+
+
+def same(one: RunState, other: RunState) -> bool:
+    """Return whether two persisted run states are equal, ignoring the fields that change at every poll."""
+    return all(
+        getattr(one, each.name) == getattr(other, each.name)
+        for each in fields(RunState)
+        if each.metadata["lasting"] and not each.metadata["moves"]
+    )
+
+
+def resumed(memory: RunState, renewed_at: datetime, now: datetime) -> RunState:
+    """Return the run state for a new pod, with timestamps adjusted for the gap since the last Lease renewal.
+
+    The gap was not observed, and the API server's clock may have been set during it. A long gap therefore counts as
+    LONGEST_GAP and a negative one as zero, and all timestamps shift by the uncounted part. Object ages and
+    unreachability timers then restart.
+    """
+    if memory.suspended_until is not None:
+        return replace(memory, suspended_until=None)
+    gap = now - renewed_at
+    counted = min(max(gap, timedelta(0)), LONGEST_GAP)
+    if gap == counted:
+        return memory
+    moved = _moved(memory, gap - counted)
+    odd = gap > LONGEST_GAP or gap < -SHARPEST
+    return replace(moved, ages_since=now, silent_since={}) if odd else moved
+
+
+def _moved(memory: RunState, by: timedelta) -> RunState:
+    ours = [one.name for one in fields(RunState) if one.metadata["lasting"] and not one.metadata["server_time"]]
+    return replace(memory, **{name: _shifted(getattr(memory, name), by) for name in ours})
+
+
+def _shifted(value: Any, by: timedelta) -> Any:
+    if isinstance(value, datetime):
+        return value + by
+    if isinstance(value, Mapping):
+        return {key: _shifted(each, by) for key, each in value.items()}
+    if is_dataclass(value) and not isinstance(value, type):
+        return replace(value, **{one.name: _shifted(getattr(value, one.name), by) for one in fields(value)})
+    return value

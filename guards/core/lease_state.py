@@ -1,0 +1,233 @@
+"""The state stored in the Cluster's Lease: all remediation actions, the last run's result and this run's progress.
+
+The values are immutable. `guards.kube.lease.lock` stores them in the Lease's annotations.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from enum import StrEnum
+
+from guards.core.model import Snapshot
+from guards.core.run_state import RunState
+from guards.exits import Exit
+
+BUDGET_PERIOD = timedelta(hours=24)
+
+
+class Action(StrEnum):
+    REBOOT = "reboot"
+    DELETE = "delete"
+
+
+class State(StrEnum):
+    """The known outcome of a remediation action."""
+
+    INTENDED = "intended"
+    """The action was recorded before the call. After a crash, the call may or may not have been sent."""
+    SENT = "sent"
+    """The call returned OK, but its effect is not confirmed yet."""
+    UNKNOWN = "unknown"
+    """The call was sent, but no response arrived."""
+    PROVEN = "proven"
+    """The effect is confirmed by a new boot time, a deletionTimestamp or the Machine's disappearance."""
+    NOT_BACK = "not come back"
+    """The machine has been unreachable for `stuckAfter` since its reboot."""
+    UNPROVEN = "unproven"
+    """No effect was observed within the confirmation period. The action is not repeated."""
+    REFUSED = "refused"
+    """The machine or the API server definitely refused the call, so nothing was done."""
+
+
+REFUSALS = 3
+REFUSED_AGAIN_AFTER = timedelta(minutes=10)
+"""The maximum number of reboots that Talos may refuse, and the delay before each retry. No other action is retried."""
+
+OPEN = (State.INTENDED, State.SENT, State.UNKNOWN)
+"""The states in which a remediation action still awaits confirmation."""
+
+
+@dataclass(frozen=True, slots=True)
+class RemediationRecord:
+    """One reboot or delete. It counts against the remediation budget from the moment its intent is recorded."""
+
+    action: Action
+    machine: str
+    uid: str
+    at: datetime
+    run: str
+    """The UID of the Workflow that took the action."""
+    pool: str
+    """The UID of the machine's pool."""
+    generation: int
+    """The pool's generation when the intent was recorded."""
+    state: State
+    boot_time: int = 0
+    """The machine's boot time before the reboot, in Unix seconds. 0 for a delete."""
+    why: str = ""
+    """A one-line summary of the evidence for the action."""
+
+    @property
+    def open(self) -> bool:
+        return self.state in OPEN
+
+    @property
+    def given_back(self) -> bool:
+        """Return whether Talos refused this reboot, so that it uses neither the budget nor the machine's one reboot."""
+        return self.action is Action.REBOOT and self.state is State.REFUSED
+
+    def __str__(self) -> str:
+        return f"{self.action} of {self.machine} at {self.at:%Y-%m-%d %H:%M:%S} UTC ({self.state})"
+
+
+@dataclass(frozen=True, slots=True)
+class LastRun:
+    """The recorded result of a run. `exit` is None if the run started but has recorded no result."""
+
+    run: str
+    workflow: str
+    """The Workflow's name, for messages."""
+    generations: Mapping[str, int]
+    """The last generation of each pool that the run supervised, by pool UID."""
+    exit: int | None
+    sentence: str
+    at: datetime
+    earlier: "LastRun | None" = None
+    """An earlier failed run that covered pools which this run did not supervise, so its failure still stands."""
+    commands: tuple[str, ...] = ()
+    """Shell commands that pause the rollout. They are not part of `sentence`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Pace:
+    """The typical replacement durations of one pool, in whole seconds. A duration is None if there is no data."""
+
+    turn: timedelta | None
+    """The time from the creation of one new machine to the creation of the next."""
+    starting: timedelta | None
+    """The time from the creation of a machine until it is Ready."""
+    machines: int
+    """The number of machines that were measured."""
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseState:
+    """The complete state stored in the Lease.
+
+    Immutable: each change creates a new value, which is written as a whole.
+    """
+
+    acts: tuple[RemediationRecord, ...] = ()
+    """The remediation actions of all runs, oldest first."""
+    outcome: LastRun | None = None
+    """The result of the last run."""
+    progress_run: str = ""
+    """UID of the Workflow that `progress` belongs to."""
+    progress_step: str = ""
+    """The step that `progress` belongs to. Each step has its own timers."""
+    progress: RunState | None = None
+    paces: Mapping[str, Pace] = field(default_factory=dict)
+    """The replacement durations from each pool's last rollout, keyed by `Kind name`."""
+
+
+def with_history(memory: RunState, ledger: LeaseState) -> RunState:
+    """Add the replacement times and unconfirmed pools of earlier runs to the run state.
+
+    Runs in watch mode record only a `Pace`, which serves as the fallback.
+    """
+    paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
+    measured = ledger.progress.replacement_times if ledger.progress else {}
+    unconfirmed = memory.unconfirmed.union(ledger.progress.unconfirmed if ledger.progress else ())
+    return replace(memory, replacement_times={**paces, **measured, **memory.replacement_times}, unconfirmed=unconfirmed)
+
+
+def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
+    """Return the value of `LastRun.earlier` for a run that supervises these pool UIDs.
+
+    `last` is the recorded result, which may belong to the same run.
+    """
+    if last is None or last.run == run:
+        return last.earlier if last else None
+    bad = (one for one in (last, last.earlier) if one and one.exit not in (None, Exit.DONE))
+    found = next((one for one in bad if not one.generations.keys() <= set(pools)), None)
+    return replace(found, earlier=None) if found else None
+
+
+def has_ended(ledger: LeaseState, run: str) -> bool:
+    """Return whether this run has recorded its result in the Lease."""
+    return ledger.outcome is not None and ledger.outcome.run == run and ledger.outcome.exit is not None
+
+
+def is_under_way(ledger: LeaseState, run: str) -> bool:
+    """Return whether a step of this run has already supervised the rollout, and the run has not ended."""
+    return bool(run) and ledger.progress_run == run and not has_ended(ledger, run)
+
+
+def figures(ledger: LeaseState, run: str) -> dict[str, int]:
+    """Return the run's metrics: machines replaced, most machines down at once, and remediation actions."""
+    progress = ledger.progress if ledger.progress_run == run else None
+    return {
+        "replaced": progress.replaced if progress else 0,
+        "down": progress.most_down if progress else 0,
+        "acts": sum(act.run == run and not act.given_back for act in ledger.acts),
+    }
+
+
+def with_act(ledger: LeaseState, act: RemediationRecord) -> LeaseState:
+    """Return the Lease state with the action added. Rebooting or deleting a machine twice fails an assertion."""
+    before = act_on(ledger, act.uid, act.action)
+    assert before is None, f"S-5: second {act}, after {before}"
+    return replace(ledger, acts=(*ledger.acts, act))
+
+
+def settled(ledger: LeaseState, act: RemediationRecord, state: State) -> LeaseState:
+    """Return the Lease state with this action's state changed."""
+    changed = tuple(replace(a, state=state) if _is(a, act) else a for a in ledger.acts)
+    return replace(ledger, acts=changed)
+
+
+def _is(one: RemediationRecord, other: RemediationRecord) -> bool:
+    return (one.uid, one.action, one.at) == (other.uid, other.action, other.at)
+
+
+def act_on(ledger: LeaseState, uid: str, action: Action) -> RemediationRecord | None:
+    """Return the only action of this kind ever taken on the machine, or None. Refused reboots do not count."""
+    return next((act for act in ledger.acts if act.uid == uid and act.action is action and not act.given_back), None)
+
+
+def refusals(ledger: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
+    """Return the reboots of this machine that Talos refused, oldest first."""
+    return tuple(act for act in ledger.acts if act.uid == uid and act.given_back)
+
+
+def open_act(ledger: LeaseState) -> RemediationRecord | None:
+    return next((act for act in ledger.acts if act.open), None)
+
+
+def spent(ledger: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
+    """Return the actions that count against the remediation budget: those of the last 24 h or of a live generation."""
+    live = {pool.uid: pool.generation for pool in snapshot.pools}
+    since = snapshot.taken_at - BUDGET_PERIOD
+    counted = (act for act in ledger.acts if not act.given_back)
+    return tuple(act for act in counted if act.at > since or live.get(act.pool) == act.generation)
+
+
+def pruned(ledger: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
+    """Return the Lease state without the actions that no budget counts and whose machine is gone.
+
+    `gone` holds the UIDs that were absent in several consecutive polls. A single absence may be an edited label.
+    """
+    since = snapshot.taken_at - BUDGET_PERIOD
+    counted = spent(ledger, snapshot)
+    acts = tuple(a for a in ledger.acts if a.open or a in counted or a.at > since or a.uid not in gone)
+    return replace(ledger, acts=acts)
+
+
+def withdrawn(ledger: LeaseState, act: RemediationRecord) -> LeaseState:
+    """Return the Lease state without an action that was intended but definitely never sent."""
+    assert act.state is State.INTENDED
+    return replace(ledger, acts=tuple(a for a in ledger.acts if not _is(a, act)))
+
+
+def generations(snapshot: Snapshot) -> dict[str, int]:
+    return {pool.uid: pool.generation for pool in snapshot.pools}

@@ -1,0 +1,218 @@
+"""The input of every rule: one poll's snapshot, the run state and the parameters, plus basic machine predicates."""
+
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from functools import cached_property
+from typing import Any
+
+from guards.core.model import Facts, Machine, Pool, Ready, Snapshot
+from guards.core.run_state import RunState
+from guards.parameters import SCOPES, Parameters, Scope
+
+AFTER_UPDATE = timedelta(seconds=90)
+"""The settle time of an in-place update, which can report its end before the reboot that it causes is noticed."""
+KUBELET_LIMIT = timedelta(days=1)
+"""The time for which an old kubelet version is attributed to an in-place update. A Talos patch can also pin it."""
+
+
+@dataclass(frozen=True)  # no slots=True: it has cached properties
+class Poll(Facts):
+    """The input of a rule: the cluster snapshot, the run state and the run's parameters."""
+
+    snapshot: Snapshot
+    memory: RunState
+    """The run state, already updated with this poll."""
+    parameters: Parameters
+
+    @property
+    def now(self) -> datetime:
+        """Return the time of this poll on the pod's monotonic clock."""
+        return self.snapshot.taken_at
+
+    @cached_property
+    def scopes(self) -> tuple[Scope, ...]:
+        """Return the scopes that this run covers, in rollout order."""
+        return tuple(scope for scope in SCOPES if self.parameters.covers(scope))
+
+    def up_to(self, scope: Scope) -> tuple[Scope, ...]:
+        """Return the run's scopes up to and including this one: MachineSets wait for a stable control plane."""
+        return tuple(each for each in self.scopes if SCOPES.index(each) <= SCOPES.index(scope))
+
+    @property
+    def scopes_with_pools(self) -> tuple[Scope, ...]:
+        return tuple(scope for scope in self.scopes if self.snapshot.pools_of(scope))
+
+    @cached_property
+    def pools(self) -> tuple[Pool, ...]:
+        """Return the pools that this run covers, in scope order."""
+        return tuple(pool for scope in self.scopes for pool in self.snapshot.pools_of(scope))
+
+    @cached_property
+    def machines(self) -> tuple[Machine, ...]:
+        """Return the machines that this run covers, including orphaned ones with the Cluster's labels."""
+        return tuple(machine for scope in self.scopes for machine in self.snapshot.machines_of(scope))
+
+    @property
+    def paused(self) -> tuple[str, ...]:
+        """Return all paused objects that affect this run, as `Kind name`."""
+        cluster = self.snapshot.cluster
+        found = [f"Cluster {cluster.name}"] if cluster.paused else []
+        for scope in self.scopes:
+            found += [what for pool in self.snapshot.pools_of(scope) for what in pool.paused]
+            found += [f"Machine {machine.name}" for machine in self.snapshot.machines_of(scope) if machine.paused]
+        return tuple(found)
+
+    @cached_property
+    def parked(self) -> tuple[Pool, ...]:
+        """Return the MachineDeployments that cannot roll out (paused, or wrong strategy) but do not block the run yet.
+
+        Such a pool is parked while another pool has work, or while it has none itself.
+        """
+        busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
+        stuck = [pool for pool in self.pools if is_paused(pool) or pool.wrong_strategy]
+        others_go_on = any(pool not in stuck for pool in busy)
+        workers = (pool for pool in stuck if pool.scope is Scope.WORKERS)
+        return tuple(pool for pool in workers if others_go_on or pool not in busy)
+
+    @cached_property
+    def blocking_pauses(self) -> tuple[str, ...]:
+        """Return the paused objects that block the run: `paused` without parked pools, their
+        MachineSets and Machines.
+        """
+        aside = {what for pool in self.parked for what in pool.paused}
+        aside |= {f"Machine {machine.name}" for pool in self.parked for machine in self.snapshot.machines_in(pool)}
+        return tuple(what for what in self.paused if what not in aside)
+
+    def progress_timeout(self, scope: Scope) -> timedelta:
+        """Return how long a scope may go without progress."""
+        asked = self.parameters
+        return asked.control_plane_timeout if scope is Scope.CONTROL_PLANE else asked.workers_timeout
+
+    def remembering(self, **streaks: Any) -> "Poll":
+        """Return this poll with the given run state fields replaced, keeping its cached results.
+
+        This is safe for streaks, because no cached count depends on them.
+        """
+        poll = replace(self, memory=replace(self.memory, **streaks))
+        poll.worked_out.update(self.worked_out)
+        return poll
+
+
+def is_paused(pool: Pool) -> bool:
+    """Return whether the pool itself is paused, not only one of its MachineSets."""
+    return str(pool) in pool.paused
+
+
+def _is_busy(snapshot: Snapshot, pool: Pool) -> bool:
+    machines = snapshot.machines_in(pool)
+    return len(machines) != pool.replicas or any(
+        m.outdated or not (is_available(m) and has_settled(m)) for m in machines
+    )
+
+
+def allowed(poll: Poll, *scopes: Scope) -> int:
+    """Return how many machines of one budget may be down at once.
+
+    For the control plane this is capped at what etcd can tolerate: the parameter applies to all pools, and values above
+    1 are meant for workers.
+    """
+    limit = poll.parameters.max_concurrent_unavailable
+    if scopes != (Scope.CONTROL_PLANE,):
+        return limit
+    members = sum(pool.replicas for pool in poll.snapshot.pools if pool.scope is Scope.CONTROL_PLANE)
+    return min(limit, max(1, (members - 1) // 2))
+
+
+def age(instant: datetime, poll: Poll) -> timedelta:
+    """Return the age of an API server timestamp: never negative, and at most the time since the last clock jump.
+
+    After a backward jump, a future timestamp has age zero: a controller whose clock did not jump may have written it.
+    """
+    found = poll.snapshot.server_time - instant
+    if poll.memory.ages_since is not None:
+        found = min(found, poll.now - poll.memory.ages_since)
+    return max(found, timedelta(0))
+
+
+def is_young(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine may still be starting: younger than the progress timeout, and its Node not lost."""
+    has_died = bool(machine.node) and machine.kubelet_silent
+    return not has_died and age(machine.created_at, poll) < poll.progress_timeout(machine.scope)
+
+
+def may_be_starting(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine may still be starting: it is up to date and younger than the progress timeout."""
+    return not machine.outdated and is_young(machine, poll)
+
+
+def is_hidden(machine: Machine) -> bool:
+    """Return whether the machine's status is unknown at this poll, because it is stale or in an older format."""
+    return machine.stale or machine.unread
+
+
+def is_ready(machine: Machine) -> bool:
+    """Return whether the machine's Ready condition is True and current."""
+    return machine.ready is Ready.TRUE and not is_hidden(machine)
+
+
+def is_available(machine: Machine) -> bool:
+    """Return whether the machine is Ready, pool-owned, meets the required conditions and is not leaving or updating."""
+    return is_ready(machine) and may_serve(machine)
+
+
+def has_settled(machine: Machine) -> bool:
+    """Return whether a worker has been Ready for `minReadySeconds`. Always True for a control-plane machine."""
+    return machine.scope is not Scope.WORKERS or machine.available is Ready.TRUE
+
+
+def updated_at(machine: Machine) -> datetime | None:
+    """Return when the machine's last in-place update ended; None if one is running or it never had one."""
+    return None if machine.updating else machine.update_changed_at
+
+
+def is_settling(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine is still settling after an in-place update.
+
+    It has settled once it runs its new version and has been Ready for AFTER_UPDATE. A change of Ready more than a
+    progress timeout after the update is not attributed to the update.
+    """
+    if (ended := updated_at(machine)) is None:
+        return False
+    if machine.old_kubelet and age(ended, poll) < KUBELET_LIMIT:
+        return True
+    since = max(ended, machine.ready_since or ended)
+    related = since - ended < poll.progress_timeout(machine.scope)
+    return related and not (machine.ready is Ready.TRUE and age(since, poll) >= AFTER_UPDATE)
+
+
+def is_in_update(machine: Machine, poll: Poll) -> bool:
+    """Return whether an in-place update of the machine is running or has not settled."""
+    return bool(machine.updating) or is_settling(machine, poll)
+
+
+def may_serve(machine: Machine) -> bool:
+    """Return whether the machine is owned by a pool, meets the required conditions and is not leaving or updating."""
+    unmet = machine.unmet and not is_hidden(machine)  # stale conditions do not count
+    return machine.deleting_since is None and not (machine.foreign or machine.updating or unmet or machine.leaving)
+
+
+def seen_available(snapshot: Snapshot) -> frozenset[str]:
+    """Return the UIDs of the available machines.
+
+    Nearly all machines are available at most polls, so checking only the rest is cheap.
+    """
+    return snapshot.once(_available)
+
+
+def _available(snapshot: Snapshot) -> frozenset[str]:
+    return frozenset(m.uid for m in snapshot.machines if is_available(m))
+
+
+def others(snapshot: Snapshot) -> tuple[Machine, ...]:
+    """Return the machines that are not available at this poll."""
+    return snapshot.once(_others)
+
+
+def _others(snapshot: Snapshot) -> tuple[Machine, ...]:
+    well = seen_available(snapshot)
+    return tuple(machine for machine in snapshot.machines if machine.uid not in well)

@@ -1,0 +1,110 @@
+"""Update the run state from one poll: what was observed, what is unknown, and what has persisted
+since earlier polls.
+"""
+
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.gate.checks import note_passes
+from guards.core.gate.order import living
+from guards.core.gate.replacement_times import note_replacement_times
+from guards.core.gate.tracking import with_watched_successors
+from guards.core.model import Snapshot
+from guards.core.poll import Poll, is_hidden, is_ready, may_be_starting, others
+from guards.core.rollout.decide import SUSTAINED
+from guards.core.rollout.rules.budget import workers_violations
+from guards.core.rollout.rules.counts import budgets
+from guards.core.rollout.rules.exemptions import with_exemptions
+from guards.core.rollout.tracking.clock_skew import note_clock
+from guards.core.rollout.tracking.connectivity import is_unreachable, note_outage, note_seen, note_stale
+from guards.core.rollout.tracking.handover import note_handover
+from guards.core.rollout.tracking.milestones import note_milestones
+from guards.core.rollout.tracking.pools import note_pins
+from guards.core.rollout.tracking.replacements import note_replacements
+from guards.core.rollout.tracking.retries import note_attempts
+from guards.core.rollout.tracking.updates import note_updates
+from guards.core.run_state import RunState, longer
+from guards.parameters import Parameters, Scope
+
+GAP = timedelta(minutes=2)
+"""The longest gap between two polls that counts as continuous.
+
+A longer one means that an API server was unreachable.
+"""
+
+
+def advance(memory: RunState, snapshot: Snapshot, parameters: Parameters) -> Poll:
+    """Return the Poll that the rules evaluate, with its run state updated from the snapshot."""
+    poll = Poll(with_exemptions(snapshot, parameters), memory, parameters)
+    for note in NOTES:
+        poll = replace(poll, memory=note(poll))
+    return with_watched_successors(_with_workers_violation(_with_streaks(poll)))
+
+
+def _note_down_before(poll: Poll) -> RunState:
+    """Record the machines that were already down at the run's first poll with connectivity."""
+    if poll.memory.good_at is not None or is_unreachable(poll.snapshot):
+        return poll.memory
+    others = (m for m in poll.snapshot.machines if m.deleting_since is None and not is_ready(m))
+    return replace(poll.memory, down_before=frozenset(m.uid for m in others if not may_be_starting(m, poll)))
+
+
+def _note_facts(poll: Poll) -> RunState:
+    memory, snapshot = poll.memory, poll.snapshot
+    rest = others(snapshot)
+    unread = snapshot.machines_of(Scope.CONTROL_PLANE) if snapshot.unsupported_control_plane else ()
+    down = {m.uid: memory.down_since.get(m.uid, poll.now) for m in rest if not (is_ready(m) or is_hidden(m))}
+    hidden = {m.uid: memory.down_since[m.uid] for m in rest if is_hidden(m) and m.uid in memory.down_since}
+    return replace(
+        memory,
+        cluster_uid=memory.cluster_uid or snapshot.cluster.uid,
+        restored=memory.restored or snapshot.restored,
+        down_since=down | hidden,
+        control_plane_size=max(memory.control_plane_size, len(living(unread))),
+        silent_since={uid: at for uid, at in memory.silent_since.items() if uid in down},
+    )
+
+
+NOTES: tuple[Callable[[Poll], RunState], ...] = (
+    note_clock,
+    _note_down_before,
+    note_stale,
+    note_outage,
+    note_seen,
+    note_attempts,
+    note_milestones,
+    note_pins,
+    note_passes,
+    note_replacement_times,
+    note_handover,
+    _note_facts,
+    note_replacements,
+    note_updates,
+)
+"""The functions that update the run state from a poll. Order matters: later ones read the results of earlier ones."""
+
+
+def _with_workers_violation(poll: Poll) -> Poll:
+    """Record the workers' first budget violation in a control-plane run.
+
+    Only fresh lists count, because a cached MachineDeployment may not show a change of replicas yet.
+    """
+    if poll.memory.workers_violation or not poll.snapshot.whole:
+        return poll
+    return poll.remembering(workers_violation="; ".join(map(str, workers_violations(poll))))
+
+
+def _with_streaks(poll: Poll) -> Poll:
+    """Extend the streaks of the conditions that hold at this poll, and drop the others."""
+    now, memory = poll.now, poll.memory
+    calm = not is_unreachable(poll.snapshot) and memory.jumping_since is None
+    unbroken = memory.looked_at is not None and now - memory.looked_at <= GAP
+    seen = [(each.name, of) for each in SUSTAINED for of in each.seen(poll)]
+    steady = longer(memory.steady if unbroken else None, now) if calm else None
+    return poll.remembering(
+        looked_at=now,
+        steady=steady,
+        sustained={it: longer(memory.sustained.get(it), now) for it in seen},
+        most_down=max(memory.most_down, *(len(counts.not_ready) for counts in budgets(poll))),
+    )

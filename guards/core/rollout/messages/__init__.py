@@ -1,0 +1,1 @@
+"""Turn a poll into log lines, events and notifications."""

@@ -1,0 +1,36 @@
+"""Report what a control-plane Machine's deletion waits for, if a pre-terminate hook removes its etcd member."""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.model import Pool
+from guards.core.poll import Poll
+from guards.core.verdict import Finding
+from guards.parameters import Scope
+from guards.shared.values import Deletion
+
+
+def deletion_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield one finding for each Machine that is being drained or waits at the hook."""
+    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+        for deletion in pool.deletions:
+            if deletion.stage:
+                yield Finding(deletion.stage, _text(deletion, pool, poll), f"Machine {deletion.machine}")
+
+
+def _text(deletion: Deletion, pool: Pool, poll: Poll) -> str:
+    detail = f" ({deletion.detail})" if deletion.detail else ""
+    match deletion.stage:
+        case "drain":
+            return "is being drained" + (", without a timeout" if deletion.endless_drain else "")
+        case "quorum-hold":
+            peers = (m for m in poll.snapshot.machines_in(pool) if m.name != deletion.machine)
+            nodes = ",".join(m.addresses[0] if m.addresses else m.name for m in peers)
+            return (
+                f"is held by the provider to keep etcd's quorum{detail}; do not remove the hook; "
+                f"repair the other members: talosctl -n {nodes} service etcd"
+            )
+        case "unserved-hook":
+            describe = commands.kubectl(poll, f"describe {pool.kind.lower()} {pool.name}")
+            return f"waits at an etcd hook that is not being served{detail}; check the provider's pod and: {describe}"
+    return f"waits for the provider to remove its etcd member{detail}"

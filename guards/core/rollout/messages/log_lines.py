@@ -1,0 +1,41 @@
+"""Turn a poll into log lines and progress figures, without printing anything."""
+
+from guards.core.model import Ready
+from guards.core.poll import Poll
+from guards.core.verdict import Finding, Verdict
+from guards.shared.hooks import parse_hooks
+
+MOST_PODS = 10
+"""An upper bound for the pods that one machine needs without hooks, even after a wait, so progress
+is never overstated.
+"""
+
+
+def lines(verdict: Verdict) -> list[str | Finding]:
+    """Return a verdict's log lines: the counts, the findings and what it waits for. Equal polls give equal lines."""
+    waiting = [f"  {verdict.sentence}"] if verdict.exit is None else []  # the final status has its own line
+    return [*verdict.counts, *verdict.findings, *waiting]
+
+
+def progress(poll: Poll) -> tuple[int, int]:
+    """Return the step's contribution to the Workflow's progress, as (done, total).
+
+    With rounds, it represents the pods that are yet to run.
+    """
+    through, total = _machines(poll)
+    if not (poll.memory.workflow.display.active or poll.memory.rounds_ended):
+        return through, total
+    hooks = sum(len(names) for pool in parse_hooks(poll.parameters.hooks).values() for names in pool.values())
+    left = max(total - through, sum(not each.finished for each in poll.memory.rounds))
+    return 0, (MOST_PODS + hooks) * (left + 1)
+
+
+def _machines(poll: Poll) -> tuple[int, int]:
+    """Return the number of up-to-date Ready machines and the total replicas in the run's scopes."""
+    total = sum(pool.replicas for pool in poll.pools)
+    through = sum(
+        not (machine.outdated or machine.updating) and machine.deleting_since is None and machine.ready is Ready.TRUE
+        for pool in poll.pools
+        for machine in poll.snapshot.machines_in(pool)
+    )
+    return min(through, total), total

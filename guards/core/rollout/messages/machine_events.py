@@ -1,0 +1,75 @@
+"""Turn the difference between two polls into machine events."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+
+from guards.core.history import Event, MachineChanged, Started, State, Waiting
+from guards.core.model import Machine
+from guards.core.poll import Poll, seen_available
+from guards.core.rollout.tracking.completion import waits_for
+from guards.core.rollout.tracking.connectivity import counts_as_ready, explained_by_outage
+from guards.core.rollout.tracking.replacements import is_new
+
+
+@dataclass(frozen=True, slots=True)
+class Observed:
+    """The state of one Machine at one poll, as recorded in the run's events."""
+
+    state: State
+    scope: str
+    pool: str | None
+    reason: str = ""
+    created: datetime | None = None
+    """The creation time. Like `ready`, it is set only for a new Machine that is Ready."""
+    ready: datetime | None = None
+
+
+def observe(poll: Poll) -> dict[str, Observed]:
+    """Return the supervised machines by name, oldest first."""
+    available = seen_available(poll.snapshot)
+    return {
+        machine.name: _observed(machine, State.READY if machine.uid in available else _state(machine, poll), poll)
+        for machine in sorted(poll.machines, key=lambda machine: machine.created_at)
+    }
+
+
+def _state(machine: Machine, poll: Poll) -> State:
+    if machine.deleting_since is not None:
+        return State.DELETING
+    if counts_as_ready(machine, poll):
+        return State.READY
+    if is_new(machine, poll) and not poll.memory.milestones[machine.uid].was_ready:
+        return State.STARTING
+    return State.UNSEEN if explained_by_outage(machine, poll.memory) else State.DOWN
+
+
+def _observed(machine: Machine, state: State, poll: Poll) -> Observed:
+    where = state, str(machine.scope), machine.pool
+    if state is not State.READY:
+        return Observed(*where, "" if state is State.UNSEEN else waits_for(machine))
+    if not is_new(machine, poll) or machine.ready_since is None:
+        return Observed(*where)
+    ahead = poll.snapshot.server_ahead
+    return Observed(*where, created=machine.created_at - ahead, ready=machine.ready_since - ahead)
+
+
+def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[str, Observed]) -> Iterator[Event]:
+    """Yield the machine events between two polls, removals before arrivals so that a reader can pair them.
+
+    `before` is None at the first poll.
+    """
+    if before is None:
+        yield Started(at)
+        before = {}
+    for name, gone in before.items():
+        if name not in after:
+            yield MachineChanged(at, name, State.ABSENT, gone.scope, gone.pool)
+    for name, now in after.items():
+        was = before.get(name)
+        moved = now.state is not was.state if was else now.state is not State.READY or now.created is not None
+        if moved:
+            times = (now.created, now.ready) if was is None or was.state is State.STARTING else (None, None)
+            yield MachineChanged(at, name, now.state, now.scope, now.pool, *times)
+        if now.reason != ("" if moved or was is None else was.reason):
+            yield Waiting(at, name, now.reason)

@@ -1,0 +1,166 @@
+"""Informational findings while a run waits: why something is not a budget violation, and what an
+operator should know.
+"""
+
+from collections.abc import Iterator
+from datetime import timedelta
+from zoneinfo import ZoneInfoNotFoundError
+
+from guards.core.gate.findings import findings as gate_findings
+from guards.core.gate.preconditions import not_checked
+from guards.core.model import Machine, Snapshot
+from guards.core.poll import Poll
+from guards.core.rollout import Rule
+from guards.core.rollout.messages.deletions import deletion_findings
+from guards.core.rollout.rules.counts import Counts, budgets, handover_ends_in
+from guards.core.rollout.rules.requirements import startup_timeout_too_short
+from guards.core.rollout.tracking.clock_skew import JUMPING_LIMIT
+from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.rollout.tracking.connectivity import OUTAGE_LIMIT, is_unreachable
+from guards.core.rollout.tracking.updates import update_findings, update_warnings
+from guards.core.verdict import Finding
+from guards.core.wording import few, names, unmet_conditions
+from guards.parameters import SCOPES
+from guards.shared.windows import openings, parse_windows
+
+
+def remarks(poll: Poll) -> Iterator[Finding]:
+    """Yield all informational findings for this poll."""
+    for rule in REMARKS:
+        yield from rule(poll)
+
+
+def _explained(poll: Poll) -> Iterator[Finding]:
+    """Yield why machines that are down do not violate the budget: a handover (G3) or an outage (G4)."""
+    for counts in budgets(poll):
+        if counts.handover is not None:
+            yield _handover(counts.handover, counts, poll)
+        if counts.explained_by_outage:
+            unseen = names(counts.explained_by_outage)
+            yield Finding("G4", f"{counts.label}: cannot be seen, not counted as down: {unseen}")
+
+
+def _handover(starting: Machine, counts: Counts, poll: Poll) -> Finding:
+    left = handover_ends_in(counts, poll) or timedelta(0)
+    state = "was up to date" if starting.outdated else "is up to date"
+    return Finding(
+        "G3",
+        f"handover: {starting.name} {state}, has node {starting.node} and is still starting while "
+        f"{names(counts.deleting)} is already deleting; allowed until {poll.now + left:%H:%M:%S} UTC",
+    )
+
+
+def _outage(poll: Poll) -> Iterator[Finding]:
+    since = poll.memory.outage_since
+    if since is not None:
+        yield Finding(
+            "G4",
+            f"{_why_unseen(poll.snapshot)}; status unknown since {since:%H:%M:%S} UTC: waiting until "
+            f"{since + OUTAGE_LIMIT:%H:%M:%S} UTC at the latest",
+        )
+
+
+def _why_unseen(snapshot: Snapshot) -> str:
+    unread: list[Machine] = [m for m in snapshot.machines if m.unread]
+    if unread:
+        return f"{names(unread)} carry the conditions of an older Cluster API, and no newer ones yet"
+    if not is_unreachable(snapshot):
+        return "the workload API is reachable again"
+    why = snapshot.cluster.remote_connection_message or "every node is ConnectionDown"
+    return f"the workload API is unreachable ({why})"
+
+
+def _clock(poll: Poll) -> Iterator[Finding]:
+    memory = poll.memory
+    if memory.jumping_since is not None and memory.ages_since is not None:
+        yield Finding(
+            "clock",
+            f"the API server's clock jumped at {memory.ages_since:%H:%M:%S} UTC: object ages are measured from "
+            f"then; the run fails if it is still jumping at {memory.jumping_since + JUMPING_LIMIT:%H:%M:%S} UTC. "
+            "Next: compare the clocks of the API servers (chronyc tracking, talosctl time)",
+        )
+
+
+def _paused(poll: Poll) -> Iterator[Finding]:
+    for what in poll.paused:
+        yield Finding("paused", f"{what} is paused: no machine is replaced until it is resumed")
+
+
+def _foreign(poll: Poll) -> Iterator[Finding]:
+    """Yield G6 findings: machines with the Cluster's labels that no pool owns, and pools with surplus machines."""
+    for scope in poll.scopes:
+        for machine in poll.snapshot.machines_of(scope):
+            if machine.foreign:
+                yield Finding(
+                    "G6", f"Machine {machine.name} ({scope}) {machine.foreign}: counted when down, never as a replica"
+                )
+        for pool in poll.snapshot.pools_of(scope):
+            living = [m for m in poll.snapshot.machines_in(pool) if m.deleting_since is None]
+            if len(living) > pool.replicas:
+                yield Finding("G6", f"{pool}: {len(living)} machines for {pool.replicas} replicas")
+
+
+def _required_conditions(poll: Poll) -> Iterator[Finding]:
+    """Yield the machines that are Ready but lack a required condition, in every scope that the run reads.
+
+    In enforce mode, the control plane also holds a workers-only run.
+    """
+    for scope in filter(poll.parameters.reads, SCOPES):
+        unavailable = [m for m in poll.snapshot.machines_of(scope) if unmet_conditions(m)]
+        if unavailable:
+            causes = few(dict.fromkeys(cause for machine in unavailable for cause in machine.unmet))
+            yield Finding("required-condition", f"{scope}: Ready but unavailable: {names(unavailable)} ({causes})")
+
+
+def _health_checks(poll: Poll) -> Iterator[Finding]:
+    if poll.parameters.max_remediations == 0:  # otherwise preflight has already refused the run
+        yield from startup_timeout_too_short(poll)
+
+
+def _notes(poll: Poll) -> Iterator[Finding]:
+    for note in poll.snapshot.notes:
+        yield Finding("note", note)
+
+
+def _window(poll: Poll) -> Iterator[Finding]:
+    """In watch mode, report a rollout outside the maintenance windows. The run cannot stop it."""
+    windows, now = parse_windows(poll.parameters.windows), poll.snapshot.server_time
+    if not windows or poll.parameters.enforce or not any(is_outdated(poll.snapshot, pool) for pool in poll.pools):
+        return
+    try:
+        outside = openings(windows, now)[0][0] > now
+    except ZoneInfoNotFoundError as error:
+        yield Finding("window", f"cannot evaluate the maintenance windows: {error.args[0]}")
+    else:
+        if outside:
+            text = f"outside of the maintenance windows ({poll.parameters.windows}): the rollout continues"
+            yield Finding("window", text)
+
+
+def _newest_spec(poll: Poll) -> Iterator[Finding]:
+    for pool in poll.pools:
+        began = poll.memory.pinned.get(pool.uid, pool).generation
+        if pool.generation != began:
+            yield Finding(
+                "newest-spec",
+                f"{pool}: following generation {pool.generation} (the run began with {began})",
+            )
+
+
+REMARKS: tuple[Rule, ...] = (
+    _explained,
+    _outage,
+    _clock,
+    _paused,
+    _foreign,
+    _required_conditions,
+    _health_checks,
+    deletion_findings,
+    update_findings,
+    update_warnings,
+    _notes,
+    _window,
+    _newest_spec,
+    not_checked,
+    gate_findings,
+)

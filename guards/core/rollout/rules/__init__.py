@@ -1,0 +1,1 @@
+"""The conditions that refuse, fail or suspend a run."""

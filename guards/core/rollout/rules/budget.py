@@ -1,0 +1,80 @@
+"""Budget violations (G1, G2, G5): more machines are down than the budget allows.
+
+A violation ends the run immediately, with the commands that pause the rollout.
+"""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from guards.core.gate.accounting import is_open
+from guards.core.model import Machine
+from guards.core.poll import Poll, is_paused
+from guards.core.rollout.rules.counts import Counts, budgets, other_budget
+from guards.core.rollout.tracking.debounce import Sustained
+from guards.core.rollout.tracking.pools import is_replacing
+from guards.core.verdict import Finding
+from guards.core.wording import names, with_causes
+from guards.parameters import Scope
+
+
+def violations(poll: Poll) -> Iterator[Finding]:
+    """Yield all budget violations that end the run, the most severe first."""
+    for counts in budgets(poll):
+        yield from over_budget(counts, poll)
+    yield from control_plane_violations(poll)
+
+
+def control_plane_violations(poll: Poll) -> Iterator[Finding]:
+    """Yield the control plane's budget violations during a workers-only run.
+
+    They end the run, because etcd is at risk.
+    """
+    if (counts := other_budget(poll)) and counts.label == Scope.CONTROL_PLANE:
+        yield from over_budget(counts, poll)
+
+
+def workers_violations(poll: Poll) -> Iterator[Finding]:
+    """Yield the violations of rolling workers in a control-plane run, which reports them and keeps supervising."""
+    if (counts := other_budget(poll)) and counts.label == Scope.WORKERS:
+        pools = (pool for pool in poll.snapshot.pools_of(Scope.WORKERS) if not is_paused(pool))
+        ungated = (pool for pool in pools if not poll.parameters.enforce or is_open(poll.snapshot, pool))
+        if any(is_replacing(poll, pool) for pool in ungated):
+            yield from over_budget(counts, poll)
+
+
+def over_budget(counts: Counts, poll: Poll) -> Iterator[Finding]:
+    """Yield the G1, G2 and G5 violations of one budget."""
+    limit = counts.allowed
+    if len(set(counts.deleting) - set(counts.scaling)) > limit:
+        yield Finding("G1", f"{counts.label}: {_are(counts.deleting, 'deleting')}, {limit} allowed")
+    if len(counts.not_ready) - counts.explained > limit:
+        text = f"{counts.label}: {_are(counts.not_ready, 'not Ready')}, {limit} allowed"
+        yield Finding("G2", with_causes(text, counts.not_ready))
+    if since := EMPTY_SLOTS.since(poll, counts.label):
+        text = (
+            f"{counts.label}: {counts.missing} of {counts.slots} replicas have been missing or unavailable since "
+            f"{since:%H:%M:%S} UTC "
+            f"(available: {names(counts.available)}), {limit} allowed"
+        )
+        yield Finding(
+            "G5", with_causes(text, (m for m in poll.snapshot.machines if counts.label in ("cluster", m.scope)))
+        )
+
+
+def _over_budget_in_slots(poll: Poll) -> Iterator[str]:
+    """Yield each budget with more missing replicas than allowed, not counting those that G3, G4 or scaling explain."""
+    for counts in filter(None, (*budgets(poll), other_budget(poll))):
+        if counts.unexplained_slots > counts.allowed:
+            yield counts.label
+
+
+EMPTY_SLOTS = Sustained("G5", _over_budget_in_slots, looks=3, period=timedelta(seconds=30), in_every_step=True)
+"""The G5 condition. It must persist, because a gap of seconds between the old and the new machine is normal."""
+
+SUSTAINED_VIOLATIONS = (EMPTY_SLOTS,)
+"""The budget violations that must persist over several polls. A streak is tracked only for those listed here."""
+
+
+def _are(machines: tuple[Machine, ...], what: str) -> str:
+    verb = "machine is" if len(machines) == 1 else "machines are"
+    return f"{len(machines)} {verb} {what} ({names(machines)})"

@@ -1,0 +1,166 @@
+"""Count the deleting and the not Ready machines of each unavailability budget."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+
+from guards.core.gate.health import never_had_a_node
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, allowed, is_ready, is_young, others, seen_available
+from guards.core.rollout.tracking.connectivity import counts_as_available, counts_as_ready, explained_by_outage
+from guards.core.rollout.tracking.handover import ends_in, handed_over
+from guards.core.rollout.tracking.pools import filled, is_replacing
+from guards.core.wording import names
+from guards.parameters import SCOPES, BudgetScope, Scope
+
+
+@dataclass(frozen=True, slots=True)
+class Counts:
+    """The machine counts of one budget at one poll.
+
+    `label` is a scope, or "cluster" if both scopes share the budget.
+    """
+
+    label: str
+    slots: int
+    allowed: int
+    """The number of machines that may be down at once. The same limit applies to deleting machines."""
+    living: int
+    """The number of pool-owned machines that are not deleting."""
+    available: tuple[Machine, ...]
+    not_ready: tuple[Machine, ...]
+    """The machines whose Ready condition is not True, including deleting and orphaned ones."""
+    deleting: tuple[Machine, ...]
+    handover: Machine | None
+    """G3: the new control-plane machine that is still starting while the next one is already deleting."""
+    explained_by_outage: tuple[Machine, ...]
+    """The machines that were last seen available and are not Ready only because of a connectivity outage (G4)."""
+
+    scaling: tuple[Machine, ...]
+    """The machines that are being added or removed because `replicas` changed."""
+    uncreated: int = 0
+    """Replicas of a scale-up that have no machine yet. Cluster API holds them back during a control-plane upgrade."""
+
+    @property
+    def missing(self) -> int:
+        return max(0, self.slots - len(self.available))
+
+    @property
+    def explained(self) -> int:
+        """Return how many not Ready machines are excused by a handover (G3), an outage (G4) or scaling."""
+        return len(self._excused())
+
+    @property
+    def unexplained_slots(self) -> int:
+        """Return the number of missing replicas that G3, G4 and scaling do not excuse.
+
+        A deleting surplus machine occupies no replica, so it excuses none.
+        """
+        return self.missing - self.uncreated - sum(m.deleting_since is None for m in self._excused())
+
+    def _excused(self) -> list[Machine]:
+        no_breach = {m.uid for m in (self.handover, *self.explained_by_outage, *self.scaling) if m}
+        return [m for m in self.not_ready if m.uid in no_breach]
+
+    def line(self) -> str:
+        return (
+            f"{self.label}: {len(self.available)}/{self.slots} available, "
+            f"deleting {len(self.deleting)} ({names(self.deleting)}), "
+            f"notReady {len(self.not_ready)} ({names(self.not_ready)})"
+        )
+
+
+def budgets(poll: Poll) -> tuple[Counts, ...]:
+    """Return the machine counts of each budget of this run."""
+    return poll.once(_budgets)
+
+
+def _budgets(poll: Poll) -> tuple[Counts, ...]:
+    if poll.parameters.budget_scope is BudgetScope.CLUSTER:
+        both = _count("cluster", poll.scopes, poll)
+        spared = [scope for scope in poll.scopes if allowed(poll, scope) < both.allowed]  # etcd has its own limit
+        return (both, *(_count(str(scope), (scope,), poll) for scope in spared))
+    return tuple(_count(str(scope), (scope,), poll) for scope in poll.scopes)
+
+
+def other_budget(poll: Poll) -> Counts | None:
+    """Return the counts of the scope that this run does not cover, or None if its pools were not read.
+
+    No other run supervises that scope meanwhile, because this run holds the mutex.
+    """
+    return poll.once(_other_budget)
+
+
+def _other_budget(poll: Poll) -> Counts | None:
+    others = (scope for scope in SCOPES if scope not in poll.scopes and poll.snapshot.pools_of(scope))
+    return next((_count(str(scope), (scope,), poll) for scope in others), None)
+
+
+def _count(label: str, scopes: tuple[Scope, ...], poll: Poll) -> Counts:
+    snapshot, well = poll.snapshot, seen_available(poll.snapshot)
+    machines = [m for scope in scopes for m in snapshot.machines_of(scope)]
+    available = tuple(m for m in machines if m.uid in well or counts_as_available(m, poll))
+    rest = [m for scope in scopes for m in others(snapshot) if m.scope is scope and not counts_as_available(m, poll)]
+    not_ready = tuple(m for m in rest if not counts_as_ready(m, poll) and m.uid not in spare(poll))
+    return Counts(
+        label=label,
+        slots=sum(pool.replicas for pool in snapshot.pools if pool.scope in scopes),
+        allowed=allowed(poll, *scopes),
+        living=len(available) + sum(m.deleting_since is None and not m.foreign for m in rest),
+        available=available,
+        not_ready=not_ready,
+        deleting=tuple(m for m in rest if m.deleting_since is not None),
+        handover=handed_over(poll) if Scope.CONTROL_PLANE in scopes else None,
+        explained_by_outage=tuple(m for m in not_ready if explained_by_outage(m, poll.memory)),
+        scaling=tuple(m for scope in scopes for pool in snapshot.pools_of(scope) for m in _scaling(pool, poll)),
+        uncreated=sum(_uncreated(pool, poll) for scope in scopes for pool in snapshot.pools_of(scope)),
+    )
+
+
+def spare(poll: Poll) -> frozenset[str]:
+    """Enforce mode: return the UIDs of a rolling pool's surplus workers that have no host or are still starting."""
+    return poll.once(_spare) if poll.parameters.enforce else frozenset()
+
+
+def _spare(poll: Poll) -> frozenset[str]:
+    found: list[Machine] = []
+    for pool in poll.snapshot.pools_of(Scope.WORKERS):
+        machines = poll.snapshot.machines_in(pool)
+        if (surplus := len(machines) - pool.replicas) > 0 and (is_replacing(poll, pool) or pool.left_to_delete):
+            new = (m for m in machines if not m.outdated and not m.deleting_since and not is_ready(m))
+            starting = [m for m in new if is_young(m, poll) and not (m.node and _was_ready(m, poll))]
+            found += list({m.uid: m for m in (*filter(never_had_a_node, machines), *starting)}.values())[:surplus]
+    return frozenset(machine.uid for machine in found)
+
+
+def _was_ready(machine: Machine, poll: Poll) -> bool:
+    milestone = poll.memory.milestones.get(machine.uid)
+    return milestone is None or milestone.was_ready
+
+
+def _scaling(pool: Pool, poll: Poll) -> tuple[Machine, ...]:
+    """Return the pool's deleting or not yet Ready machines that a change of `replicas` accounts for."""
+    machines, pin = poll.snapshot.machines_in(pool), poll.memory.pinned.get(pool.uid)
+    size = 0 if pool.deleting else filled(pin) if pin else pool.replicas
+    # An autoscaler may reverse a change before it is complete, so an idle pool can have both kinds at once.
+    either = pool.deleting or (pin is not None and pin.idle)
+    surplus = len(machines) - (size if either else pool.replicas)
+    going = tuple(m for m in machines if m.deleting_since is not None)[: max(0, surplus)]
+    more = len(machines) - len(going) - size
+    if more <= 0 or (surplus > 0 and not either):
+        return going
+    return (*going, *[m for m in machines if not poll.memory.milestones[m.uid].was_ready][:more])
+
+
+def _uncreated(pool: Pool, poll: Poll) -> int:
+    if pool.deleting:
+        return max(0, pool.replicas - sum(m.deleting_since is None for m in poll.snapshot.machines_in(pool)))
+    pin = poll.memory.pinned.get(pool.uid)
+    starting = sum(m.deleting_since is None for m in _scaling(pool, poll))
+    return max(0, pool.replicas - filled(pin) - starting) if pin else 0
+
+
+def handover_ends_in(counts: Counts, poll: Poll) -> timedelta | None:
+    """Return the time left for the control-plane handover (G3) in these counts, or None if there is none."""
+    if counts.handover is None or poll.memory.handover is None:
+        return None
+    return max(timedelta(0), ends_in(poll.memory.handover, poll))

@@ -1,0 +1,59 @@
+"""Handle the pools that this run does not roll out: exempt ones, and in enforce mode those with another strategy."""
+
+from dataclasses import replace
+
+from guards.core.model import Pool, Snapshot
+from guards.core.rollout.rules.strategy import strategy_of
+from guards.parameters import Parameters, Scope
+from guards.shared.canary import pool_key
+
+
+def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
+    """Return the snapshot with exemptions and worker strategies applied, as the rules see it. Idempotent."""
+    for pool in snapshot.pools:
+        if pool_key(pool.scope, pool.name) in parameters.exempt:
+            snapshot = _exempt(snapshot, pool)
+        elif parameters.enforce and pool.scope is Scope.WORKERS:
+            snapshot = _by_strategy(snapshot, pool)
+    return snapshot
+
+
+def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
+    """Mark an exempt control plane, which workers still wait for, or drop an exempt
+    MachineDeployment and its machines.
+    """
+    if pool.scope is Scope.CONTROL_PLANE:
+        return _with_pool(snapshot, replace(pool, exempt=True, ungated=""))
+    return replace(
+        snapshot,
+        pools=tuple(each for each in snapshot.pools if each.uid != pool.uid),
+        machines=tuple(m for m in snapshot.machines if (m.scope, m.pool) != (pool.scope, pool.name)),
+        notes=(*snapshot.notes, f"{pool} is exempt: it is neither gated nor watched"),
+    )
+
+
+def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
+    """Flag a worker pool's unsupported strategy, or treat an OnDelete pool's machines as up to date.
+
+    An operator replaces the machines of an OnDelete pool. They still use the budget and open replacement records.
+    """
+    if pool.strategy.type != "OnDelete":
+        wrong = "; ".join(each.text for each in strategy_of(pool))
+        return snapshot if wrong == pool.wrong_strategy else _with_pool(snapshot, replace(pool, wrong_strategy=wrong))
+    outdated = {m.uid for m in snapshot.machines_in(pool) if m.outdated}
+    if not outdated and not pool.unfinished:
+        return snapshot
+    sets = tuple(replace(each, outdated=False) for each in pool.sets)
+    snapshot = _with_pool(snapshot, replace(pool, unfinished=(), sets=sets, left_to_delete=len(outdated)))
+    machines = tuple(replace(m, outdated=()) if m.uid in outdated else m for m in snapshot.machines)
+    return replace(snapshot, machines=machines, notes=(*snapshot.notes, *left_to_delete(snapshot, pool.uid)))
+
+
+def left_to_delete(snapshot: Snapshot, uid: str = "") -> list[str]:
+    """Describe the outdated machines of OnDelete pools, or of the one with this UID."""
+    pools = (pool for pool in snapshot.pools if pool.left_to_delete and uid in ("", pool.uid))
+    return [f"{pool} is OnDelete and keeps {pool.left_to_delete} outdated until you delete them" for pool in pools]
+
+
+def _with_pool(snapshot: Snapshot, pool: Pool) -> Snapshot:
+    return replace(snapshot, pools=tuple(pool if each.uid == pool.uid else each for each in snapshot.pools))

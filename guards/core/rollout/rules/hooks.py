@@ -1,0 +1,81 @@
+"""The effect of hooks on a step: it has work while a hook is due, and fails if a hook fails or cannot run."""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.gate.hooks import is_due, is_in_hooks, run_of
+from guards.core.gate.plan import plan
+from guards.core.gate.records import open_replacements
+from guards.core.gate.roster import key_of
+from guards.core.poll import Poll
+from guards.core.verdict import Finding
+from guards.parameters import Scope
+from guards.shared.hooks import Phase, parse_hooks, pool_name
+
+
+def due_hooks(poll: Poll, step: Scope) -> Iterator[str]:
+    """Yield each machine that is waiting only for its hooks."""
+    yield from (each.machine for record in open_replacements(poll) if is_due(poll, record) for each in record.pending)
+    for turn in plan(poll):
+        for removal in turn.removals:
+            rules = {each.rule for each in turn.waits if each.before == str(removal)}
+            if rules == {"hook"} and (removal.free or turn.pool.scope in poll.up_to(step)):
+                yield str(removal)
+
+
+def has_failed_hook(poll: Poll) -> bool:
+    """Return whether a hook of the latest rounds has failed, even if the step has ended them since."""
+    latest = {each.number for each in poll.memory.rounds}
+    return any(run.failure and run.round in latest for run in poll.memory.workflow.display.hooks)
+
+
+def hook_failure(poll: Poll, step: Scope) -> Finding | None:
+    """Return the hook problem that stops the step, or None. The next run starts the hooks again."""
+    if not poll.parameters.hooks or not poll.parameters.workflow_uid:
+        return None
+    submit, display = commands.cli(poll, "submit"), poll.memory.workflow.display
+    logs = f"argo logs -n {poll.parameters.workflow_namespace} {poll.parameters.workflow_name}"
+    if added := next(_added_since_the_start(poll), None):
+        return Finding("new-run", f"the hook {added} was added after this run had started; next: {submit}")
+    if unknown := next(_unknown_pools(poll), None):
+        text = f"hooks are set for the MachineDeployment {unknown}, which does not exist"
+        return Finding("hook", f"{text}; correct its name in rollout.yaml, export and sync; then: {submit}")
+    for current in (each for each in poll.memory.rounds if not each.finished):
+        for run in (run_of(poll, current.machine, phase) for phase in Phase):
+            if run and run.failure and run.phase is not Phase.AFTER_MACHINE:
+                text = f"{run.failure}, so {current.machine} gets no permit; check: {logs}; then: {submit}"
+                return Finding("hook", text)
+            if run and run.failure and current.record:
+                return Finding(
+                    "hook",
+                    f"{run.failure}, so the replacement of {current.machine} stays open; check: {logs}; to repeat the "
+                    f"hook: {submit}; if you have done its work: {commands.close(poll, current.record)}",
+                )
+        if current.number in display.failed and current.machine in due_hooks(poll, step):
+            text = f"the round of {current.machine} has failed, so its hooks cannot run"
+            return Finding("hook", f"{text}; check: {logs}; then: {submit}")
+    if (machine := next(due_hooks(poll, step), None)) and not display.active:
+        why = "this Workflow has no active rounds in which to run them"
+        return Finding("hook", f"{machine} needs hooks, but {why}; check: {logs}; then: {submit}")
+    if machine and display.full and not is_in_hooks(poll):
+        return Finding("new-run", f"this Workflow has no room for the hooks of {machine}; to continue: {submit}")
+    return None
+
+
+def _added_since_the_start(poll: Poll) -> Iterator[str]:
+    """Yield the configured hooks for which this Workflow has no template.
+
+    Large configurations are read from a live ConfigMap, but a Workflow keeps the templates that it started with.
+    """
+    templates = poll.memory.workflow.display.templates
+    for pool in parse_hooks(poll.parameters.hooks).values() if templates else ():
+        yield from (name for phase, names in pool.items() for name in names if phase.template_of(name) not in templates)
+
+
+def _unknown_pools(poll: Poll) -> Iterator[str]:
+    """Yield the pools that have hooks but do not exist.
+
+    With a misspelled name, the intended pool's machines would be removed without their hooks.
+    """
+    known = {"", Scope.CONTROL_PLANE, *map(key_of, poll.snapshot.pools), *(r.pool for r in open_replacements(poll))}
+    yield from (pool_name(key) for key in parse_hooks(poll.parameters.hooks) if key not in known)

@@ -1,0 +1,91 @@
+"""Build the kubectl commands that pause a rollout in Cluster API.
+
+A budget violation cannot stop the controllers, so the run prints these commands for an operator. It never runs them.
+"""
+
+from collections.abc import Iterator
+
+from guards.core.gate.accounting import is_open
+from guards.core.model import Pool, Snapshot
+from guards.core.rollout.tracking.completion import is_outdated
+from guards.parameters import Scope
+from guards.shared.naming import PAUSE_CLUSTER, PAUSED_ANNOTATION
+
+_KEPT_BY_FLUX = "--field-manager=flux-client-side-apply"
+"""A field manager flag whose changes survive a Flux sync. Flux removes the fields of managers named kubectl*."""
+_DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
+
+
+def is_rolling(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool has an unfinished rollout, paused or not."""
+    return is_outdated(snapshot, pool) or any(m.deleting_since is not None for m in snapshot.machines_in(pool))
+
+
+def moving(snapshot: Snapshot) -> tuple[Pool, ...]:
+    """Return the unpaused pools with an unfinished rollout, in both scopes regardless of the run's scope."""
+    return tuple(pool for pool in snapshot.pools if not pool.paused and is_rolling(snapshot, pool))
+
+
+def unbraked(snapshot: Snapshot) -> tuple[Pool, ...]:
+    """Return the rolling pools in which a controller can still create, delete or update a machine.
+
+    A MachineSet ignores the pause of its MachineDeployment, so each one needs its own.
+    """
+    return tuple(
+        pool
+        for pool in snapshot.pools
+        if is_rolling(snapshot, pool) and (_is_active(pool) or _has_active_update(snapshot, pool))
+    )
+
+
+def _is_active(pool: Pool) -> bool:
+    return str(pool) not in pool.paused or any(f"MachineSet {each.name}" not in pool.paused for each in pool.sets)
+
+
+def _has_active_update(snapshot: Snapshot, pool: Pool) -> bool:
+    return not snapshot.cluster.paused and any(m.updating and not m.paused for m in snapshot.machines_in(pool))
+
+
+def is_held(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the gate stops the pool's removals. A pause would then only block a replacement."""
+    return snapshot.gate is not None and not (snapshot.gate.missing or pool.ungated or is_open(snapshot, pool))
+
+
+def pause_commands(snapshot: Snapshot) -> tuple[str, ...]:
+    """Return the kubectl commands that stop the pools which are neither held by the gate nor paused and idle."""
+    annotate = f"kubectl -n {snapshot.cluster.namespace} annotate"
+    return pause_updates(snapshot) + tuple(
+        f"{annotate} {target} {PAUSED_ANNOTATION}=true {_KEPT_BY_FLUX}"
+        for pool in unbraked(snapshot)
+        if _is_active(pool) and not is_held(snapshot, pool) and not _is_parked(snapshot, pool)
+        for target in _targets(pool)
+    )
+
+
+def pause_updates(snapshot: Snapshot) -> tuple[str, ...]:
+    """Return the command that pauses the Cluster if an ungated pool has a running in-place update.
+
+    The Machine controller drives it, and ignores a pause of the pool and the Cluster's annotation.
+    """
+    cluster = snapshot.cluster
+    if not any(_has_active_update(snapshot, pool) and not is_held(snapshot, pool) for pool in snapshot.pools):
+        return ()
+    patch = f"patch cluster {cluster.name} --type merge -p '{PAUSE_CLUSTER}'"
+    return (f"kubectl -n {cluster.namespace} {patch} {_KEPT_BY_FLUX}",)
+
+
+def _is_parked(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool itself is paused and its MachineSets have no machine to create."""
+    living = sum(m.deleting_since is None for m in snapshot.machines_in(pool))
+    return str(pool) in pool.paused and living == pool.replicas
+
+
+def _targets(pool: Pool) -> Iterator[str]:
+    """Yield the kubectl targets to pause: the pool first, so that it adds no MachineSet, then its MachineSets.
+
+    The label selector also matches sets that were created after this poll.
+    """
+    if str(pool) not in pool.paused:
+        yield f"{pool.kind.lower()} {pool.name}"
+    if pool.scope is Scope.WORKERS:
+        yield f"machineset -l {_DEPLOYMENT_LABEL}={pool.name}"

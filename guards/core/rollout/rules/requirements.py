@@ -1,0 +1,257 @@
+"""Preflight checks for settings, annotations and exhausted budgets that make a rollout without a spare machine unsafe.
+
+Each check yields findings with the object, the observed value, the expected value and the fix.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import datetime
+
+from guards.core.gate.accounting import is_open
+from guards.core.gate.health import unchanged_for
+from guards.core.gate.plan import has_repairs
+from guards.core.gate.preconditions import needing_a_commit
+from guards.core.model import Machine, Pool, Snapshot
+from guards.core.poll import Poll, age, allowed, is_paused, is_settling, is_young, updated_at
+from guards.core.rollout import Rule
+from guards.core.rollout.rules.counts import spare
+from guards.core.rollout.rules.strategy import in_parallel, size_of, strategy_of
+from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.rollout.tracking.connectivity import counts_as_down
+from guards.core.rollout.tracking.pools import is_replacing
+from guards.core.verdict import Finding
+from guards.core.wording import names, with_causes
+from guards.parameters import BudgetScope, Scope
+from guards.shared.durations import format_duration
+from guards.shared.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION
+
+EXEMPT = ", or list the pool under `exempt` in rollout.yaml"
+
+
+def strategy(poll: Poll) -> Iterator[Finding]:
+    """Refuse a rolling pool whose strategy does not delete first, one machine at a time: it needs a spare machine."""
+    for pool in poll.pools:
+        waits_its_turn = pool.wrong_strategy and pool in poll.parked and not pool.pending
+        by_hand = poll.parameters.enforce and pool.scope is Scope.WORKERS and pool.strategy.type == "OnDelete"
+        if (is_replacing(poll, pool) or pool.pending) and not (
+            waits_its_turn or by_hand or is_open(poll.snapshot, pool)
+        ):
+            yield from (replace(each, text=f"{each.text}{EXEMPT}") for each in strategy_of(pool))
+
+
+def control_plane_size(poll: Poll) -> Iterator[Finding]:
+    """Refuse to roll out a control plane that is too small.
+
+    A single machine needs a spare, and with two, etcd cannot tolerate a failure.
+    """
+    for pool in poll.pools:
+        if pool.scope is Scope.CONTROL_PLANE and is_replacing(poll, pool) and not pool.exempt:
+            yield from size_of(pool, allow_two=poll.parameters.allow_two_control_planes)
+
+
+def supported_versions(poll: Poll) -> Iterator[Finding]:
+    """In watch mode, refuse the precondition failures that need a new commit, such as an unsupported version change.
+
+    Nothing holds a machine in watch mode, so the run fails and prints the commands that pause Cluster API.
+    """
+    if not poll.parameters.enforce:
+        yield from needing_a_commit(poll)
+
+
+def provider_fits(poll: Poll) -> Iterator[Finding]:
+    """Refuse a run that cannot read the control plane, or an enforced run whose gate does not cover it."""
+    snapshot, pools = poll.snapshot, poll.snapshot.pools_of(Scope.CONTROL_PLANE)
+    if snapshot.wrong_provider and not pools and poll.parameters.reads(Scope.CONTROL_PLANE):
+        yield Finding("provider", snapshot.wrong_provider, f"Cluster {snapshot.cluster.name}")
+    for pool in pools:
+        if pool.ungated:
+            yield Finding("provider", f"the gate does not hold it: {pool.ungated}", str(pool))
+
+
+def remediation_is_supported(poll: Poll) -> Iterator[Finding]:
+    """Refuse `maxRemediations` above 0 for a cluster that does not support remediation.
+
+    With a mismatched provider the value may be the config file's default, which is no reason to refuse the workers.
+    """
+    snapshot, asked = poll.snapshot, poll.parameters.max_remediations
+    if asked and snapshot.no_remediation and not snapshot.wrong_provider:
+        text = f"maxRemediations is {asked}, but {snapshot.no_remediation}; set it to 0 and use a MachineHealthCheck"
+        yield Finding("provider", text, f"Cluster {snapshot.cluster.name}")
+
+
+def has_pools(poll: Poll) -> Iterator[Finding]:
+    """Refuse a run whose scope has no pool, so that it does not succeed silently."""
+    cluster, snapshot, scope = poll.snapshot.cluster, poll.snapshot, poll.parameters.scope
+    if Scope.CONTROL_PLANE in poll.scopes and not snapshot.pools_of(Scope.CONTROL_PLANE):
+        named = cluster.control_plane_ref
+        why = snapshot.unsupported_control_plane or (f"{named} does not exist" if named else "has no controlPlaneRef")
+        if not snapshot.wrong_provider:
+            text = f"{why}, and scope {scope} needs a control plane; submit with --scope workers"
+            yield Finding("has-pools", text, f"Cluster {cluster.name}")
+    if scope is Scope.WORKERS and not snapshot.pools_of(Scope.WORKERS):
+        nothing = "has no MachineDeployment, scope workers needs one; nothing to roll"
+        yield Finding("has-pools", nothing, f"Cluster {cluster.name}")
+
+
+def not_paused(poll: Poll) -> Iterator[Finding]:
+    """Refuse a run while objects are paused: the rollout would stall, and a deleted machine would not be replaced."""
+    for what in poll.blocking_pauses:
+        yield Finding("paused", f"{what} is paused; resume it ({PAUSED_ANNOTATION}- or spec.paused)")
+
+
+def not_held(poll: Poll) -> Iterator[Finding]:
+    """Refuse a run while the Cluster has the hold annotation."""
+    cluster = poll.snapshot.cluster
+    if cluster.hold is not None:
+        yield Finding(
+            "hold",
+            f"Cluster {cluster.name}: annotation {HOLD_ANNOTATION} is {cluster.hold!r}; to remove it: "
+            f"kubectl -n {cluster.namespace} annotate cluster {cluster.name} {HOLD_ANNOTATION}-",
+        )
+
+
+def one_deployment_at_a_time(poll: Poll) -> Iterator[Finding]:
+    """In watch mode, refuse more outdated MachineDeployments than the budget allows.
+
+    Cluster API gives each its own budget, so they would roll out in parallel.
+    """
+    limit = poll.parameters.max_concurrent_unavailable
+    rolling = [pool for pool in _rolling(poll) if pool.scope is Scope.WORKERS]
+    if len(rolling) > limit and not poll.parameters.enforce:
+        yield in_parallel([pool.name for pool in rolling], "are outdated", limit)
+
+
+def one_scope_at_a_time(poll: Poll) -> Iterator[Finding]:
+    """In watch mode with a shared budget, refuse if both scopes are outdated: Cluster API rolls them out together."""
+    rolling = {pool.scope for pool in _rolling(poll)}
+    if poll.parameters.budget_scope is BudgetScope.CLUSTER and len(rolling) > 1 and not poll.parameters.enforce:
+        yield Finding(
+            "shared-budget",
+            "budgetScope is cluster, and the control plane and workers are both outdated: Cluster API rolls them "
+            "at the same time; change them in two commits, or submit with --budget-scope scope",
+        )
+
+
+def _rolling(poll: Poll) -> list[Pool]:
+    """Return the outdated pools that can take a machine down, which excludes paused, empty and newly added ones."""
+    snapshot, pinned = poll.snapshot, poll.memory.pinned
+    active = (pool for pool in poll.pools if not is_paused(pool) and is_outdated(snapshot, pool))
+    return [
+        pool
+        for pool in active
+        if snapshot.machines_in(pool) or (pool.replicas and not (pool.uid in pinned and pinned[pool.uid].idle))
+    ]
+
+
+def health_checks(poll: Poll) -> Iterator[Finding]:
+    """With remediation enabled, refuse a MachineHealthCheck whose node startup timeout is too short.
+
+    Two remediators would conflict, and a check that times out during a slow boot deletes machines in a loop.
+    """
+    if poll.parameters.max_remediations > 0:
+        yield from startup_timeout_too_short(poll)
+
+
+def startup_timeout_too_short(poll: Poll) -> Iterator[Finding]:
+    """Yield the MachineHealthChecks that would remediate a starting machine before `stuckAfter` has passed."""
+    stuck_after = poll.parameters.stuck_after
+    for check in poll.snapshot.health_checks:
+        timeout = check.startup_timeout
+        if timeout is not None and timeout < stuck_after and {m.name for m in poll.machines} & set(check.machines):
+            yield Finding(
+                "health-check",
+                f"MachineHealthCheck {check.name}: its node startup timeout is {format_duration(timeout)}, must be 0 "
+                f"or at least stuckAfter ({format_duration(stuck_after)}): it would delete a machine that "
+                "is still booting; set it in git",
+            )
+
+
+def stuck_before_timeout(poll: Poll) -> Iterator[Finding]:
+    """Refuse a `stuckAfter` that is not shorter than the progress timeout, because remediation would never start."""
+    stuck_after = poll.parameters.stuck_after
+    for scope in poll.scopes:
+        limit = poll.progress_timeout(scope)
+        if poll.parameters.max_remediations > 0 and poll.snapshot.pools_of(scope) and stuck_after >= limit:
+            yield Finding(
+                "stuck-after",
+                f"stuckAfter is {format_duration(stuck_after)}, must be shorter than the timeout of "
+                f"{scope} ({format_duration(limit)}): otherwise remediation never starts",
+            )
+
+
+CONFIGURATION: tuple[Rule, ...] = (
+    provider_fits,
+    remediation_is_supported,
+    has_pools,
+    strategy,
+    control_plane_size,
+    supported_versions,
+    not_paused,
+    not_held,
+    one_deployment_at_a_time,
+    one_scope_at_a_time,
+    health_checks,
+    stuck_before_timeout,
+)
+"""The configuration checks, evaluated before a run, at the start of each step and whenever a generation changes."""
+
+AT_EVERY_POLL: tuple[Rule, ...] = (provider_fits, strategy, one_deployment_at_a_time, one_scope_at_a_time)
+"""The configuration checks that are repeated at every poll.
+
+A pool can start rolling out without a new generation: when it is resumed, or when its `rollout.after` passes.
+"""
+
+
+def configuration(poll: Poll) -> Iterator[Finding]:
+    """Yield the findings of all configuration checks. Any of them prevents a run from starting or continuing."""
+    for rule in CONFIGURATION:
+        yield from rule(poll)
+
+
+def budget_left(poll: Poll) -> Iterator[Finding]:
+    """Refuse a run if machines that are down and not being replaced already use up the budget.
+
+    This applies only before a run. During a run, the same state is an old machine failing alongside the rollout, which
+    G2 evaluates.
+    """
+    if has_repairs(poll):
+        return
+    for scope in poll.scopes:
+        down = [m for m in poll.snapshot.machines_of(scope) if down_by_itself(m, poll)]
+        if len(down) >= (limit := allowed(poll, scope)):
+            text = f"{scope}: {names(down)} down and not being replaced, budget {limit} is already used up"
+            yield Finding(
+                "budget-left",
+                f"{with_causes(text, down)}; "
+                f"repair first: kubectl -n {poll.snapshot.cluster.namespace} describe machine {down[0].name}",
+            )
+
+
+def down_by_itself(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine is down for a reason other than deletion, an in-place update or starting up.
+
+    A second commit may outdate a replacement while it boots. It is then recognized as the newest machine of its pool.
+    """
+    if machine.deleting_since is not None or not counts_as_down(machine, poll):
+        return False
+    if machine.updating or _may_be_rebooting(machine, poll) or may_come_back(machine, poll):
+        return False
+    latest = not machine.outdated or machine.created_at == poll.snapshot.once(_newest)[machine.scope, machine.pool]
+    return not (latest and is_young(machine, poll))
+
+
+def may_come_back(machine: Machine, poll: Poll) -> bool:
+    """Return whether the closed gate makes it safe to wait for the machine: it failed recently, or it is surplus."""
+    recent = bool(machine.node) and unchanged_for(machine, poll) < poll.parameters.repair_after
+    return poll.parameters.enforce and (recent or machine.uid in spare(poll))
+
+
+def _may_be_rebooting(machine: Machine, poll: Poll) -> bool:
+    ended = updated_at(machine)
+    return ended is not None and is_settling(machine, poll) and age(ended, poll) < poll.progress_timeout(machine.scope)
+
+
+def _newest(snapshot: Snapshot) -> dict[tuple[Scope, str], datetime]:
+    """Return the creation time of each pool's newest machine that is not deleting."""
+    living = sorted((m for m in snapshot.machines if m.deleting_since is None), key=lambda m: m.created_at)
+    return {(m.scope, m.pool): m.created_at for m in living}

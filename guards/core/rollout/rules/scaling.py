@@ -1,0 +1,81 @@
+"""Preflight with nothing outdated: decide whether missing machines are a scale-up or the result of a failed rollout.
+
+One poll is often inconclusive. Preflight succeeds immediately only with evidence of scaling, and otherwise waits for
+the machines.
+"""
+
+from guards.core.lease_state import LeaseState
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, allowed, is_available, is_young
+from guards.core.rollout.tracking.connectivity import is_unreachable
+from guards.core.rollout.tracking.pools import filled
+from guards.core.run_state import Pin
+from guards.parameters import Scope
+
+
+def is_scaling(poll: Poll, ledger: LeaseState) -> bool:
+    """Return whether a change of replicas explains every machine that is missing, starting or surplus."""
+    uneven = [pool for pool in poll.pools if _shortfall(poll, pool) or len(_machines(poll, pool)) != pool.replicas]
+    explained = all(not _shortfall(poll, pool) or _has_grown(poll, pool, ledger) for pool in uneven)
+    return bool(uneven) and explained and not is_unreachable(poll.snapshot)
+
+
+def may_be_scaling(poll: Poll, ledger: LeaseState) -> bool:
+    """Return whether to wait for the missing machines: a scale-up is not ruled out, and no timeout has passed."""
+    for scope in poll.scopes:
+        short = [pool for pool in poll.snapshot.pools_of(scope) if _shortfall(poll, pool)]
+        lost = sum(_shortfall(poll, pool) for pool in short if _cannot_have_grown(poll, pool, ledger))
+        late = poll.now - poll.memory.started_at >= poll.progress_timeout(scope)
+        if short and (late or lost > allowed(poll, scope)):
+            return False
+    return True
+
+
+def _has_grown(poll: Poll, pool: Pool, ledger: LeaseState) -> bool:
+    if _cannot_have_grown(poll, pool, ledger):
+        return False
+    shortfall, last = _shortfall(poll, pool), _last_seen(pool, ledger)
+    available = pool.replicas - shortfall
+    if last and pool.generation == last.generation + 1 and pool.replicas > last.replicas:
+        return available >= filled(last)
+    if _has_yet_to_start(poll, pool):
+        return True
+    was_complete = last is not None and filled(last) >= pool.replicas
+    never_resized = any(each.generation == 1 and each.replicas == pool.replicas for each in pool.sets)
+    # A rollout takes one machine of a pool at a time, and a failed one leaves few of them available.
+    return 1 < shortfall < available and not (was_complete or never_resized)
+
+
+def _cannot_have_grown(poll: Poll, pool: Pool, ledger: LeaseState) -> bool:
+    machines, last = _machines(poll, pool), _last_seen(pool, ledger)
+    living = [m for m in machines if m.deleting_since is None]
+    if len(living) < min(len(machines), pool.replicas) or not all(is_available(m) or is_young(m, poll) for m in living):
+        return True
+    if pool.scope is Scope.CONTROL_PLANE and pool.generation > 1 and not any(map(is_available, machines)):
+        return True  # only a new cluster's control plane grows from zero
+    return last is not None and last.generation == pool.generation and not last.unfilled
+
+
+def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
+    """Return whether the pool is healthy at a smaller size and its controller has not yet acted on `replicas`.
+
+    The `plan` command sees this state.
+    """
+    machines = _machines(poll, pool)
+    if pool.paused or not all(map(is_available, machines)):
+        return False
+    if pool.scope is Scope.CONTROL_PLANE:
+        return pool.etcd_healthy
+    return bool(pool.sets) and sum(each.replicas for each in pool.sets) == len(machines)
+
+
+def _last_seen(pool: Pool, ledger: LeaseState) -> Pin | None:
+    return ledger.progress.pinned.get(pool.uid) if ledger.progress else None
+
+
+def _shortfall(poll: Poll, pool: Pool) -> int:
+    return max(0, pool.replicas - sum(map(is_available, _machines(poll, pool))))
+
+
+def _machines(poll: Poll, pool: Pool) -> tuple[Machine, ...]:
+    return poll.snapshot.machines_in(pool)

@@ -1,0 +1,87 @@
+"""Detect the changes that end a run. A new spec is followed, but a rolling pool must keep its replicas and strategy."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.core.gate.plan import dead_end
+from guards.core.lease_state import generations
+from guards.core.model import Pool, Snapshot
+from guards.core.poll import Poll
+from guards.core.rollout.rules.budget import violations
+from guards.core.rollout.rules.hooks import has_failed_hook, hook_failure
+from guards.core.rollout.rules.pause_commands import pause_commands
+from guards.core.rollout.rules.requirements import AT_EVERY_POLL, configuration
+from guards.core.rollout.tracking.pools import is_bystander
+from guards.core.run_state import Pin
+from guards.core.verdict import Finding, Verdict
+from guards.exits import Exit
+from guards.parameters import Scope
+
+
+def changed(poll: Poll) -> Iterator[Finding]:
+    """Yield the changes to the Cluster, its pools or their configuration that end the run."""
+    cluster, pinned = poll.snapshot.cluster, poll.memory.pinned
+    if cluster.uid != poll.memory.cluster_uid:
+        yield Finding("identity", f"Cluster {cluster.name} was recreated during the run")
+    if cluster.deleting:
+        yield Finding("identity", f"Cluster {cluster.name} is being deleted")
+    fixed = [(pool, pin) for pool in poll.pools if (pin := pinned.get(pool.uid)) and not is_bystander(poll, pin)]
+    for pool, pin in fixed:
+        yield from _of_pool(pool, pin)
+    there = {pool.uid for pool in poll.pools}
+    for uid, pin in pinned.items():
+        if pin.scope in poll.scopes and uid not in there:
+            yield Finding("identity", f"{pin.kind} {pin.name} was deleted during the run")
+    if any(pool.generation != pin.generation for pool, pin in fixed):
+        yield from (each for each in configuration(poll) if _ends_a_run(each, poll))
+    else:
+        yield from (each for rule in AT_EVERY_POLL for each in rule(poll))
+
+
+def supervised(poll: Poll) -> dict[str, int]:
+    """Return the last generation that this run supervised, by pool UID.
+
+    Empty if the run ends only because of a mid-run change, a hold that waiting cannot lift or a failed hook. The next
+    run may then start without `--acknowledge`, unless the budget was violated.
+    """
+    final = dead_end(poll) or hook_failure(poll, Scope.WORKERS) or has_failed_hook(poll)
+    is_another = poll.memory.pinned and (any(changed(poll)) or final) and not any(violations(poll))
+    return {} if is_another else generations(replace(poll.snapshot, pools=poll.pools))
+
+
+def _ends_a_run(refusal: Finding, poll: Poll) -> bool:
+    """Return whether a configuration finding ends the run.
+
+    A pause does not, and is waited for: it may itself be the spec change, or follow one.
+    """
+    if poll.parameters.enforce and refusal.rule == "hold":
+        return False  # it ends the run only after the current machine
+    # The workers of a commit can arrive one sync wave before its control plane.
+    return refusal.rule not in ("paused", "version-skew")
+
+
+def _of_pool(pool: Pool, pin: Pin) -> Iterator[Finding]:
+    if pool.replicas != pin.replicas:
+        yield Finding("replicas", f"{pool}: replicas changed from {pin.replicas} to {pool.replicas} during the run")
+    if pool.strategy != pin.strategy:
+        yield Finding("strategy", f"{pool}: the rollout strategy changed during the run")
+    if pool.deleting:
+        yield Finding("identity", f"{pool} is being deleted")
+
+
+def refusal(findings: list[Finding], snapshot: Snapshot) -> Verdict:
+    """Return the verdict for a mid-run change.
+
+    If only the replicas changed, it suggests a new run instead of a pause.
+    """
+    cluster, why = snapshot.cluster, "; ".join(str(finding) for finding in findings)
+    if cluster.deleting:
+        return Verdict(Exit.REFUSED, f"{why}.")  # a deleting cluster needs no pause
+    if all(finding.rule == "replicas" for finding in findings):
+        return Verdict(
+            Exit.REFUSED,
+            f"{why}; the budget is not exceeded, and Cluster API continues to scale and roll out. Next: when kubectl "
+            f"-n {cluster.namespace} get machines shows the desired count, capi-rollout submit --cluster "
+            f"{cluster.name}",
+        )
+    return Verdict(Exit.REFUSED, f"{why}.", commands=pause_commands(snapshot))

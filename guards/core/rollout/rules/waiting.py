@@ -1,0 +1,144 @@
+"""The effect of deliberate waits on a step: they pause its timeouts, may delay its end, and may suspend the run."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.gate.accounting import counted, remaining
+from guards.core.gate.checks import is_failing
+from guards.core.gate.data_safety import blocked_replicas
+from guards.core.gate.health import is_stable
+from guards.core.gate.hooks import has_running_hooks
+from guards.core.gate.plan import Turn, plan, wanted
+from guards.core.gate.preconditions import is_precondition
+from guards.core.gate.records import open_replacements
+from guards.core.gate.versions import awaits_version
+from guards.core.gate.waits import waits_to_close
+from guards.core.model import Pool
+from guards.core.poll import Poll, is_available
+from guards.core.replacements import Replacement
+from guards.core.rollout.rules.counts import spare
+from guards.core.rollout.rules.hooks import due_hooks
+from guards.core.rollout.tracking.attention import held_for, held_since, restarted, stable_at
+from guards.core.rollout.tracking.completion import unfinished
+from guards.core.rollout.tracking.stall import awaited
+from guards.core.run_state import Progress
+from guards.core.verdict import Wait
+from guards.parameters import SCOPES, Scope
+from guards.shared.naming import PATIENCE
+
+SHORTEST_SUSPENSION = timedelta(minutes=1)
+"""The shortest wait for which the run is suspended. A shorter one is not worth starting new pods."""
+MOST_SUSPENSIONS = 50
+"""The maximum number of suspensions, after which timed waits keep their pod.
+
+Argo fails a Workflow whose templates are nested 100 deep.
+"""
+LONGEST_RECHECK = timedelta(hours=12)
+"""The longest delay before a run that gave up its place in the fleet's semaphore evaluates its checks again.
+
+The usual delay is a quarter of the time waited so far.
+"""
+
+
+def unclosed(poll: Poll, step: Scope) -> list[Replacement]:
+    """Return the replacements that keep the step from ending. The last step of a run waits for those of all pools."""
+    scopes = SCOPES if poll.scopes_with_pools[-1:] == (step,) else poll.up_to(step)
+    return [each for each in open_replacements(poll) if each.departed_at and each.scope in scopes]
+
+
+def closing_waits(poll: Poll, step: Scope) -> tuple[Wait, ...]:
+    """Return the waits that follow the last machine of the step's pools."""
+    if unfinished(poll.snapshot, poll.up_to(step)):
+        return ()
+    return tuple(dict.fromkeys(wait for each in unclosed(poll, step) for wait in waits_to_close(poll, each)))
+
+
+def only_waits(poll: Poll, step: Scope) -> tuple[Wait, ...]:
+    """Return the deliberate waits of the step if it waits for nothing else."""
+    first = _first_in_line(poll, step)
+    found = first.waits if first else closing_waits(poll, step)
+    if not found or wanted(poll, step):
+        return ()
+    held = {m.uid for removal in first.removals if removal.is_repair for m in removal.machines} if first else set()
+    pools = (pool for scope in awaited(poll, step) for pool in poll.snapshot.pools_of(scope))
+    return found if all(_is_at_rest(poll, pool, held) for pool in pools) else ()
+
+
+def _first_in_line(poll: Poll, step: Scope) -> Turn | None:
+    turns = [turn for turn in plan(poll) if turn.pool not in poll.parked]
+    repairs = [turn for turn in turns if turn.waits and any(removal.is_repair for removal in turn.removals)]
+    own = [t for t in turns if t.pool.scope in poll.up_to(step) and not awaits_version(poll.snapshot, t.pool)]
+    return next((turn for turn in (*own[:1], *repairs) if turn.waits), own[0] if own else None)
+
+
+def _is_at_rest(poll: Poll, pool: Pool, held: set[str]) -> bool:
+    """Return whether the pool is complete and stable, apart from blocked, surplus and `held` machines.
+
+    `held` contains the UIDs of the unavailable machines whose own removal is waiting.
+    """
+    down = {m.uid for m in poll.snapshot.machines_in(pool) if not is_stable(m, poll)}
+    complete = remaining(poll, pool) + blocked_replicas(poll, pool) + len(down & held) >= pool.replicas
+    return complete and down <= held | spare(poll)
+
+
+def suspension(poll: Poll, step: Scope) -> Wait | None:
+    """Return the wait for which the run should be suspended now, or None.
+
+    A run is never suspended while a permit is usable, because no pod would supervise the removal.
+    """
+    found, memory = only_waits(poll, step), poll.memory
+    if not found or counted(poll) or not (poll.parameters.workflow_uid and memory.workflow.can_suspend):
+        return None
+    if any(due_hooks(poll, step)) or has_running_hooks(poll):
+        return None
+    if memory.workflow.suspended:  # Argo would start the Suspend node only after Resume
+        return None
+    if manual := next((each for each in found if each.suspends and each.until is None), None):
+        if manual is found[0]:
+            return manual
+        found = ()
+    if memory.held_since and held_for(poll) < PATIENCE and any(each.rule == "check" for each in found):
+        return None  # only a running pod can see whether the check recovers or needs an operator
+    soon = poll.snapshot.server_time + SHORTEST_SUSPENSION
+    in_a_round = any(each.record and not each.finished for each in memory.rounds)  # its soak time or checks come first
+    timed = (each for each in found if each.suspends and each.until and each.until >= soon and not in_a_round)
+    return next(timed, None) or blocks_the_fleet(poll, step) if memory.suspensions < MOST_SUSPENSIONS else None
+
+
+def blocks_the_fleet(poll: Poll, step: Scope) -> Wait | None:
+    """Return a suspending wait that frees the run's place in the fleet's semaphore, or None.
+
+    This applies once a check or precondition has been failing, or a wait restarting, for a long time.
+    """
+    found = only_waits(poll, step)
+    failing = next(iter([*filter(is_precondition, found), *filter(is_failing, found), *restarted(poll, found)]), None)
+    if failing is None or not poll.memory.workflow.has_slot or held_for(poll) < PATIENCE:
+        return None
+    down = any(not is_available(m) and m.uid not in spare(poll) for m in poll.snapshot.machines)
+    if down or any(blocked_replicas(poll, pool) for pool in poll.snapshot.pools):
+        return None
+    until = poll.snapshot.server_time + min(held_for(poll) / 4, LONGEST_RECHECK)
+    return replace(failing, reason=f"{failing.reason}; the run gives up its slot", until=until, suspends=True)
+
+
+def with_waits(poll: Poll, step: Scope) -> Poll:
+    """Record the current deliberate waits. When they end, the step's timeouts restart."""
+    if not poll.parameters.enforce:
+        return poll
+    memory, since = poll.memory, poll.memory.waiting_since
+    current = (*(each for turn in plan(poll) for each in turn.waits), *closing_waits(poll, step))
+    moving = bool(wanted(poll, step)) or not (plan(poll) or open_replacements(poll))
+    poll = poll.remembering(stable_at=stable_at(poll, current, moving=moving))
+    poll = poll.remembering(waits=current, held_since=held_since(poll, current, moving=moving))
+    if only_waits(poll, step):
+        return poll.remembering(waiting_since=since or poll.now)
+    if since is None:
+        return poll
+    progress = dict.fromkeys(SCOPES, Progress(poll.now, f"the wait since {since:%H:%M:%S} UTC ended"))
+    waited = memory.waited + max(poll.now - since, timedelta(0))
+    return poll.remembering(waiting_since=None, waited=waited, progress=progress)
+
+
+def active_time(poll: Poll) -> timedelta:
+    """Return how long the run has lasted without its deliberate waits."""
+    return (poll.memory.waiting_since or poll.now) - poll.memory.started_at - poll.memory.waited

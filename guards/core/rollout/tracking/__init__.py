@@ -1,0 +1,1 @@
+"""Follow machines and pools from one poll to the next."""

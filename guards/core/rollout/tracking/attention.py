@@ -1,0 +1,89 @@
+"""Track the waits that may need an operator: how long they have lasted, and when to page about them."""
+
+from collections.abc import Collection, Iterable
+from datetime import datetime, timedelta
+
+from guards.core.gate.checks import is_failing
+from guards.core.gate.findings import manual_repairs
+from guards.core.gate.hooks import is_in_hooks
+from guards.core.gate.preconditions import is_precondition
+from guards.core.gate.records import has_overrun, open_replacements
+from guards.core.poll import Poll
+from guards.core.verdict import Wait
+from guards.shared.naming import PATIENCE
+
+REMINDER = timedelta(days=1)
+JITTER = timedelta(seconds=5)
+"""The tolerance for a wait's end time, which varies with the estimate of the API server's clock."""
+
+
+def may_need_a_person(wait: Wait) -> bool:
+    """Return whether the wait might never end without an operator."""
+    return is_failing(wait) or is_precondition(wait) or wait.rule in ("approval", "suspended", "cycle")
+
+
+def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime | None:
+    """Return the next value of `RunState.held_since`.
+
+    A briefly passing check or a flapping machine does not reset it.
+    """
+    waits, since = tuple(waits), poll.memory.held_since
+    if any(_was_approved(poll, each) for each in poll.memory.waits):
+        since = None
+    open_ended = any(map(may_need_a_person, waits)) or is_in_hooks(poll)  # a hook's pod may never be scheduled
+    if open_ended or _has_overrun(poll) or restarted(poll, waits) or any(manual_repairs(poll)):
+        return since or poll.snapshot.server_time
+    return None if moving or _without_checks(waits) else since
+
+
+def stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime | None:
+    """Return the next value of `RunState.stable_at`, keeping it while an unavailable machine hides the waits."""
+    if moving or _without_checks(waits) or any(map(is_failing, waits)):
+        return None
+    ends = (each.until for each in waits if each.rule == "check" and each.until)
+    return poll.memory.stable_at or max(ends, default=None)
+
+
+def restarted(poll: Poll, waits: Iterable[Wait]) -> list[Wait]:
+    """Return the soak times and the `stableFor` periods that should have ended earlier."""
+    due = poll.memory.stable_at
+
+    def is_late(wait: Wait) -> bool:
+        if wait.rule == "soak":
+            return _has_overrun(poll)
+        return wait.rule == "check" and due is not None and wait.until is not None and wait.until > due + JITTER
+
+    return list(filter(is_late, waits))
+
+
+def _has_overrun(poll: Poll) -> bool:
+    return any(has_overrun(poll, record) for record in open_replacements(poll))
+
+
+def _without_checks(waits: Collection[Wait]) -> bool:
+    return bool(waits) and not any(each.rule == "check" for each in waits)
+
+
+def _was_approved(poll: Poll, wait: Wait) -> bool:
+    return wait.rule == "approval" and all(stop in poll.memory.workflow.approved for stop in wait.key.split())
+
+
+def held_for(poll: Poll) -> timedelta:
+    """Return how long the run has had a wait that may need a person."""
+    return max(poll.snapshot.server_time - (poll.memory.held_since or poll.snapshot.server_time), timedelta(0))
+
+
+def overdue(poll: Poll) -> list[Wait]:
+    """Return the waits that need an operator's attention now."""
+    waits = poll.memory.waits
+    if (urgent := [each for each in waits if each.urgent]) or held_for(poll) < PATIENCE:
+        return urgent
+    return [*filter(may_need_a_person, waits), *waits][:1]
+
+
+def next_reminder(poll: Poll) -> timedelta:
+    """Return the time until the next notification about a long wait is due."""
+    if poll.memory.held_since is None:
+        return timedelta.max
+    held = held_for(poll)
+    return PATIENCE - held if held < PATIENCE else REMINDER - held % REMINDER

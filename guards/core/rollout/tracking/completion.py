@@ -1,0 +1,154 @@
+"""Decide whether pools are up to date and done, from Machines, MachineSets and TalosConfigs, never status counters."""
+
+from collections.abc import Iterable, Iterator
+from datetime import datetime, timedelta
+
+from guards.core.model import Machine, Pool, Ready, Snapshot
+from guards.core.poll import AFTER_UPDATE, Poll, has_settled, is_available, is_settling, seen_available
+from guards.core.rollout.tracking.connectivity import is_unreachable
+from guards.core.rollout.tracking.debounce import Sustained
+from guards.core.wording import few
+from guards.parameters import Scope
+from guards.shared.durations import format_duration
+from guards.shared.text import printable
+
+NAMED = 4
+REASONS_LIMIT = 640
+"""The number of characters shared by the reasons in a message, which lists at most NAMED machines."""
+
+
+def outdated(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
+    """Return the pool's outdated machines that are not deleting yet."""
+    return tuple(m for m in snapshot.machines_in(pool) if m.outdated and m.deleting_since is None)
+
+
+def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
+    changing = any(m.updating for m in snapshot.machines_in(pool))
+    return bool(pool.unfinished or pool.unknown or changing or outdated(snapshot, pool))
+
+
+def awaits_topology(snapshot: Snapshot, pool: Pool) -> str:
+    """Return why the topology controller may still change the pool; empty if it will not."""
+    topology = snapshot.cluster.topology
+    return pool.pending or (topology.unapplied if topology and pool.from_topology else "")
+
+
+def unfinished(snapshot: Snapshot, scopes: Iterable[Scope]) -> list[str]:
+    """Return the reasons why the scopes are not done. Empty if they are done at this poll.
+
+    A scope without pools is never done.
+    """
+    reasons = []
+    for scope in scopes:
+        pools = snapshot.pools_of(scope)
+        if not pools:
+            reasons.append(f"{scope}: no pool found")
+        for pool in pools:
+            if found := snapshot.once(_all_pools)[pool.scope, pool.name]:
+                blocked = [f"blocked: {cause}"] if (cause := blocker(snapshot, pool)) else []
+                reasons.append(f"{pool}: {', '.join([*found, *blocked])}")
+    return reasons
+
+
+def _rolled(poll: Poll) -> Iterator[str]:
+    """Yield the scopes whose machines are all confirmed up to date and available."""
+    if not is_unreachable(poll.snapshot):
+        yield from (scope for scope in poll.scopes if not unfinished(poll.snapshot, (scope,)))
+
+
+ROLLED = Sustained("done", _rolled, looks=3, period=timedelta(seconds=30))
+"""The completion condition. It must persist, because conditions flap and controllers report before they finish."""
+
+
+def done_since(poll: Poll, scope: Scope) -> datetime | None:
+    """Return since when the scope has been done, or None if it is not done or not yet for long enough."""
+    if any(is_settling(machine, poll) for machine in poll.snapshot.machines_of(scope)):
+        return None
+    return ROLLED.since(poll, scope, AFTER_UPDATE if scope in poll.memory.updated else None)
+
+
+def _all_pools(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
+    return {(pool.scope, pool.name): _pool(snapshot, pool) for pool in snapshot.pools}
+
+
+def _pool(snapshot: Snapshot, pool: Pool) -> list[str]:
+    machines, old = snapshot.machines_in(pool), outdated(snapshot, pool)
+    well = seen_available(snapshot)
+    unsettled = [m for m in machines if not (m.uid in well and has_settled(m))]
+    deleting = [m for m in unsettled if m.deleting_since is not None]
+    down = [m for m in unsettled if m.deleting_since is None and not is_available(m)]
+    settling = [m for m in unsettled if is_available(m)]
+    reasons = []
+    if deleting:
+        reasons.append(_counted("deleting", _with_reasons(deleting)))
+    if down:
+        reasons.append(_counted("not Ready", _with_reasons(down)))
+    if settling:
+        seen, wait = few(m.name for m in settling), format_duration(pool.min_ready)
+        reasons.append(f"{len(settling)} Ready and not Available yet ({seen}; minReadySeconds {wait})")
+    if len(machines) != pool.replicas:
+        reasons.append(f"{len(machines)} machines of {pool.replicas}")
+    if old:
+        reasons.append(_counted("outdated", [m.name for m in old]))
+    if not (deleting or down):  # otherwise those machines already explain the wait
+        reasons += pool.held_up
+    if why := awaits_topology(snapshot, pool):
+        reasons.append(why)
+    if pool.unknown:
+        reasons.append(f"cannot determine whether it is up to date ({few(pool.unknown)})")
+    return reasons or list(pool.unfinished)  # an old MachineSet is only reported if there is no other reason
+
+
+def blocker(snapshot: Snapshot, pool: Pool) -> str:
+    """Return why the controller of an unfinished pool does not go on, unless a machine in transition explains it."""
+    machines = snapshot.machines_in(pool)
+    if not pool.blocked or not snapshot.once(_all_pools)[pool.scope, pool.name]:
+        return ""
+    return pool.blocked if len(machines) < pool.replicas or all(map(is_available, machines)) else ""
+
+
+def _counted(what: str, machines: list[str]) -> str:
+    """Format a counted list of machines, such as `5 outdated (a, b, c, d and 1 more)`."""
+    return f"{len(machines)} {what} ({few(machines, NAMED)})"
+
+
+def _with_reasons(machines: list[Machine]) -> list[str]:
+    share = REASONS_LIMIT // min(len(machines), NAMED)
+    return [f"{m.name}: {printable(waits_for(m), share)}".removesuffix(": ") for m in machines]
+
+
+def waits_for(machine: Machine) -> str:
+    """Return what a deleting or unavailable machine waits for, mostly as Cluster API reports it. Empty if unknown."""
+    if machine.deleting_since is not None:
+        return machine.deletion
+    if machine.updating:
+        return f"being updated in place, {machine.updating}"
+    if machine.leaving:
+        return "leaving etcd"
+    if machine.unread:
+        return "its conditions are those of an older Cluster API"
+    if machine.stale and machine.ready is Ready.TRUE:
+        return "its status is older than its spec"
+    if machine.ready is Ready.TRUE and machine.unmet:
+        return machine.unmet[0]
+    cause = f": {machine.cause}" if machine.cause else ""
+    if machine.awaits_bootstrap_data:
+        return f"waiting for bootstrap data{cause}"
+    if not machine.infrastructure_ready:
+        return f"waiting for infrastructure{cause}"
+    if not machine.node:
+        return "no node yet" + (f": {machine.node_awaited}" if machine.node_awaited else "")
+    return (machine.ready_reason or "no Ready condition yet") + cause
+
+
+def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime | None:
+    """Return the latest time at which a machine of the scopes was created or its Ready condition changed."""
+    instants = [
+        instant
+        for scope in scopes
+        for machine in snapshot.machines_of(scope)
+        for instant in (machine.created_at, machine.ready_since)
+        if instant is not None
+    ]
+    return max(instants, default=None)

@@ -1,0 +1,107 @@
+"""The G3 handover: the provider deletes the next control-plane machine once the new one has a Node and an etcd member.
+
+The provider does not wait for Ready, so a pair of one deleting and one starting machine is normal for a limited time.
+The pair is recorded when it is first seen, and later commits or reverts do not affect it.
+"""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.model import Machine
+from guards.core.poll import Poll, age, is_ready
+from guards.core.rollout.tracking.connectivity import counts_as_down, is_unreachable
+from guards.core.run_state import Handover, RunState
+from guards.parameters import Scope
+
+
+def note_handover(poll: Poll) -> RunState:
+    """Record a new handover pair in the run state, and drop a finished one. Runs after `note_seen`."""
+    if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+        return poll.memory
+    poll = replace(poll, memory=_without_what_is_over(poll))
+    memory, known = poll.memory, poll.memory.handover
+    if is_unreachable(poll.snapshot) and (missed := _missed(poll)):
+        return replace(memory, handover=missed)
+    pair = _pair(poll)
+    if pair is None or not _may_begin(pair[1], poll):
+        return memory
+    deleting, starting = pair
+    if known is not None and known.deleting == deleting.uid:
+        return replace(memory, handover=replace(known, starting=starting.uid))
+    assert deleting.deleting_since is not None
+    since = poll.now - age(deleting.deleting_since, poll)
+    return replace(memory, handover=Handover(deleting.uid, starting.uid, since))
+
+
+def _missed(poll: Poll) -> Handover | None:
+    """Infer a handover that no poll saw before the outage: the provider has moved on from a new machine with a Node."""
+    machines, known = poll.snapshot.machines_of(Scope.CONTROL_PLANE), poll.memory.handover
+    deleting = [m for m in machines if m.deleting_since is not None]
+    joined = [m for m in machines if m not in deleting and _is_starting(m, poll.memory) and _is_new(m, poll)]
+    if len(joined) != 1 or (known is not None and known.starting == joined[0].uid):
+        return None
+    if len(deleting) == 1 and deleting[0].deleting_since is not None:
+        return Handover(deleting[0].uid, joined[0].uid, poll.now - age(deleting[0].deleting_since, poll), inferred=True)
+    replicas = sum(pool.replicas for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE))
+    moved_on = len(machines) < replicas or any(m.created_at > joined[0].created_at for m in machines)
+    return Handover("", joined[0].uid, poll.now, inferred=True) if moved_on and not deleting else None
+
+
+def _without_what_is_over(poll: Poll) -> RunState:
+    memory, control_plane = poll.memory, poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    was_ready = memory.was_ready.union(m.uid for m in control_plane if is_ready(m)) & {m.uid for m in control_plane}
+    known = memory.handover if memory.handover and _lasts(memory.handover, memory, control_plane) else None
+    return replace(memory, was_ready=was_ready, handover=known)
+
+
+def handed_over(poll: Poll) -> Machine | None:
+    """Return the starting machine that a handover (G3) excuses at this poll, or None."""
+    pair, known = _pair(poll), poll.memory.handover
+    if pair is None or known is None or (known.deleting, known.starting) != (pair[0].uid, pair[1].uid):
+        return None
+    over = ends_in(known, poll) <= timedelta(0)
+    return None if over or not _is_starting(pair[1], poll.memory) else pair[1]
+
+
+def ends_in(handover: Handover, poll: Poll) -> timedelta:
+    """Return the time left of the handover's grace period. Zero or negative if it has expired."""
+    return poll.parameters.handover_grace - (poll.now - handover.since)
+
+
+def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
+    """Return the deleting and the starting control-plane machine if there is exactly one of each, otherwise None.
+
+    A machine that is down only because of a connectivity outage (G4) does not count.
+    """
+    control_plane = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    deleting = [m for m in control_plane if m.deleting_since is not None]
+    down = [m for m in control_plane if m.deleting_since is None and counts_as_down(m, poll)]
+    return (deleting[0], down[0]) if len(deleting) == 1 and len(down) == 1 else None
+
+
+def _may_begin(starting: Machine, poll: Poll) -> bool:
+    """Return whether a handover may be recorded for this starting machine.
+
+    The machine must be up to date or, since a commit may have outdated it, the newest one. It must also be young or
+    created during this run, however slowly it starts: an older machine may have been Ready before.
+    """
+    living = (m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if m.deleting_since is None)
+    fits = not starting.outdated or starting.created_at == max(m.created_at for m in living)
+    return fits and _is_new(starting, poll) and _is_starting(starting, poll.memory)
+
+
+def _is_new(machine: Machine, poll: Poll) -> bool:
+    since_the_run_began = poll.now - poll.memory.started_at
+    return age(machine.created_at, poll) < max(poll.parameters.control_plane_timeout, since_the_run_began)
+
+
+def _is_starting(machine: Machine, memory: RunState) -> bool:
+    """Return whether the machine has a Node but has not been Ready in this run. One that has been Ready has failed."""
+    if machine.updating or machine.update_changed_at:
+        return False
+    return bool(machine.node) and not machine.foreign and machine.uid not in memory.was_ready
+
+
+def _lasts(handover: Handover, memory: RunState, machines: tuple[Machine, ...]) -> bool:
+    """Return whether the handover continues: its deleting machine still exists, or an outage hides the state."""
+    return memory.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)

@@ -1,0 +1,79 @@
+"""Track each machine's lifecycle milestones, and when each scope last made progress."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from datetime import datetime
+
+from guards.core.model import Machine, Ready
+from guards.core.poll import Poll
+from guards.core.rollout.tracking.pools import is_replacing
+from guards.core.rollout.tracking.retries import backlog, lost, repeats
+from guards.core.run_state import Milestone, Progress, Rank, RunState
+from guards.core.wording import few
+from guards.parameters import SCOPES, Scope
+
+
+def rank(machine: Machine) -> Rank:
+    """Return the lifecycle stage that the machine is in."""
+    if machine.deleting_since is not None:
+        return Rank.DELETING
+    if machine.ready is Ready.TRUE:
+        return Rank.READY
+    if machine.node:
+        return Rank.HAS_A_NODE
+    return Rank.INFRASTRUCTURE_READY if machine.infrastructure_ready else Rank.CREATED
+
+
+def note_milestones(poll: Poll) -> RunState:
+    """Update each machine's milestone and each scope's latest progress in the run state."""
+    memory, machines = poll.memory, poll.snapshot.machines
+    known, now = memory.milestones, poll.now
+    milestones = {m.uid: _milestone(known.get(m.uid), m, now) for m in machines}
+    progress = dict(memory.progress)
+    for scope in SCOPES:
+        if scope not in progress:
+            progress[scope] = Progress(memory.started_at, "the run began")
+        elif reached := _reached(poll, milestones, scope):
+            progress[scope] = Progress(poll.now, reached)
+    return replace(memory, milestones=milestones, progress=progress)
+
+
+def _milestone(before: Milestone | None, machine: Machine, now: datetime) -> Milestone:
+    reached = rank(machine)
+    if before is not None and before.rank >= reached:
+        return before
+    return Milestone(machine.name, machine.scope, reached, now, machine.pool)
+
+
+def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
+    """Return a predicate for the milestones that count as progress.
+
+    Neither a replacement loop nor an autoscaled pool may keep a stalled rollout from timing out.
+    """
+    pools = poll.snapshot.pools_of(scope)
+    losses = {pool.name: lost(poll, pool) for pool in pools}
+    rolling = [pool for pool in pools if is_replacing(poll, pool)]
+    aside = {pool.name for pool in pools if pool not in rolling} if any(backlog(poll, p) for p in rolling) else set()
+    return lambda one: one.pool not in aside and not repeats(one, losses.get(one.pool, 0))
+
+
+def _reached(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
+    """Describe the milestones reached since the previous poll. Empty if there are none.
+
+    Flapping does not count, because ranks only rise. A Ready machine that is missing from a restored run state was
+    already Ready, because `lasting_part` stores only the others.
+    """
+    before, resumed = poll.memory.milestones, poll.memory.looked_at is None
+    if after == before:
+        return ""
+    counts = _is_progress(poll, scope)
+    left = (replace(one, rank=Rank.DELETING) for uid, one in before.items() if one.scope is scope and uid not in after)
+    gone = [f"{one.name} is gone" for one in left if counts(one)]
+    new = [
+        f"{one.name} {one.rank}"
+        for uid, one in after.items()
+        if one.scope is scope
+        and (one.rank > before[uid].rank if uid in before else not (resumed and one.rank == Rank.READY))
+        and counts(one)
+    ]
+    return few([*gone, *new], 8)

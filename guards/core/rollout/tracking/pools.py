@@ -1,0 +1,81 @@
+"""Track each pool during a run: whether it replaces machines, and how far a scale-up has come."""
+
+from dataclasses import replace
+
+from guards.core.model import Machine, Pool, Snapshot
+from guards.core.poll import Poll, is_young
+from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.run_state import Pin, RunState
+from guards.parameters import Scope
+
+
+def pin(pool: Pool) -> Pin:
+    """Return a pin (the pool's fixed properties for this run) that treats the pool as fully scaled and rolling."""
+    return Pin(pool.kind, pool.name, pool.scope, pool.generation, pool.replicas, pool.strategy)
+
+
+def is_replacing(poll: Poll, pool: Pool) -> bool:
+    """Return whether the pool has machines to replace, or had some earlier in this run."""
+    known = poll.memory.pinned.get(pool.uid)
+    return _has_old_machines(poll.snapshot, pool) or (known is not None and not known.idle)
+
+
+def is_bystander(poll: Poll, known: Pin) -> bool:
+    """Return whether the pool is idle and may therefore change during the run.
+
+    An idle control plane may change only while another pool rolls out.
+    """
+    return known.idle and (known.scope is Scope.WORKERS or not all(p.idle for p in poll.memory.pinned.values()))
+
+
+def filled(known: Pin) -> int:
+    """Return the number of replicas that have had a Ready machine."""
+    return known.replicas - known.unfilled
+
+
+def note_pins(poll: Poll) -> RunState:
+    """Record the fixed properties (pins) of new pools, and update the others. Runs after `note_milestones`."""
+    known = poll.memory.pinned
+    rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
+    pins = {
+        pool.uid: _updated(poll, pool, known[pool.uid]) if pool.uid in known else _first(poll, pool, rolling=rolling)
+        for pool in poll.snapshot.pools
+    }
+    kept = {
+        uid: each for uid, each in known.items() if each.scope is Scope.CONTROL_PLANE or not (rolling and each.idle)
+    }
+    return replace(poll.memory, pinned=kept | pins)
+
+
+def _first(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
+    """Return the pin for a pool that this run sees for the first time.
+
+    A single poll cannot distinguish a scale-up from replacements, so a scale-up is assumed only if the run concerns
+    another pool.
+    """
+    first_poll, idle = not poll.memory.pinned, not is_replacing(poll, pool)
+    new = replace(pin(pool), idle=idle, template=pool.template if first_poll and poll.parameters.enforce else "")
+    machines = poll.snapshot.machines_in(pool)
+    established = sum(_was_ready(m, poll) or not is_young(m, poll) for m in machines)
+    beside = rolling or not first_poll or not poll.parameters.covers(pool.scope)
+    may_grow = idle and beside and (pool.scope is Scope.WORKERS or established > 0)
+    return replace(new, unfilled=max(0, pool.replicas - established)) if may_grow else new
+
+
+def _updated(poll: Poll, pool: Pool, known: Pin) -> Pin:
+    ready = sum(m.deleting_since is None and _was_ready(m, poll) for m in poll.snapshot.machines_in(pool))
+    reached = min(pool.replicas, max(filled(known), ready))
+    if is_bystander(poll, known):
+        known = replace(known, replicas=pool.replicas, strategy=pool.strategy)
+    elif poll.parameters.enforce or not poll.parameters.covers(pool.scope):
+        known = replace(known, replicas=pool.replicas)
+    return replace(known, idle=not is_replacing(poll, pool), unfilled=known.replicas - reached)
+
+
+def _was_ready(machine: Machine, poll: Poll) -> bool:
+    return poll.memory.milestones[machine.uid].was_ready
+
+
+def _has_old_machines(snapshot: Snapshot, pool: Pool) -> bool:
+    machines = snapshot.machines_in(pool)
+    return bool(machines) and (is_outdated(snapshot, pool) or any(m.outdated for m in machines))

@@ -1,0 +1,38 @@
+"""Count the machines that a run has seen replaced. `runs`, `report` and the metrics all show this counter."""
+
+from dataclasses import replace
+
+from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import Poll, is_ready, may_be_starting
+from guards.core.run_state import RunState
+
+
+def note_replacements(poll: Poll) -> RunState:
+    """Update the count of replaced machines, which never decreases. The first poll records the baseline."""
+    if not poll.memory.sizes:
+        starting = (m for m in poll.machines if m.ready is not Ready.TRUE and _is_starting(m, poll))
+        sizes = {pool.uid: pool.replicas for pool in poll.pools}
+        poll = replace(poll, memory=replace(poll.memory, sizes=sizes, arriving=frozenset(m.uid for m in starting)))
+    return replace(poll.memory, replaced=max(poll.memory.replaced, sum(_replaced(pool, poll) for pool in poll.pools)))
+
+
+def is_new(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine was created during the run, or was still starting when the run began."""
+    began = poll.memory.started_at + poll.snapshot.server_ahead
+    return not machine.foreign and (machine.created_at >= began or machine.uid in poll.memory.arriving)
+
+
+def _is_starting(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine is still starting. A stale one with a Node is not: it may have long been Ready."""
+    return may_be_starting(machine, poll) and not (machine.node and machine.stale)
+
+
+def _replaced(pool: Pool, poll: Poll) -> int:
+    """Count the pool's replaced machines.
+
+    New Ready machines beyond its initial size are a scale-up and do not count.
+    """
+    living = [m for m in poll.snapshot.machines_in(pool) if m.deleting_since is None]
+    new = [m for m in living if is_new(m, poll)]
+    vacated = poll.memory.sizes.get(pool.uid, 0) - (len(living) - len(new))
+    return max(0, min(vacated, sum(map(is_ready, new))))

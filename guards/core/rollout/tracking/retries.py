@@ -1,0 +1,55 @@
+"""Distinguish a pool that makes progress from one that replaces the same replica in a loop."""
+
+from dataclasses import replace
+
+from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import Poll
+from guards.core.run_state import Attempts, Milestone, Rank, RunState
+
+RETRIES = 1
+"""The number of consecutive replacements that may be lost, such as to a manual delete, before
+milestones stop counting.
+"""
+
+
+def note_attempts(poll: Poll) -> RunState:
+    """Update each pool's replacement attempts. Runs before `note_milestones`, which records new machines."""
+    return replace(poll.memory, attempts={pool.uid: _attempts(poll, pool) for pool in poll.snapshot.pools})
+
+
+def lost(poll: Poll, pool: Pool) -> int:
+    """Count the machines created since the pool last advanced that are no longer starting."""
+    known = poll.memory.attempts.get(pool.uid)
+    return max(0, known.created - _starting(poll, pool)) if known else 0
+
+
+def repeats(milestone: Milestone, lost_machines: int) -> bool:
+    """Return whether a milestone only repeats earlier attempts. Becoming Ready is allowed one more retry."""
+    return lost_machines > RETRIES + (milestone.rank is Rank.READY)
+
+
+def backlog(poll: Poll, pool: Pool) -> int:
+    """Count the outdated machines still to delete plus the replicas without a Ready, up-to-date machine."""
+    living = _living(poll, pool)
+    done = sum(not (m.outdated or m.updating) and m.ready is Ready.TRUE for m in living)
+    return sum(bool(m.outdated) for m in living) + max(0, pool.replicas - done)
+
+
+def _attempts(poll: Poll, pool: Pool) -> Attempts:
+    known, left = poll.memory.attempts.get(pool.uid), backlog(poll, pool)
+    # `rollout.after` starts a rollout with a new MachineSet and no new generation.
+    revision = "/".join([str(pool.generation), *(each.name for each in pool.sets if not each.outdated)])
+    if known is None or known.revision != revision or left < known.backlog:
+        return Attempts(revision, left, _starting(poll, pool))
+    resumed = poll.memory.looked_at is None  # the Lease keeps no milestones of Ready machines
+    new = (m for m in _living(poll, pool) if m.uid not in poll.memory.milestones)
+    return replace(known, created=known.created + sum(not (resumed and m.ready is Ready.TRUE) for m in new))
+
+
+def _starting(poll: Poll, pool: Pool) -> int:
+    reached = (poll.memory.milestones.get(m.uid) for m in _living(poll, pool) if m.ready is not Ready.TRUE)
+    return sum(each is None or not each.was_ready for each in reached)
+
+
+def _living(poll: Poll, pool: Pool) -> list[Machine]:
+    return [m for m in poll.snapshot.machines_in(pool) if m.deleting_since is None]

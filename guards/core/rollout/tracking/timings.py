@@ -1,0 +1,46 @@
+"""Derive a pool's typical replacement durations from its Machines' timestamps, for the next rollout's estimates.
+
+Machines are replaced one at a time, so the time between two creations is one turn: the removal of an old machine and
+the start of its successor.
+"""
+
+from collections.abc import Iterable, Mapping
+from datetime import timedelta
+from itertools import pairwise
+
+from guards.core.gate.replacement_times import median_seconds
+from guards.core.lease_state import Pace
+from guards.core.model import Machine, Ready
+from guards.core.poll import Poll
+from guards.core.rollout.tracking.completion import unfinished
+
+POOLS = 50
+"""The maximum number of pools whose durations are stored in the Lease. The most recently rolled out are kept."""
+
+
+def pace(machines: Iterable[Machine]) -> Pace:
+    """Return the median durations for machines of one pool that were created in one rollout."""
+    in_order = sorted(machines, key=lambda machine: machine.created_at)
+    ready = [(m.created_at, m.ready_since) for m in in_order if m.ready is Ready.TRUE and m.ready_since is not None]
+    starting = _median(at - created for created, at in ready)
+    together = starting / 2 if starting else timedelta(0)  # smaller gaps: created together with the pool
+    apart = (other.created_at - one.created_at for one, other in pairwise(in_order))
+    return Pace(_median(each for each in apart if each > together), starting, len(ready))
+
+
+def _median(durations: Iterable[timedelta]) -> timedelta | None:
+    seconds = median_seconds(durations)
+    return timedelta(seconds=round(seconds)) if seconds else None
+
+
+def learnt(known: Mapping[str, Pace], poll: Poll) -> dict[str, Pace]:
+    """Return `known` updated with the pools that this run saw finish. An aborted rollout is not representative."""
+    began = poll.memory.started_at + poll.snapshot.server_ahead
+    paces = dict(known)
+    for pool in poll.pools:
+        new = [machine for machine in poll.snapshot.machines_in(pool) if machine.created_at >= began]
+        found = pace(new)
+        if found.turn is not None and not unfinished(poll.snapshot, (pool.scope,)):
+            paces.pop(str(pool), None)  # move the most recent pool to the end
+            paces[str(pool)] = found
+    return dict(list(paces.items())[-POOLS:])

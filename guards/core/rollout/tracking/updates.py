@@ -1,0 +1,113 @@
+"""In-place updates during a run: their progress, their count, and what operators need to know about them."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.core.gate import commands
+from guards.core.gate.accounting import is_open
+from guards.core.gate.order import is_skipped, living
+from guards.core.model import Machine, Pool
+from guards.core.poll import AFTER_UPDATE, Poll, is_in_update, is_ready, is_settling, updated_at
+from guards.core.rollout.tracking.replacements import is_new
+from guards.core.run_state import Progress, RunState
+from guards.core.verdict import Finding
+from guards.core.wording import few, names
+from guards.parameters import Scope
+from guards.shared.durations import format_duration
+
+TRANSITIONS = 4
+"""The number of update starts and ends (two full updates) that count as progress without a smaller backlog."""
+
+
+def note_updates(poll: Poll) -> RunState:
+    """Count the start and the end of each update as progress. Runs after `note_replacements`."""
+    memory, began = poll.memory, poll.memory.started_at + poll.snapshot.server_ahead
+    known = memory.update_seen_at or began
+    changed = [(at, m) for m in poll.snapshot.machines if (at := m.update_changed_at) and at > known]
+    progress, attempts = dict(memory.progress), dict(memory.attempts)
+    for pool in poll.snapshot.pools:
+        if own := [m for _, m in changed if (m.scope, m.pool) == (pool.scope, pool.name)]:
+            attempts[pool.uid] = replace(attempts[pool.uid], updates=attempts[pool.uid].updates + 1)
+            if attempts[pool.uid].updates <= TRANSITIONS:
+                steps = (f"{m.name} {'is being' if m.updating else 'was'} updated in place" for m in own)
+                progress[pool.scope] = Progress(poll.now, few(steps))
+    finished = [m for m in poll.machines if (at := updated_at(m)) and at >= began and is_ready(m) and not m.old_kubelet]
+    return replace(
+        memory,
+        progress=progress,
+        attempts=attempts,
+        update_seen_at=max((at for at, _ in changed), default=memory.update_seen_at),
+        updated=memory.updated.union(m.scope for m in poll.snapshot.machines if is_in_update(m, poll)),
+        updated_machines=max(memory.updated_machines, sum(not is_new(m, poll) for m in finished)),
+    )
+
+
+def update_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield the failed updates, the machines that settle after one, and those that an update cannot reach."""
+    for pool in poll.pools:
+        for machine in living(poll.snapshot.machines_in(pool)):
+            if machine.update_failed:
+                yield _failure(machine, poll)
+            elif is_settling(machine, poll):
+                text = f"was updated in place, and must stay Ready for {format_duration(AFTER_UPDATE)}"
+                if machine.old_kubelet:
+                    text = f"was updated in place to {machine.version}, but its kubelet is still {machine.old_kubelet}"
+                yield Finding("in-place", text, f"Machine {machine.name}")
+            elif not machine.node and is_skipped(pool, machine):
+                delete = commands.kubectl(poll, f"delete machine {machine.name}")
+                text = f"has no Node, so Cluster API neither updates nor removes it. If it does not start: {delete}"
+                yield Finding("in-place", text, f"Machine {machine.name}")
+
+
+def _failure(machine: Machine, poll: Poll) -> Finding:
+    text = (
+        f"{machine.updating}. Cluster API retries without limit and does not roll back; the extension's error is in "
+        f"the log of Cluster API's core controller; next: {commands.kubectl(poll, f'describe machine {machine.name}')}"
+    )
+    return Finding("update-failed", text, f"Machine {machine.name}")
+
+
+def update_warnings(poll: Poll) -> Iterator[Finding]:
+    """Yield warnings about unsafe in-place updates. Preflight reports the same ones."""
+    for pool in poll.pools:
+        if _updates_in_place(pool, poll):
+            yield from _not_gated(pool, poll)
+            yield from _health_checks(pool, poll)
+    if poll.parameters.enforce and (unowned := [m for m in poll.snapshot.machines if m.foreign and m.updating]):
+        yield Finding("in-place", f"the update of {names(unowned)} is not gated: no supported pool owns it")
+
+
+def _updates_in_place(pool: Pool, poll: Poll) -> bool:
+    """Return whether the pool updates its machines in place.
+
+    A MachineDeployment shows this in advance, a control plane only once its first update starts.
+    """
+    if pool.scope is Scope.CONTROL_PLANE:
+        return pool.scope in poll.memory.updated
+    return any(each.moves for each in pool.sets) or any(m.updating for m in poll.snapshot.machines_in(pool))
+
+
+def _not_gated(pool: Pool, poll: Poll) -> Iterator[Finding]:
+    if (poll.parameters.enforce and not is_open(poll.snapshot, pool)) or pool.min_ready >= AFTER_UPDATE:
+        return
+    wait = f"set minReadySeconds to {AFTER_UPDATE.seconds} or " if pool.scope is Scope.WORKERS else ""
+    yield Finding(
+        "in-place",
+        "is updated in place without permits, so the next update can start before the last machine has rebooted; "
+        f"{wait}use enforce mode without an override (docs/in-place.md)",
+        str(pool),
+    )
+
+
+def _health_checks(pool: Pool, poll: Poll) -> Iterator[Finding]:
+    """Yield the MachineHealthChecks that could remediate a Machine in the middle of its in-place update."""
+    limit, machines = poll.parameters.stuck_after, {m.name for m in poll.snapshot.machines_in(pool)}
+    for check in poll.snapshot.health_checks:
+        timeout = check.unhealthy_timeout
+        if timeout is not None and timeout < limit and machines.intersection(check.machines):
+            yield Finding(
+                "health-check",
+                f"MachineHealthCheck {check.name} can delete a machine of {pool} that reboots for longer than "
+                f"{format_duration(timeout)} during its in-place update; raise the timeout in git, "
+                f"for example to stuckAfter ({format_duration(limit)})",
+            )

@@ -1,0 +1,270 @@
+"""The run state: one immutable value accumulated from earlier polls by `guards.core.rollout.advance`.
+
+A restarted pod restores the part that cannot be rebuilt from the cluster (`guards.core.checkpoint`). Each field
+declares whether it is persisted, so that a new field cannot be overlooked.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from enum import IntEnum
+from typing import Any
+
+from guards.core.model import Strategy
+from guards.core.rounds import Display, Round
+from guards.core.verdict import Wait
+from guards.parameters import Scope
+
+
+def lasting(*, moves: bool = False, server_time: bool = False, **details: Any) -> Any:
+    """Declare a field that is persisted across pods.
+
+    `moves`: the field changes at every poll, so a change alone does not trigger a write. `server_time`: its timestamps
+    use the API server's clock instead of the pod's.
+    """
+    return field(metadata={"lasting": True, "moves": moves, "server_time": server_time}, **details)
+
+
+def passing(**details: Any) -> Any:
+    """Declare a field that is not persisted: the next pod rebuilds it."""
+    return field(metadata={"lasting": False}, **details)
+
+
+@dataclass(frozen=True, slots=True)
+class Streak:
+    """A series of consecutive polls that made the same observation."""
+
+    since: datetime
+    looks: int
+
+    def lasted(self, now: datetime, looks: int, period: timedelta) -> bool:
+        return self.looks >= looks and now - self.since >= period
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """The time and description of a scope's latest milestone."""
+
+    at: datetime
+    what: str
+
+
+class Rank(IntEnum):
+    """The lifecycle stage that a machine has reached. The numbers are stored in the Lease."""
+
+    CREATED = 0
+    INFRASTRUCTURE_READY = 1
+    HAS_A_NODE = 2
+    READY = 3
+    DELETING = 4
+
+    def __str__(self) -> str:
+        return "Ready" if self is Rank.READY else self.name.lower().replace("_", " ")
+
+
+@dataclass(frozen=True, slots=True)
+class Milestone:
+    """The highest lifecycle stage that one machine has reached, and when it did."""
+
+    name: str
+    scope: Scope
+    rank: Rank
+    at: datetime
+    pool: str = field(default="", compare=False)
+
+    @property
+    def was_ready(self) -> bool:
+        return self.rank >= Rank.READY
+
+
+@dataclass(frozen=True, slots=True)
+class Handover:
+    """A G3 handover: one control-plane machine is deleting while the previous machine's successor is still starting."""
+
+    deleting: str
+    """The UID of the deleting Machine."""
+    starting: str
+    since: datetime
+    """The time at which the deletion began, on the pod's clock."""
+    inferred: bool = False
+    """Whether the handover was inferred from stale conditions during an outage.
+
+    `deleting` is empty if that machine was already gone.
+    """
+
+
+@dataclass(frozen=True, slots=True)
+class Attempts:
+    """A pool's best progress so far, and the attempts made since then (guards.core.rollout.tracking.retries)."""
+
+    revision: str
+    """The pool's generation and current MachineSet, which identify the rollout's target."""
+    backlog: int
+    """The smallest backlog of the pool so far."""
+    created: int = 0
+    """The number of machines that were starting when the backlog last shrank, or were created since."""
+    updates: int = 0
+    """The number of polls since the backlog last shrank at which an in-place update had started or ended."""
+
+
+@dataclass(frozen=True, slots=True)
+class Pin:
+    """The properties of one pool that must not change during a run."""
+
+    kind: str
+    name: str
+    scope: Scope
+    generation: int
+    replicas: int
+    strategy: Strategy
+    template: str = ""
+    """The pool's template fingerprint (`Pool.template`). Set in enforce mode only."""
+    idle: bool = False
+    """Whether the pool has had no machine to replace in this run."""
+    unfilled: int = 0
+    """The number of replicas added by a scale-up that have not had a Ready machine yet."""
+
+
+@dataclass(frozen=True, slots=True)
+class WorkflowState:
+    """The state read from the run's own Argo Workflow."""
+
+    approved: frozenset[str] = frozenset()
+    """The approval stops that an operator has approved."""
+    can_suspend: bool = True
+    suspended: bool = False
+    """Whether the Workflow is suspended with Argo's Suspend. Unlike the other fields, this is read at each poll."""
+    has_slot: bool = False
+    """Whether the run holds a place in the `maxConcurrentClusters` semaphore."""
+    display: Display = field(default_factory=Display)
+    """The Workflow's rounds and hook results. Reread while a permit or a hook is awaited."""
+
+
+@dataclass(frozen=True, slots=True)
+class RunState:
+    """The state that a run accumulates across polls.
+
+    Unless stated otherwise, timestamps are `Snapshot.taken_at` values and UIDs are Machine UIDs.
+    """
+
+    started_at: datetime = lasting()
+    cluster_uid: str = lasting(default="")
+    restored: str = lasting(default="")
+    """The evidence that the management cluster was restored from a backup. Empty if there is none."""
+    forgetful: bool = lasting(default=False)
+    """Whether an earlier pod of this run failed to persist all of its state."""
+
+    # the API server's clock (guards.core.rollout.tracking.clock_skew)
+    server_ahead: timedelta | None = passing(default=None)
+    """The API server's clock offset at its last jump, or at the first poll."""
+    ages_since: datetime | None = lasting(default=None)
+    """The time of the latest clock jump. Ages derived from server timestamps are capped at the time since then."""
+    jumping_since: datetime | None = lasting(default=None)
+    calm: Streak | None = passing(default=None)
+    """The consecutive polls without a clock jump, while the clock still counts as jumping."""
+
+    # connectivity and last known status (guards.core.rollout.tracking.connectivity)
+    seen: Mapping[str, bool] = passing(default_factory=dict)
+    """The last non-stale Ready status of each machine, by UID."""
+    stale_since: Mapping[str, datetime] = passing(default_factory=dict)
+    """The time since which each machine's status has been continuously stale, by UID."""
+    unavailable: frozenset[str] = lasting(default=frozenset())
+    """The UIDs of the machines that were unavailable when their status was last known."""
+    good_at: datetime | None = lasting(moves=True, server_time=True, default=None)
+    """The time of the last poll outside an outage, on the API server's clock."""
+    outage_since: datetime | None = lasting(default=None)
+    sight: Streak | None = passing(default=None)
+    """The consecutive polls with connectivity, while the outage is not yet considered over."""
+
+    # machines and pools
+    handover: Handover | None = lasting(default=None)
+    was_ready: frozenset[str] = lasting(default=frozenset())
+    """The UIDs of the control-plane machines that were Ready at any poll of this run."""
+    milestones: Mapping[str, Milestone] = lasting(default_factory=dict)
+    down_since: Mapping[str, datetime] = lasting(default_factory=dict)
+    """The time since which each machine has been continuously observed as not Ready, by UID."""
+    down_before: frozenset[str] = lasting(default=frozenset())
+    """The UIDs of the machines that were down, and not merely starting, at the run's first poll."""
+    silent_since: Mapping[str, datetime] = lasting(default_factory=dict)
+    """The time since which each machine's Talos API has been unreachable in consecutive query rounds, by UID."""
+    asked_at: datetime | None = passing(default=None)
+    """The time of the latest round of Talos API queries."""
+    updated: frozenset[Scope] = lasting(default=frozenset())
+    """The scopes in which a machine was being updated in place at any poll of this run."""
+    update_seen_at: datetime | None = lasting(server_time=True, default=None)
+    """The time of the latest start or end of an in-place update that this run has seen."""
+    progress: Mapping[Scope, Progress] = lasting(default_factory=dict)
+    pinned: Mapping[str, Pin] = lasting(default_factory=dict)
+    """The pinned properties of each pool, by pool UID (guards.core.rollout.tracking.pools)."""
+    attempts: Mapping[str, Attempts] = lasting(default_factory=dict)
+    """The replacement attempts of each pool, by pool UID."""
+
+    # deliberate waits (guards.core.rollout.rules.waiting)
+    waits: tuple[Wait, ...] = lasting(moves=True, server_time=True, default=())
+    """The deliberate waits at the latest poll."""
+    waiting_since: datetime | None = lasting(default=None)
+    """The time since which the step has been waiting only for deliberate waits."""
+    waited: timedelta = lasting(default=timedelta(0))
+    """The total duration of the finished periods in which the step waited only for deliberate waits."""
+    unconfirmed: frozenset[str] = lasting(default=frozenset())
+    """The UIDs of the pools in which a release without replacement records left a soak time or checks pending."""
+    held_since: datetime | None = lasting(server_time=True, default=None)
+    """The time since which there has been a wait that may need an operator (guards.core.rollout.tracking.attention)."""
+    stable_at: datetime | None = passing(default=None)
+    """The time at which the awaited `stableFor` period was first due to end, on the API server's clock."""
+    passed: Mapping[str, tuple[datetime, datetime]] = lasting(moves=True, server_time=True, default_factory=dict)
+    """The start and end of the latest period of consecutive passes, for each check with `skipForRepair`."""
+    suspensions: int = lasting(default=0)
+    suspended_until: datetime | None = lasting(server_time=True, default=None)
+    """The time at which a suspended run's next pod is due. None if the run is not suspended."""
+    suspended_approval: str = lasting(default="")
+    """The id of the approval node during which Argo's Suspend was set (guards.core.rollout.standby)."""
+    never_ready: Mapping[str, datetime] = passing(default_factory=dict)
+    """The time of the latest poll that confirmed each successor as never Ready (guards.core.gate.tracking)."""
+    control_plane_size: int = lasting(default=0)
+    """The largest number of machines seen in a control plane of an unsupported kind."""
+    workflow: WorkflowState = passing(default=WorkflowState())
+    replacing_since: Mapping[str, datetime] = lasting(server_time=True, default_factory=dict)
+    """The departure time of the machine whose replacement is in progress, by pool UID."""
+    replacement_times: Mapping[str, tuple[timedelta, ...]] = lasting(default_factory=dict)
+    """The durations of each pool's latest replacements, keyed by `Kind name`. The next run inherits them."""
+    observes: bool = passing(default=False)
+    """Whether the reader is a CLI command, which shows the run's stored `waits` instead of evaluating them."""
+
+    # rounds (guards.core.rollout.agenda)
+    rounds: tuple[Round, ...] = lasting(server_time=True, default=())
+    rounds_ended: bool = lasting(default=False)
+    """Whether the step is about to exit and will announce no further round."""
+
+    # notifications and counters
+    replaced: int = lasting(moves=True, default=0)
+    """The number of replacements that became Ready during this run (guards.core.rollout.tracking.replacements)."""
+    updated_machines: int = lasting(moves=True, default=0)
+    """The number of machines that were Ready again after an in-place update in this run."""
+    sizes: Mapping[str, int] = lasting(default_factory=dict)
+    """The replicas of each pool at the first poll, by pool UID."""
+    arriving: frozenset[str] = lasting(default=frozenset())
+    """UIDs of the machines that were still starting at the first poll."""
+    most_down: int = lasting(moves=True, default=0)
+    """The largest number of machines of one budget that were not Ready at the same poll."""
+    workers_violation: str = lasting(default="")
+    """The first budget violation of the workers in a control-plane run. That run fails when it is finished."""
+    told: Mapping[str, bool] = lasting(default_factory=dict)
+    """The delivery status of each notification by ID: True if acknowledged, False if sent without confirmation."""
+
+    # streaks of consecutive polls
+    looked_at: datetime | None = passing(default=None)
+    steady: Streak | None = passing(default=None)
+    """The consecutive polls without a gap. The API servers must have been reachable for a while before remediation."""
+    sustained: Mapping[tuple[str, str], Streak] = passing(default_factory=dict)
+    """The streak of each sustained condition, by name and budget or scope (guards.core.rollout.tracking.debounce)."""
+
+
+def acted(memory: RunState, scope: Scope, now: datetime, what: str) -> RunState:
+    """Record a remediation action as progress, so that it gets as much time to take effect as any other milestone."""
+    return replace(memory, progress={**memory.progress, scope: Progress(now, what)}, attempts={})
+
+
+def longer(streak: Streak | None, now: datetime) -> Streak:
+    """Return the streak extended by one poll, or a new streak if there is none."""
+    return Streak(now, 1) if streak is None else replace(streak, looks=streak.looks + 1)

@@ -1,0 +1,285 @@
+"""The Lease lock: a Lease in the Cluster's namespace that one Workflow holds at a time, with state in its annotations.
+
+The Argo mutex provides the visible queue, but it exists only in a controller's memory and does not stop a zombie pod.
+Every write here is a compare-and-swap on the resourceVersion, so only the sole holder can record a remediation action.
+"""
+
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+
+from guards.core.lease_state import LastRun, LeaseState
+from guards.exits import Exit
+from guards.kube.access import LEASE, WORKFLOW
+from guards.kube.errors import Conflict, Forbidden, Malformed, NotFound
+from guards.kube.fields import instant, mapping, text, whole
+from guards.kube.lease.annotations import OUTCOME, annotations, lease_state_of
+from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.parameters import Parameters
+from guards.shared.naming import lease_name
+
+DURATION = timedelta(seconds=60)
+RENEW_EVERY = timedelta(seconds=15)
+FINISHED = ("Succeeded", "Failed", "Error")
+
+
+class Lost(Exception):
+    """Raised when the run has lost the Lease, or may have. It must take no further action."""
+
+
+class Unreadable(Exception):
+    """Raised when the Lease contains data that no run wrote, so that the earlier actions are unknown."""
+
+    exit = Exit.REFUSED
+
+
+@dataclass(frozen=True, slots=True)
+class Holder:
+    """The Workflow that holds the Lease.
+
+    Its namespace, which contains the WorkflowTemplate, identifies the installation.
+    """
+
+    namespace: str
+    workflow: str
+    uid: str
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.workflow}/{self.uid}"
+
+    @classmethod
+    def parse(cls, identity: str) -> "Holder | None":
+        """Parse a holderIdentity, or return None if it is not in the `namespace/workflow/uid` format."""
+        parts = identity.split("/")
+        return cls(*parts) if len(parts) == 3 and all(parts) else None
+
+
+class LeaseLock:
+    """This run's lock on the Cluster's Lease. Raises guards.kube.errors, or Lost, after which `lost` stays set."""
+
+    def __init__(self, cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
+        self._cluster, self._clock = cluster, clock
+        self._namespace, self._name = parameters.cluster_namespace, lease_name(parameters.cluster_name)
+        self.me = Holder(parameters.workflow_namespace, parameters.workflow_name, parameters.workflow_uid)
+        self.lost: str | None = None
+        """The reason why this run lost the Lease, or None if it has not."""
+        self._lease: Object | None = None
+        """The stored Lease object, while this run holds it."""
+        self._ledger = LeaseState()
+        self._renewed_at: datetime | None = None
+        self._still: tuple[str, datetime] = ("", datetime.min)
+        """The resourceVersion of a Lease held by another run, and the time since which it has been unchanged."""
+
+    @property
+    def held(self) -> bool:
+        return self._lease is not None and not self.lost
+
+    @property
+    def ledger(self) -> LeaseState:
+        """Return the state in the Lease, as last read or written."""
+        return self._ledger
+
+    @property
+    def renewed_at(self) -> datetime | None:
+        """Return the Lease's last renewal time from before this process took it over, or None."""
+        return self._renewed_at
+
+    def acquire(self, *, first_pod: bool) -> str | None:
+        """Try to acquire the Lease. Return None on success, otherwise the reason for the failure.
+
+        `first_pod` means that no earlier pod of this run existed. A Lease that this run never held is waited for. One
+        that it held and that is now deleted or held by another run is lost: the actions in between are unknown, and an
+        empty Lease would reset the remediation budget.
+        """
+        if self.held or self.lost:
+            return self.lost
+        lease = self._read()
+        try:
+            if lease is None and first_pod:
+                self._adopt(self._cluster.create(LEASE, self._namespace, self._new()))
+                return None
+            if lease is None or not (first_pod or _says_anything(lease)):
+                return self._lose("was deleted, along with the remediation history")
+            return self._take_up(lease)
+        except Conflict:
+            return f"Lease {self._name} has just been taken or changed by another run"
+
+    def _take_up(self, lease: Object) -> str | None:
+        holder = text(lease, "spec", "holderIdentity")
+        if holder == str(self.me):
+            self._renewed_at = instant(lease, "spec", "renewTime")
+            self._adopt(lease)
+            return None
+        if self._was_ours(lease_state_of(lease)):
+            return self._lose(f"is no longer held by this run (holder: {holder or 'none'})")
+        reason = self._standing(lease, holder) if holder else None
+        if not reason:
+            self._adopt(self._cluster.update(LEASE, self._namespace, self._taken(lease)))
+        return reason
+
+    def _was_ours(self, ledger: LeaseState) -> bool:
+        """Return whether any pod of this run has written this Lease state."""
+        runs = {ledger.progress_run, *(act.run for act in ledger.acts)}
+        return self.me.uid in runs | ({ledger.outcome.run} if ledger.outcome else set())
+
+    def _lose(self, how: str) -> str:
+        self.lost = f"Lease {self._name} {how}"
+        return self.lost
+
+    def write(self, ledger: LeaseState) -> None:
+        """Renew the Lease and store `ledger` in it.
+
+        Raise Conflict if another process of this run wrote meanwhile. The `ledger` property then returns that process's
+        state.
+        """
+        if self._lease is None or self.lost:
+            raise Lost(self.lost or f"Lease {self._name} is not held")
+        body = self._stamped(self._lease)
+        if ledger.progress and (due := ledger.progress.suspended_until):
+            # The alerts take an old renewTime for an unattended rollout, and a suspended run has no pod to renew it.
+            body["spec"]["renewTime"] = f"{due.astimezone(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+        for key, value in annotations(ledger).items():
+            _set(body, key, value)
+        try:
+            self._lease = self._cluster.update(LEASE, self._namespace, body)
+        except (Conflict, NotFound):
+            self._look_again()
+            raise Conflict(f"Lease {self._name} was modified concurrently") from None
+        self._ledger = ledger
+
+    def confirm(self) -> bool:
+        """Reread the Lease and return whether it is unchanged. Raise Lost if this run no longer holds it."""
+        before = text(self._lease or {}, "metadata", "resourceVersion")
+        self._look_again()
+        return bool(before) and text(self._lease or {}, "metadata", "resourceVersion") == before
+
+    def is_ours(self) -> bool:
+        """Read the Lease and return whether this run is its holder."""
+        return text(self._read() or {}, "spec", "holderIdentity") == str(self.me)
+
+    def release(self, outcome: LastRun | None = None) -> None:
+        """Release the Lease at the end of the run, so that the next run need not wait.
+
+        Do nothing if this run is not the holder. `outcome` is stored if the run's steps could not record their own
+        result.
+        """
+        lease = self._read()
+        if lease is None or text(lease, "spec", "holderIdentity") != str(self.me):
+            return
+        body = self._stamped(lease)
+        body["spec"]["holderIdentity"] = ""
+        known = lease_state_of(lease).outcome
+        if outcome is not None and known is not None and known.run == self.me.uid and known.exit is None:
+            last_run = replace(outcome, generations=known.generations, earlier=known.earlier)
+            _set(body, OUTCOME, annotations(LeaseState(outcome=last_run))[OUTCOME])
+        self._cluster.update(LEASE, self._namespace, body)
+
+    def peek(self) -> tuple[LeaseState, str | None]:
+        """Return the Lease state and, if another run must end first, the reason, without writing. Raises Unreadable."""
+        lease = self._read()
+        if lease is None:
+            return LeaseState(), None
+        holder = text(lease, "spec", "holderIdentity")
+        foreign = holder and holder != str(self.me)
+        try:
+            return lease_state_of(lease), self._alive(holder) if foreign else None
+        except Malformed as error:
+            raise Unreadable(str(error)) from error
+
+    # -- the current holder
+
+    def _standing(self, lease: Object, holder: str) -> str | None:
+        """Return why another holder's Lease may not be taken over, or None if it may."""
+        reason = self._alive(holder)
+        if reason:
+            return reason
+        version, now = text(lease, "metadata", "resourceVersion"), self._clock.now()
+        if self._still[0] != version:
+            self._still = version, now
+        left = self._still[1] + DURATION - now
+        if left > timedelta(0):
+            return f"Workflow {holder} has ended and left its Lease; it is taken over in {left.seconds}s"
+        return None
+
+    def _alive(self, holder: str) -> str | None:
+        who = Holder.parse(holder)
+        if who is None:
+            return f"Lease {self._name} is held by {holder!r}, which is not a Workflow: it is never taken over"
+        try:
+            workflow = self._cluster.get(WORKFLOW, who.namespace, who.workflow)
+        except NotFound:
+            return None
+        except Forbidden:
+            return (
+                f"Lease {self._name} is held by Workflow {holder} of another installation, whose state cannot be read: "
+                f"it is never taken over; when it has ended: kubectl -n {self._namespace} patch lease {self._name} "
+                """--type merge -p '{"spec":{"holderIdentity":""}}'"""
+            )
+        if text(workflow, "metadata", "uid") != who.uid or text(workflow, "status", "phase") in FINISHED:
+            return None
+        return f"Lease {self._name} is held by Workflow {who.namespace}/{who.workflow}, which is running"
+
+    # -- the Lease object
+
+    def _read(self) -> Object | None:
+        try:
+            return self._cluster.get(LEASE, self._namespace, self._name)
+        except NotFound:
+            return None
+
+    def _adopt(self, lease: Object) -> None:
+        self._lease, self._ledger = lease, lease_state_of(lease)
+
+    def _look_again(self) -> None:
+        """Reread the Lease after a conflict or before an action. Raise Lost if this run no longer holds it."""
+        lease = self._read()
+        holder = text(lease or {}, "spec", "holderIdentity")
+        if lease is None or holder != str(self.me):
+            how = "deleted" if lease is None else f"taken by {holder}" if holder else "released externally"
+            raise Lost(self._lose(f"was {how}"))
+        try:
+            self._adopt(lease)
+        except Malformed as error:
+            self.lost = str(error)
+            raise Lost(self.lost) from error
+
+    def _new(self) -> Object:
+        body: Object = {
+            "apiVersion": f"{LEASE.group}/{LEASE.versions[0]}",
+            "kind": LEASE.name,
+            "metadata": {"name": self._name, "namespace": self._namespace},
+            "spec": {"leaseTransitions": 0, "acquireTime": self._now()},
+        }
+        return self._stamped(body)
+
+    def _taken(self, lease: Object) -> Object:
+        lease_state_of(lease)  # raises Malformed: never take over an unreadable Lease
+        body = self._stamped(lease)
+        body["spec"]["acquireTime"] = self._now()
+        body["spec"]["leaseTransitions"] = (whole(lease, "spec", "leaseTransitions") or 0) + 1
+        return body
+
+    def _stamped(self, lease: Object) -> Object:
+        spec = {
+            **mapping(lease, "spec"),  # absent if another client created the Lease
+            "holderIdentity": str(self.me),
+            "leaseDurationSeconds": int(DURATION.total_seconds()),
+            "renewTime": self._now(),
+        }
+        return {**lease, "metadata": dict(lease["metadata"]), "spec": spec}
+
+    def _now(self) -> str:
+        return self._clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+
+
+def _says_anything(lease: Object) -> bool:
+    """Return whether the Lease has a holder or stored state.
+
+    Every run leaves one, so a Lease with neither was recreated.
+    """
+    return bool(text(lease, "spec", "holderIdentity")) or lease_state_of(lease) != LeaseState()
+
+
+def _set(body: Object, key: str, value: str | None) -> None:
+    kept = dict(body["metadata"].get("annotations") or {})
+    kept.pop(key, None)
+    body["metadata"]["annotations"] = kept | ({} if value is None else {key: value})

@@ -1,0 +1,76 @@
+"""The `events` output of an attempt: a JSON array of bounded size, one event per line."""
+
+import json
+from dataclasses import fields, replace
+from datetime import UTC, datetime
+from typing import Any
+
+from guards.core.history import (
+    Dropped,
+    Ended,
+    Event,
+    MachineChanged,
+    PermitChanged,
+    ReplacementChanged,
+    Reported,
+    Waiting,
+)
+from guards.output.timeline import Excerpt
+from guards.shared.text import all_or_none, cut, printable
+
+OUTPUT = "events"
+FINAL, RETRIED = 72 * 1024, 12 * 1024
+"""The size limits in bytes for a final and a retried attempt, excluding the `end` event.
+
+A step has one final attempt, but Argo also keeps up to 50 retried ones.
+"""
+
+SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 2}
+"""Each event type's share of the size limit, so that a flood of one type cannot displace the others."""
+TEXT_LIMITS = {Waiting.type: 200, Reported.type: 800, Ended.type: 8_192}
+COMMANDS_LIMIT = 32 * 1024
+_RESERVED = 512
+"""The bytes reserved for the JSON brackets and the `start` and `dropped` events."""
+
+_Entry = tuple[int, Event]
+
+
+class EventLog:
+    """A size-limited event log that keeps the first and the last events of each type."""
+
+    def __init__(self, limit: int = FINAL) -> None:
+        half_a_share = (limit - _RESERVED) // (2 * sum(SHARES.values()))
+        self._kept = {name: Excerpt[_Entry](half_a_share * share) for name, share in SHARES.items()}
+        self._always: dict[str, _Entry] = {}
+        self._count = 0
+
+    def add(self, event: Event) -> None:
+        self._count += 1
+        if event.type in self._kept:
+            self._kept[event.type].keep((self._count, event), len(encode(event).encode()) + 2)
+        else:
+            self._always[event.type] = self._count, event
+
+    def text(self) -> str:
+        entries = list(self._always.values())
+        for name, excerpt in self._kept.items():
+            entries += excerpt.items()
+            if excerpt.first_left_out is not None:
+                number, event = excerpt.first_left_out
+                entries.append((number, Dropped(event.at, name, excerpt.left_out)))
+        return "[" + ",\n".join(encode(event) for _, event in sorted(entries, key=lambda entry: entry[0])) + "]"
+
+
+def encode(event: Event) -> str:
+    """Return the event as one JSON object, omitting the fields that have their default value."""
+    if isinstance(event, Ended):
+        event = replace(event, commands=all_or_none(event.commands, COMMANDS_LIMIT))
+    values = {each.name: value for each in fields(event) if (value := getattr(event, each.name)) != each.default}
+    plain = {name: _plain(value, TEXT_LIMITS.get(event.type, 253)) for name, value in values.items()}
+    return json.dumps({"type": event.type, **plain}, ensure_ascii=False, separators=(",", ":"))
+
+
+def _plain(value: Any, limit: int) -> Any:
+    if isinstance(value, datetime):
+        return f"{value.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    return cut(printable(value, limit), limit) if isinstance(value, str) else value

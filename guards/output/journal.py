@@ -1,0 +1,201 @@
+"""A step's output: log lines on stdout, the status message in the termination log, and Argo's outputs and progress.
+
+An output failure never changes the result: the write is skipped, and the exit code still reports the result.
+"""
+
+import math
+import os
+import re
+import sys
+import threading
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from datetime import datetime
+from pathlib import Path
+from typing import TextIO
+
+from guards.core.history import Ended, Event, Reported
+from guards.core.verdict import RULE, Finding, Result
+from guards.exits import RETRIED
+from guards.output import event_log
+from guards.output.timeline import OF_A_RETRIED_ATTEMPT, OF_A_RUN, Timeline
+from guards.shared import suspension
+from guards.shared.stages import display_name
+from guards.shared.text import printable
+
+TERMINATION_LOG = Path("/dev/termination-log")
+OUTPUTS = Path("/tmp/outputs")  # noqa: S108 - Argo reads output parameters from here; the pod has its own /tmp
+LINE_LIMIT = 2_000
+TERMINATION_LIMIT = 4_096
+"""The size in bytes at which Kubernetes truncates a termination message."""
+OUTPUT_LIMIT = 8_192
+
+
+class Journal:
+    """Writes a step's log and outputs, printing each change once. With `outputs` None (a terminal), it writes no files.
+
+    Both the worker thread and the signal-handling thread may write. The first final result wins.
+    """
+
+    def __init__(
+        self,
+        out: TextIO | None = None,
+        *,
+        outputs: Path | None = None,
+        termination_log: Path | None = None,
+        progress_file: Path | None = None,
+    ) -> None:
+        self._out = out or sys.stdout
+        self._outputs = outputs
+        self._termination_log = termination_log
+        self._progress_file = progress_file
+        self._last: tuple[str | Finding, ...] = ()
+        # Argo keeps the outputs of up to 50 retried attempts per step, so those get the second, smaller one of each.
+        self._timelines: tuple[Timeline, ...] = Timeline(), Timeline(OF_A_RETRIED_ATTEMPT)
+        self._events = event_log.EventLog(), event_log.EventLog(event_log.RETRIED)
+        self._replaced: int | None = None
+        self._updated: int | None = None
+        self._result: Result | None = None
+        self._release: str | None = None
+        self._lock = threading.Lock()
+
+    @classmethod
+    def of_pod(cls, environment: Mapping[str, str]) -> "Journal":
+        """Return a Journal that writes all the files that Argo and Kubernetes read from a pod."""
+        progress = environment.get("ARGO_PROGRESS_FILE")
+        log = TERMINATION_LOG if os.access(TERMINATION_LOG, os.W_OK) else None
+        return cls(outputs=OUTPUTS, termination_log=log, progress_file=Path(progress) if progress else None)
+
+    def say(self, now: datetime, *lines: str | Finding) -> None:
+        """Log this poll's lines, skipping those that the previous poll also had."""
+        for line in lines:
+            if line not in self._last:
+                self.line(now, line)
+        self._last = lines
+
+    def record(self, events: Iterable[Event], replaced: int, updated: int = 0) -> None:
+        """Add the events of one poll to the `events` output, and note the run's counters for the `end` event."""
+        with self._lock:
+            self._replaced, self._updated = replaced, updated or None
+            for event in events:
+                self._keep(event)
+
+    def progress(self, done: int, total: int) -> None:
+        """Write the progress as `N/M` for the Argo UI. Skip it if M is 0, which Argo does not accept."""
+        if self._progress_file is not None and total:
+            _write(self._progress_file, f"{done}/{total}\n")
+
+    def count(self, figures: Mapping[str, int]) -> None:
+        """Write numeric output parameters for Argo's metrics and conditions."""
+        self.outputs({name: str(value) for name, value in figures.items()})
+
+    def outputs(self, values: Mapping[str, str]) -> None:
+        """Write output parameters."""
+        if self._outputs is not None:
+            with suppress(OSError):
+                self._outputs.mkdir(parents=True, exist_ok=True)
+            for name, value in values.items():
+                _write(self._outputs / name, value)
+
+    def release(self, approval: str) -> None:
+        """Set the ID of the approval node to release when the `wait` step ends. Empty for none."""
+        self._release = approval
+
+    @property
+    def released(self) -> str:
+        """Return the value of the `released` output.
+
+        Empty if Argo retries this attempt, so that the approval stays open.
+        """
+        return (self._release or "") if self._result and self._result.exit not in RETRIED else ""
+
+    def end(self, now: datetime, result: Result) -> Result:
+        """Write the step's final result to the log and all outputs, and return it.
+
+        If one was already written, return that.
+        """
+        with self._lock:
+            if self._result is None:
+                self._result = result
+                mark = "ok" if result.exit == 0 else f"exit {int(result.exit)}"
+                line = self._note(now, f"{mark}: {result.text}")
+                rule = RULE.search(result.reason.rstrip("."))
+                counters = self._replaced, self._updated
+                event = Ended(now, int(result.exit), result.reason, result.commands, rule[1] if rule else "", *counters)
+                self._keep(event)
+                self._write_files(result)
+                self._emit(now, line, event)
+            return self._result
+
+    def line(self, now: datetime, text: str | Finding, event: Event | None = None) -> None:
+        """Log one line and record its event, unless the step has ended. A Finding is an event by default."""
+        if isinstance(text, Finding):
+            event = event or Reported(now, text.rule, text.text, text.subject)
+            text = f"  {text}"
+        with self._lock:
+            if self._result is None:
+                if event is not None:
+                    self._keep(event)
+                self._emit(now, self._note(now, text), event)
+
+    def recall(self, lines: Iterable[str]) -> None:
+        """Replace the timeline with the log lines of the run's steps, to which `report` adds its own status message."""
+        timeline = Timeline(OF_A_RUN)
+        for line in lines:
+            timeline.add(printable(line, LINE_LIMIT))
+        with self._lock:
+            self._timelines = (timeline,)
+
+    def _note(self, now: datetime, text: str) -> str:
+        """Add a line to the timelines and return it sanitized.
+
+        This precedes printing, which can block on an unread pipe.
+        """
+        line = printable(text, LINE_LIMIT)
+        for timeline in self._timelines:
+            timeline.add(f"{now:%m-%d %H:%M:%S} {line}")  # with the day: a wait may last for days
+        return line
+
+    def _keep(self, event: Event) -> None:
+        if self._outputs is not None:
+            for log in self._events:
+                log.add(event)
+
+    def _emit(self, now: datetime, line: str, event: Event | None) -> None:
+        """Print a log line. A rehearsal overrides this to keep each line with its event."""
+        self._print(now, line)
+
+    def _print(self, now: datetime, line: str) -> None:
+        with suppress(OSError, ValueError):
+            print(f"{now:%H:%M:%S} {line}", file=self._out, flush=True)
+
+    def _write_files(self, result: Result) -> None:
+        if self._termination_log is not None:
+            _write(self._termination_log, result.text_within(TERMINATION_LIMIT))
+        if self._outputs is not None:
+            with suppress(OSError):
+                self._outputs.mkdir(parents=True)  # it may already exist
+            _write(self._outputs / "decision", str(result.decision or ""))
+            _write(self._outputs / "summary", result.text_within(OUTPUT_LIMIT))
+            for name, value in _suspension(result).items():
+                _write(self._outputs / name, value)
+            if waited := self._release is not None:
+                _write(self._outputs / suspension.RELEASED, self.released)
+            size = -1 if result.exit in RETRIED or result.suspension or waited else 0
+            _write(self._outputs / "timeline", self._timelines[size].text())
+            _write(self._outputs / event_log.OUTPUT, self._events[size].text())
+
+
+def _suspension(result: Result) -> dict[str, str]:
+    """Return the output parameters for a suspension, with template tags defused because Argo substitutes them."""
+    if (wait := result.suspension) is None:
+        return {}
+    duration = f"{math.ceil(result.resume_in.total_seconds())}s" if result.resume_in else suspension.INDEFINITE
+    reason, key = (re.sub(r"\{(?=\{)", "{ ", text) for text in (printable(str(wait.finding), LINE_LIMIT), wait.key))
+    title = display_name(f"{wait.before or 'rollout'}-waits-for-{wait.rule}")
+    return {suspension.SUSPEND: duration, suspension.REASON: reason, suspension.KEY: key, suspension.TITLE: title}
+
+
+def _write(path: Path, content: str) -> None:
+    with suppress(OSError):
+        path.write_bytes(content.encode())

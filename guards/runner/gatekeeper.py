@@ -1,0 +1,225 @@
+"""Apply the gate's plan: revoke permits immediately, and grant them only with fresh lists, a live
+gate and the Lease.
+"""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+
+from guards.core.gate import commands
+from guards.core.gate.accounting import gate_of, outstanding, unpermitted
+from guards.core.gate.findings import summary
+from guards.core.gate.hooks import is_in_hooks
+from guards.core.gate.plan import current_sets, plan, wanted
+from guards.core.gate.preconditions import are_current
+from guards.core.gate.records import records
+from guards.core.gate.transitions import granted, narrowed, replacement_events
+from guards.core.history import PermitChanged
+from guards.core.permits import Gate, Permit
+from guards.core.poll import Poll
+from guards.core.replacements import Records
+from guards.core.rollout.rules.pause_commands import pause_commands
+from guards.core.verdict import Finding, Verdict
+from guards.core.wording import few
+from guards.exits import Exit
+from guards.kube.access import WORKFLOW
+from guards.kube.argo.rounds import display_of
+from guards.kube.argo.workflow import is_suspended, nodes_by_id, why_not_running
+from guards.kube.capi.control_planes import registry
+from guards.kube.capi.control_planes.adapter import DeleteGate
+from guards.kube.errors import Forbidden, KubeError
+from guards.kube.lease.lock import Lost
+from guards.kube.permits import is_stored, probe, read_gate, write_gate
+from guards.kube.ports import Clock, ManagementCluster
+from guards.output.journal import Journal
+from guards.parameters import Parameters
+from guards.runner.revocation import LAST_RESULT, Withheld, revoke, run_name, try_attention
+from guards.runner.session import OUTCOME_RETRY, LeaseSession
+
+FRESH = timedelta(seconds=10)
+"""The maximum age of the lists on which a new permit may be based."""
+RETRY_FIRST, RETRY_LONGEST = timedelta(seconds=1), timedelta(minutes=1)
+"""The first and the longest retry delay after a failed write or probe. The delay doubles each time."""
+
+
+@dataclass
+class Gatekeeper:
+    """Writes the RolloutPermit for one step. All state that safety depends on is in that object. Not thread-safe."""
+
+    cluster: ManagementCluster
+    clock: Clock
+    journal: Journal
+    session: LeaseSession
+    _retry_at: datetime | None = None
+    _delay: timedelta = RETRY_FIRST
+    _problem: str = ""
+    _attention: list[datetime | None] = field(default_factory=list)
+    """The attention timestamp that this pod last published. Empty if it has published none."""
+    _unpermitted: set[str] = field(default_factory=set)
+
+    def with_workflow(self, poll: Poll) -> Poll:
+        """Return the poll updated with the Workflow's Suspend state and finished hooks.
+
+        If the Workflow cannot be read, the last known state is kept.
+        """
+        known, parameters = poll.memory.workflow, poll.parameters
+        could_move = any(turn.allowed or turn.waits for turn in plan(poll)) and not self._problem
+        if not (known.suspended or could_move or is_in_hooks(poll) or outstanding(poll.snapshot)):
+            return poll
+        with suppress(KubeError):
+            workflow = self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+            now = replace(known, suspended=is_suspended(workflow), display=display_of(workflow, nodes_by_id(workflow)))
+            if now != known:
+                return replace(poll, memory=replace(poll.memory, workflow=now))
+        return poll
+
+    def after_poll(self, poll: Poll, verdict: Verdict) -> Verdict:
+        """Grant and revoke permits according to this poll, and return the verdict updated with the outcome."""
+        self._unpermitted.update(machine.name for machine in unpermitted(poll.snapshot))
+        if verdict.exit is not None:
+            return verdict
+        if lost := self.session.fence.lost:
+            text = f"{lost}, so this run can grant no permit; next: {commands.cli(poll, 'submit')}"
+            return replace(verdict, exit=Exit.REFUSED, sentence=str(Finding("fence", text)))
+        if why := self.session.why_not:
+            return _waiting(verdict, Finding("fence", f"no permit is granted: {why}"), self.session.renew_every)
+        relist = self._reconcile(poll)
+        self._publish_attention(poll.memory.held_since)
+        if relist:
+            return replace(verdict, relist=True, poll_within=timedelta(0))
+        if self._retry_at is not None:
+            return _waiting(verdict, Finding("gate", f"no permit is granted: {self._problem}"), self._delay)
+        return verdict
+
+    def keep_closed(self, poll: Poll) -> None:
+        """Store the records and the message of a waiting run. A failed write is repeated at the next poll."""
+        gate = gate_of(poll.snapshot)
+        if self.session.fence.held and not gate.missing:
+            with self._retried():
+                self._write(poll, narrowed(poll, ()) if outstanding(poll.snapshot) else gate.permits, {})
+            self._publish_attention(poll.memory.held_since)
+
+    def _reconcile(self, poll: Poll) -> bool:
+        """Reconcile the permits with at most one write. Return True if a permit only awaits fresh lists."""
+        permits, active = wanted(poll, self.session.step), set(outstanding(poll.snapshot))
+        lacking, gate = not active.issuperset(permits), gate_of(poll.snapshot)
+        sets = current_sets(poll, permits)
+        due = self._retry_at is None or poll.now >= self._retry_at
+        with self._retried():
+            if active.difference(permits):
+                self._write(poll, narrowed(poll, permits), sets)
+                return lacking
+            if not due:
+                return False
+            if (poll.snapshot.whole or self._problem) and (why := _probe(self.cluster, gate, poll.parameters)):
+                raise Withheld(f"{why}; next: {commands.DOCTOR}")
+            # The spec is fixed before the lists are read, so that no commit can slip in between them and the permit.
+            if lacking and sets != gate.current_sets:
+                self._write(poll, gate.permits, sets)
+                return True
+            if lacking and not (poll.snapshot.whole and are_current(poll)):
+                return True
+            if lacking:
+                self._require_running()
+            if not gate.missing:
+                self._write(poll, granted(poll, permits) if lacking else gate.permits, sets)
+            self._retry_at, self._delay, self._problem = None, RETRY_FIRST, ""
+        return False
+
+    def _publish_attention(self, since: datetime | None) -> None:
+        if self._attention != [since] and try_attention(self.cluster, self.session.parameters, since):
+            self._attention = [since]
+
+    @contextmanager
+    def _retried(self) -> Iterator[None]:
+        try:
+            yield
+        except Forbidden:
+            raise
+        except (KubeError, Lost, Withheld) as error:
+            self._retry_at, self._problem = self.clock.now() + self._delay, str(error)
+            self._delay = min(2 * self._delay, RETRY_LONGEST)
+
+    def _require_running(self) -> None:
+        parameters = self.session.parameters
+        workflow = self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+        if why := why_not_running(workflow, parameters, str(self.session.step)):
+            raise Withheld(why)
+
+    def _write(self, poll: Poll, permits: tuple[Permit, ...], sets: Mapping[str, str]) -> None:
+        gate = gate_of(poll.snapshot)
+        new = replace(gate, permits=permits, current_sets=sets, run=run_name(poll.parameters), message=summary(poll))
+        # A permit's record is stored in the same write. A new permit can equal a revoked one, so compare identity.
+        then = poll if permits is gate.permits else replace(poll, snapshot=replace(poll.snapshot, gate=new))
+        new = replace(new, records=records(then))
+        if is_stored(new):
+            return
+        # A Machine that was updated in place can get an equal permit again, so the time of the grant counts too.
+        before, after = ({(p, p.granted_at) for p in each if p.revoked_at is None} for each in (gate.permits, permits))
+        alone = self.session.fence.confirm()
+        if after - before and not alone:
+            raise Withheld("another process of this run has just written the Lease")
+        if after - before and self.clock.now() - poll.now > FRESH:
+            raise Withheld("the API server answers too slowly for current lists")
+        write_gate(self.cluster, new)
+        self._record_replacements(poll, new.records)
+        for permit in permits:
+            if ((entry := (permit, permit.granted_at)) in before) != (entry in after):
+                self._record(poll, permit, granted=entry in after)
+
+    def _record(self, poll: Poll, permit: Permit, *, granted: bool) -> None:
+        event = PermitChanged(poll.now, granted, permit.kind, permit.name, permit.floor)
+        self.journal.line(poll.now, event.finding, event)
+
+    def _record_replacements(self, poll: Poll, after: Records) -> None:
+        for event in replacement_events(poll, gate_of(poll.snapshot).records, after):
+            self.journal.line(poll.now, event.finding, event)
+
+    def finish(self, poll: Poll, verdict: Verdict) -> Verdict:
+        """Revoke the permits at the end of the step, and add any bypass or gate failure to its status message."""
+        bypassed = f"removed without a permit: {few(sorted(self._unpermitted))}" if self._unpermitted else ""
+        notes = [Finding("unpermitted", bypassed)] if bypassed else []
+        failed = verdict.exit is not Exit.DONE
+        if failed and (why := why_not_live(self.cluster, self.clock, poll.parameters, tries=2)):
+            notes.append(Finding("gate", why))
+        sentence = "; ".join([verdict.sentence.rstrip("."), *map(str, notes)]) if notes else verdict.sentence
+        ended = not verdict.suspension
+        message = f"{LAST_RESULT}{sentence}" if ended else sentence
+        not_revoked = revoke(self.cluster, self.clock, poll.parameters, message, poll)
+        if self.session.fence.held and not not_revoked:
+            self._record_replacements(poll, records(poll))
+            self._publish_attention(None if ended else poll.memory.held_since)
+            for permit in outstanding(poll.snapshot):
+                self._record(poll, permit, granted=False)
+        sentence += not_revoked
+        if notes and failed:
+            verdict = replace(verdict, commands=pause_commands(replace(poll.snapshot, gate=None)))
+        return replace(verdict, sentence=sentence)
+
+
+def _waiting(verdict: Verdict, finding: Finding, at_most: timedelta) -> Verdict:
+    return replace(verdict, findings=(*verdict.findings, finding), poll_within=min(verdict.poll_within, at_most))
+
+
+def _probe(cluster: ManagementCluster, gate: Gate, parameters: Parameters) -> str | None:
+    adapter = registry.of_provider(parameters.control_plane_provider)
+    return probe(cluster, gate, deletes=adapter is not None and isinstance(adapter.gate, DeleteGate))
+
+
+def why_not_live(cluster: ManagementCluster, clock: Clock, parameters: Parameters, tries: int) -> str | None:
+    """Probe the gate up to `tries` times, and return the last failure or None if the gate is live.
+
+    Retries are needed because the API server loads a new policy with a delay.
+    """
+    why = None
+    for attempt in range(tries):
+        if attempt:
+            clock.wait(OUTCOME_RETRY)
+        try:
+            why = _probe(cluster, read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name), parameters)
+        except KubeError as error:
+            why = f"the gate could not be probed ({error})"
+        if why is None:
+            break
+    return why

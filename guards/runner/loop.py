@@ -1,0 +1,199 @@
+"""The main loop of a step: poll, decide, log and wait until a verdict ends the step."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, TypeVar
+
+from guards.core.model import Snapshot
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.rollout.agenda import needs_current_preconditions, with_rounds, without_rounds
+from guards.core.rollout.decide import decide
+from guards.core.rollout.messages import log_lines
+from guards.core.rollout.messages.machine_events import Observed, changes, observe
+from guards.core.rollout.messages.notifications import waiting
+from guards.core.rollout.rules.waiting import with_waits
+from guards.core.verdict import Result, Verdict
+from guards.exits import Exit
+from guards.kube.access import Kind
+from guards.kube.capi.events import announce_wait
+from guards.kube.capi.observe import Observer
+from guards.kube.errors import KubeError, Malformed, Unreachable
+from guards.kube.ports import Clock
+from guards.output.journal import Journal
+from guards.probes.prober import Prober
+from guards.runner.gatekeeper import Gatekeeper
+from guards.runner.notifier import Notifier
+from guards.runner.session import LeaseSession, Session
+from guards.shared.durations import format_duration
+
+if TYPE_CHECKING:
+    from guards.runner.remediator import Remediator
+
+OUTAGE_LIMIT = timedelta(minutes=15)
+"""Longest tolerated outage of the management API, which is itself upgraded in a self-managed cluster."""
+RETRY_AFTER = timedelta(seconds=5)
+SHORTEST_WAIT = timedelta(milliseconds=1)
+
+T = TypeVar("T")
+
+
+@dataclass
+class Poller:
+    """A poller that retries through management API outages, and raises OutageTooLong after OUTAGE_LIMIT."""
+
+    observer: Observer
+    clock: Clock
+    journal: Journal
+    prober: Prober | None = None
+    _changed: frozenset[Kind] = field(default_factory=frozenset)
+    _unreachable_since: datetime | None = None
+    _errors: set[Exit] = field(default_factory=set)
+    """Exit codes of the errors seen during the current outage."""
+
+    def poll(self, *, whole: bool = False) -> Snapshot:
+        """Return the next snapshot, retrying through outages. With `whole`, relist every kind."""
+        snapshot = self.reachable(self.relist if whole else lambda: self._probed(self.observer.poll(self._changed)))
+        self._changed = frozenset()
+        return snapshot
+
+    def reachable(self, ask: Callable[[], T]) -> T:
+        """Return the result of the read-only call `ask`, retrying through outages."""
+        while True:
+            try:
+                answer = ask()
+            except (Unreachable, Malformed) as error:
+                self._could_not(error)
+                self._rest(self.observer.pace.owed())
+                self._changed |= self.clock.wait(RETRY_AFTER.total_seconds())
+            else:
+                self._unreachable_since = None
+                self._errors.clear()
+                return answer
+
+    def wait(self, period: timedelta) -> bool:
+        """Sleep for `period`, or return True early once a watched object changes and the rate limit allows a poll."""
+        self.reachable(self.observer.watch)
+        seconds = period.total_seconds()
+        still = min(self.observer.pace.owed(), seconds)
+        self._rest(still)
+        if still == seconds:
+            return False
+        self._changed = self._changed or self.clock.wait(seconds - still)
+        return bool(self._changed)
+
+    def _rest(self, seconds: float) -> None:
+        """Sleep for the full time, and record which kinds change meanwhile for the next poll."""
+        until = self.clock.now() + timedelta(seconds=seconds)
+        while (left := until - self.clock.now()) >= SHORTEST_WAIT:
+            self._changed |= self.clock.wait(left.total_seconds())
+
+    def relist(self) -> Snapshot:
+        """Relist all kinds and return the snapshot. Raises KubeError without retrying."""
+        return self._probed(self.observer.poll(self.observer.kinds), fresh=True)
+
+    def _probed(self, snapshot: Snapshot, *, fresh: bool = False) -> Snapshot:
+        return self.prober.with_results(snapshot, fresh=fresh) if self.prober else snapshot
+
+    def _could_not(self, error: KubeError) -> None:
+        now = self.clock.now()
+        self._unreachable_since = self._unreachable_since or now
+        self._errors.add(error.exit)
+        self.journal.say(now, f"poll failed: {error}; retrying for up to {format_duration(OUTAGE_LIMIT)}")
+        if now - self._unreachable_since >= OUTAGE_LIMIT:
+            end = error.exit if self._errors == {error.exit} else Exit.UNREACHABLE
+            raise OutageTooLong(f"no successful poll for {format_duration(OUTAGE_LIMIT)}: {error}", end) from error
+
+
+class OutageTooLong(KubeError):
+    """The management API could not be read for OUTAGE_LIMIT.
+
+    Retrying the step helps if the API was unreachable, but not if an object was malformed throughout.
+    """
+
+    def __init__(self, text: str, exit: Exit) -> None:
+        super().__init__(text)
+        self.exit = exit
+
+
+def supervise(
+    poller: Poller,
+    first: Snapshot,
+    session: Session,
+    remediator: "Remediator | None" = None,
+    notifier: Notifier | None = None,
+) -> Result:
+    """Monitor the session's scope until its rollout completes or a guard ends the step.
+
+    `first` is the step's initial snapshot.
+    """
+    memory, snapshot, scope = session.begin(first), first, session.step
+    announced: set[str] = set()
+    recorded: dict[str, Observed] | None = None
+    gatekeeper = None
+    if isinstance(session, LeaseSession) and session.parameters.enforce:
+        gatekeeper = Gatekeeper(poller.observer.cluster, poller.clock, poller.journal, session)
+    while True:
+        poll = advance(memory, snapshot, poller.observer.parameters)
+        if poll.memory.progress != memory.progress:
+            poller.observer.pace.forgive()
+        if gatekeeper is not None:
+            poll = gatekeeper.with_workflow(poll)
+            if poller.prober and needs_current_preconditions(poll, scope):
+                memory, snapshot = poll.memory, poller.poll(whole=True)
+                continue
+            poll = with_rounds(poll, scope)
+        poll = with_waits(poll, scope)
+        before, recorded = recorded, observe(poll)
+        poller.journal.record(changes(poll.now, before, recorded), poll.memory.replaced, poll.memory.updated_machines)
+        verdict = decide(poll, scope)
+        if gatekeeper is not None:
+            verdict = gatekeeper.after_poll(poll, verdict)
+        if remediator is not None:
+            poll, verdict = remediator.after_poll(poll, verdict)
+        if gatekeeper is not None and verdict.exit is not None:
+            verdict = gatekeeper.finish(poll, verdict)
+        ending = without_rounds(poll, verdict.sentence) if verdict.exit is not None else None
+        session.renew_and_store(ending or poll)  # persist this poll's state before acting on its verdict
+        poller.journal.say(poll.now, *log_lines.lines(verdict))
+        poller.journal.progress(*log_lines.progress(poll))
+        if ending is not None:
+            return end_step(verdict, session, ending, notifier)
+        for message in (each for each in waiting(poll, verdict, scope) if each.id not in announced):
+            announce_wait(poller.observer.cluster, poller.clock, poll, message)
+            announced.add(message.id)
+        if notifier is not None:
+            poll = notifier.after_poll(poll, verdict)
+        rest(poller, session, poll, verdict.poll_within)
+        memory, snapshot = poll.memory, poller.poll(whole=verdict.relist)
+
+
+def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier | None) -> Result:
+    """Store the verdict that ends a step, notify, and return its result."""
+    sentence = verdict.sentence + session.summary_of_acts()
+    result = Result(Exit(verdict.exit or Exit.DONE), sentence, seen_at=poll.now, commands=verdict.commands)
+    if wait := verdict.suspension:
+        poll = notifier.before_suspension(poll, verdict) if notifier else poll
+        session.suspend(poll, wait)
+        left = wait.until - poll.snapshot.server_time if wait.until else None
+        return replace(result, suspension=wait, resume_in=left)
+    result = replace(result, sentence=sentence + session.finish(poll, result))
+    if notifier is not None:
+        notifier.end(poll, result)
+    return result
+
+
+def rest(poller: Poller, session: Session, poll: Poll, period: timedelta, changed: Callable[[], bool] = bool) -> None:
+    """Wait for `period` or the next change while renewing the Lease.
+
+    Return early if `changed()` is true after a renewal.
+    """
+    while period > timedelta(0):
+        part = min(period, session.renew_every)
+        if poller.wait(part):
+            return
+        period -= part
+        session.renew_and_store(poll)
+        if period and changed():
+            return

@@ -1,0 +1,185 @@
+"""Send notifications at least once, and mark those that may be duplicates.
+
+A message is recorded before it is sent, and again once its receiver returns 2xx. An unresponsive receiver costs a few
+seconds per minute and has no other effect. Its URL is a secret, so errors are never logged in full. Alertmanager keeps
+alerts only in memory, so accepted alerts are resent to it.
+"""
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from guards.core.checkpoint import lasting_part
+from guards.core.lease_state import LeaseState, has_ended
+from guards.core.poll import Poll
+from guards.core.rollout.messages.notifications import Message, last_message, news
+from guards.core.verdict import Result, Verdict
+from guards.exits import Exit
+from guards.kube.api.endpoint import Endpoint
+from guards.kube.api.proxies import is_supported
+from guards.kube.api.transport import Limits, Transport
+from guards.kube.errors import KubeError
+from guards.kube.ports import Clock
+from guards.output.journal import Journal
+from guards.parameters import Notify, Parameters
+from guards.runner.receivers import request
+from guards.runner.session import LeaseSession
+
+LONGEST = 5.0
+"""The timeout in seconds for sending one message."""
+AGAIN_AFTER = timedelta(minutes=1)
+"""The delay after a failed delivery before any message is sent again."""
+DELIVERY_TIMEOUT = timedelta(minutes=1)
+"""The time for which a run's final message is retried."""
+AT_THE_END = 10.0
+"""The seconds between two attempts to send a run's final message."""
+
+
+@dataclass(frozen=True)
+class Receiver:
+    """A notification receiver, whose URL is in a mounted Secret that may change or be missing."""
+
+    form: Notify
+    secret: str
+    """The Secret's `namespace/name`, for error messages."""
+    folder: Path
+    """The folder with the Secret's keys as files: `url`, and optionally `key` for signing and `proxy`."""
+
+    def send(self, message: Message) -> str | None:
+        """Send the message. Return None if its delivery is confirmed, otherwise the reason why not."""
+        try:
+            url, key, proxy = self._read("url"), self._read("key"), self._read("proxy")
+            if not url:
+                return f"Secret {self.secret} has no key url"
+            if proxy and not is_supported(proxy):
+                return f"key proxy of Secret {self.secret} is not a URL like http://HOST:PORT"
+            return self._post(url, key, proxy, message)
+        except (OSError, ValueError) as error:  # some of these errors quote the URL
+            return f"Secret {self.secret} holds no URL, or an invalid key ({type(error).__name__})"
+
+    def _post(self, url: str, key: str, proxy: str, message: Message) -> str | None:
+        asked = request(self.form, url, key, message)
+        endpoint = Endpoint(asked.url, proxy=proxy or None)
+        transport = Transport(endpoint, Limits(connect=LONGEST, read=LONGEST, body=1 << 20))
+        try:
+            status = transport.send("POST", asked.url, asked.headers, asked.body, seconds=LONGEST).status
+        except KubeError as error:
+            cause = re.split("[:,]", str(error))[0]
+            return f"{self.form} cannot be reached{' through its proxy' if proxy else ''} ({cause})"
+        finally:
+            transport.close()
+        return None if 200 <= status < 300 else f"{self.form} answered {status}"
+
+    def _read(self, name: str) -> str:
+        path = self.folder / name
+        return path.read_text(encoding="utf-8").strip() if path.exists() else ""
+
+
+def _forgets(receiver: Receiver) -> bool:
+    """Return whether the receiver loses accepted messages when it restarts. A custom receiver needs only `send`."""
+    return getattr(receiver, "form", None) is Notify.ALERTMANAGER
+
+
+class Notifier:
+    """Sends one step's notifications, and records their delivery in the Lease."""
+
+    def __init__(self, clock: Clock, journal: Journal, receiver: Receiver, session: LeaseSession) -> None:
+        self._clock, self._journal, self._receiver, self._session = clock, journal, receiver, session
+        self._not_before: datetime | None = None
+        self._why_not: str | None = None
+        """The last delivery error, kept so that the same one is not logged every minute."""
+        self._sent_at: dict[str, datetime] = {}
+        """The time at which this pod last sent each message, by message ID."""
+
+    def after_poll(self, poll: Poll, verdict: Verdict, first: Iterable[Message] = ()) -> Poll:
+        """Send this poll's new notifications, and return the poll with their delivery recorded."""
+        for message in (*first, *news(poll, verdict, self._session.step, self._session.fence.ledger.acts)):
+            if self._not_before is not None and poll.now < self._not_before:
+                break
+            poll = self._tell(poll, message)
+        return poll
+
+    def before_suspension(self, poll: Poll, verdict: Verdict) -> Poll:
+        """Send the pending notifications before a suspension.
+
+        Retry for DELIVERY_TIMEOUT, because no pod is left to send them later.
+        """
+        until = self._clock.now() + DELIVERY_TIMEOUT
+        while True:
+            self._not_before = self._why_not = None
+            poll = self.after_poll(poll, verdict)
+            if self._why_not is None or self._clock.now() >= until:
+                return poll
+            self._clock.wait(AT_THE_END)
+            self._session.renew_and_store(poll)
+
+    def end(self, poll: Poll, result: Result) -> None:
+        """Send the run's result if this step ended the run and stored that in the Lease.
+
+        Otherwise `report` sends it.
+        """
+        if has_ended(self._session.fence.ledger, self._session.parameters.workflow_uid):
+            self._tell(poll, last_message(poll.parameters, result, poll.now))
+
+    def _tell(self, poll: Poll, message: Message) -> Poll:
+        delivered = poll.memory.told
+        if delivered.get(message.id):
+            self._refresh(poll.now, message)
+            return poll
+        self._sent_at[message.id] = poll.now
+        poll = self._noted(poll, message, arrived=False)
+        why_not = self._receiver.send(replace(message, repeat=message.id in delivered))
+        if why_not and why_not != self._why_not:
+            self._journal.line(self._clock.now(), f"notification “{message.title}” was not sent: {why_not}")
+        self._why_not = why_not
+        if why_not is None:
+            return self._noted(poll, message, arrived=True)
+        self._not_before = poll.now + AGAIN_AFTER
+        return poll
+
+    def _refresh(self, now: datetime, message: Message) -> None:
+        """Send an alert that is still active again, once a minute. The Lease is not written for that."""
+        last = self._sent_at.get(message.id)
+        if not _forgets(self._receiver) or (last is not None and now - last < AGAIN_AFTER):
+            return
+        self._sent_at[message.id] = now
+        why_not = self._receiver.send(message)
+        if why_not:
+            self._not_before = now + AGAIN_AFTER
+            if why_not != self._why_not:
+                self._journal.line(self._clock.now(), f"alert “{message.title}” was not refreshed: {why_not}")
+        self._why_not = why_not
+
+    def _noted(self, poll: Poll, message: Message, *, arrived: bool) -> Poll:
+        memory = replace(poll.memory, told={**poll.memory.told, message.id: arrived})
+        if self._session.fence.held:
+            self._session.store(replace(self._session.fence.ledger, progress=lasting_part(memory)))
+        return replace(poll, memory=memory)
+
+
+def tell_end(
+    clock: Clock, receiver: Receiver, parameters: Parameters, result: Result, ledger: LeaseState | None
+) -> str:
+    """Send the run's result from the `report` step, if no earlier step delivered it. Skip a run that had nothing to do.
+
+    `ledger` is None if the Lease cannot be read. Return a status message suffix if the delivery failed, otherwise an
+    empty string.
+    """
+    message = last_message(parameters, result, clock.now())
+    ours = ledger is not None and ledger.progress_run == parameters.workflow_uid
+    delivered = ledger.progress.told if ledger and ledger.progress and ours else {}
+    arrived = delivered.get(message.id, False)
+    # Alertmanager loses an alert if it restarts before group_wait is over, and nothing runs after this to repeat it.
+    keep_sending = _forgets(receiver) and message.urgent
+    if (arrived and not keep_sending) or (result.exit is Exit.DONE and result.decision is not None):
+        return ""
+    repeat = message.id in delivered
+    until = clock.now() + DELIVERY_TIMEOUT
+    while True:
+        why_not = receiver.send(replace(message, repeat=repeat and not arrived))
+        arrived, repeat = arrived or why_not is None, True
+        if (arrived and not keep_sending) or clock.now() >= until:
+            return "" if arrived else f"; notification not sent: {why_not}"
+        clock.wait(AT_THE_END)

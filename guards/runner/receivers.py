@@ -1,0 +1,165 @@
+"""Format a notification as the HTTP request for each receiver type, with the necessary escaping. Sends nothing."""
+
+import base64
+import hashlib
+import hmac
+import json
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+from datetime import timedelta
+from typing import Any
+from urllib.parse import urlsplit, urlunsplit
+
+from guards.core.rollout.messages.notifications import Event, Message
+from guards.parameters import Notify
+from guards.shared.text import cut, split_login
+
+NTFY_LIMIT = 4_095
+"""ntfy's message limit in bytes. A longer message arrives as a file, or is rejected if attachments are disabled."""
+NTFY_JSON_LIMIT = 8_191
+"""ntfy's request body limit in bytes. An escaped character takes up to twelve."""
+DISCORD_LIMIT = 4_096
+"""Discord's limit for an embed description, in characters."""
+FIRING = {True: timedelta(days=1), False: timedelta(hours=1)}
+"""The lifetime of an Alertmanager alert, keyed by whether it is urgent. Nothing resolves an alert explicitly."""
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """An HTTP POST request with a JSON body."""
+
+    url: str
+    body: Any
+    headers: dict[str, str] = field(default_factory=dict)
+
+
+def request(receiver: Notify, url: str, key: str, message: Message) -> Request:
+    """Build the request that delivers a message to a receiver. Raise ValueError if `url` or `key` is malformed.
+
+    `url` may contain a username and password. `key` signs the request, unless it is empty.
+    """
+    parts = urlsplit(url)
+    if parts.scheme not in ("http", "https") or not parts.hostname:
+        raise ValueError("is not a URL like https://…")
+    bare, login = split_login(url)
+    made = FORMS[receiver](bare, message)
+    headers = {"Content-Type": "application/json", **_signed(key, made.body, message)}
+    if login:
+        headers["Authorization"] = login
+    return Request(made.url, made.body, headers)
+
+
+def _ntfy(url: str, message: Message) -> Request:
+    """Build an ntfy request. JSON is posted to the server's root, with the topic in the body."""
+    parts = urlsplit(url)
+    body = {
+        "topic": parts.path.strip("/"),
+        "title": _title(message),
+        "message": "",
+        "priority": 5 if message.urgent else 2 if message.event is Event.HELD else 3,
+    }
+    for limit in range(NTFY_LIMIT, 0, -64):
+        body["message"] = _with_commands(message.text, message, limit)
+        if len(json.dumps(body)) <= NTFY_JSON_LIMIT:
+            break
+    return Request(urlunsplit(parts._replace(path="/")), body)
+
+
+def _slack(url: str, message: Message) -> Request:
+    """Build a Slack request. `&`, `<` and `>` are escaped, and backticks, which cannot be, are replaced.
+
+    See https://docs.slack.dev/messaging/formatting-message-text.
+    """
+
+    def escaped(text: str) -> str:
+        return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace("`", "'")
+
+    commands = "".join(f"\n```{escaped(command)}```" for command in message.commands)
+    return Request(url, {"text": f"*{escaped(_title(message))}*\n{escaped(message.text)}{commands}"})
+
+
+def _discord(url: str, message: Message) -> Request:
+    """Build a Discord request, with Markdown escaped and mentions disabled."""
+    plain = re.sub(r"([\\*_~`|<>\[\]#])", r"\\\1", message.text)
+    commands = "".join(f"\n```sh\n{command}\n```" for command in message.commands)
+    embed = {
+        "title": _title(message)[:256],
+        "description": (plain[: max(0, DISCORD_LIMIT - len(commands))] + commands)[:DISCORD_LIMIT],
+        "color": 0xD73A49 if message.urgent else 0x2DA44E,
+    }
+    parts = urlsplit(url)
+    query = [each for each in parts.query.split("&") if each and each.partition("=")[0] != "wait"]
+    url = urlunsplit(parts._replace(query="&".join([*query, "wait=true"])))  # else a dropped message also gets a 2xx
+    return Request(url, {"embeds": [embed], "allowed_mentions": {"parse": []}})
+
+
+def _webhook(url: str, message: Message) -> Request:
+    """Build a generic webhook request with all fields of the message, as described in docs/notify.md."""
+    return Request(url, {**asdict(message), "at": message.at.isoformat()})
+
+
+def _alertmanager(url: str, message: Message) -> Request:
+    """Build an Alertmanager API v2 request. Equal labels identify one alert, so a repeated message is deduplicated."""
+    namespace, _, cluster = message.cluster.partition("/")
+    alert = {
+        "labels": {
+            "alertname": f"CapiRollout{message.event.capitalize()}",
+            "severity": "critical" if message.event is Event.FAILED else "warning" if message.urgent else "info",
+            "namespace": namespace,
+            "cluster": cluster,
+            "id": message.id,
+        },
+        "annotations": {"summary": _title(message), "description": _with_commands(message.text, message)},
+        "startsAt": message.at.isoformat(),
+        "endsAt": (message.at + FIRING[message.urgent]).isoformat(),
+    }
+    return Request(url, [alert])
+
+
+FORMS: dict[Notify, Callable[[str, Message], Request]] = {
+    Notify.NTFY: _ntfy,
+    Notify.SLACK: _slack,
+    Notify.DISCORD: _discord,
+    Notify.WEBHOOK: _webhook,
+    Notify.ALERTMANAGER: _alertmanager,
+}
+
+
+def _title(message: Message) -> str:
+    return f"{message.title} (again)" if message.repeat else message.title
+
+
+def _with_commands(text: str, message: Message, limit: int = 1 << 20) -> str:
+    """Return the text followed by one command per line, in at most `limit` bytes. The text is truncated first."""
+    commands = "".join(f"\n{command}" for command in message.commands)
+    return cut(cut(text, max(3, limit - len(commands.encode()))) + commands, limit)
+
+
+def _signed(key: str, body: Any, message: Message) -> dict[str, str]:
+    """Return the signature headers for the exact bytes that are sent. Empty if there is no key.
+
+    The format is https://www.standardwebhooks.com, which libraries in many languages can verify.
+    """
+    if not key:
+        return {}
+    at = str(int(message.at.timestamp()))
+    content = f"{message.id}.{at}.{json.dumps(body)}".encode()
+    digests = (hmac.digest(secret, content, hashlib.sha256) for secret in _secrets(key))
+    signatures = " ".join(f"v1,{base64.b64encode(digest).decode()}" for digest in digests)
+    return {"webhook-id": message.id, "webhook-timestamp": at, "webhook-signature": signatures}
+
+
+def _secrets(key: str) -> list[bytes]:
+    """Return the signing secrets for a key.
+
+    A key without the `whsec_` prefix is ambiguous and may yield two: the standard libraries decode it as base64, while
+    other receivers use its bytes.
+    """
+    if key.startswith("whsec_"):
+        return [base64.b64decode(key.removeprefix("whsec_") + "==")]
+    with suppress(ValueError):
+        if re.fullmatch(r"[A-Za-z0-9+/]+=*", key):
+            return [key.encode(), base64.b64decode(key + "==")]
+    return [key.encode()]

@@ -1,0 +1,257 @@
+"""Execute remediation decisions: recheck the evidence, confirm the Lease, record the intent, act once, and verify."""
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from guards.core.evidence import Answer, Round
+from guards.core.lease_state import Action, RemediationRecord, State, open_act, settled, with_act, withdrawn
+from guards.core.model import Pool, Snapshot
+from guards.core.poll import Poll
+from guards.core.remediation.advice import Order, advise, note_answers, proof_of, suspects, targets
+from guards.core.remediation.credential import unusable
+from guards.core.remediation.invariants import Violated, assert_before_act, too_old
+from guards.core.rollout.advance import advance
+from guards.core.run_state import RunState, acted
+from guards.core.verdict import Finding, Verdict
+from guards.exits import Exit
+from guards.kube.access import MACHINE, WORKFLOW
+from guards.kube.argo.workflow import why_not_running
+from guards.kube.capi.events import announce
+from guards.kube.capi.marks import why_not_now
+from guards.kube.errors import Conflict, Forbidden, Invalid, KubeError
+from guards.kube.lease.lock import Lost
+from guards.kube.ports import Clock, ManagementCluster
+from guards.output.journal import Journal
+from guards.parameters import Parameters, Scope
+from guards.runner.session import LeaseSession
+from guards.talos.ports import BadCredential, Channel, NoCredential, Refused, TalosError, TalosMachines, Unproven
+
+ASK_EVERY = timedelta(seconds=10)
+"""The minimum interval between Talos API queries while a machine is down, however often the cluster changes."""
+
+
+class Withheld(Exception):
+    """Raised when a remediation action is withheld, before anything was done. The message is the reason."""
+
+
+@dataclass
+class Remediator:
+    """Performs remediation for one step, with at most one action per poll. Not thread-safe."""
+
+    cluster: ManagementCluster
+    clock: Clock
+    journal: Journal
+    talos: TalosMachines
+    session: LeaseSession
+    relist: Callable[[], Snapshot]
+    """A function that relists all kinds in a single attempt. Raises KubeError."""
+    _answers: Round | None = None
+    _against: tuple[Finding, ...] = ()
+    """The findings that forbade an action at the last poll, for the status message of a run that times out."""
+
+    @property
+    def parameters(self) -> Parameters:
+        return self.session.parameters
+
+    @property
+    def step(self) -> Scope:
+        return self.session.step
+
+    def after_poll(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
+        """Remediate a stuck machine if that is allowed, and return the updated poll and verdict.
+
+        The verdict reports the action or the reasons against it, and fails the run if no action is left.
+        """
+        if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
+            return self._disabled(poll, verdict, why_not)
+        if verdict.exit is Exit.TIMED_OUT and self._against:
+            return poll, replace(verdict, sentence=f"{verdict.sentence} {_listed(self._against)}")
+        watched = suspects(poll.snapshot, self.step)
+        if verdict.exit is not None or not (watched or open_act(self.session.fence.ledger)):
+            self._against = ()
+            return poll, verdict
+        answers = self._ask(poll)
+        poll = replace(poll, memory=note_answers(poll.memory, answers, watched, poll.now))
+        self._settle(poll, answers)
+        advice = advise(poll, self.session.fence.ledger, self.step, answers)
+        findings = advice.findings
+        if advice.order is not None:
+            poll, finding = self._try(advice.order, poll)
+            findings = (finding,)
+        self._against = findings
+        if advice.exhausted:
+            return poll, replace(verdict, exit=Exit.REFUSED, sentence=f"{self.step}: {_listed(findings)}")
+        return poll, replace(verdict, findings=(*verdict.findings, *findings))
+
+    def _disabled(self, poll: Poll, verdict: Verdict, why: str) -> tuple[Poll, Verdict]:
+        """Report remediation as disabled until the credential is renewed.
+
+        Contact no machine, and keep the exit code.
+        """
+        self._answers, self._against = None, ()
+        unasked = Round(poll.now, {}, {})
+        poll = replace(poll, memory=note_answers(poll.memory, unasked, (), poll.now))
+        finding = Finding("credential", f"remediation is disabled: {why}")
+        if verdict.exit is not None:
+            return poll, replace(verdict, sentence=f"{verdict.sentence.removesuffix('.')}; {finding}")
+        self._settle(poll, unasked)
+        return poll, replace(verdict, findings=(*verdict.findings, finding))
+
+    def _ask(self, poll: Poll) -> Round:
+        known = self._answers
+        if known is None or poll.now - known.begun_at >= ASK_EVERY:
+            known = self._answers = self.talos.ask(targets(poll, self.step))
+        return known
+
+    def _settle(self, poll: Poll, answers: Round) -> None:
+        """Check whether the pending action, of this or an earlier pod, has taken effect, and store its new state."""
+        ledger = self.session.fence.ledger
+        act = open_act(ledger)
+        if act is None or not self.session.fence.held:
+            return
+        state = proof_of(act, poll, answers)
+        if state is not act.state and self.session.store(settled(ledger, act, state)):
+            self.journal.line(poll.now, Finding("act", str(replace(act, state=state))))
+
+    # -- acting
+
+    def _try(self, order: Order, poll: Poll) -> tuple[Poll, Finding]:
+        """Attempt one action, and return a finding with its result or why it was withheld.
+
+        A failure before the call is sent changes nothing.
+        """
+        try:
+            with self._channel(order) as channel:
+                answers = self._answers = self.talos.ask(targets(poll, self.step))
+                order, snapshot = self._again(order, poll.memory, answers)
+                latest = replace(poll, snapshot=snapshot)
+                pool = next(p for p in snapshot.pools_of(order.machine.scope) if p.name == order.machine.pool)
+                self._fence(order, pool)
+                act = self._intend(order, latest, pool)
+                self._last_check(order, act, latest, answers)
+                state = self._send(order, act, channel)
+        except Withheld as why:
+            return poll, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {why}")
+        except Forbidden:
+            raise  # a revoked permission ends the run
+        except (KubeError, Lost, TalosError) as error:
+            return poll, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {error}")
+        memory = acted(poll.memory, order.machine.scope, self.clock.now(), f"our {act.action} of {act.machine}")
+        self.session.store(settled(self.session.ledger(replace(latest, memory=memory)), act, state))
+        announce(self.cluster, self.clock, self.parameters, latest.snapshot, replace(act, state=state))
+        return replace(poll, memory=memory), Finding("act", f"{replace(act, state=state)}: {order.why}")
+
+    @contextmanager
+    def _channel(self, order: Order) -> Iterator[Channel | None]:
+        """For a reboot, connect to the machine before refreshing the evidence: a stuck machine is slow to connect."""
+        if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
+            raise Withheld(why_not)
+        if order.rung.action is not Action.REBOOT:
+            yield None
+            return
+        known = self._answers.machines.get(order.machine.uid) if self._answers else None
+        if not isinstance(known, Answer):
+            raise Withheld("it has just stopped answering")
+        channel = self.talos.connect(known)
+        try:
+            yield channel
+        finally:
+            channel.close()
+
+    def _again(self, order: Order, memory: RunState, answers: Round) -> tuple[Order, Snapshot]:
+        """Repeat the decision with fresh evidence.
+
+        Raise Withheld unless the machine, action and boot time are the same.
+        """
+        poll = advance(memory, self.relist(), self.parameters)
+        poll = replace(poll, memory=note_answers(poll.memory, answers, (order.machine,), poll.now))
+        advice = advise(poll, self.session.fence.ledger, self.step, answers)
+        again = advice.order
+        if again is None or (again.machine.uid, again.rung.action) != (order.machine.uid, order.rung.action):
+            raise Withheld(_listed(advice.findings) or "it has just made progress")
+        if again.rung.boot_time != order.rung.boot_time:
+            raise Withheld("it has just booted by itself")
+        return again, poll.snapshot
+
+    def _fence(self, order: Order, pool: Pool) -> None:
+        """Raise Withheld unless this run holds the Lease and its Workflow is running (S-7, S-12).
+
+        Also raise it if a pause, a hold or a change to the Machine has appeared since the poll.
+        """
+        if self.session.why_not or not self.session.fence.confirm():
+            raise Withheld(self.session.why_not or "the Lease has just been written by another process of this run")
+        own = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
+        if why_not := why_not_running(own, self.parameters, str(self.step)):
+            raise Withheld(why_not)
+        if changed := why_not_now(self.cluster, self.parameters, order.machine, pool):
+            raise Withheld(changed)
+
+    def _intend(self, order: Order, poll: Poll, pool: Pool) -> RemediationRecord:
+        """Record the intended action in the Lease and return it (S-8). Raise Withheld if that fails."""
+        act = RemediationRecord(
+            action=order.rung.action,
+            machine=order.machine.name,
+            uid=order.machine.uid,
+            at=self.clock.now(),
+            run=self.parameters.workflow_uid,
+            pool=pool.uid,
+            generation=pool.generation,
+            state=State.INTENDED,
+            boot_time=order.rung.boot_time,
+            why=order.why,
+        )
+        if not self.session.store(with_act(self.session.ledger(poll), act)):
+            raise Withheld("the action could not be recorded in the Lease")
+        return act
+
+    def _last_check(self, order: Order, act: RemediationRecord, poll: Poll, answers: Round) -> None:
+        """Check the evidence age and the invariants just before the call, and withdraw the intent if either fails.
+
+        Only this process may withdraw it, since only it can be sure that the call was not sent.
+        """
+        if too_old(poll.snapshot, answers, self.clock.now(), self.clock.server_ahead()):
+            self._withdraw(act)
+            raise Withheld("the safety checks expired before the call")
+        try:
+            assert_before_act(order, poll, answers, self.session.fence.ledger)
+        except Violated:
+            self._withdraw(act)
+            raise
+
+    def _withdraw(self, act: RemediationRecord) -> None:
+        """Remove the intent from the Lease by compare-and-swap. If that fails, it stays recorded and counts."""
+        self.session.store(withdrawn(self.session.fence.ledger, act))
+
+    def _send(self, order: Order, act: RemediationRecord, channel: Channel | None) -> State:
+        """Send the reboot or delete, and return its state.
+
+        The action stays recorded, even if its outcome is unknown.
+        """
+        try:
+            if channel is not None:
+                channel.reboot(self.parameters.reboot_mode)
+            else:
+                machine, namespace = order.machine, self.parameters.cluster_namespace
+                self.cluster.delete(MACHINE, namespace, machine.name, machine.uid, machine.resource_version)
+        except Forbidden:
+            self.session.store(settled(self.session.fence.ledger, act, State.REFUSED))
+            raise
+        except (Refused, Conflict, Invalid):
+            return State.REFUSED
+        except (Unproven, KubeError):  # also NotFound: the Machine is gone, and who deleted it is not known
+            return State.UNKNOWN
+        return State.SENT
+
+
+def credential_problem(talos: TalosMachines, now: datetime, parameters: Parameters) -> str | None:
+    """Return why the credential must not be used now. It is read each time, because the Secret can change."""
+    try:
+        return unusable(talos.credential(), now, parameters)
+    except (NoCredential, BadCredential) as error:
+        return str(error)
+
+
+def _listed(findings: Iterable[Finding]) -> str:
+    return "; ".join(str(finding) for finding in findings)

@@ -1,0 +1,86 @@
+"""Close the gate when a step or a run ends, also on behalf of a run that has died."""
+
+from dataclasses import replace
+from datetime import datetime
+
+from guards.core.gate.accounting import gate_of
+from guards.core.gate.records import records
+from guards.core.gate.transitions import revoked
+from guards.core.permits import Gate
+from guards.core.poll import Poll
+from guards.kube.errors import Conflict, Forbidden, KubeError
+from guards.kube.lease.attention import publish_attention
+from guards.kube.lease.lock import LeaseLock, Unreadable
+from guards.kube.permits import read_gate, write_gate
+from guards.kube.ports import Clock, ManagementCluster
+from guards.parameters import Parameters
+from guards.runner.session import OUTCOME_RETRY, OUTCOME_TIMEOUT
+
+LAST_RESULT = "last result: "
+
+
+class Withheld(Exception):
+    """Raised when a planned permit cannot be granted now. The message is the reason."""
+
+
+def run_name(parameters: Parameters) -> str:
+    """Return the run's `namespace/name`, as stored in the RolloutPermit's `status.run`."""
+    return f"{parameters.workflow_namespace}/{parameters.workflow_name}"
+
+
+def try_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> bool:
+    """Publish the attention Lease, and return False if that should be retried. A failure must not hold the rollout."""
+    try:
+        publish_attention(cluster, parameters, since)
+    except KubeError as error:
+        return isinstance(error, Forbidden)
+    return True
+
+
+def revoke_all(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: str) -> str:
+    """Close the gate at the end of a run. Return a suffix for the status message if that failed."""
+    return revoke(cluster, clock, parameters, f"{LAST_RESULT}{result}", None)
+
+
+def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, message: str, last: Poll | None) -> str:
+    """Revoke this run's permits, or those of a dead run. Return a status message suffix if that failed.
+
+    `last` is the step's last poll. Its records are stored too, unless they have changed since.
+    """
+    until, fence = clock.now() + OUTCOME_TIMEOUT, LeaseLock(cluster, clock, parameters)
+    while True:
+        try:
+            gate = read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name)
+            if not gate.missing and (_granted_by(gate, parameters) or fence.is_ours() or _inherits(fence, gate)):
+                if last and gate.records.roster and gate.records == gate_of(last.snapshot).records:
+                    gate = replace(gate, records=records(last))
+                permits = revoked(gate.permits, clock.now() + clock.server_ahead())
+                closed = replace(gate, permits=permits, current_sets={}, run=run_name(parameters), message=message)
+                write_gate(cluster, closed)
+                if last is None:
+                    try_attention(cluster, parameters, None)
+        except (KubeError, Unreadable, Withheld) as error:
+            if clock.now() >= until or isinstance(error, Forbidden | Unreadable):
+                return f"; permits could not be revoked, so one more machine may go: {error}"
+            clock.wait(0.1 if isinstance(error, Conflict) else OUTCOME_RETRY)
+        else:
+            return ""
+
+
+def _is_open(gate: Gate) -> bool:
+    return bool(gate.current_sets) or any(permit.revoked_at is None for permit in gate.permits)
+
+
+def _granted_by(gate: Gate, parameters: Parameters) -> bool:
+    """Return whether the gate has open permits of this run, which it may revoke even after losing its Lease."""
+    return _is_open(gate) and gate.run == run_name(parameters)
+
+
+def _inherits(fence: LeaseLock, gate: Gate) -> bool:
+    """Take the Lease over if a dead run has left permits. Raises Withheld while the Lease has not expired."""
+    if not _is_open(gate) or fence.peek()[1]:
+        return False
+    why = fence.acquire(first_pod=False)
+    if why and not fence.lost:
+        raise Withheld(why)
+    return fence.held

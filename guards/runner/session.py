@@ -1,0 +1,262 @@
+"""Persist a step's state in the Cluster's Lease, so that a restarted pod continues where the previous one stopped."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from guards.core.checkpoint import lasting_part, resumed, same, suspended
+from guards.core.lease_state import LastRun, LeaseState, is_under_way, pruned, unseen, with_history
+from guards.core.model import Snapshot
+from guards.core.poll import Poll
+from guards.core.rollout.rules.spec_changes import supervised
+from guards.core.rollout.tracking.timings import learnt
+from guards.core.run_state import RunState, Streak, WorkflowState, acted, longer
+from guards.core.verdict import Result, Wait
+from guards.exits import Exit
+from guards.kube.access import WORKFLOW
+from guards.kube.argo.workflow import attempts
+from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
+from guards.kube.lease.annotations import fits
+from guards.kube.lease.lock import RENEW_EVERY, LeaseLock, Lost
+from guards.kube.ports import Clock, ManagementCluster
+from guards.output.journal import Journal
+from guards.parameters import SCOPES, Parameters, Scope
+from guards.shared.durations import format_duration
+from guards.shared.text import all_or_none
+
+GONE_LOOKS = 3
+GONE_PERIOD = timedelta(seconds=30)
+"""The polls and time for which a Machine must be absent to count as gone. Its label may be edited and restored."""
+OUTCOME_TIMEOUT = timedelta(minutes=2)
+"""The time for which storing the run's result is retried, because the next run depends on it."""
+LONGEST_SENTENCE = 4_000
+"""The maximum number of characters of the status message that are stored."""
+LONGEST_COMMANDS = 8_000
+"""The maximum number of bytes of pause commands that are stored."""
+OUTCOME_RETRY = 5.0
+"""The seconds between attempts to store the run's result."""
+
+
+class LeaseSession:
+    """Holds the Lease for one step, on a best-effort basis.
+
+    A step that only watches just loses more state without it.
+    """
+
+    renew_every = RENEW_EVERY
+
+    def __init__(
+        self, cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: Parameters, step: Scope
+    ) -> None:
+        self.fence = LeaseLock(cluster, clock, parameters)
+        self._cluster, self._clock, self._journal = cluster, clock, journal
+        self.parameters, self.step = parameters, step
+        self.workflow = WorkflowState()
+        self._written_at: datetime | None = None
+        self._stored: RunState | None = None
+        self._absent: Mapping[str, Streak] = {}
+        self._looked_at: datetime | None = None
+        self._last_line = ""
+
+    @property
+    def why_not(self) -> str | None:
+        """Return why this run may not act now, or None if it holds the Lease."""
+        return None if self.fence.held else (self.fence.lost or self._last_line or "the Lease is not held")
+
+    def summary_of_acts(self) -> str:
+        """Return a status message suffix that lists this run's remediation actions. Empty if there were none."""
+        acts = [str(act) for act in self.fence.ledger.acts if act.run == self.parameters.workflow_uid]
+        return f"; this run did: {', '.join(acts)}" if acts else ""
+
+    def take_up(self) -> None:
+        """Reacquire the Lease for a run in progress, before `begin`.
+
+        A KubeError is propagated, because beginning without the Lease would overwrite the stored state.
+        """
+        if reason := self.fence.acquire(first_pod=False):
+            self._say(f"{reason}; remediation is suspended until it is acquired")
+
+    def begin(self, first: Snapshot) -> RunState:
+        """Return the RunState to start from: the one that an earlier pod of this run stored, or a new one."""
+        return replace(self._stored_or_new(first), workflow=self.workflow)
+
+    def _stored_or_new(self, first: Snapshot) -> RunState:
+        self._acquire()
+        ledger = self.fence.ledger
+        under_way = is_under_way(ledger, self.parameters.workflow_uid)  # `argo retry` starts the timeout anew
+        if not self.fence.held or ledger.progress is None or not under_way:
+            return with_history(RunState(started_at=first.taken_at), ledger)
+        if self.fence.renewed_at is None:
+            return RunState(started_at=first.taken_at, forgetful=True)
+        memory = resumed(ledger.progress, self.fence.renewed_at, first.taken_at)
+        if memory.forgetful:
+            self._say(
+                "an earlier pod's state was too large for the Lease: G4 cannot use it, and remediation is disabled"
+            )
+        if ledger.progress_step == str(self.step) or not memory.progress:
+            return memory
+        return acted(memory, self.step, first.taken_at, f"waiting for {self.step} began")
+
+    def renew_and_store(self, poll: Poll) -> None:
+        """Renew the Lease when due, and store changed state immediately.
+
+        Cheap to call often, because it seldom writes.
+        """
+        self._count_absent(poll.snapshot)
+        now = self._clock.now()
+        due = self._written_at is None or now - self._written_at >= RENEW_EVERY
+        if due:
+            self._written_at = now
+            self._acquire()
+        if self.fence.held and (due or self._stored is None or not same(lasting_part(poll.memory), self._stored)):
+            self.store(self.ledger(poll))
+
+    def finish(self, poll: Poll, result: Result) -> str:
+        """Store the step's result, with retries.
+
+        Return a status message suffix if that failed, otherwise an empty string.
+        """
+        self._acquire()
+        return self._store_last(replace(self.ledger(poll), outcome=self._outcome(poll, result)))
+
+    def suspend(self, poll: Poll, wait: Wait) -> None:
+        """Store the state that the next pod needs after a suspension.
+
+        The run keeps the Lease, as it keeps the mutex.
+        """
+        memory = suspended(poll.memory, wait, poll.snapshot.server_time)
+        self._store_last(replace(self.ledger(poll), progress=memory))
+
+    def _store_last(self, last: LeaseState) -> str:
+        until = self._clock.now() + OUTCOME_TIMEOUT
+        while self.fence.held:
+            if self.store(replace(last, acts=self.fence.ledger.acts)):
+                return ""
+            if self._clock.now() >= until:
+                tried = f"for {format_duration(OUTCOME_TIMEOUT)}"
+                return f"; this outcome could not be stored in the Lease {tried}: the next run will not see it"
+            self._clock.wait(OUTCOME_RETRY)
+        return ""
+
+    def store(self, ledger: LeaseState) -> bool:
+        """Write the state to the Lease. Return False if the write failed or its outcome is unknown."""
+        try:
+            self.fence.write(ledger)
+        except (KubeError, Lost) as error:
+            self._say(f"{error}; remediation is suspended until it is acquired")
+            return False
+        self._stored = ledger.progress
+        if not fits(ledger):
+            self._say(
+                "the state is too large to persist: after a pod restart, G4 cannot use it and remediation is disabled"
+            )
+        return True
+
+    def ledger(self, poll: Poll) -> LeaseState:
+        """Return the Lease state updated with this pod's progress."""
+        gone = [uid for uid, one in self._absent.items() if one.lasted(poll.now, GONE_LOOKS, GONE_PERIOD)]
+        return replace(
+            pruned(self.fence.ledger, poll.snapshot, gone),
+            progress_run=self.parameters.workflow_uid,
+            progress_step=str(self.step),
+            progress=lasting_part(poll.memory),
+            outcome=self._outcome(poll, None),
+            paces=learnt(self.fence.ledger.paces, poll),
+        )
+
+    def _count_absent(self, snapshot: Snapshot) -> None:
+        if snapshot.taken_at == self._looked_at:
+            return
+        self._looked_at = snapshot.taken_at
+        there = {machine.uid for machine in snapshot.machines}
+        absent = {act.uid for act in self.fence.ledger.acts} - there
+        self._absent = {uid: longer(self._absent.get(uid), snapshot.taken_at) for uid in absent}
+
+    def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
+        """Return the run's result to store.
+
+        It has an exit code only after the last step, or the first one that failed.
+        """
+        is_last = poll.scopes_with_pools[-1:] == (self.step,)
+        ended = result if result and (result.exit is not Exit.DONE or is_last) else None
+        return LastRun(
+            run=self.parameters.workflow_uid,
+            workflow=self.parameters.workflow_name,
+            generations=supervised(poll),
+            exit=None if ended is None else int(ended.exit),
+            sentence="it did not say how it ended" if ended is None else ended.reason[:LONGEST_SENTENCE],
+            commands=() if ended is None else all_or_none(ended.commands, LONGEST_COMMANDS),
+            at=self._clock.now(),
+            earlier=unseen(self.fence.ledger.outcome, self.parameters.workflow_uid, [pool.uid for pool in poll.pools]),
+        )
+
+    def _acquire(self) -> None:
+        if self.fence.held or self.fence.lost:
+            return
+        try:
+            reason = self.fence.acquire(first_pod=self._first_pod())
+        except KubeError as error:
+            reason = str(error)
+        if reason:
+            self._say(f"{reason}; remediation is suspended until it is acquired")
+
+    def _first_pod(self) -> bool:
+        name, namespace = self.parameters.workflow_name, self.parameters.workflow_namespace
+        workflow = self._cluster.get(WORKFLOW, namespace, name)
+        return attempts(workflow, [str(scope) for scope in SCOPES]) <= 1
+
+    def _say(self, reason: str) -> None:
+        if reason != self._last_line:
+            self._last_line = reason
+            self._journal.line(self._clock.now(), f"the Lease: {reason}")
+
+
+class NoLease:
+    """A no-op Lease session for use outside a Workflow: it stores and restores nothing."""
+
+    renew_every = timedelta.max
+
+    def __init__(self, step: Scope) -> None:
+        self.step = step
+
+    def begin(self, first: Snapshot) -> RunState:
+        return RunState(started_at=first.taken_at)
+
+    def renew_and_store(self, poll: Poll) -> None:
+        """Do nothing, because there is no Lease to renew."""
+
+    def suspend(self, poll: Poll, wait: Wait) -> None:
+        """Do nothing, because only a Workflow can be suspended."""
+
+    def summary_of_acts(self) -> str:
+        return ""
+
+    def finish(self, poll: Poll, result: Result) -> str:
+        return ""
+
+
+Session = LeaseSession | NoLease
+
+
+def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> str:
+    """Release the Lease from the run's exit hook, and store the result if no step could.
+
+    Retry for OUTCOME_TIMEOUT. Return a status message suffix if that failed, otherwise an empty string.
+    """
+    last = None
+    if result.exit is not Exit.BUG:  # otherwise the run's outcome is unknown
+        run, name = parameters.workflow_uid, parameters.workflow_name
+        sentence, commands = result.reason[:LONGEST_SENTENCE], all_or_none(result.commands, LONGEST_COMMANDS)
+        last = LastRun(run, name, {}, int(result.exit), sentence, clock.now(), commands=commands)
+    until = clock.now() + OUTCOME_TIMEOUT
+    while True:
+        try:
+            LeaseLock(cluster, clock, parameters).release(last)
+        except Forbidden:  # no step held it, or one already failed with this error; the next run takes it over
+            return ""
+        except KubeError as error:
+            if clock.now() >= until or not isinstance(error, Unreachable | Conflict):
+                return f"; the Lease could not be released: {error}"
+        else:
+            return ""
+        clock.wait(OUTCOME_RETRY)

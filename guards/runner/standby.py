@@ -1,0 +1,158 @@
+"""The loop of the `wait` step. It keeps watching while the run waits, and neither grants a permit nor remediates."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.checkpoint import handed_back
+from guards.core.gate import commands
+from guards.core.gate.canary import spec_id
+from guards.core.lease_state import LastRun, is_under_way
+from guards.core.model import Snapshot
+from guards.core.poll import Poll
+from guards.core.rollout.advance import advance
+from guards.core.rollout.messages import log_lines
+from guards.core.rollout.messages.machine_events import Observed, changes, observe
+from guards.core.rollout.messages.notifications import waiting
+from guards.core.rollout.standby import Standby, alarms, checked, decide, new_control_plane, note_suspend, while_waiting
+from guards.core.run_state import RunState
+from guards.core.verdict import Approval, Decision, Finding, Result
+from guards.exits import Exit
+from guards.kube.access import WORKFLOW
+from guards.kube.argo import suspensions
+from guards.kube.argo.event_output import output
+from guards.kube.argo.workflow import is_suspended, read_steps
+from guards.kube.capi.events import announce_wait
+from guards.kube.errors import NotFound
+from guards.kube.fields import text
+from guards.kube.lease.lock import FINISHED
+from guards.kube.ports import Object
+from guards.parameters import Scope
+from guards.runner.gatekeeper import Gatekeeper
+from guards.runner.loop import Poller, end_step, rest
+from guards.runner.notifier import Notifier
+from guards.runner.session import LeaseSession
+from guards.shared.naming import triggered_workflow
+from guards.shared.suspension import SUSPEND
+
+TRIGGER_WATCH = timedelta(minutes=5)
+"""Time after a commit during which every poll checks for the triggered run. Later, only full relists do."""
+
+
+class WaitSession(LeaseSession):
+    """The session that holds the Lease during the `wait` step."""
+
+    def hand_back(self, poll: Poll) -> None:
+        """Store the run state for the next pod. The time until that pod starts also counts as waiting."""
+        self._store_last(replace(self.ledger(poll), progress=handed_back(poll.memory, poll.snapshot.server_time)))
+
+    def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
+        """Return the run's outcome, without generations once it has ended.
+
+        No rollout fails during a wait, so the next run needs no `--acknowledge`.
+        """
+        outcome = super()._outcome(poll, result)
+        return replace(outcome, generations={}) if result else outcome
+
+
+def own_workflow(poller: Poller) -> Object:
+    """Return the run's Workflow, and mark its approval node for release on any final exit until the approval is
+    validated.
+    """
+    parameters, cluster = poller.observer.parameters, poller.observer.cluster
+    workflow = poller.reachable(lambda: cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))
+    approval = suspensions.requested(workflow)
+    poller.journal.release(approval.id if approval else "")
+    return workflow
+
+
+def waiting_scope(workflow: Object) -> Scope:
+    """Return the scope whose step has asked for the wait. It may have done so before it got the Lease."""
+    asked = any(step.name == Scope.WORKERS and output(step.node, SUSPEND) for step in read_steps(workflow))
+    return Scope.WORKERS if asked else Scope.CONTROL_PLANE
+
+
+def stand_by(poller: Poller, first: Snapshot, session: WaitSession, notifier: Notifier | None) -> Result:
+    """Poll until the suspended step can continue or the run must end."""
+    cluster, journal = poller.observer.cluster, poller.journal
+    gatekeeper = Gatekeeper(cluster, poller.clock, journal, session)
+    memory, snapshot = session.begin(first), first
+    if not is_under_way(session.fence.ledger, session.parameters.workflow_uid):
+        # `argo retry` deletes the attempt that released the node, and the Lease has no record of the Suspend.
+        earlier = suspensions.requested(own_workflow(poller))
+        memory = replace(memory, suspended_approval=earlier.id if earlier and earlier.resumed else "")
+    spec, spec_since = spec_id(first), first.taken_at
+    announced: set[str] = set()
+    recorded: dict[str, Observed] | None = None
+    while True:
+        workflow = own_workflow(poller)
+        memory, approval = _with_workflow(memory, workflow)
+        poll = while_waiting(advance(memory, snapshot, session.parameters), session.step)
+        before, recorded = recorded, observe(poll)
+        journal.record(changes(poll.now, before, recorded), poll.memory.replaced, poll.memory.updated_machines)
+        if spec != spec_id(snapshot):
+            spec, spec_since = spec_id(snapshot), poll.now
+        newer = _newer_run(poller, poll) if snapshot.whole or poll.now - spec_since < TRIGGER_WATCH else ""
+        verdict, decision = decide(poll, Standby(session.step, approval, spec_since, newer))
+        session.renew_and_store(poll)
+        if lost := session.fence.lost:
+            why = Finding("fence", f"{lost}, so this run can grant no permit; next: {commands.cli(poll, 'submit')}")
+            verdict, decision = replace(verdict, exit=Exit.REFUSED, sentence=str(why), suspension=None), None
+        gatekeeper.keep_closed(poll)
+        journal.say(poll.now, *log_lines.lines(verdict))
+        journal.progress(*log_lines.progress(poll))
+        if decision and approval and approval.given:
+            journal.release("")
+        if decision:
+            session.hand_back(poll)
+            return Result(Exit.DONE, verdict.sentence, decision, poll.now)
+        if verdict.exit is not None:
+            result = end_step(gatekeeper.finish(poll, verdict), session, poll, notifier)
+            return replace(result, decision=Decision.REFUSED)
+        urgent = list(alarms(poll))
+        for message in (each for each in (*urgent, *waiting(poll, verdict, session.step)) if each.id not in announced):
+            announce_wait(cluster, poller.clock, poll, message)
+            announced.add(message.id)
+        if notifier is not None:
+            poll = notifier.after_poll(poll, verdict, urgent)
+        rest(poller, session, poll, verdict.poll_within, _approval_has_changed(poller, workflow))
+        memory, snapshot = poll.memory, poller.poll(whole=verdict.relist)
+
+
+def _with_workflow(memory: RunState, workflow: Object) -> tuple[RunState, Approval | None]:
+    suspended, requested = is_suspended(workflow), suspensions.requested(workflow)
+    memory = note_suspend(memory, requested, suspended=suspended)
+    approved = suspensions.approved(workflow, without=memory.suspended_approval)
+    state = replace(memory.workflow, approved=approved, suspended=suspended)
+    return replace(memory, workflow=state), checked(requested, memory)
+
+
+def _newer_run(poller: Poller, poll: Poll) -> str:
+    if (pool := new_control_plane(poll)) is None:
+        return ""
+    name, cluster = triggered_workflow(pool.name, pool.uid, pool.generation), poller.observer.cluster
+
+    def will_run() -> bool:
+        try:
+            newer = cluster.get(WORKFLOW, poll.parameters.workflow_namespace, name)
+        except NotFound:
+            return False
+        return text(newer, "status", "phase") not in FINISHED and not text(newer, "spec", "shutdown")
+
+    return name if poller.reachable(will_run) else ""
+
+
+def _approval_has_changed(poller: Poller, before: Object) -> Callable[[], bool]:
+    """Return a function that rereads the Workflow to detect a change to a pending approval.
+
+    No watch reports a Resume.
+    """
+    approval, suspended = suspensions.requested(before), is_suspended(before)
+
+    def changed() -> bool:
+        if not (approval and approval.pending):
+            return False
+        workflow = own_workflow(poller)
+        return (suspensions.requested(workflow), is_suspended(workflow)) != (approval, suspended)
+
+    return changed

@@ -1,0 +1,1 @@
+"""Names and formats that the steps and the exported manifests share."""

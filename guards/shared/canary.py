@@ -1,0 +1,40 @@
+"""The run parameter `canary`: soak times and approval stops, as JSON by pool."""
+
+from datetime import timedelta
+from functools import cache
+from typing import Annotated
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict, TypeAdapter
+from pydantic.alias_generators import to_camel
+
+from guards.shared.durations import parse_duration
+
+
+class Canary(BaseModel):
+    """The soak time and approval stops of one pool, or the defaults of a Cluster."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid", alias_generator=to_camel, defer_build=True)
+
+    soak: Annotated[timedelta, BeforeValidator(lambda given: parse_duration(str(given)))] = timedelta(0)
+    after_first_machine: bool = False
+    before_workers: bool = False
+
+
+def pool_key(scope: str, name: str) -> str:
+    """Return a pool's key in the settings: `workers/NAME`, or just the scope for the single control plane.
+
+    The empty key holds the defaults.
+    """
+    return f"{scope}/{name}" if scope == "workers" else scope
+
+
+@cache
+def parse_canary(text: str) -> dict[str, Canary]:
+    """Parse the `canary` parameter into settings by pool key. Raise ValueError if it is invalid."""
+    return TypeAdapter(dict[str, Canary]).validate_json(text) if text else {}
+
+
+def of_pool(text: str, scope: str = "", name: str = "") -> Canary:
+    """Return a pool's canary settings, or the defaults if it has none or no pool is given."""
+    known = parse_canary(text)
+    return known.get(pool_key(scope, name)) or known.get("") or Canary.model_construct()

@@ -1,0 +1,106 @@
+"""The health checks of `rollout.yaml` as a step receives them, and their form as a workflow parameter."""
+
+import json
+import re
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass
+from functools import lru_cache
+from typing import Any, get_type_hints
+
+SECRETS_FOLDER = "/var/run/capi-rollout/checks"
+"""The folder in which the Secrets of health checks are mounted: one subfolder per Secret, one file per key."""
+_TENANT_ID = r"[A-Za-z0-9!_.*'()-]{1,150}"
+TENANT = rf"^{_TENANT_ID}(\|{_TENANT_ID})*$"
+"""Mimir's tenant IDs, joined with `|` for a federated query. The value is sent as a header."""
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectCheck:
+    """A CEL expression that every selected Kubernetes object must satisfy."""
+
+    api_version: str
+    kind: str
+    resource: str
+    expression: str
+    namespace: str = ""
+    """The objects' namespace.
+
+    If empty: all namespaces of a workload cluster, or the Cluster's namespace in the management cluster.
+    """
+    name: str = ""
+    selector: str = ""
+    secret: str = ""
+    """The name of the Secret with the workload cluster's kubeconfig. Empty to read the management cluster."""
+    allow_empty: bool = False
+    """Whether an empty list passes. A missing named object, namespace or kind never does."""
+
+    def __post_init__(self) -> None:
+        if self.kind == "Secret" or self.resource == "secrets":
+            raise ValueError("a check never reads Secrets")
+
+
+@dataclass(frozen=True, slots=True)
+class PrometheusCheck:
+    """A Prometheus instant query whose samples must all be 1."""
+
+    url: str
+    query: str
+    secret: str = ""
+    """The name of the Secret with `token`, or `username` and `password`, and `ca.crt`, all optional. Empty for none."""
+    tenant: str = ""
+    """The value of the header X-Scope-OrgID. Empty: it is not sent."""
+
+    def __post_init__(self) -> None:
+        if self.tenant and not re.fullmatch(TENANT, self.tenant):
+            raise ValueError(f"tenant {self.tenant!r} is not a tenant ID")
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    name: str
+    stable_seconds: int
+    source: ObjectCheck | PrometheusCheck
+    pool: str = ""
+    """The `guards.shared.canary.pool_key` of the pool that the check guards. Empty for all pools."""
+    skip_for_repair: bool = False
+    """Whether a broken machine may be replaced although this check fails."""
+
+    def __str__(self) -> str:
+        return f"{self.name} of {self.pool}" if self.pool else self.name
+
+
+def admin_secret(cluster: str) -> str:
+    """Return the name of the Secret in which Cluster API keeps a Cluster's admin kubeconfig."""
+    return f"{cluster}-kubeconfig"
+
+
+def encode(checks: Iterable[Check]) -> str:
+    """Return JSON without `{{` and `$`, which Argo, kubelet and Flux would substitute in an expression.
+
+    Optional fields are omitted at their defaults, so that a new field does not change an existing export.
+    """
+    rows = [asdict(check, dict_factory=_without_defaults) for check in checks]
+    return re.sub(r"\{(?=\{)|\$", lambda found: f"\\u{ord(found[0]):04x}", json.dumps(rows)) if rows else ""
+
+
+def _without_defaults(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    return {name: value for name, value in pairs if value != "" and value is not False}
+
+
+@lru_cache(maxsize=16)
+def decode(text: str) -> tuple[Check, ...]:
+    """Parse the JSON that `encode` produces. Raise ValueError if it is invalid."""
+    try:
+        return tuple(_check(**row) for row in json.loads(text or "[]"))
+    except (TypeError, ValueError) as error:
+        raise ValueError(f"not the checks that this release exports ({error})") from error
+
+
+def _check(source: dict[str, Any], **rest: Any) -> Check:
+    kind = PrometheusCheck if "query" in source else ObjectCheck
+    check = Check(source=kind(**source), **rest)
+    for part in (check, check.source):
+        for name, expected in get_type_hints(type(part)).items():
+            if not isinstance(getattr(part, name), expected):
+                raise TypeError(f"{name} of check {check.name} has the wrong type")
+    return check

@@ -1,0 +1,46 @@
+"""The names of the preconditions, and the run parameters `preconditions` and `waive`."""
+
+import re
+from collections.abc import Iterable
+from enum import StrEnum
+from fnmatch import fnmatchcase
+
+from guards.shared.rules import PRECONDITIONS
+
+_WAIVER = re.compile(r"([a-z-]+)(?:/([-A-Za-z0-9._*/]{1,320}))?")
+_ENTRY = re.compile(r"([A-Za-z]+)(?:=([a-z0-9][-a-z0-9.]{0,252}))?")
+
+
+class Probe(StrEnum):
+    """The preconditions that need reads beyond a poll. Each value is also the key that enables it in `rollout.yaml`."""
+
+    REFERENCES = "references"
+    TALOSCTL = "talosctl"
+    HOSTS = "hosts"
+    IMAGES = "images"
+    DISRUPTION_BUDGETS = "disruptionBudgets"
+
+
+def parse_probes(text: str) -> dict[Probe, str]:
+    """Parse `references,disruptionBudgets=SECRET` into each probe's Secret name, or "". Raises ValueError."""
+    found = {}
+    for entry in filter(None, text.split(",")):
+        match = _ENTRY.fullmatch(entry)
+        if not match or match[1] not in set(Probe):
+            raise ValueError(f"{entry!r} is not one of {', '.join(Probe)}")
+        found[Probe(match[1])] = match[2] or ""
+    return found
+
+
+def valid_waiver(text: str) -> str:
+    """Return the text if it is RULE or RULE/NAME. Raises ValueError."""
+    match = _WAIVER.fullmatch(text)
+    if not match or match[1] not in PRECONDITIONS:
+        rules = ", ".join(PRECONDITIONS)
+        raise ValueError(f"{text!r} is not RULE or RULE/NAME, where NAME may contain * and RULE is one of {rules}")
+    return text
+
+
+def is_waived(waivers: Iterable[str], rule: str, name: str) -> bool:
+    """Return whether a waiver covers this rule for the named object."""
+    return any(each == rule or fnmatchcase(f"{rule}/{name}", each) for each in waivers)

@@ -1,0 +1,126 @@
+"""Maintenance windows in the form `sat,sun 22:00 6h Europe/Berlin`. The defaults are every day and UTC."""
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, time, timedelta, tzinfo
+from zoneinfo import ZoneInfo
+
+from guards.shared.durations import parse_duration
+
+DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
+LONGEST = timedelta(days=7)
+_DAY = timedelta(days=1)
+_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_NUMBERS = {name: number for names in (DAYS, _NAMES) for number, name in enumerate(names)}
+_TIME = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])")
+_ZONE = re.compile(r"[A-Za-z][\w+/-]*")
+
+Opening = tuple[datetime, datetime]
+"""Start and end of one occurrence of a window, in the window's time zone."""
+
+
+@dataclass(frozen=True, slots=True)
+class Window:
+    """A maintenance window that recurs on one or more days of the week."""
+
+    days: tuple[int, ...]
+    """The weekdays on which the window starts, with Monday as 0."""
+    start: time
+    lasts: timedelta
+    zone: str
+    fixed_end: bool = False
+    """It ends at a local time, also on a day when the clocks change."""
+
+    def around(self, now: datetime) -> Iterator[Opening]:
+        """Yield its openings from a week ago until two weeks ahead. ZoneInfoNotFoundError if the zone is unknown."""
+        zone = _zone(self.zone)
+        today = now.astimezone(zone).date()
+        begins = (datetime.combine(today + timedelta(days=n), self.start, zone) for n in range(-7, 15))
+        for begin in begins:
+            end = begin + self.lasts if self.fixed_end else _later(begin, self.lasts)
+            if begin.weekday() in self.days and begin.timestamp() < end.timestamp():
+                yield begin, end
+
+
+def _zone(name: str) -> tzinfo:
+    return UTC if name == "UTC" else ZoneInfo(name)
+
+
+def _later(begin: datetime, time: timedelta) -> datetime:
+    """Return `begin` plus an elapsed duration, regardless of daylight saving changes in between."""
+    return (begin.astimezone(UTC) + time).astimezone(begin.tzinfo)
+
+
+def parse_window(text: str) -> Window:
+    """Parse one maintenance window. Raises ValueError with the expected format."""
+    try:
+        return _window(re.sub(r" ?([,-]) ?", r"\1", " ".join(text.split())).split())
+    except ValueError as error:
+        raise ValueError(f"{text!r} is not a maintenance window: {error}") from error
+
+
+def _window(words: list[str]) -> Window:
+    first = next((number for number, word in enumerate(words) if word[0].isdigit() and ":" in word), None)
+    if first is None:
+        raise ValueError("it has no start time; write for example sat,sun 22:00 6h Europe/Berlin")
+    days, rest = _days(",".join(words[:first])), words[first + 1 :]
+    begin, dash, end = words[first].partition("-")
+    start = _time_of_day(begin)
+    if dash:
+        lasts = _DAY - start if end == "24:00" else (_time_of_day(end) - start) % _DAY
+        if not lasts:
+            raise ValueError(f"it starts and ends at {begin}; for a whole day write {begin} 24h")
+    elif rest:
+        lasts = _duration(rest.pop(0))
+    else:
+        raise ValueError(f"it has no duration or end; write for example {begin} 6h or 22:00-04:00")
+    zone = " ".join(rest) or "UTC"
+    if not _ZONE.fullmatch(zone):
+        raise ValueError(f"{zone!r} is not a time zone like Europe/Berlin")
+    return Window(days, (datetime.min + start).time(), lasts, "UTC" if zone.upper() == "UTC" else zone, bool(dash))
+
+
+def _days(text: str) -> tuple[int, ...]:
+    """Return the listed days. A range may wrap around the end of the week."""
+    days: list[int] = []
+    for part in text.split(",") if text else ["mon-sun"]:
+        first, dash, last = part.partition("-")
+        begin, end = _day(first), _day(last if dash else first)
+        days += [(begin + offset) % 7 for offset in range((end - begin) % 7 + 1)]
+    return tuple(days)
+
+
+def _day(name: str) -> int:
+    if name.lower() not in _NUMBERS:
+        raise ValueError(f"{name!r} is not a day; use {','.join(DAYS)} or a range like mon-fri")
+    return _NUMBERS[name.lower()]
+
+
+def _time_of_day(text: str) -> timedelta:
+    if not (found := _TIME.fullmatch(text)):
+        raise ValueError(f"{text!r} is not a time from 0:00 to 23:59")
+    return timedelta(hours=int(found[1]), minutes=int(found[2]))
+
+
+def _duration(text: str) -> timedelta:
+    lasts = parse_duration(text.lower())
+    if not timedelta(0) < lasts <= LONGEST:
+        raise ValueError(f"it lasts {text}, expected more than 0s and 7 days at most")
+    return lasts
+
+
+def parse_windows(text: str) -> tuple[Window, ...]:
+    """Parse a semicolon-separated list of maintenance windows. Raises ValueError."""
+    return tuple(parse_window(part.strip()) for part in text.split(";") if part.strip())
+
+
+def openings(windows: Iterable[Window], now: datetime) -> list[Opening]:
+    """Return the current and the coming openings in order. Windows that touch or overlap are one opening."""
+    merged: list[Opening] = []
+    for begin, end in sorted((each for one in windows for each in one.around(now)), key=lambda o: o[0].timestamp()):
+        if merged and begin.timestamp() <= merged[-1][1].timestamp():
+            merged[-1] = merged[-1][0], max(merged[-1][1], end, key=datetime.timestamp)
+        else:
+            merged.append((begin, end))
+    return [each for each in merged if each[1].timestamp() > now.timestamp()]

@@ -1,0 +1,222 @@
+"""Collection of the cluster data that the `doctor` checks need. One failed query does not affect the others."""
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from functools import partial
+from typing import TypeVar
+
+from guards.core.permits import Gate
+from guards.kube.access import (
+    CLUSTER,
+    LEASE,
+    MACHINE,
+    MACHINE_DEPLOYMENT,
+    MACHINE_SET,
+    ROLLOUT_PERMIT,
+    WORKFLOW,
+    WORKFLOW_TEMPLATE_KIND,
+    Kind,
+)
+from guards.kube.api.client import Client
+from guards.kube.api.permissions import missing_permissions
+from guards.kube.capi.control_planes import registry
+from guards.kube.errors import Invalid, KubeError, Malformed
+from guards.kube.fields import text
+from guards.kube.permits import with_status
+from guards.kube.ports import ManagementCluster, Object
+from guards.shared.hooks import Phase
+from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
+from workflows.doctor.controllers import IMAGE, config_map_of, container_of
+from workflows.doctor.facts import Facts
+from workflows.doctor.kinds import (
+    BINDING,
+    CLUSTER_TEMPLATE,
+    CONFIG_MAP,
+    CRON_WORKFLOW,
+    DEPLOYMENT,
+    EVENT_BUS,
+    EVENT_SOURCE,
+    EVERYWHERE,
+    NAMESPACE,
+    POD,
+    POLICY,
+    SECRET,
+    SENSOR,
+    SERVICE_ACCOUNT,
+)
+from workflows.live.checks import try_checks
+from workflows.live.mode import prove
+from workflows.manifests import rbac, settings
+from workflows.manifests.admission import objects, protection
+from workflows.manifests.metadata import BACKSTOP
+from workflows.plan.ahead import NODE
+from workflows.sensor import NAME as TRIGGER
+from workflows.sensor import names
+from workflows.site import Site
+from workflows.site.checks import checks_of
+
+T = TypeVar("T")
+
+
+def look(client: Client, site: Site) -> Facts:
+    """Collect all facts from the cluster.
+
+    Raise KubeError if an initial discovery request, which any API server answers, fails.
+    """
+    client.served_version(LEASE)
+    clusters = {
+        (CLUSTER, each.namespace, each.name): _answer(partial(client.get, CLUSTER, each.namespace, each.name))
+        for each in site.clusters
+    }
+    many = {
+        (kind, namespace): _answer(partial(client.list, kind, namespace, labels, dict))
+        for kind, namespace, labels in (*_many(site), *_control_planes(site, clusters.values()))
+    }
+    return Facts(
+        site=site,
+        now=client.now(),
+        context=client.connection.context,
+        overruled=client.connection.overruled,
+        served={kind: _answer(partial(client.served_version, kind)) for kind in _served(site)},
+        single=clusters
+        | {
+            (kind, namespace, name): _answer(partial(client.get, kind, namespace, name))
+            for kind, namespace, name in (*_single(site), *_controller_config_maps(many[DEPLOYMENT, EVERYWHERE]))
+        },
+        many=many,
+        denied={account: _answer(partial(_denied, client, site, account)) for account in accounts(site)},
+        health_checks=try_checks(
+            client, site.argo.namespace, ((c.namespace, c.name, k) for c in site.enforced for k in checks_of(site, c))
+        ),
+        proofs={(c.namespace, c.name): _answer(partial(prove, client, c.namespace, c.name)) for c in site.enforced},
+        protections={
+            (c.namespace, c.name): _answer(partial(prove, client, c.namespace, c.name, _probe_protection))
+            for c in filter(site.protects, site.clusters)
+        },
+    )
+
+
+def _probe_protection(cluster: ManagementCluster, gate: Gate) -> str | None:
+    if gate.missing:
+        return gate.missing
+    body = with_status(gate, {"message": protection.PROBE})
+    try:
+        cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
+    except Invalid as error:
+        return None if protection.PROBE in str(error) else f"the admission policy cannot be evaluated ({error})"
+    return "no admission policy rejected the probe"
+
+
+def _answer(ask: Callable[[], T]) -> T | KubeError:
+    try:
+        return ask()
+    except KubeError as error:
+        return error
+
+
+def _served(site: Site) -> set[Kind]:
+    providers = (kind for each in site.namespaces for adapter in site.adapters_in(each) for kind in adapter.kinds)
+    return {CLUSTER, WORKFLOW, EVENT_SOURCE, *providers}
+
+
+def _control_planes(site: Site, found: Iterable[Object | KubeError]) -> set[tuple[Kind, str, str]]:
+    """Return the list queries for each Cluster's live and configured control-plane kinds, in every
+    supported version.
+    """
+    lists = set()
+    for cluster, live in zip(site.clusters, found, strict=True):
+        adapters = [*filter(None, [site.adapter_of(cluster)])]
+        if not isinstance(live, KubeError):
+            with suppress(Malformed):
+                adapters += registry.of_kind(text(live, "spec", "controlPlaneRef", "kind"))
+        lists |= {(each.kind, cluster.namespace, "") for each in adapters}
+    return lists
+
+
+def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
+    argo = site.argo.namespace
+    yield from ((NAMESPACE, EVERYWHERE, name) for name in {argo, *site.namespaces})
+    yield from ((SERVICE_ACCOUNT, argo, account) for account in accounts(site))
+    for provider in filter(None, map(site.service_account_of, site.enforced)):
+        namespace, _, name = provider.partition("/")
+        yield SERVICE_ACCOUNT, namespace, name
+    yield from ((LEASE, cluster.namespace, lease_name(cluster.name)) for cluster in site.clusters)
+    yield from ((BINDING, EVERYWHERE, binding_name(cluster.namespace, cluster.name)) for cluster in site.clusters)
+    watched = (cluster for cluster in site.clusters if not site.enforces(cluster))
+    yield from ((BINDING, EVERYWHERE, protection.binding_name(each.namespace, each.name)) for each in watched)
+    for each in (each for namespace in site.namespaces for each in objects.protecting(site, namespace)):
+        yield POLICY if each["kind"] == POLICY.name else BINDING, EVERYWHERE, each["metadata"]["name"]
+    yield from {(POLICY, EVERYWHERE, policy_name(cluster.namespace)) for cluster in site.enforced}
+    yield from ((ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)) for cluster in site.enforced)
+    yield WORKFLOW_TEMPLATE_KIND, argo, WORKFLOW_TEMPLATE
+    yield from {(kind, namespace, name) for kind, namespace, name, _ in references(site)}
+    if site.events.enabled:
+        yield EVENT_BUS, argo, site.events.event_bus.name
+        yield from ((kind, argo, name) for kind, name in trigger_parts(site))
+    if site.backstop:
+        yield CRON_WORKFLOW, argo, BACKSTOP
+    if site.remediation.enabled:
+        yield SECRET, argo, site.remediation.talos_secret
+    yield from ((SECRET, argo, name) for name in site.notify_secrets)
+
+
+def _controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[tuple[Kind, str, str]]:
+    """Yield the ConfigMap of each workflow controller. Errors are skipped here, because the checks report them."""
+    for deployment in () if isinstance(deployments, KubeError) else deployments:
+        with suppress(Malformed):
+            if container_of(deployment, IMAGE):
+                yield CONFIG_MAP, *config_map_of(deployment)
+
+
+def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
+    """Yield the kind, namespace and label selector of each list query."""
+    yield DEPLOYMENT, EVERYWHERE, ""
+    yield CONFIG_MAP, EVERYWHERE, "app.kubernetes.io/part-of=argocd"  # Argo CD itself requires this label
+    if site.max_concurrent_clusters or settings.are_separate(site):
+        yield CONFIG_MAP, site.argo.namespace, "app.kubernetes.io/part-of=capi-rollout"
+    yield POD, site.argo.namespace, ""
+    yield WORKFLOW, site.argo.namespace, "capi-rollout/cluster"
+    yield from {(kind, cluster.namespace, "") for cluster in site.enforced for kind in (MACHINE, MACHINE_SET)}
+    yield from {(MACHINE_DEPLOYMENT, each.namespace, "") for each in site.clusters if each.exempt.machine_deployments}
+    if site.enforced:
+        yield NODE, EVERYWHERE, ""
+
+
+def trigger_parts(site: Site) -> list[tuple[Kind, str]]:
+    """Return the kind and name of each Sensor and EventSource.
+
+    The first of each is included even if none is exported.
+    """
+    found = dict.fromkeys([(SENSOR.name, TRIGGER), *names(site), (EVENT_SOURCE.name, TRIGGER)])
+    return [(SENSOR if kind == SENSOR.name else EVENT_SOURCE, name) for kind, name in found]
+
+
+def references(site: Site) -> dict[tuple[Kind, str, str, str], str]:
+    """Return (kind, namespace, name, template) -> the name of a hook that refers to it."""
+    places = {True: (CLUSTER_TEMPLATE, EVERYWHERE), False: (WORKFLOW_TEMPLATE_KIND, site.argo.namespace)}
+    return {
+        (*places[ref.cluster_scope], ref.name, ref.template): hook.name
+        for phase in Phase
+        for hook in site.hooks_in(phase)
+        if (ref := hook.template_ref)
+    }
+
+
+def accounts(site: Site) -> tuple[str, ...]:
+    """Return the ServiceAccounts that the exported Roles are bound to, all in the runs' namespace."""
+    return tuple(dict.fromkeys(account for _, _, _, holders in rbac.grants(site) for account in holders))
+
+
+def _denied(client: Client, site: Site, account: str) -> list[str]:
+    """Return the exported permissions that the ServiceAccount lacks."""
+    who = client.reviews_of(f"{site.argo.namespace}:{account}")
+    return [
+        missing
+        for _, namespace, rules, holders in rbac.grants(site)
+        if account in holders
+        for rule in rules
+        for name in rule.names or ("",)
+        for missing in missing_permissions(
+            who, [Kind("", rule.group, resource, ()) for resource in rule.resources], namespace, rule.verbs, name
+        )
+    ]

@@ -1,0 +1,210 @@
+"""The document that `status -o json` prints, from which the text output is rendered. Times are the API server's."""
+
+import json
+from collections.abc import Iterable
+from datetime import datetime
+
+from guards.core.gate.order import in_order, pools_in_order
+from guards.core.gate.versions import numbers
+from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import Poll, allowed, is_available
+from guards.core.rollout.tracking.completion import is_outdated, waits_for
+from guards.parameters import Scope
+from workflows.live.base_document import Document
+from workflows.live.gate_status import GateStatus, gate_status
+from workflows.live.insight import Insight
+from workflows.live.insights import insights
+from workflows.live.progress import AT_REST, Delay, Phase, Source, delay, phase, since, time_left, usual_time
+from workflows.live.run import Run, SuspendedFor
+from workflows.live.situation import Situation, Watcher
+
+
+class RunStatus(Document):
+    """The latest Workflow of this Cluster."""
+
+    name: str
+    namespace: str
+    scope: str
+    by_change: bool
+    """True if the trigger or the periodic resync started the run."""
+    creator: str
+    """Who submitted the run; empty if unknown."""
+    phase: str
+    step: str
+    created_at: datetime
+    began_at: datetime | None
+    """When the run left the queue."""
+    ended_at: datetime | None
+    looked_at: datetime | None
+    """When the run last renewed the Lease; null if it does not hold it."""
+    exit: int | None
+    """Exit code, as returned by `submit --wait`; null until the run finishes."""
+    replaced: int | None
+    """Number of machines replaced during the run; null if not reported."""
+    sentence: str
+    """Status message: the result, or why the run has not started."""
+    reason: str = ""
+    """`sentence` without the commands."""
+    updated: int = 0
+    """Number of machines updated in place during the run."""
+    commands: tuple[str, ...] = ()
+    """Shell commands that would have paused the rollout when the run ended."""
+    suspended_for: SuspendedFor | None = None
+    """Why the run is suspended; null if it is not. manual: Argo's Suspend; check: it released the fleet's semaphore
+    while a check fails.
+    """
+
+
+class PoolStatus(Document):
+    kind: str
+    name: str
+    scope: Scope
+    replicas: int
+    ready: int
+    updated: int
+    deleting: int
+    down: int
+    """Number of replicas without an available machine."""
+    allowed: int
+    """Number of machines in the pool's scope that may be unavailable (maxConcurrentUnavailable)."""
+
+
+class MachineStatus(Document):
+    name: str
+    pool: str
+    version: str
+    phase: Phase
+    since: datetime | None
+    usual_seconds: int | None
+    """Typical duration of this phase for other machines of the pool."""
+    delay: Delay
+    """slow: much longer than usual; stalled: no progress for stuckAfter."""
+    waits_for: str
+
+
+class TimeLeft(Document):
+    seconds: int
+    machines: int
+    """Number of replacements that the estimate is based on."""
+    source: Source
+    """The rollout in which they were measured."""
+
+
+class Status(Document):
+    """The rollout status of one cluster at one point in time."""
+
+    cluster: str
+    namespace: str
+    looked_at: datetime
+    version_from: tuple[str, ...]
+    """Kubernetes versions of the outdated machines, excluding the target versions."""
+    version_to: tuple[str, ...]
+    """Target Kubernetes versions of the pools that are rolling out, or of all pools if none is."""
+    left: TimeLeft | None
+    run: RunStatus | None
+    pools: tuple[PoolStatus, ...]
+    machines: tuple[MachineStatus, ...]
+    insights: tuple[Insight, ...]
+    gate: GateStatus | None = None
+    """The state of the admission gate; null in watch mode."""
+
+
+def schema() -> str:
+    """Return the JSON schema of `status -o json`. Minor releases may add keys; removals are announced."""
+    draft = {"$schema": "https://json-schema.org/draft/2020-12/schema"}
+    return json.dumps(draft | Status.model_json_schema(mode="serialization"), indent=2) + "\n"
+
+
+def document(now: Situation) -> Status:
+    snapshot = now.poll.snapshot
+    rolling = [pool for pool in snapshot.pools if is_outdated(snapshot, pool)]
+    wanted = in_order_of_age(pool.version for pool in rolling or snapshot.pools)
+    old = in_order_of_age(machine.version for pool in rolling for machine in snapshot.machines_in(pool))
+    pools = pools_in_order(now.poll) if snapshot.gate else snapshot.pools
+    return Status(
+        cluster=snapshot.cluster.name,
+        namespace=snapshot.cluster.namespace,
+        looked_at=snapshot.server_time,
+        version_from=tuple(version for version in old if version not in wanted),
+        version_to=wanted,
+        left=estimate(now),
+        run=run_status(now.run, now.namespace, now.watcher) if now.run else None,
+        pools=tuple(_pool(now, pool) for pool in pools),
+        machines=tuple(_machine(now, machine) for machine in _machines(now.poll)),
+        insights=insights(now),
+        gate=gate_status(now, now.in_run_scope),
+    )
+
+
+def _machines(poll: Poll) -> Iterable[Machine]:
+    """Return the machines. In enforce mode, outdated ones are listed in rollout order."""
+    pools = pools_in_order(poll) if poll.snapshot.gate else ()
+    turn = {m.uid: place for place, m in enumerate(m for pool in pools for m in in_order(poll.snapshot, pool))}
+    return sorted(poll.machines, key=lambda machine: turn.get(machine.uid, -1))
+
+
+def in_order_of_age(found: Iterable[str]) -> tuple[str, ...]:
+    """Return the distinct, non-empty versions, oldest first."""
+    return tuple(sorted({each for each in found if each}, key=numbers))
+
+
+def run_status(run: Run, namespace: str, watcher: Watcher | None = None) -> RunStatus:
+    """Build the status document of a run. `watcher` is the holder of the Lease."""
+    return RunStatus(
+        name=run.name,
+        namespace=namespace,
+        scope=run.scope,
+        by_change=bool(run.generation),
+        creator=run.creator,
+        phase=run.phase,
+        step=run.step,
+        created_at=run.created_at,
+        began_at=run.began_at,
+        ended_at=run.ended_at,
+        looked_at=watcher.looked_at if watcher and watcher.is_run(run) and run.has_pod else None,
+        exit=int(run.result.exit) if run.result else None,
+        replaced=run.replaced,
+        updated=run.updated,
+        sentence=run.result.text if run.result else run.waits,
+        reason=run.result.reason if run.result else run.waits,
+        commands=run.result.commands if run.result else (),
+        suspended_for=run.suspended_for,
+    )
+
+
+def _pool(now: Situation, pool: Pool) -> PoolStatus:
+    machines = now.poll.snapshot.machines_in(pool)
+    return PoolStatus(
+        kind=pool.kind,
+        name=pool.name,
+        scope=pool.scope,
+        replicas=pool.replicas,
+        ready=sum(machine.ready is Ready.TRUE for machine in machines),
+        updated=sum(not machine.outdated and machine.deleting_since is None for machine in machines)
+        - pool.left_to_delete,
+        deleting=sum(machine.deleting_since is not None for machine in machines),
+        down=max(0, pool.replicas - sum(map(is_available, machines))),
+        allowed=allowed(now.poll, pool.scope),
+    )
+
+
+def estimate(now: Situation) -> TimeLeft | None:
+    """Estimate the rollout's remaining time. Return None if nothing is left or there is no estimate."""
+    left = time_left(now.poll, now.usual)
+    if left is None:
+        return None
+    return TimeLeft(seconds=int(left.time.total_seconds()), machines=left.machines, source=left.source)
+
+
+def _machine(now: Situation, machine: Machine) -> MachineStatus:
+    usual, state = usual_time(now.usual, machine), phase(machine)
+    return MachineStatus(
+        name=machine.name,
+        pool=machine.pool,
+        version=machine.version,
+        phase=state,
+        since=since(machine),
+        usual_seconds=int(usual.total_seconds()) if usual else None,
+        delay=delay(machine, now.poll, usual),
+        waits_for="" if state in AT_REST else waits_for(machine),
+    )

@@ -1,0 +1,23 @@
+"""The command that starts a Cluster's next run."""
+
+from dataclasses import replace
+
+from guards.core.rollout.preflight import last_run
+from guards.core.verdict import Finding
+from guards.parameters import Scope
+from workflows.live.insight import ours
+from workflows.live.situation import Situation
+from workflows.terminal.options import ARGO_NAMESPACE
+
+
+def submit_command(now: Situation, scope: Scope = Scope.ALL) -> str:
+    words = [f"-n {now.namespace}"] if now.namespace != ARGO_NAMESPACE else []
+    words += [f"--scope {scope}"] if scope is not Scope.ALL else []
+    words += ["--acknowledge"] if unacknowledged(now) else []
+    return ours("submit", now.poll.snapshot, *words, "--watch")
+
+
+def unacknowledged(now: Situation) -> list[Finding]:
+    """Return the failures that block a new run, ignoring any `acknowledge` that the last run's parameters contain."""
+    asked = now.poll.parameters.model_copy(update={"acknowledge": False})
+    return list(last_run(replace(now.poll, parameters=asked), now.ledger))

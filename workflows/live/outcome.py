@@ -1,0 +1,143 @@
+"""Wait for one Workflow to finish and determine the result of its rollout.
+
+The phase alone proves nothing: Argo marks a Workflow that was terminated while it waited for the lock as Succeeded.
+The result is that of the exit handler, `report`.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, Protocol
+
+from guards.core.verdict import Result
+from guards.exits import Exit
+from guards.kube.access import WORKFLOW, Kind
+from guards.kube.argo import suspensions
+from guards.kube.argo.queue import Queued, waiting_since
+from guards.kube.argo.workflow import is_suspended, nodes_of, of_message, oldest_first, read_steps, without_slot
+from guards.kube.errors import NotFound, Unreachable
+from guards.kube.fields import text
+from guards.kube.ports import Object
+from guards.runner.loop import OUTAGE_LIMIT
+from guards.shared.durations import format_duration
+from guards.shared.text import printable
+
+REPORT = "report"
+LOOK = 5.0
+"""Seconds between polls; a watch event ends the pause early."""
+_ENDED = ("Succeeded", "Failed", "Error")
+
+
+class WorkflowSource(Protocol):
+    """A server to poll, and the clock that paces the polls."""
+
+    def get(self, kind: Kind, namespace: str, name: str) -> Object: ...
+
+    def now(self) -> datetime: ...
+
+    def wait(self, seconds: float) -> object: ...
+
+
+class Unfinished(Result):
+    """The result returned when waiting stopped before the run finished."""
+
+
+@dataclass
+class Follower:
+    """Polls one Workflow, identified by name and UID."""
+
+    cluster: WorkflowSource
+    clock: WorkflowSource
+    namespace: str
+    name: str
+    uid: str
+    tell: Callable[[str], object] | None = None
+    """A callback that receives a message when the run is suspended or queued."""
+    _told: suspensions.Suspension | None = None
+    _suspended: bool = False
+    _queued: datetime | None = None
+    _unreachable_since: datetime | None = None
+
+    def to_the_end(self, timeout: timedelta | None) -> Result:
+        """Return the run's result, or Unfinished after `timeout` or a long outage."""
+        started = self.clock.now()
+        while True:
+            found = self._look()
+            if found is not None:
+                return found
+            left = LOOK if timeout is None else (started + timeout - self.clock.now()).total_seconds()
+            if timeout is not None and left <= 0:
+                return Unfinished(
+                    Exit.CLI_TIMEOUT, f"not finished within {format_duration(timeout)}; the run continues"
+                )
+            self.clock.wait(min(LOOK, left))
+
+    def _look(self) -> Result | None:
+        try:
+            workflow = self.cluster.get(WORKFLOW, self.namespace, self.name)
+        except NotFound:
+            return unknown(f"Workflow {self.namespace}/{self.name} is gone")
+        except Unreachable as error:
+            return self._could_not(error)
+        self._unreachable_since = None
+        if workflow["metadata"].get("uid") != self.uid:
+            return unknown(f"Workflow {self.namespace}/{self.name} is another one of the same name")
+        if self.tell and (suspension := suspensions.active(workflow)) and suspension != self._told:
+            self._told = suspension
+            self.tell(f"{self.name} is suspended: {printable(suspension.reason, 2_000)}")
+        was_suspended, self._suspended = self._suspended, is_suspended(workflow)
+        if self.tell and self._suspended and not was_suspended:
+            self.tell(f"{self.name} is suspended in Argo. Next: capi-rollout explain")
+        if self.tell and (since := waiting_since(workflow)) and since != self._queued:
+            self._queued = since
+            self.tell(f"{self.name} {Queued(since, None)}")
+        return result_of(workflow)
+
+    def _could_not(self, error: Unreachable) -> Result | None:
+        now = self.clock.now()
+        self._unreachable_since = self._unreachable_since or now
+        if now - self._unreachable_since < OUTAGE_LIMIT:
+            return None
+        return Unfinished(
+            Exit.UNREACHABLE, f"unreachable for {format_duration(OUTAGE_LIMIT)}: {error}; the run continues"
+        )
+
+
+def result_of(workflow: Object) -> Result | None:
+    """Return the run's result from its `report` step, or None while it runs.
+
+    Without a report the outcome is unknown.
+    """
+    phase, message = text(workflow, "status", "phase"), text(workflow, "status", "message") or "without a message"
+    if phase not in _ENDED:
+        return None
+    if ended := without_slot(workflow):  # past the deadline that `stop` sets, Argo does not wait for the report
+        return ended
+    found = reports(workflow)
+    if not found:
+        return unknown(f"the Workflow ended as {phase} ({message}) without its report")
+    report = found[-1]
+    if text(report, "phase") == "Error" and text(report, "outputs", "exitCode") == "0":  # artifact store is down
+        return Result(Exit.DONE, f"{_summary(workflow)}; Argo could not store the report: {text(report, 'message')}")
+    if text(report, "phase") != "Succeeded":
+        message = text(report, "message")
+        return of_message(message, report) or unknown(f"its report step ended with {message!r}")
+    if phase != "Succeeded":
+        return unknown(f"its report step succeeded, but the Workflow ended as {phase} ({message})")
+    return Result(Exit.DONE, _summary(workflow))
+
+
+def unknown(why: str) -> Result:
+    """Return the result of a run whose outcome cannot be determined."""
+    return Result(Exit.BUG, f"outcome not established: {why}. Next: capi-rollout plan")
+
+
+def _summary(workflow: Object) -> str:
+    summaries = [step.summary for step in read_steps(workflow) if step.summary]
+    return summaries[-1] if summaries else "the rollout is done"
+
+
+def reports(workflow: Object) -> list[dict[str, Any]]:
+    """Return the attempts of the exit handler, oldest first. The Retry node above them lacks their message."""
+    nodes = (node for node in nodes_of(workflow) if text(node, "templateName") == REPORT)
+    return oldest_first(node for node in nodes if text(node, "type") != "Retry")

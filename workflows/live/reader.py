@@ -1,0 +1,29 @@
+"""Connect a command to the live state of one cluster."""
+
+import sys
+from typing import TYPE_CHECKING
+
+from guards.kube.access import CLUSTER
+from guards.parameters import ASKED
+
+if TYPE_CHECKING:
+    from guards.kube.api.client import Client
+    from workflows.live.situation import Reader
+    from workflows.terminal.options import Target
+
+OF_A_RUN = tuple(knob.name for knob in ASKED if knob.name not in ("clusterName", "clusterNamespace"))
+"""Names of all run parameters except those that select the Cluster."""
+
+
+def reader(client: "Client", where: "Target", name: str = "") -> "Reader":
+    """Return a Reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
+    from guards.kube.capi.observe import Observer
+    from guards.output.journal import Journal
+    from guards.runner.loop import Poller
+    from workflows.live.mode import detect
+    from workflows.live.situation import Reader
+
+    client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
+    mode = detect(client, where.namespace, where.parameters)
+    poller = Poller(Observer(client, client, mode.applied_to(where.parameters)), client, Journal(sys.stderr))
+    return Reader(client, poller, where.namespace, name, (client.reads, poller.observer.pace), mode)

@@ -1,0 +1,160 @@
+"""Parsing of the orchestrator's Workflows into the run details that the CLI shows."""
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+
+from guards.core.verdict import Result
+from guards.kube.argo import suspensions
+from guards.kube.argo.history import replaced, updated
+from guards.kube.argo.queue import waiting_since
+from guards.kube.argo.rounds import PHASES
+from guards.kube.argo.workflow import STEPS, is_suspended, nodes_by_id, nodes_of, read_steps
+from guards.kube.fields import annotation, created, instant, items, label, required, text
+from guards.kube.ports import Object
+from guards.shared.semaphore import QUEUE, QUEUES
+from guards.shared.stages import CONCLUDE
+from guards.shared.text import printable
+from workflows.live.outcome import REPORT, result_of
+from workflows.terminal.person import SUBMITTED_BY
+
+STARTING = ("ContainerCreating", "PodInitializing")
+"""Pod waiting reasons that are normal for a second or two while a step starts."""
+ESSENTIAL = (*STEPS, CONCLUDE, REPORT)
+"""The steps that a run cannot do without. If one's pod cannot start, the exit handler's probably cannot either."""
+HOOK = re.compile(rf"\]\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
+"""Regex that extracts a hook's phase and name from a node's path."""
+CREATOR = tuple(f"workflows.argoproj.io/creator{by}" for by in ("-preferred-username", "-email", ""))
+"""Labels in which the Argo Server records the submitting user, most readable first."""
+
+
+class SuspendedFor(StrEnum):
+    """Why a run is suspended."""
+
+    MANUAL = "manual"
+    APPROVAL = "approval"
+    WINDOW = "window"
+    CHECK = "check"
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """The state of one run's Workflow at one poll."""
+
+    name: str
+    uid: str
+    scope: str
+    generation: str
+    """The control-plane generation that triggered the run. Empty if it was submitted manually."""
+    creator: str
+    """The user who submitted the run. Empty if unknown."""
+    created_at: datetime
+    began_at: datetime | None
+    """The time when the run left the queue."""
+    ended_at: datetime | None
+    phase: str
+    """The Workflow's Argo phase. It is also "Pending" if Argo has not processed it yet."""
+    step: str
+    """The step that is running or waiting for its pod. Empty if there is none."""
+    waits: str
+    """Argo's message on why the run is blocked, such as the lock, the image or scheduling. Empty if it is not."""
+    result: Result | None
+    """The run's result, or None if it has not ended."""
+    replaced: int | None
+    """The number of machines replaced. None if the run has not ended or recorded no count."""
+    parameters: Mapping[str, str]
+    """The run's arguments, plus the WorkflowTemplate's defaults once Argo has processed the Workflow."""
+    updated: int = 0
+    """The number of machines that were updated in place."""
+    suspension: suspensions.Suspension | None = None
+    in_queue: datetime | None = None
+    """The time when the run began waiting for the `maxConcurrentClusters` semaphore, or None."""
+    suspended_in_argo: bool = False
+    """True if `spec.suspend` is set. This is independent of `suspension`, a wait that the run itself requested."""
+    shutdown: str = ""
+    """`spec.shutdown`: Stop or Terminate."""
+    cannot_start: bool = False
+    """True if the pod of an essential step cannot start, as opposed to that of a hook or a round."""
+
+    @property
+    def live(self) -> bool:
+        return self.result is None
+
+    @property
+    def has_pod(self) -> bool:
+        """Whether a pod keeps running for the run. False during a wait under an earlier release's WorkflowTemplate."""
+        return self.suspension is None or self.suspension.watched
+
+    @property
+    def suspended_for(self) -> SuspendedFor | None:
+        """The reason why the run is suspended, or None.
+
+        A wait for a check differs from one for a window only by its rule ID.
+        """
+        if self.suspended_in_argo:
+            return SuspendedFor.MANUAL
+        if self.suspension is None:
+            return None
+        if self.suspension.needs_approval:
+            return SuspendedFor.APPROVAL
+        return SuspendedFor.CHECK if self.suspension.reason.endswith("[check]") else SuspendedFor.WINDOW
+
+
+def read_run(workflow: Object) -> Run:
+    """Parse a Workflow into a Run. Raises Malformed."""
+    phase = text(workflow, "status", "phase") or "Pending"
+    busy = [step for step in read_steps(workflow) if step.phase in ("Running", "Pending")]
+    essential = [node for node in nodes_of(workflow) if _is_blocked(node) and text(node, "templateName") in ESSENTIAL]
+    blocked = essential or list(filter(_is_blocked, nodes_by_id(workflow).values()))
+    given, result = dict(_parameters(workflow)), result_of(workflow)
+    suspension = None if result else suspensions.active(workflow)
+    in_queue = None if result else waiting_since(workflow)
+    return Run(
+        name=required(workflow, "metadata", "name"),
+        uid=required(workflow, "metadata", "uid"),
+        scope=label(workflow, "capi-rollout/scope") or "",
+        generation=given.get("tcpGeneration", ""),
+        creator=_creator(workflow),
+        created_at=created(workflow),
+        began_at=instant(workflow, "status", "startedAt"),
+        ended_at=instant(workflow, "status", "finishedAt"),
+        phase=phase,
+        step=suspension.step if suspension else busy[-1].name if busy else QUEUE if in_queue else "",
+        waits=_why(blocked[-1]) if blocked else text(workflow, "status", "message") if phase == "Pending" else "",
+        result=result,
+        replaced=replaced(workflow) if result else None,
+        parameters=given,
+        updated=updated(workflow),
+        suspension=suspension,
+        in_queue=in_queue,
+        suspended_in_argo=result is None and is_suspended(workflow),
+        shutdown=text(workflow, "spec", "shutdown"),
+        cannot_start=bool(essential),
+    )
+
+
+def _is_blocked(node: Object) -> bool:
+    pending = text(node, "phase") == "Pending" and text(node, "templateName") not in QUEUES
+    return pending and text(node, "message") not in ("", *STARTING)
+
+
+def _why(node: Object) -> str:
+    hook, message = HOOK.search(text(node, "name")), text(node, "message")
+    return f"{PHASES[hook[1]]} hook {hook[2]}: {message}" if hook else message
+
+
+def _creator(workflow: Object) -> str:
+    """Return who submitted the run.
+
+    The Argo Server's labels take precedence, because a run resubmitted there keeps the CLI's annotation.
+    """
+    named = (*(label(workflow, key) for key in CREATOR), annotation(workflow, SUBMITTED_BY))
+    return printable(next(filter(None, named), ""), 63)
+
+
+def _parameters(workflow: Object) -> Iterator[tuple[str, str]]:
+    for root in (("status", "storedWorkflowTemplateSpec"), ("spec",)):
+        for row in items(workflow, *root, "arguments", "parameters"):
+            yield text(row, "name"), text(row, "value")

@@ -1,0 +1,276 @@
+"""Polling of everything that the CLI reports on: the cluster, its Lease and its latest run."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from functools import cached_property
+
+from guards.core.checkpoint import resumed
+from guards.core.lease_state import LeaseState, is_under_way, with_history
+from guards.core.model import Pool, Snapshot
+from guards.core.poll import Poll, is_ready
+from guards.core.rollout.advance import advance
+from guards.core.rollout.tracking.pools import pin
+from guards.core.run_state import RunState
+from guards.core.verdict import Wait
+from guards.flags import BadInput, read_parameters
+from guards.kube.access import LEASE, WORKFLOW
+from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
+from guards.kube.fields import instant, text
+from guards.kube.lease.annotations import lease_state_of
+from guards.kube.ports import ManagementCluster
+from guards.kube.rate_limit import FOR_A_PERSON, Pace
+from guards.parameters import ASKED, SCOPES, Parameters, Scope
+from guards.runner.loop import Poller
+from guards.shared.naming import lease_name
+from workflows.live.mode import Liveness, Mode, Proof, prove
+from workflows.live.progress import Paces, paces
+from workflows.live.run import Run, read_run
+
+PROOF_LASTS = timedelta(seconds=30)
+"""Minimum interval at which `watch` probes a live gate."""
+
+
+def labels_of(parameters: Parameters) -> str:
+    """Return the label selector for the Cluster's runs."""
+    return f"capi-rollout/cluster={parameters.cluster_name},capi-rollout/namespace={parameters.cluster_namespace}"
+
+
+@dataclass(frozen=True, slots=True)
+class Watcher:
+    """The holder of the Cluster's Lease."""
+
+    run: str
+    """The holder's Workflow, as NAMESPACE/NAME/UID."""
+    looked_at: datetime | None
+    """The time of the last Lease renewal, which happens every 15 s while the run polls."""
+
+    def is_run(self, run: Run) -> bool:
+        return self.run.endswith(f"/{run.uid}")
+
+
+@dataclass(frozen=True)  # no slots, because cached_property needs __dict__
+class Situation:
+    """The result of one CLI poll: the cluster's state, its Lease and its runs."""
+
+    poll: Poll
+    ledger: LeaseState
+    watcher: Watcher | None
+    run: Run | None
+    """The Cluster's active run, else its next queued or latest one. None if there are no runs."""
+    namespace: str
+    """The namespace of the runs."""
+    unread: tuple[str, ...]
+    """The data that could not be read, each with the reason. Such data is unknown, not absent."""
+    queued: tuple[Run, ...]
+    """The runs that wait behind `run`."""
+    mode: Mode = field(default_factory=Mode)
+    proof: Proof | None = None
+    """The result of probing the gate, or None in watch mode.
+
+    A gate that is down is also `missing` in the snapshot, so that no rule relies on it.
+    """
+
+    @cached_property
+    def in_run_scope(self) -> Poll:
+        """The poll with the active run's scope, which decides the pools that get permits."""
+        if self.live is None or self.live.scope not in SCOPES:
+            return self.poll
+        return replace(self.poll, parameters=self.poll.parameters.model_copy(update={"scope": Scope(self.live.scope)}))
+
+    @property
+    def live(self) -> Run | None:
+        """The run that is under way, or queued."""
+        return self.run if self.run is not None and self.run.live else None
+
+    @property
+    def is_supervised(self) -> bool:
+        """Whether the active run has started a step that stores its progress."""
+        return self.live is not None and is_under_way(self.ledger, self.live.uid)
+
+    @cached_property
+    def usual(self) -> Paces:
+        """The typical replacement timings of each pool."""
+        return paces(self.poll.snapshot, self.ledger)
+
+
+@dataclass
+class Reader:
+    """A repeated poller for the CLI that keeps state between polls, as a run does.
+
+    Raises the errors of guards.kube.errors.
+    """
+
+    cluster: ManagementCluster
+    poller: Poller
+    """The poller of the selected Cluster. Budgets and timeouts are taken from its latest run."""
+    namespace: str
+    """The namespace of the Workflows."""
+    name: str = ""
+    """The name of the run to follow. Empty for the latest."""
+    limits: tuple[Pace, ...] = ()
+    """The rate limiters that apply to this reader's requests."""
+    mode: Mode = field(default_factory=Mode)
+    _live_at: datetime | None = None
+    _memory: RunState | None = None
+    _unread: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def parameters(self) -> Parameters:
+        return self.poller.observer.parameters
+
+    def poll(self) -> Situation:
+        snapshot, proof = self._probed(self.poller.poll())
+        runs = self.poller.reachable(self._runs)
+        run = foremost(runs)
+        queued = tuple(other for other in runs if other.live and other is not run)
+        ledger, watcher = self.poller.reachable(self.lease)
+        if watcher and any(watcher.is_run(each) for each in runs if not each.live):
+            watcher = None  # a run that is terminated leaves its Lease behind
+        memory = self._memory or _memory(snapshot, ledger, watcher, run)
+        parameters = _parameters(self.parameters, run).model_copy(update={"workflow_namespace": self.namespace})
+        memory = _pinned_anew(memory, snapshot, parameters, first=self._memory is None)
+        memory = _with_templates(memory, snapshot, ledger, run)
+        poll = advance(_with_suspend(_with_waits(memory, ledger, run), snapshot, run), snapshot, parameters)
+        self._memory = poll.memory
+        if poll.memory.progress != memory.progress:
+            for limit in self.limits:
+                limit.forgive()
+        unread = tuple(self._unread.values())
+        return Situation(poll, ledger, watcher, run, self.namespace, unread, queued, self.mode, proof)
+
+    def _probed(self, snapshot: Snapshot) -> tuple[Snapshot, Proof | None]:
+        if snapshot.gate is None:
+            return snapshot, None
+        if snapshot.gate.missing:
+            return snapshot, Proof(Liveness.DOWN, snapshot.gate.missing)
+        if self._live_at and snapshot.taken_at - self._live_at < PROOF_LASTS:
+            return snapshot, Proof(Liveness.LIVE)
+        proof = prove(self.cluster, snapshot.cluster.namespace, snapshot.cluster.name)
+        self._live_at = snapshot.taken_at if proof.state is Liveness.LIVE else None
+        if proof.state is Liveness.DOWN:
+            snapshot = replace(snapshot, gate=replace(snapshot.gate, missing=proof.reason))
+        return snapshot, proof
+
+    def watch(self) -> None:
+        """Watch the Cluster's Workflows too, so that a change to a run wakes the poller, and apply the interactive rate
+        limits.
+        """
+        for limit in self.limits:
+            limit.allow(*FOR_A_PERSON)
+        if WORKFLOW.name not in self._unread:
+            self.cluster.watch([WORKFLOW], self.namespace, labels_of(self.parameters))
+
+    def _runs(self) -> list[Run]:
+        if self.name:
+            return [read_run(self.cluster.get(WORKFLOW, self.namespace, self.name))]
+        try:
+            runs = self.cluster.list(WORKFLOW, self.namespace, labels_of(self.parameters), read_run)
+        except (Forbidden, NotServed, Malformed) as error:
+            self._unread[WORKFLOW.name] = f"the runs in namespace {self.namespace}: {error}"
+            return []
+        self._unread.pop(WORKFLOW.name, None)
+        return runs
+
+    def lease(self) -> tuple[LeaseState, Watcher | None]:
+        name = lease_name(self.parameters.cluster_name)
+        try:
+            lease = self.cluster.get(LEASE, self.parameters.cluster_namespace, name)
+            holder = text(lease, "spec", "holderIdentity")
+            found = lease_state_of(lease), Watcher(holder, instant(lease, "spec", "renewTime")) if holder else None
+        except NotFound:
+            found = LeaseState(), None
+        except (Forbidden, Malformed) as error:
+            self._unread[LEASE.name] = f"Lease {name}: {error}"
+            return LeaseState(), None
+        self._unread.pop(LEASE.name, None)
+        return found
+
+
+def foremost(runs: Sequence[Run]) -> Run | None:
+    """Return the running run, else the next queued one, else the latest."""
+    live = [run for run in runs if run.live]
+    if live:
+        return min(live, key=lambda run: (run.phase == "Pending", run.created_at))
+    return max(runs, key=lambda run: run.created_at, default=None)
+
+
+def _memory(snapshot: Snapshot, ledger: LeaseState, watcher: Watcher | None, run: Run | None) -> RunState:
+    """Return the active run's stored state, or a fresh state that starts at this poll if there is none."""
+    renewed = watcher.looked_at if watcher else None
+    if run is None or ledger.progress is None or renewed is None or not is_under_way(ledger, run.uid):
+        return with_history(RunState(started_at=snapshot.taken_at), ledger)
+    memory = resumed(ledger.progress, renewed, snapshot.taken_at)
+    # A step restarts all ages after a long gap. In a single poll, that would make every machine look unstable.
+    return replace(memory, ages_since=ledger.progress.ages_since) if snapshot.gate else memory
+
+
+def _pinned_anew(memory: RunState, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> RunState:
+    """Update the pinned pools: re-pin each once all its replicas are Ready.
+
+    Until then, machines of a new or scaled-up pool may be down. A run would end on such a change, but the CLI keeps
+    watching. At the `first` poll no pool counts as new, because the state may come from a run that pinned only its own
+    scope.
+    """
+    if first:
+        pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).memory.pinned
+        return replace(memory, pinned={**pins, **memory.pinned})
+    whole = {pool.uid: replace(pin(pool), idle=True) for pool in snapshot.pools if _is_whole(pool, snapshot)}
+    return replace(memory, pinned={**memory.pinned, **whole})
+
+
+def _with_templates(memory: RunState, snapshot: Snapshot, ledger: LeaseState, run: Run | None) -> RunState:
+    """Pin the templates that the active run began with. A run that has yet to begin pins the current ones."""
+    if snapshot.gate is None:
+        return memory
+    templates = {pool.uid: pool.template for pool in snapshot.pools}
+    if run and run.live and ledger.progress and is_under_way(ledger, run.uid):
+        templates |= {uid: each.template for uid, each in ledger.progress.pinned.items()}
+    pins = {uid: replace(each, template=templates.get(uid, "")) for uid, each in memory.pinned.items()}
+    return replace(memory, pinned=pins)
+
+
+def _with_waits(memory: RunState, ledger: LeaseState, run: Run | None) -> RunState:
+    """Copy the deliberate waits from the active run's state, because only its pods can evaluate all of them."""
+    if run and run.live and (own := ledger.progress) and is_under_way(ledger, run.uid):
+        if own.waited != memory.waited:
+            memory = replace(memory, waited=own.waited, progress={**memory.progress, **own.progress})
+        return replace(
+            memory, observes=True, waits=own.waits, waiting_since=own.waiting_since, held_since=own.held_since
+        )
+    return replace(memory, observes=True, waits=(), waiting_since=None, held_since=None)
+
+
+def _with_suspend(memory: RunState, snapshot: Snapshot, run: Run | None) -> RunState:
+    """Derive the waits for Argo's Suspend from the Workflow.
+
+    The stored wait lags, and is missing while the run has no pod.
+    """
+    pools = snapshot.pools if snapshot.gate and run and run.suspended_in_argo else ()
+    wait = Wait("suspended", "the Workflow is suspended in Argo", before="the next machine")
+    others = (each for each in memory.waits if each.rule != wait.rule)
+    return replace(memory, waits=(*(replace(wait, pool=str(pool)) for pool in pools), *others))
+
+
+def _is_whole(pool: Pool, snapshot: Snapshot) -> bool:
+    return sum(map(is_ready, snapshot.machines_in(pool))) == pool.replicas
+
+
+def _parameters(asked: Parameters, run: Run | None) -> Parameters:
+    """Return the run's budgets and timeouts, applied to the requested scope.
+
+    Values that the run does not set come from the cluster.
+    """
+    if run is None:
+        return asked
+    place = {"clusterName": asked.cluster_name, "clusterNamespace": asked.cluster_namespace, "scope": asked.scope.value}
+    try:
+        given = {knob.name: value for knob in ASKED if (value := run.parameters.get(knob.name))}
+        own = {knob.field: getattr(asked, knob.field) for knob in ASKED if knob.name not in given}
+        own |= {"enforce": asked.enforce, "worker_order": asked.worker_order}
+        own |= {"control_plane_provider": asked.control_plane_provider, "sync_period": asked.sync_period}
+        own |= {"canary": asked.canary, "checks": asked.checks, "exempt": asked.exempt}
+        own |= {"preconditions": asked.preconditions, "waive": asked.waive}
+        return read_parameters(given | place).model_copy(update=own)
+    except BadInput:  # the run is from another release
+        return asked

@@ -1,0 +1,82 @@
+"""Insights about a suspended run: why it is suspended, and which work that delays."""
+
+from collections.abc import Iterator
+
+from guards.core.gate.canary import spec_id
+from guards.core.gate.data_safety import skips_the_queue
+from guards.core.gate.plan import plan
+from guards.core.wording import few
+from workflows.live.insight import Insight, Level, ours
+from workflows.live.next_run import submit_command
+from workflows.live.run import Run, SuspendedFor
+from workflows.live.situation import Situation
+
+
+def resume_command(run: Run, namespace: str) -> str:
+    """Return the command that lifts Argo's Suspend. `argo resume` would also grant a pending approval."""
+    if run.suspension and run.suspension.needs_approval:
+        return f"""kubectl -n {namespace} patch workflow {run.name} --type merge -p '{{"spec":{{"suspend":null}}}}'"""
+    return f"argo resume -n {namespace} {run.name}"
+
+
+def suspended_in_argo(now: Situation) -> Iterator[Insight]:
+    """Yield the effect of Argo's Suspend, and how to end it."""
+    if (run := now.live) is None or not run.suspended_in_argo:
+        return
+    what, stop = f"Run {run.name} is suspended in Argo", ours("stop", now.poll.snapshot)
+    commands: tuple[str, ...] = (resume_command(run, now.namespace), stop)
+    if run.shutdown:
+        impact, commands = "It was stopped, but cannot end or release the lock while it is suspended.", (stop,)
+    elif run.suspension and run.suspension.needs_approval:
+        impact = "Argo's Resume would also grant its pending approval. Lift only the suspension, or stop the run."
+    elif now.poll.parameters.enforce:
+        impact = "It grants no permit, and newer runs stay queued. Resume it, or stop it."
+    else:
+        impact = "It starts no further step, but Cluster API keeps replacing machines. Resume it, or stop it."
+    yield Insight(level=Level.WARNING, rule="suspended", what=what, impact=impact, commands=commands)
+
+
+def without_its_slot(now: Situation) -> Iterator[Insight]:
+    """Yield an insight on when a run that released the fleet's semaphore over a failing check will continue."""
+    if (run := now.live) is None or run.suspension is None or run.suspended_for is not SuspendedFor.CHECK:
+        return
+    what = f"Run {run.name} has given up its slot, because a check keeps failing"
+    if run.has_pod:
+        impact = "It keeps evaluating its checks, and queues for a slot again once they pass."
+        yield Insight(level=Level.INFO, rule="check", what=what, since=run.suspension.since, impact=impact)
+        return
+    until = now.ledger.progress.suspended_until if now.ledger.progress else None
+    when = f"at {until:%Y-%m-%d %H:%M} UTC" if until else "later"
+    yield Insight(
+        level=Level.INFO,
+        rule="check",
+        what=what,
+        since=run.suspension.since,
+        impact=f"No check is evaluated until it queues for a slot again, {when} or when you resume it.",
+        commands=(resume_command(run, now.namespace),),
+    )
+
+
+def behind_a_suspension(now: Situation) -> Iterator[Insight]:
+    """Yield warnings about work that a suspended run blocks: a newer spec, queued runs or repairs."""
+    if now.live is None or (suspension := now.live.suspension) is None:
+        return
+    name, stop = now.live.name, ours("stop", now.poll.snapshot)
+    restart = (stop,) if now.queued else (stop, submit_command(now))
+
+    def warning(what: str, impact: str) -> Insight:
+        return Insight(level=Level.WARNING, what=what, since=suspension.since, impact=impact, commands=restart)
+
+    outdated = suspension.needs_approval and suspension.spec != spec_id(now.poll.snapshot)
+    if outdated and not suspension.watched:
+        what = f"The spec has changed since {name} asked for approval of {suspension.spec}"
+        yield warning(what, "Resuming approves nothing. Stop it, so that the next run rolls out the new spec.")
+    if suspension.needs_approval and now.queued and not (outdated and suspension.watched):
+        what = f"{few(run.name for run in now.queued)} cannot start while {name} waits for approval"
+        yield warning(what, "Approve that run, or stop it.")
+    poll = now.in_run_scope
+    candidates = (each for turn in plan(poll) for each in (turn.removals if turn.waits else turn.allowed))
+    repairs = [str(each) for each in candidates if skips_the_queue(poll, each)]
+    if repairs and not suspension.watched and now.live.suspended_for is not SuspendedFor.CHECK:
+        what = f"{few(repairs)} needs no approval or window to be replaced, but {name} is suspended"
+        yield warning(what, "A new run replaces it as soon as the checks allow, and then waits again.")

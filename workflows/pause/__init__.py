@@ -1,0 +1,1 @@
+"""`brake` and `release`: pause and resume Cluster API."""

@@ -1,0 +1,58 @@
+"""`watch --arm-brake`: pause the rollout automatically on a budget violation that is observed, never on an inferred
+one.
+"""
+
+from collections.abc import Callable
+
+from guards.core.model import Pool
+from guards.core.poll import Poll, is_hidden
+from guards.core.rollout.rules.budget import over_budget
+from guards.core.rollout.rules.counts import Counts, budgets
+from guards.core.rollout.rules.pause_commands import is_held, unbraked
+from guards.core.rollout.tracking.connectivity import is_unreachable
+from guards.kube.ports import ManagementCluster
+from guards.parameters import Scope
+from workflows.live.situation import Situation
+from workflows.pause.pause import pull
+
+
+def armed(cluster: ManagementCluster, tell: Callable[[str], object]) -> Callable[[Situation], None]:
+    """Return a callback for each poll that pauses the violating pools.
+
+    It skips the first poll, whose violation may be transient.
+    """
+    polled: bool = False
+    told: set[str] = set()
+
+    def poll(now: Situation) -> None:
+        nonlocal polled, told
+        if polled:
+            lines: list[str] = []
+            lines += pull(cluster, now.poll.snapshot, to_pause(now.poll), lines.append)
+            for line in lines:
+                if line not in told:  # a failed write is retried at every poll
+                    tell(line)
+            told = set(lines)
+        polled = True
+
+    return poll
+
+
+def to_pause(poll: Poll) -> tuple[Pool, ...]:
+    """Return the rolling pools of every violated budget (G1, G2, G5), except those that the gate holds."""
+    snapshot = poll.snapshot
+    if is_unreachable(snapshot) or poll.memory.jumping_since is not None:
+        return ()
+    if snapshot.cluster.deleting:
+        return ()  # all machines are meant to go, and a pause would block the deletion
+    broken = {scope for counts in budgets(poll) if _is_seen(counts, poll) for scope in _scopes(counts, poll)}
+    return tuple(pool for pool in unbraked(snapshot) if pool.scope in broken and not is_held(snapshot, pool))
+
+
+def _is_seen(counts: Counts, poll: Poll) -> bool:
+    """Return whether the budget is violated according to current data, not stale or unreported Node status."""
+    return any(over_budget(counts, poll)) and not any(map(is_hidden, (*counts.not_ready, *counts.deleting)))
+
+
+def _scopes(counts: Counts, poll: Poll) -> tuple[Scope, ...]:
+    return tuple(scope for scope in poll.scopes if counts.label in (str(scope), "cluster"))

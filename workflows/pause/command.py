@@ -1,0 +1,134 @@
+"""The `brake` and `release` commands: their options, output and exit codes."""
+
+import sys
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from guards.exits import Exit
+from guards.shared.naming import PAUSED_ANNOTATION
+from guards.shared.text import printable
+from workflows.live.reader import OF_A_RUN, reader
+from workflows.terminal.console import Problem, reported, say
+from workflows.terminal.options import Which, parameter_flags
+from workflows.terminal.program import as_typed
+
+if TYPE_CHECKING:
+    from guards.core.model import Pool, Snapshot
+    from workflows.pause.pause import Pause
+
+BRAKE_EXAMPLES = """\b
+examples:
+  capi-rollout brake
+  capi-rollout brake --cluster lab --yes
+"""
+RELEASE_EXAMPLES = """\b
+examples:
+  capi-rollout release --cluster lab
+  capi-rollout release --cluster lab --pool lab-storage
+"""
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Skip the confirmation prompt.")]
+Pools = Annotated[
+    list[str] | None,
+    typer.Option("--pool", metavar="NAME", help="Resume only this pool. Repeatable. [default: all pools]"),
+]
+
+
+@reported
+@parameter_flags(without=OF_A_RUN)
+def brake(which: Which, yes: Yes = False) -> None:
+    """Pause every pool that is rolling out, and its MachineSets, using your credentials. Resume with `release`.
+
+    In enforce mode use `stop` instead: a pause also blocks the replacement of a machine that is already gone.
+    """
+    from guards.core.rollout.rules.pause_commands import is_rolling, unbraked
+    from workflows.live.gate import exempt_deployments
+    from workflows.live.insight import ours
+    from workflows.pause import pause
+
+    where = which.target()
+    with which.connected() as client:
+        poll = reader(client, where).poll().poll
+        snapshot, pools = poll.snapshot, unbraked(poll.snapshot)
+        for name in exempt_deployments(poll.parameters):
+            say(f"warning: MachineDeployment {name} is exempt, so it is not paused")
+        if snapshot.unsupported_control_plane:
+            say(f"warning: the control plane is not paused: {snapshot.unsupported_control_plane}")
+        if not pools:
+            what = "MachineDeployment" if snapshot.unsupported_control_plane else "pool"
+            what = f"other {what}" if exempt_deployments(poll.parameters) else what
+            return typer.echo(f"{snapshot.cluster.name}: nothing to pause; every {what} is idle or already paused")
+        idle = [f"skip {pool}: it is not rolling out" for pool in snapshot.pools if not is_rolling(snapshot, pool)]
+        ask("\n".join([*(f"pause {pool}" for pool in pools), *idle, *goes_on(snapshot, pools)]), yes)
+        failures = pause.pull(client, snapshot, pools, typer.echo)
+    if failures:
+        again = f"Machines may still be replaced. Next: {ours('brake', snapshot)}"
+        raise Problem(Exit.REFUSED, "\n".join(["the rollout is only partly paused.", *failures, again]))
+    return typer.echo(f"Paused. No replacement is created until you run:\n  {as_typed(ours('release', snapshot))}")
+
+
+@reported
+@parameter_flags(without=OF_A_RUN)
+def release(which: Which, yes: Yes = False, pool: Pools = None) -> None:
+    """Resume the pools that `brake` paused; other pauses stay. In enforce mode removals still need permits."""
+    from workflows.pause import pause
+    from workflows.pause.release import command, selected, warnings
+
+    where = which.target()
+    with which.connected() as client:
+        poll = reader(client, where).poll().poll
+        snapshot = poll.snapshot
+        chosen = selected(snapshot, pool or ())
+        found = {each: pause.pauses(client, snapshot, each) for each in snapshot.pools if each.paused}
+        braked = {each: own for each, pauses in found.items() if (own := [one for one in pauses if one.by])}
+        for each in chosen:
+            for line in _left_paused(snapshot, each, found.get(each, [])):
+                typer.echo(line)
+        released = [each for each in chosen if each in braked]
+        if not released:
+            return typer.echo(f"{snapshot.cluster.name}: nothing to release")
+        plan = [f"release {each}, paused by {printable(braked[each][-1].by, 200)}" for each in released]
+        resumed = [each for each in released if all(one.by for one in found[each] if str(one) == str(each))]
+        ask(as_typed("\n".join([*plan, *warnings(poll, resumed)])), yes)
+        for one in (one for each in released for one in braked[each]):
+            done = pause.lift(client, snapshot.cluster.namespace, one)
+            typer.echo(f"{one} {'released' if done else 'was changed by someone else; left unchanged'}")
+    for each in (each for each in braked if each not in released):
+        typer.echo(f"{each} stays paused until you run:\n  {as_typed(command(snapshot, each))}")
+    return None
+
+
+def _left_paused(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> Iterator[str]:
+    """Describe the pauses that `brake` did not set, including those made with the commands from a run's message."""
+    annotate = f"kubectl -n {snapshot.cluster.namespace} annotate"
+    for one in (one for one in pauses if not one.by):
+        yield f"{one} stays paused: `brake` did not pause it. If you annotated it yourself, run:"
+        yield f"  {annotate} {one.kind.name.lower()} {one.name} {PAUSED_ANNOTATION}-"
+    if str(pool) in pool.paused and str(pool) not in map(str, pauses):
+        yield f"{pool} stays paused: it has spec.paused. Remove the field in git."
+
+
+def goes_on(snapshot: "Snapshot", pools: "tuple[Pool, ...]") -> Iterator[str]:
+    """Yield a warning for each deletion or in-place update in progress that a pause does not fully stop."""
+    from guards.kube.capi.control_planes import registry
+    from guards.kube.capi.control_planes.adapter import DeleteGate
+
+    for pool, machine in ((each, one) for each in pools for one in snapshot.machines_in(each)):
+        adapter = registry.of_provider(pool.provider)
+        if machine.deleting_since is not None and adapter and isinstance(adapter.gate, DeleteGate):
+            yield f"{machine.name} is still drained; unless it has left etcd already, its deletion waits until release"
+        elif machine.deleting_since is not None:
+            yield f"pausing does not stop the deletion of {machine.name}"
+        elif machine.updating:
+            yield f"the in-place update of {machine.name} is paused too; a running installation or reboot continues"
+
+
+def ask(text: str, yes: bool) -> None:
+    typer.echo(text)
+    if yes:
+        return
+    if not sys.stdin.isatty():
+        raise Problem(Exit.USAGE, "cannot ask for confirmation: stdin is not a terminal. Next: rerun with --yes")
+    if not typer.confirm("Continue?"):
+        raise Problem(Exit.REFUSED, "nothing was changed")

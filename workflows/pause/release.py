@@ -1,0 +1,68 @@
+"""Decide what `release` resumes, and what the operator must know first."""
+
+from collections.abc import Collection, Iterator, Sequence
+
+from guards.core.model import Pool, Snapshot
+from guards.core.poll import Poll, is_ready
+from guards.core.rollout.rules.pause_commands import is_held, is_rolling, moving
+from guards.exits import Exit
+from guards.parameters import BudgetScope, Scope
+from workflows.live.gate import active_overrides, is_gated
+from workflows.live.insight import ours
+from workflows.terminal.console import Problem
+
+
+def selected(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:
+    """Return the pools given as `name` or `kind/name`; all pools if none is given."""
+    chosen: set[Pool] = set()
+    for name in names:
+        found = [pool for pool in snapshot.pools if name.lower() in (pool.name, _qualified(pool))]
+        if len(found) != 1:
+            known = ", ".join(map(_qualified, found or snapshot.pools))
+            problem = "several pools" if found else "no pool"
+            raise Problem(
+                Exit.USAGE,
+                f"Cluster {snapshot.cluster.name} has {problem} {name!r}. Next: use --pool with one of {known}",
+            )
+        chosen.update(found)
+    return tuple(pool for pool in snapshot.pools if pool in chosen or not names)
+
+
+def command(snapshot: Snapshot, pool: Pool) -> str:
+    """Return the command that releases this pool alone."""
+    unique = sum(each.name == pool.name for each in snapshot.pools) == 1
+    return f"{ours('release', snapshot)} --pool {pool.name if unique else _qualified(pool)}"
+
+
+def _qualified(pool: Pool) -> str:
+    return f"{pool.kind.lower()}/{pool.name}"
+
+
+def in_parallel(poll: Poll, released: Collection[Pool]) -> tuple[Pool, ...]:
+    """Return the pools that would roll out together after the release, if that exceeds a released pool's budget."""
+    snapshot, active = poll.snapshot, {*released, *moving(poll.snapshot)}
+    shared = poll.parameters.budget_scope is BudgetScope.CLUSTER
+    rolling = tuple(
+        pool
+        for pool in snapshot.pools
+        if pool in active and is_rolling(snapshot, pool) and not is_held(snapshot, pool)
+        if shared or pool.scope is Scope.WORKERS
+    )
+    too_many = len(rolling) > poll.parameters.max_concurrent_unavailable
+    return rolling if too_many and any(pool in released for pool in rolling) else ()
+
+
+def warnings(poll: Poll, released: Sequence[Pool]) -> Iterator[str]:
+    snapshot = poll.snapshot
+    down = [m.name for m in snapshot.machines if m.deleting_since is None and not is_ready(m)]
+    if down and (not is_gated(snapshot) or active_overrides(snapshot)):
+        yield f"Cluster API may remove another machine while these are not Ready: {', '.join(down)}"
+    if together := in_parallel(poll, released):
+        yield (
+            f"warning: {', '.join(pool.name for pool in together)} would roll out in parallel, each with a machine "
+            f"down at the same time; the budget is {poll.parameters.max_concurrent_unavailable}."
+        )
+        if under_way := [pool.name for pool in together if pool not in released]:
+            yield f"Wait until {', '.join(under_way)} has finished."
+        else:
+            yield f"Release one pool at a time:\n  {command(snapshot, together[0])}"
