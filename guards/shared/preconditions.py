@@ -41,6 +41,11 @@ def valid_waiver(text: str) -> str:
     return text
 
 
+def how_to_waive(rule: str, name: str) -> str:
+    """Return the hint that ends the message of an unmet precondition."""
+    return f"to waive it, add {rule}/{name} to preconditions.waive, export and sync"
+
+
 def is_waived(waivers: Iterable[str], rule: str, name: str) -> bool:
     """Return whether a waiver covers this rule for the named object."""
     return any(each == rule or fnmatchcase(f"{rule}/{name}", each) for each in waivers)

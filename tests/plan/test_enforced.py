@@ -70,3 +70,11 @@ def test_enforce_mode_estimate_adds_up_pools_within_budget(gate: Gate | None, bu
     )
     usual = Usual(Pace(turn=turn, starting=turn, machines=3), Source.LAST_ROLL)
     assert time_left(poll, {(pool.scope, pool.name): usual for pool in poll.pools}).time == turns * turn
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["gated", "watched"])
+def test_missing_sync_waves_are_only_a_warning_behind_the_gate(tmp_path: Path, text: str, level: str) -> None:
+    text = text.replace("argocd.argoproj.io/sync-wave", "example.org/note")
+    found = change(tmp_path, text, newer("workers", text=text))
+    assert {each.level for each in found.objections if each.rule == "waves"} == {level}

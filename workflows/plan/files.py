@@ -105,13 +105,14 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
     gated = enforced(after, before, {*changed, *removals})
     exempt = {place: names_in(after, place, "exempt") for place in {*changed, *removals}}
     postponed = {name for place in gated for name in _postponed(changed.get(place, []), exempt[place])}
+    all_gated = changed.keys() <= gated.keys()
     of_tree = [found for rule in OF_THE_TREE for found in rule(after)]
     opaque = [*unread_objects(after, before, since), *unapplied(after, before)]
     findings: dict[tuple[str, str, str], Finding] = {}
     missing = list(missing_templates(after, before, changed))
     for found in (*of_tree, *_findings(after, before, since, changed, missing)):
         whose = "" if found.rule == "parallel-deployments" else found.object  # that one names all its pools
-        findings.setdefault((found.rule, whose, found.text), _lowered(found, postponed))
+        findings.setdefault((found.rule, whose, found.text), _lowered(found, postponed, gated=all_gated))
     objections = (
         *map(_insight, (*findings.values(), *(found for _, found in opaque))),
         *_version_steps(after, before),
@@ -149,7 +150,9 @@ def _postponed(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
     return wrong if len(wrong) < len(ours) else []
 
 
-def _lowered(found: Finding, postponed: set[str]) -> Finding:
+def _lowered(found: Finding, postponed: set[str], *, gated: bool) -> Finding:
+    if gated and found.rule == "waves":  # behind the gate, the wrong order costs a `submit` and no machine
+        return replace(found, level=Severity.WARNING)
     is_error = found.level is Severity.ERROR and found.rule in OF_A_STRATEGY
     if is_error and found.object.startswith(MACHINE_DEPLOYMENT.name) and _name_in(found) in postponed:
         text = f"{found.text}; a run rolls out the other pools, then fails"

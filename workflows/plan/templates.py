@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from guards.core.wording import few
 from guards.kube.access import CLUSTER
-from guards.shared.preconditions import is_waived
+from guards.shared.preconditions import how_to_waive, is_waived
 from workflows.plan.changes import Place, place_of
 from workflows.plan.enforced import names_in
 from workflows.plan.unread import is_incomplete
@@ -82,5 +82,5 @@ def _finding(tree: Tree, reference: Reference, *, is_evident: bool) -> Finding:
         there = sorted({item.name for each, item in tree.applied if each.reached and _is_alike(reference, item)})
         text = f"refers to {reference}, which this tree does not apply, so no new machine can be created"
         text += f"; it applies {few(there, 4)}" if there else ""
-        return finding(RULE, reference.of, reference.place, text)
+        return finding(RULE, reference.of, reference.place, f"{text}; {how_to_waive(RULE, reference.name)}")
     return not_checked(reference, "it may be applied from outside this tree")

@@ -6,7 +6,7 @@ from guards.core.gate.upgrade_path import minor, unsupported_step
 from guards.core.gate.versions import never_created
 from guards.core.model import Pool
 from guards.parameters import Scope
-from guards.shared.preconditions import is_waived
+from guards.shared.preconditions import how_to_waive, is_waived
 from workflows.live.insight import Insight, Level
 
 
@@ -20,7 +20,7 @@ def version_step(kind: str, name: str, before: str, wanted: str, waivers: Collec
         yield Insight(
             level=Level.WARNING if waived or may_undo else Level.ERROR,
             rule=rule,
-            what=f"{kind} {name}: {'waived: ' if waived else ''}{text}",
+            what=f"{kind} {name}: {f'waived: {text}' if waived else f'{text}; {how_to_waive(rule, name)}'}",
             impact=impact,
         )
 

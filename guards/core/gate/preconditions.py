@@ -10,7 +10,7 @@ from guards.core.model import Pool, Snapshot
 from guards.core.outcomes import Outcome, Status
 from guards.core.poll import Poll, is_paused
 from guards.core.verdict import Finding, Wait
-from guards.shared.preconditions import Probe, is_waived, parse_probes
+from guards.shared.preconditions import Probe, how_to_waive, is_waived, parse_probes
 from guards.shared.rules import PRECONDITIONS, RuleId
 
 NEEDS_COMMIT = frozenset({"minor-skip", "downgrade", "kubelet-skew", "version-skew", "talos-config"})
@@ -64,8 +64,7 @@ def _waived(poll: Poll, outcome: Outcome) -> bool:
 def finding(outcome: Outcome) -> Finding:
     """Return the message for an unmet precondition."""
     lead = "" if outcome.status is Status.FAILED else "not checked: "
-    waiver = f"to waive it, add {outcome.rule}/{outcome.name} to preconditions.waive"
-    return Finding(outcome.rule, f"{lead}{outcome.text}; {waiver}", outcome.pool)
+    return Finding(outcome.rule, f"{lead}{outcome.text}; {how_to_waive(outcome.rule, outcome.name)}", outcome.pool)
 
 
 def reasons_not_to_start(poll: Poll) -> list[Finding]:
