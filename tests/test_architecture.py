@@ -61,5 +61,5 @@ def test_paths_in_architecture_page_exist_and_glossary_is_short() -> None:
     named = re.findall(r"`((?:guards|workflows|tests|docs|overlay|scripts)/[^` ]+)", page)
     assert len(named) > 20
     assert [path for path in named if not (ROOT / path).exists()] == []
-    words = page.partition("| In the source |")[2].splitlines()[2:]
+    words = page.partition("| Word | Meaning |")[2].splitlines()[2:]
     assert 0 < len(words) <= 12
