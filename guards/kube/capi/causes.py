@@ -81,6 +81,11 @@ def bootstrap_cause(item: Object, version: str) -> str:
     return one_line(f"{reason}: {redacted(message)}".strip(": "))
 
 
+def infrastructure_broke(item: Object, version: str) -> bool:
+    """Return whether InfrastructureReady is False. Cluster API never resets the provisioned flag after a failure."""
+    return _own(item, version, "InfrastructureReady").status is Ready.FALSE
+
+
 def infrastructure_cause(item: Object, version: str) -> str:
     """Return why the Machine's infrastructure is not ready; empty if the provider gives no cause."""
     return one_line(": ".join(filter(None, _detail(item, version, "InfrastructureReady"))))

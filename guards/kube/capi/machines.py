@@ -95,7 +95,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
     new, old = bool(items(item, *where)), bool(items(item, *OLD[version]))
     deleting_since, node = instant(item, "metadata", "deletionTimestamp"), text(item, "status", "nodeRef", "name")
     provisioned = ("initialization", "infrastructureProvisioned") if version == "v1beta2" else ("infrastructureReady",)
-    infrastructure_ready = flag(item, "status", *provisioned) and not _infrastructure_broke(item, version)
+    infrastructure_ready = flag(item, "status", *provisioned) and not causes.infrastructure_broke(item, version)
     control_plane = label(item, CONTROL_PLANE_LABEL) is not None
     needed = required_of(required_conditions, Scope.CONTROL_PLANE if control_plane else Scope.WORKERS)
     awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(item, version)
@@ -158,12 +158,6 @@ def _member(item: Object, version: str) -> Member:
         hooks_since=instant(item, "status", "deletion", "waitForPreTerminateHookStartTime"),
         drain_limited=drain_timeout(item, version, ("spec",)) is not None,
     )
-
-
-def _infrastructure_broke(item: Object, version: str) -> bool:
-    """Return whether InfrastructureReady is False. Cluster API never resets the provisioned flag after a failure."""
-    places = (NEW[version], OLD[version])
-    return any(condition(item, where, "InfrastructureReady").status is Ready.FALSE for where in places)
 
 
 def _cause(item: Object, version: str, *, bootstrap: bool, infrastructure: bool) -> str:

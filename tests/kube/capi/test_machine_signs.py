@@ -165,6 +165,17 @@ def test_infrastructure_that_broke_after_it_was_provisioned_is_not_ready(version
 
 
 @BOTH
+def test_a_deprecated_infrastructure_condition_does_not_override_the_current_one(version: str) -> None:
+    """After `clusterctl move`, the deprecated condition of a healthy Machine can stay False."""
+    wire = machine(version, seen={**HEALTHY, "InfrastructureReady": ("True", "Ready")})
+    old = wire["status"]["deprecated"]["v1beta1"] if version == "v1beta2" else wire["status"]
+    old["conditions"] = conditions(InfrastructureReady=("False", "WaitingForClusterInfrastructure"))
+    assert machine_row(wire, version).infrastructure_ready
+    (wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"])["conditions"] = []
+    assert not machine_row(wire, version).infrastructure_ready
+
+
+@BOTH
 def test_ready_node_with_failing_readiness_gate_blocks_remediation(version: str) -> None:
     """Storage may take hours to rebuild. A reboot would restart that, and a delete could destroy the last good copy."""
     assert machine_row(machine(version), version).remediation_blocked_by == ()
