@@ -53,7 +53,7 @@ remediation:
   enabled: false               # true: reboot, then delete a stuck machine, within maxRemediations
   talosSecret: capi-rollout-talos
 
-# notify:                      # notifications: docs/notify.md
+# notify:                      # notifications: docs/alerts.md
 #   receiver: ntfy             # or slack, discord, webhook, alertmanager
 #   secret: capi-rollout-notify
 

@@ -1,7 +1,7 @@
 """The parameters of a run: workflow name, flag, environment variable, default and help.
 
 The WorkflowTemplate's arguments, the flags of `python -m guards` and `capi-rollout submit`, the environment
-names and the table in docs/parameters.md are all read from `KNOBS`.
+names and the table in docs/configuration.md are all read from `KNOBS`.
 """
 
 import re

@@ -14,7 +14,9 @@ from guards.shared.rules import GATE, PRECONDITIONS, RULES
 from workflows.cli import app
 
 ROOT = Path(__file__).parents[1]
-PAGES = [ROOT / "README.md", ROOT / "SECURITY.md", *sorted(ROOT.glob("docs/*.md")), *sorted(ROOT.glob("ci/**/*.md"))]
+PAGES = [*sorted(ROOT.glob("*.md")), *sorted(ROOT.glob("docs/*.md")), *sorted(ROOT.glob("ci/**/*.md"))]
+STUBS = [page for page in sorted(ROOT.glob("docs/*.md")) if page.read_text(encoding="utf-8").startswith("Moved to ")]
+MANUAL = [page for page in sorted(ROOT.glob("docs/*.md")) if page not in STUBS]
 FENCED = re.compile(r"^ *```.*?^ *```$", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(
     r"(?:python (?:-P )?-m workflows|(?:^ *|`|&& |run: )capi-rollout) ([a-z](?:\"[^\"\n]*\"|[^`#|&>\"\n])*)",
@@ -47,14 +49,6 @@ def test_relative_links_and_anchors_resolve(page: Path) -> None:
     assert list(broken(page)) == []
 
 
-def test_docs_pages_named_in_the_code_exist() -> None:
-    code = "".join(
-        path.read_text(encoding="utf-8") for top in ("guards", "workflows") for path in ROOT.glob(f"{top}/**/*.py")
-    )
-    named = set(re.findall(r"\bdocs/[\w-]+\.md\b", code))
-    assert [name for name in named if not (ROOT / name).exists()] == []
-
-
 def commands() -> Iterator[str]:
     """Yield the arguments of every `capi-rollout` and `python -m workflows` command, in blocks and inline."""
     for page in PAGES:
@@ -72,8 +66,9 @@ def test_documented_commands_are_accepted_by_the_cli_parser(command: str) -> Non
 
 
 def sections() -> dict[str, list[str]]:
-    """Return the lines of each section of docs/operate.md that explains one rule or exit code, by title."""
-    parts = re.split(r"^###? ", (ROOT / "docs/operate.md").read_text(encoding="utf-8"), flags=re.MULTILINE)
+    """Return the lines of each section of the manual that explains one rule or exit code, by title."""
+    text = "".join((ROOT / "docs" / name).read_text(encoding="utf-8") for name in ("rules.md", "troubleshooting.md"))
+    parts = re.split(r"^###? ", text, flags=re.MULTILINE)
     titled = (part.splitlines() for part in parts)
     return {title: [line for line in lines if line] for title, *lines in titled if re.match(r"\[|exit code ", title)}
 

@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.test_docs import MANUAL
+
 ROOT = Path(__file__).parents[1]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 SHELL = [line for block in re.findall(r"```sh\n(.*?)```", README, re.DOTALL) for line in block.splitlines() if line]
@@ -38,7 +40,7 @@ def test_readme_shows_the_commands_of_the_installation_page() -> None:
 
 def test_readme_table_lists_every_docs_page() -> None:
     table = README.partition("## Documentation")[2]
-    assert [page.name for page in ROOT.glob("docs/*.md") if f"](docs/{page.name})" not in table] == []
+    assert [page.name for page in MANUAL if f"](docs/{page.name})" not in table] == []
 
 
 @pytest.mark.thorough

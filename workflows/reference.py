@@ -9,7 +9,7 @@ from pathlib import Path
 import typer
 
 from guards import exits
-from guards.parameters import ASKED, KNOBS, ParameterSpec
+from guards.parameters import KNOBS, ParameterSpec
 from guards.shared import rules
 from guards.shared.hooks import VALUES
 from workflows import site
@@ -28,52 +28,50 @@ KINDS: dict[str, Mapping[str, str]] = {
     "Blocked remediation": rules.OBJECTIONS,
     "etcd checks": rules.QUORUM,
 }
-"""Section of docs/operate.md -> its rules and their definitions."""
+"""Section of docs/rules.md -> its rules and their definitions."""
+
+END = "<!-- End of the generated part. -->\n"
+"""Separates a generated reference from the handwritten sections below it."""
 
 
-def operate(page: str) -> str:
-    """Return the page with its index, and with the definition of each exit code and rule quoted under its heading."""
-    codes = " · ".join(f"[{int(code)}](#exit-code-{int(code)})" for code in exits.Exit if code)
-    named = {kind: " · ".join(f"[{rule}](#{rule.lower()})" for rule in sorted(of)) for kind, of in KINDS.items()}
-    named["Enforce mode"] = " · ".join(f"[{rule}](enforce.md#rules)" for rule in sorted(rules.GATE))
-    named["Preconditions"] = " · ".join(f"[{rule}](preconditions.md#rules)" for rule in sorted(rules.PRECONDITIONS))
-    page = _with_rows(page, "| Category | Entries |\n|---|---|\n", {"Exit codes": codes} | named, "{}")
-    quotes = {f"exit code {code}": text for code, text in _exit_codes()}
-    quotes |= {f"[{rule}]": f"{text[0].upper()}{text[1:]}." for of in KINDS.values() for rule, text in of.items()}
-    heading = rf"(?m)^### ({'|'.join(map(re.escape, quotes))})\n(> .*\n)?"
-    return re.sub(heading, lambda found: f"### {found[1]}\n> {quotes[found[1]]}\n", page)
+def rule_reference(page: str) -> str:
+    """Return the page with the current index, tables and definitions of the rules."""
+    index = {kind: " · ".join(f"[{rule}](#{rule.lower()})" for rule in sorted(of)) for kind, of in KINDS.items()}
+    page = _with_rows(page, "| Category | Entries |\n|---|---|\n", index, "{}")
+    page = _with_rows(page, "| Rule | Meaning |\n|---|---|\n", rules.GATE)
+    page = _with_rows(page, "| Rule | Fails if |\n|---|---|\n", rules.PRECONDITIONS)
+    page = _with_rows(page, "| Rule | Requirement |\n|---|---|\n", findings.RULES)
+    quotes = {f"[{rule}]": f"{text[0].upper()}{text[1:]}." for of in KINDS.values() for rule, text in of.items()}
+    return _with_quotes(page, quotes)
 
 
-def parameters(page: str) -> str:
-    """Return the page with its run parameter tables regenerated."""
-    page = _with_rows(page, _knobs("Parameter"), dict(map(_row, ASKED)))
-    return _with_rows(page, _knobs("Internal parameter"), dict(_row(knob) for knob in KNOBS if knob.own))
-
-
-def enforce(page: str) -> str:
-    """Return the page with its table of enforce mode rules regenerated."""
-    return _with_rows(page, "| Rule | Meaning |\n|---|---|\n", rules.GATE)
-
-
-def preconditions(page: str) -> str:
-    """Return the page with its table of preconditions regenerated."""
-    return _with_rows(page, "| Rule | Fails if |\n|---|---|\n", rules.PRECONDITIONS)
+def troubleshooting(page: str) -> str:
+    """Return the page with the current definitions of the exit codes."""
+    return _with_quotes(page, {f"exit code {code}": text for code, text in _exit_codes()})
 
 
 def hooks(page: str) -> str:
-    """Return the page with its table of hook values regenerated."""
+    """Return the page with the values that hooks receive."""
     return _with_rows(page, "| Value | Meaning |\n|---|---|\n", VALUES)
 
 
-def gitops(page: str) -> str:
-    """Return the page with its table of `verify` rules regenerated."""
-    return _with_rows(page, "| rule | what must hold |\n|---|---|\n", findings.RULES)
-
-
-def install(page: str) -> str:
-    """Return the page with its table of `doctor` checks regenerated."""
+def cli(page: str) -> str:
+    """Return the page with the current commands, checks of `doctor` and internal parameters."""
     checks = {check.name: f"{check.expected} | `{check.look}`" for check in CHECKS}
-    return _with_rows(page, "| Check | Requirement | Inspect with |\n|---|---|---|\n", checks)
+    page = _with_rows(page, "| Check | Requirement | Inspect with |\n|---|---|---|\n", checks)
+    header = "| Internal parameter | Default | Flag | Environment | Description |\n|---|---|---|---|---|\n"
+    page = _with_rows(page, header, dict(_row(knob) for knob in KNOBS if knob.own))
+    return _with_start(page, cli_reference(typer.main.get_command(app)))
+
+
+def _with_start(page: str, generated: str) -> str:
+    return f"{generated}\n{page[page.index(END) :]}"
+
+
+def _with_quotes(page: str, quotes: Mapping[str, str]) -> str:
+    """Return the page with each text quoted under its heading."""
+    heading = rf"(?m)^### ({'|'.join(map(re.escape, quotes))})\n(> .*\n)?"
+    return re.sub(heading, lambda found: f"### {found[1]}\n> {quotes[found[1]]}\n", page)
 
 
 def _exit_codes() -> Iterator[tuple[str, str]]:
@@ -83,10 +81,6 @@ def _exit_codes() -> Iterator[tuple[str, str]]:
     for code, below in zip(exit_class.body, exit_class.body[1:], strict=False):
         if isinstance(code, ast.Assign):
             yield str(ast.literal_eval(code.value)), " ".join(ast.literal_eval(ast.unparse(below)).split())
-
-
-def _knobs(kind: str) -> str:
-    return f"| {kind} | Default | Flag | Environment | Description |\n|---|---|---|---|---|\n"
 
 
 def _row(knob: ParameterSpec) -> tuple[str, str]:
@@ -104,15 +98,11 @@ def _with_rows(page: str, header: str, catalogue: Mapping[str, str], name: str =
 
 
 PAGES: dict[str, Callable[[str], str]] = {
-    "docs/operate.md": operate,
-    "docs/parameters.md": parameters,
-    "docs/enforce.md": enforce,
-    "docs/preconditions.md": preconditions,
+    "docs/rules.md": rule_reference,
+    "docs/troubleshooting.md": troubleshooting,
     "docs/hooks.md": hooks,
-    "docs/verify.md": gitops,
-    "docs/doctor.md": install,
-    "docs/cli.md": lambda _: cli_reference(typer.main.get_command(app)),
-    "docs/config-reference.md": lambda _: config_reference(),
+    "docs/cli.md": cli,
+    "docs/configuration.md": lambda page: _with_start(page, config_reference()),
     "docs/python.md": python_api,
     "rollout.schema.json": lambda _: site.schema(),
     "status.schema.json": lambda _: document.schema(),

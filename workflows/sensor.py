@@ -75,7 +75,7 @@ def trigger(site: Site | str | os.PathLike[str]) -> list[Manifest]:
     """Return the Argo Events objects that start a run for each control-plane change, as new dicts.
 
     They are in the order to apply: the EventBus (if the config file defines one), the Sensor and the EventSource.
-    A site with many namespaces has several of each (docs/fleet.md).
+    A site with many namespaces has several of each (docs/configuration.md).
     The list is empty if `events.enabled` is false or no cluster has a supported control plane. There is no Hera
     variant, because Hera's Argo Events models drop required fields.
     """

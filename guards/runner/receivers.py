@@ -96,7 +96,7 @@ def _discord(url: str, message: Message) -> Request:
 
 
 def _webhook(url: str, message: Message) -> Request:
-    """Build a generic webhook request with all fields of the message, as described in docs/notify.md."""
+    """Build a generic webhook request with all fields of the message, as described in docs/alerts.md."""
     return Request(url, {**asdict(message), "at": message.at.isoformat()})
 
 

@@ -1,4 +1,4 @@
-"""The examples of docs/install.md, built over the exported overlay."""
+"""The examples of docs/gitops.md, built over the exported overlay."""
 
 import re
 import shutil
@@ -12,7 +12,7 @@ from workflows.verify.files import Worktree
 from workflows.verify.sources import Sources
 from workflows.verify.tree import Tree, load
 
-PAGE = (Path(__file__).parents[2] / "docs/install.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[2] / "docs/gitops.md").read_text(encoding="utf-8")
 EXAMPLES: dict[str, str] = {
     name: re.findall(r"```yaml\n(.*?)```", PAGE.partition(f"\n## {name}\n")[2], re.DOTALL)[0]
     for name in ("Argo CD", "Flux")

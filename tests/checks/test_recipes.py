@@ -1,4 +1,4 @@
-"""Every example in docs/checks.md is valid, and each recipe distinguishes healthy from unhealthy objects."""
+"""The examples in docs/checks.md and docs/storage.md are valid, and pass only for healthy objects."""
 
 import re
 from pathlib import Path
@@ -10,7 +10,7 @@ from guards.checks.expression import Expression
 from tests.checks.test_expressions import NOW
 from workflows.site.checks import HealthCheck
 
-PAGE = (Path(__file__).parents[2] / "docs/checks.md").read_text()
+PAGE = "".join((Path(__file__).parents[2] / name).read_text() for name in ("docs/checks.md", "docs/storage.md"))
 DOCUMENTS = [each for block in re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL) for each in yaml.safe_load_all(block)]
 CHECKS = {check["name"]: check for each in DOCUMENTS for check in each.get("checks", ())}
 HEALTHY = "Cluster in healthy state"

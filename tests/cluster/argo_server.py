@@ -70,8 +70,9 @@ def put(management: Management, kind: str, name: str, version: str = "v1", **con
 
 @contextmanager
 def serving(management: Management) -> Iterator[Server]:
-    """Run Argo Server with the settings from docs/argo-ui.md. It listens on all addresses, so it requires a token."""
-    snippet = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/argo-ui.md").read_text(encoding="utf-8"), re.DOTALL)[0]
+    """Start Argo Server as in docs/compatibility.md. It listens on all addresses and requires a token."""
+    page = (ROOT / "docs/compatibility.md").read_text(encoding="utf-8")
+    (snippet,) = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
     settings = put(management, "ConfigMap", NAME, **yaml.safe_load(snippet))
     try:
         with listening(management, "--namespaced", "--configmap", settings) as server:

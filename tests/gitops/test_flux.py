@@ -1,4 +1,4 @@
-"""The real kustomize-controller applies an export in enforce mode with the Kustomizations of docs/install.md."""
+"""The real kustomize-controller applies an export in enforce mode with the Kustomizations of docs/gitops.md."""
 
 import json
 import secrets

@@ -1,4 +1,4 @@
-"""The rounds that Argo shows. The expectations come from docs/argo-ui.md."""
+"""The rounds that Argo shows. The expectations come from docs/how-it-works.md."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""The `references` probe finds each template and Secret that docs/preconditions.md lists."""
+"""The `references` probe finds each template and Secret that docs/rules.md lists."""
 
 from dataclasses import replace
 

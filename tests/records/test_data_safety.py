@@ -1,4 +1,4 @@
-"""What open replacements and health checks mean for the next removal (docs/replacements.md)."""
+"""What open replacements and health checks mean for the next removal (docs/rules.md)."""
 
 from dataclasses import replace
 from typing import Any

@@ -1,4 +1,4 @@
-"""Exempt pools, and pools with another strategy (docs/enforce.md, "Pools that roll on their own")."""
+"""Exempt pools, and pools with another strategy (docs/rules.md, "Exempt pools")."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Which replacements are open, what they wait for, and which removals they hold (docs/replacements.md)."""
+"""Which replacements are open, what they wait for, and which removals they hold (docs/rules.md)."""
 
 from dataclasses import replace
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""How a poll opens records and follows each one to its successor (docs/replacements.md)."""
+"""How a poll opens records and follows each one to its successor (docs/rules.md)."""
 
 from dataclasses import replace
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""Which deliberate waits apply to a removal, and in which order (docs/replacements.md, docs/approval.md)."""
+"""Which deliberate waits apply to a removal, and in which order (docs/rules.md, docs/scheduling.md)."""
 
 from dataclasses import replace
 

@@ -103,7 +103,7 @@ def test_warnings_without_errors_exit_0(tmp_path: Path, monkeypatch: pytest.Monk
 
 
 def test_every_rule_is_documented() -> None:
-    page = (ROOT / "docs/verify.md").read_text()
+    page = (ROOT / "docs/rules.md").read_text()
     assert [rule for rule, holds in RULES.items() if f"| `{rule}` | {holds} |\n" not in page] == []
 
 

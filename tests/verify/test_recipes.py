@@ -20,7 +20,7 @@ from workflows.cli import app
 ROOT = Path(__file__).resolve().parents[2]
 ACTION: dict[str, Any] = yaml.safe_load((ROOT / "action.yml").read_text())
 (HOOK,) = yaml.safe_load((ROOT / ".pre-commit-hooks.yaml").read_text())
-PAGE = (ROOT / "docs/ci.md").read_text()
+PAGE = (ROOT / "docs/pull-requests.md").read_text()
 
 
 def action(folder: Path, program: Path, modules: str = "", **inputs: str) -> subprocess.CompletedProcess[str]:

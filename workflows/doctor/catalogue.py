@@ -1,4 +1,4 @@
-"""All checks. The command and the table in docs/doctor.md are generated from this list."""
+"""All checks. The command and the table in docs/cli.md are generated from this list."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

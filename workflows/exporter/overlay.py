@@ -111,9 +111,7 @@ def _within_limits(files: list[tuple[str, list[Manifest]]]) -> list[tuple[str, l
     ]
     if errors:
         first = f"{len(errors)} {'object is' if len(errors) == 1 else 'objects are'} too large. Nothing was written."
-        advice = (
-            "Next: shorten the settings that it holds, or split the clusters into two installations (docs/fleet.md)"
-        )
+        advice = "Next: shorten its settings, or split the clusters into two installations (docs/configuration.md)"
         raise SiteError("\n  ".join([first, *errors]) + f"\n{advice}")
     return files
 

@@ -15,21 +15,21 @@ SCHEMA_FILE = "rollout.schema.json"
 FILE = """\
 # yaml-language-server: $schema={schema}
 # Written by `capi-rollout init`. `capi-rollout export` generates overlay/ from it.
-# Optional keys: docs/configuration.md
+# Optional keys: docs/configuration.md. Paths under docs/ are in the repository that you installed from.
 
 argo:
   namespace: {namespace:<15} # of the WorkflowTemplate, runs, Sensor and EventSource
-  {instance:<26} # of the workflow controller, if it has one: docs/argo-settings.md
+  {instance:<26} # of the workflow controller, if it has one: docs/compatibility.md#argo-workflows
 
 image:                       # the step image, which you build and push: docs/install.md
   name: {image.name}
   tag: "{image.tag}"
   {digest}
 
-enforce: true                # hold each machine until a run permits its removal: docs/enforce-setup.md
-protect: {protect:<19} # reject deleting a pool, or scaling it down by many machines: docs/protect.md
+enforce: true                # hold each machine until a run permits its removal: docs/how-it-works.md
+protect: {protect:<19} # reject deleting a pool, or scaling it down by many machines: docs/gitops.md#protect-pools
 {sync_period:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
-preconditions:               # verified before each permit: docs/preconditions.md
+preconditions:               # verified before each permit: docs/checks.md#preconditions
   references: true           # the referenced templates exist
 {hosts}\
 {talosctl}\
@@ -46,7 +46,7 @@ events:
   enabled: {events:<17} # start a run when a control plane changes; needs Argo Events
   eventBus: {bus:<16} # in argo.namespace
 """
-HOSTS = "  hosts: true                # each freed host comes back; Sidero Metal needs a ClusterRole: docs/rbac.md\n"
+HOSTS = "  hosts: true                # each freed host comes back; Sidero needs a ClusterRole: docs/compatibility.md\n"
 
 
 def site(

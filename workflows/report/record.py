@@ -67,7 +67,7 @@ class Mark(Document):
     at: datetime
     what: str
     rule: str = ""
-    """The ID of the rule that reported the event, as in docs/operate.md. Empty if none."""
+    """The ID of the rule that reported the event, as in docs/rules.md. Empty if none."""
     grave: bool = False
     """True if the event is a failure that ended a step."""
 

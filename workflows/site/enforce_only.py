@@ -27,7 +27,7 @@ def require_enforce(site: Any) -> None:
 
 
 def _error(whom: str) -> str:
-    return f"needs enforce: true for {whom}, because a run in watch mode cannot hold a machine (docs/enforce-setup.md)"
+    return f"needs enforce: true for {whom}, because a run in watch mode cannot hold a machine (docs/install.md)"
 
 
 def _watched(site: Any) -> Iterator[tuple[_Location, object, str]]:

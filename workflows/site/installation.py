@@ -46,11 +46,11 @@ class Argo(Part):
     namespace: Name = "argo"
     """Namespace of the WorkflowTemplate and its runs. A namespaced controller must manage this namespace."""
     instance_id: Annotated[str, Field(pattern=LABEL_VALUE)] | None = Field(default=None, alias="instanceID")
-    """The `instanceID` of the workflow controller, if it has one. See docs/argo-settings.md."""
+    """The `instanceID` of the workflow controller, if it has one. See docs/compatibility.md#argo-workflows."""
     deadline: Annotated[str, AfterValidator(_usable_deadline)] = RUN_DEADLINE
-    """Maximum duration of a run, without its deliberate waits. See docs/argo-settings.md."""
+    """Maximum duration of a run, without its deliberate waits. See docs/compatibility.md#argo-workflows."""
     artifacts: bool = False
-    """Store each run's report in Argo's artifact repository, which must be configured. See docs/argo-ui.md."""
+    """Store each run's report in Argo's artifact repository, which must be configured. See docs/compatibility.md."""
 
 
 class Image(Part):

@@ -1,4 +1,4 @@
-"""Render the config file's JSON schema as the Markdown page docs/config-reference.md."""
+"""Render the config file's JSON schema as the Markdown page docs/configuration.md."""
 
 import json
 import re
@@ -14,11 +14,11 @@ Schema = dict[str, Any]
 INTRODUCTION = """\
 # Configuration reference
 
-<!-- Generated from the schema by `python -m workflows.reference`. Do not edit. -->
+<!-- Generated from the schema by `python -m workflows.reference`. Edit only below the end marker. -->
 
-Every key of `rollout.yaml`. Unknown keys are errors, except those that start with `x-`. An exported pool must get
-`version`, `talosVersion` and `machineTemplate` either from its own entry or from [`defaults`](#defaults).
-For examples, see [Configuration](configuration.md).
+Every key of `rollout.yaml`. Unknown keys are errors, except those that start with `x-`; snake case is accepted too.
+An exported pool must get `version`, `talosVersion` and `machineTemplate` from its own entry or from
+[`defaults`](#defaults). For a complete file, see [Your first upgrade](your-first-upgrade.md#2-add-a-check-and-a-hook).
 """
 PARAMETERS = f"""\
 ## parameters
@@ -72,7 +72,7 @@ def _section(title: str, node: Schema, paths: dict[str, str]) -> Iterator[str]:
             if isinstance(default, str | int)
             else ""
         )
-        text = re.sub(r"docs/([\w-]+\.md)", r"[\1](\1)", " ".join(value["description"].split()))
+        text = re.sub(r"docs/(([\w-]+\.md)(#[\w-]+)?)", r"[\2](\1)", " ".join(value["description"].split()))
         required = key in node.get("required", ())
         yield f"| `{key}` | {_type(value, paths)} | {'required' if required else shown} | {text} |"
     yield ""

@@ -71,11 +71,11 @@ class Site(Part):
     clusters: tuple[Cluster, ...] = Field(strict=False)
     """The workload clusters. At least one is required."""
     enforce: bool = False
-    """Block each machine's removal until a run permits it. If false, runs only monitor. See docs/enforce-setup.md."""
+    """Block each machine's removal until a run permits it. If false, runs only monitor. See docs/how-it-works.md."""
     preconditions: Preconditions = Preconditions()
-    """Conditions that must hold before a machine is replaced. See docs/preconditions.md."""
+    """Conditions that must hold before a machine is replaced. See docs/checks.md#preconditions."""
     protect: bool = False
-    """Enforce mode: reject deleting a pool that has machines, or a scale-down over the budget. See docs/protect.md."""
+    """Enforce mode: reject deleting a pool that has machines, or a scale-down over the budget. See docs/gitops.md."""
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
     """With `protect`: the user name of Cluster API's core controller, unless it is a ServiceAccount `capi-manager`."""
     soak: Soak | None = None
@@ -87,9 +87,9 @@ class Site(Part):
     hooks: Hooks = Hooks()
     """Enforce mode: your own steps around each rollout and machine. Cluster and pool hooks run after them."""
     max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
-    """Enforce mode: how many clusters may roll out at once. No limit by default. See docs/fleet.md."""
+    """Enforce mode: how many clusters may roll out at once. No limit by default. See docs/scheduling.md#fleets."""
     control_plane_provider: Provider = registry.DEFAULT
-    """The clusters' control-plane provider, or `other` to roll only workers. See docs/control-planes.md."""
+    """The clusters' control-plane provider, or `other` to roll only workers. See docs/providers.md."""
     control_plane_service_account: ServiceAccount | None = None
     """Enforce mode: `NAMESPACE/NAME` of that provider's ServiceAccount, if it differs from a default installation."""
     sync_period: SyncPeriod | None = None

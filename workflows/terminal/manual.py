@@ -31,7 +31,7 @@ def cli_reference(root: Any) -> str:
     index = [(f"[`{name}`](#{_anchor(name)})", each.get_short_help_str(120)) for name, each in commands.items()]
     parts = [
         "# CLI reference",
-        f"<!-- Generated from the help texts by `{MODULE}.reference`. Do not edit. -->",
+        f"<!-- Generated from the help texts by `{MODULE}.reference`. Edit only below the end marker. -->",
         f"{root.help} In a clone, `{MODULE}` is the same as `{PROGRAM}`.",
         _table(("Command", "Description"), index),
         "## Global options",

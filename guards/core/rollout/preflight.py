@@ -1,4 +1,4 @@
-"""Preflight: decide whether a run may start. The first matching case wins, in the order of docs/reference.md."""
+"""Preflight: decide whether a run may start. The first matching case wins, in the order of docs/rules.md."""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -35,7 +35,7 @@ _WRONG_STATUS = "can see workflow.status Succeeded for a failed run, because the
 _UPLOADS = "makes a step fail while the artifact repository is unavailable"
 _SECURE = (
     "is Secure, so a change of the WorkflowTemplate ends every active or suspended run as Error, without a report; "
-    "use Strict, or stop the runs before each sync (docs/argo-settings.md)"
+    "use Strict, or stop the runs before each sync (docs/compatibility.md)"
 )
 _NOT_EVALUATED = "changes the steps; doctor does not evaluate its effect"
 

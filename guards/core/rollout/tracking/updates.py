@@ -94,7 +94,7 @@ def _not_gated(pool: Pool, poll: Poll) -> Iterator[Finding]:
     yield Finding(
         "in-place",
         "is updated in place without permits, so the next update can start before the last machine has rebooted; "
-        f"{wait}use enforce mode without an override (docs/in-place.md)",
+        f"{wait}use enforce mode without an override (docs/providers.md)",
         str(pool),
     )
 
