@@ -26,7 +26,7 @@ def looked(*clusters: Objects) -> list[dict[str, float]]:
     """Poll each cluster in turn in one separate process, and return the measurements for each."""
     with ExitStack() as stack:
         urls = [stack.enter_context(closing(Management(objects))).url for objects in clusters]
-        command = [sys.executable, "-m", "tests.bench.look", *urls]
+        command = [sys.executable, "-m", "tests.bench.poll", *urls]
         done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=True, timeout=300)
     found = [json.loads(line) for line in done.stdout.splitlines()]
     assert [each["machines"] for each in found] == [len(objects[MACHINES]) for objects in clusters]

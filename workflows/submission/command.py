@@ -12,6 +12,7 @@ import typer
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.shared.durations import parse_duration
+from workflows.live.reader import reader
 from workflows.status import command as status
 from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, say_result
 from workflows.terminal.layout import columns
@@ -113,8 +114,8 @@ def _submitted(
             created = create(client)
 
             def watched(limit: timedelta | None) -> Result:
-                reader = status.reader(client, where, created["metadata"]["name"])
-                return status.followed(reader, status.console(stderr=True), limit)
+                live = reader(client, where, created["metadata"]["name"])
+                return status.followed(live, status.console(stderr=True), limit)
 
             yield created, watched if watch else partial(runs.wait, client, created, tell=say)
 

@@ -72,5 +72,5 @@ def test_kustomize_builds_the_bundle_with_the_cluster_role(tool: Callable[[str],
 @pytest.mark.parametrize(("kind", "enabled"), [("MetalMachine", True), ("Metal3Machine", True), ("DevMachine", False)])
 def test_init_enables_it_for_bare_metal(kind: str, enabled: bool) -> None:
     cluster = Cluster("default", "homelab", (infrastructure_kind(kind, INFRASTRUCTURE, "v1"),))
-    written = text.site(Runs("argo"), iter([cluster]), Image(tag="test"), bundle=False)
+    written = text.site(Runs("argo"), [cluster], Image(tag="test"), bundle=False)
     assert Site.model_validate(yaml.safe_load(written)).preconditions.hosts is enabled
