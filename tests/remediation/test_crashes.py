@@ -21,7 +21,7 @@ from tests.remediation.interposed import Counter, Crash, Interposed, crash_at_li
 
 NEW = {"workers": f"{WORKERS}-4", "control-plane": f"{CONTROL_PLANE}-4"}
 ACTING = frozenset(
-    Path(guards.__file__).parent / name for name in ("remediate.py", "lease_session.py", "kube/lease/fence.py")
+    Path(guards.__file__).parent / name for name in ("runner/remediator.py", "runner/session.py", "kube/lease/lock.py")
 )
 ENDS = (Exit.DONE, Exit.REFUSED, Exit.TIMED_OUT)
 
