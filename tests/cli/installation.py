@@ -93,11 +93,11 @@ class Installation(Management):
     def _may(self, user: str, groups: list[str], resourceAttributes: Document) -> bool:
         """Return whether the stored Roles and RoleBindings allow the request, as Kubernetes RBAC would decide."""
         asked = resourceAttributes
-        here = [each for each in self.objects if _in(each, asked["namespace"])]
+        here = [each for each in self.objects if each["metadata"].get("namespace") in (None, asked["namespace"])]
         bound = {
             each["roleRef"]["name"]
             for each in here
-            if each["kind"] == "RoleBinding"
+            if each["kind"] in ("RoleBinding", "ClusterRoleBinding")
             for who in each["subjects"]
             if user == f"system:serviceaccount:{who['namespace']}:{who['name']}"
         }
@@ -107,7 +107,7 @@ class Installation(Management):
             and "/".join(filter(None, (asked["resource"], asked.get("subresource")))) in rule["resources"]
             and asked.get("name") in rule.get("resourceNames", [asked.get("name")])
             for each in here
-            if each["kind"] == "Role" and _name(each) in bound
+            if each["kind"] in ("Role", "ClusterRole") and _name(each) in bound
             for rule in each["rules"]
         )
 

@@ -208,5 +208,5 @@ def test_ctrl_c_exits_130_and_leaves_the_run_running(api: FakeApi, folder: Path)
         said = process.stderr.read()
         assert process.wait(10) == 130
     assert "\ninterrupted; " in said
-    assert said.endswith("capi-rollout watch\n")
+    assert said.endswith("-m workflows watch\n")
     assert len(api.posts()) == 1

@@ -17,7 +17,7 @@ def follow_advice(lab: Enforced, rule: str) -> None:
     """Run the override that `status` prints for this rule, and let the controllers work."""
     found = (each for each in lab.document("status")["insights"] if each["rule"] == rule and each["level"] == "warning")
     (command,) = {command for each in found for command in each["commands"] if " gate open " in command}
-    done = lab.cli(*command.split()[3:])
+    done = lab.cli(*command.split()[1:])
     assert done.exit_code == 0, done.output
     lab.person.advance(HOURS)
 

@@ -149,7 +149,7 @@ def test_override_is_suggested_instead_of_submit_when_over_budget(lab: Enforced)
     lab.person.advance(900)
     (command,) = insights(lab)["override"]["commands"]
     assert all(command in text and SUBMIT not in text for text in screens(lab))
-    assert lab.cli(*command.split()[3:]).exit_code == 0
+    assert lab.cli(*command.split()[1:]).exit_code == 0
     lab.person.advance(3 * 3600)
     assert lab.outdated(FIRST) == [down[1], healthy], "the controller removes one replica per write"
 
