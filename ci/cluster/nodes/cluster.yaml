@@ -16,7 +16,33 @@ spec:
 apiVersion: infrastructure.cluster.x-k8s.io/v1beta2
 kind: DevCluster
 metadata: {name: ${name}, namespace: ${name}}
-spec: {backend: {docker: {}}}
+spec: {backend: {docker: {loadBalancer: {customHAProxyConfigTemplateRef: {name: load-balancer}}}}}
+---
+# An API server keeps its connections after its etcd member has left, but stops answering. The default load balancer leaves
+# the kubelets on it until their Nodes are NotReady. This one closes those connections.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: load-balancer
+  namespace: ${name}
+  labels: {clusterctl.cluster.x-k8s.io/move: ""}
+data:
+  value: |
+    global
+      maxconn 2000
+      hard-stop-after 1s
+    defaults
+      mode tcp
+      timeout connect 5s
+      timeout client 50s
+      timeout server 50s
+    listen control-plane
+      bind *:{{ .FrontendControlPlanePort }}
+      option httpchk GET /healthz
+      default-server check check-ssl verify none on-marked-down shutdown-sessions
+      {{- range $$server, $$backend := .BackendServers }}
+      server {{ $$server }} {{ JoinHostPort $$backend.Address $$.BackendControlPlanePort }} weight {{ $$backend.Weight }}
+      {{- end }}
 ---
 apiVersion: infrastructure.cluster.x-k8s.io/v1beta2
 kind: DevMachineTemplate

@@ -90,6 +90,8 @@ def commit(name: str, system: str, folders: dict[str, Path], command: str, setti
     """
     base = docker.shows("docker", "import", str(FETCHED / f"{system}.tar")).strip()
     volumes = (f"--volume={folder}:/from/{inside}:ro" for inside, folder in folders.items())
-    docker.shows("docker", "run", "--name", system, "--stop-signal=SIGRTMIN+3", *volumes, base, *command.split())
+    # The image keeps this signal. systemd needs it, but it would kill an evicted step with exit code 165.
+    stop = ["--stop-signal=SIGRTMIN+3"] if system == "node" else []
+    docker.shows("docker", "run", "--name", system, *stop, *volumes, base, *command.split())
     docker.shows("docker", "commit", *(f"--change={each}" for each in settings), system, name)
     docker.shows("docker", "rm", system)

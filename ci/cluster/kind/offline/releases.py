@@ -60,6 +60,9 @@ def repository(provider: capi.Provider, folder: Path) -> Object:
     # Host load must not restart a manager: one of them holds the in-memory machines.
     container["args"] = [each for each in container["args"] if "leader-elect" not in each]
     container.pop("livenessProbe", None)
+    if provider.name == "dev":  # it saves images in /tmp, which our image lacks
+        container["volumeMounts"].append({"name": "tmp", "mountPath": "/tmp"})  # noqa: S108  inside the container
+        manager["spec"]["template"]["spec"]["volumes"].append({"name": "tmp", "emptyDir": {}})
     label = manager["metadata"]["labels"][pulled.LABEL]
     components = write(folder / label / version / "components.yaml", certified(objects, folder))
     module = Path(render.module_folder(provider.module.removesuffix("/test"), version))
