@@ -14,13 +14,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+import yaml
 
-from ci.cluster import network
-from ci.cluster.settings import BIN
+from ci.cluster import images, network, pods
+from ci.cluster.settings import BIN, pins
 from ci.image import build, debian
 from tests.cluster.gate.judge import judging
 from tests.cluster.gate.lab import CLUSTER, CP, WEB, Lab
 from tests.cluster.gate.provision import without_installation
+from tests.cluster.gate.test_protection import whoami
 from tests.cluster.management import LONGEST, ROOT, Management, Run, wait_for
 from tests.image import registry
 
@@ -71,6 +73,14 @@ def shell(management: Management, tmp_path: Path) -> Iterator[Shell]:
         yield typed
 
 
+def adapt_to_the_test_cluster(management: Management, config: Path) -> None:
+    """Use the local talosctl image, and name the user of the core controller, which does not run in a pod here."""
+    pods.import_images([images.talosctl_archive()])
+    settings = yaml.safe_load(config.read_text())
+    settings["preconditions"]["talosctl"] = {"name": images.TALOSCTL, "tag": pins()["TALOSCTL_VERSION"]}
+    config.write_text(yaml.safe_dump(settings | {"clusterApiUser": whoami(management)}))
+
+
 @pytest.mark.parametrize("source", ["git", "wheel"])
 def test_documented_install_commands_lead_to_an_enforced_rollout(
     management: Management, shell: Shell, source: str
@@ -82,6 +92,7 @@ def test_documented_install_commands_lead_to_an_enforced_rollout(
     shell(f"{PUSH} --arch {debian.HOST}", "clone")
     with without_installation(management, {CP: 3, WEB: 1}) as namespace:
         shell(f"{INIT} --cluster {namespace}/{CLUSTER} --namespace {namespace}")
+        adapt_to_the_test_cluster(management, shell.home / "gitops/rollout.yaml")
         shell(EXPORT)
         shell(APPLY)
 
@@ -93,5 +104,5 @@ def test_documented_install_commands_lead_to_an_enforced_rollout(
             name = shell(f"capi-rollout submit --cluster {CLUSTER} -o name").stdout.strip().split("/")[-1]
             lab.finish(Run(management, name, namespace))
             assert (lab.available(CP, 1), lab.available(WEB, 1), len(lab.seen.grants)) == (3, 1, 4)
-        images = {each["image"] for pod in management.list("pods", namespace) for each in pod["spec"]["containers"]}
-        assert shell.variables["IMAGE"] in images
+        used = {each["image"] for pod in management.list("pods", namespace) for each in pod["spec"]["containers"]}
+        assert shell.variables["IMAGE"] in used
