@@ -5,8 +5,6 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from importlib import import_module
 
-from tests.bench.poll import peak
-
 from guards.checks import session
 from guards.checks.evaluator import Evaluator
 from guards.checks.outcome import State
@@ -15,6 +13,7 @@ from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters
 from guards.shared.check_specs import decode
+from tests.bench.poll import peak
 
 PATIENCE = 300
 """The timeout in seconds. It is generous, so that a busy host does not fail the memory measurement."""
