@@ -14,5 +14,5 @@ from packaging.tags import platform_tags
 class Dependencies(MetadataHookInterface):
     def update(self, metadata: dict[str, Any]) -> None:
         has_wheel = sys.platform != "linux" or any(tag.startswith("manylinux_2_28_") for tag in platform_tags())
-        listed = self.config["dependencies"]
+        listed = metadata["dependencies"]
         metadata["dependencies"] = [each for each in listed if has_wheel or not each.startswith("cel-expr-python")]

@@ -16,8 +16,7 @@ from packaging.requirements import Requirement
 from guards import __version__
 
 ROOT = Path(__file__).parents[1]
-HOOK = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"]
-DEPENDENCIES = HOOK["dependencies"]
+DEPENDENCIES = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
 WORKFLOWS = [ROOT / "action.yml", *sorted(ROOT.glob(".github/workflows/*.yml"))]
 
 
@@ -102,8 +101,7 @@ def test_a_build_requires_cel_only_where_it_has_a_wheel(
     monkeypatch.setitem(sys.modules, "hatchling.metadata.plugin.interface", interface)
     monkeypatch.setattr("packaging.tags.platform_tags", lambda: iter([tag]))
     monkeypatch.setattr(sys, "platform", platform)
-    hook, metadata = runpy.run_path(str(ROOT / "hatch_build.py"))["Dependencies"](), {}
-    hook.config = HOOK
+    hook, metadata = runpy.run_path(str(ROOT / "hatch_build.py"))["Dependencies"](), {"dependencies": DEPENDENCIES}
     hook.update(metadata)
     left_out = {Requirement(each).name for each in DEPENDENCIES if each not in metadata["dependencies"]}
     assert left_out == (set() if has_cel else {"cel-expr-python"})

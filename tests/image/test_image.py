@@ -100,7 +100,7 @@ def test_containerfile_matches_build_script_config() -> None:
 def test_lock_file_has_hashed_step_dependencies_and_no_cli_dependencies() -> None:
     recipe = tomllib.loads((ROOT / "pyproject.toml").read_text())
     step, project = recipe["dependency-groups"]["step"], recipe["project"]
-    dependencies = recipe["tool"]["hatch"]["metadata"]["hooks"]["custom"]["dependencies"]
+    dependencies = recipe["project"]["dependencies"]
     unmarked = [each.partition(";")[0] for each in dependencies]  # the image has its own Python
     assert step == unmarked[: len(step)], "said twice, for pip cannot take one from the other"
     extras = chain.from_iterable(project["optional-dependencies"].values())

@@ -150,9 +150,7 @@ def test_action_does_not_run_packages_planted_in_the_verified_tree(tmp_path: Pat
 
 def test_pre_commit_hook_needs_only_the_projects_base_dependencies() -> None:
     """pre-commit installs the project without its extras."""
-    needed = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"][
-        "dependencies"
-    ]
+    needed = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
     assert {"typer", "rich", "PyYAML"} <= {each.partition(">")[0] for each in needed}
     assert "additional_dependencies" not in HOOK
 
