@@ -30,9 +30,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_runtest_setup() -> None:
-    """Enter the cluster's network namespace, so that tests, fixtures and child processes run in it."""
-    if not os.environ.get("CAPI_ROLLOUT_TEST_KUBECONFIG"):
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Enter the cluster's network namespace, so that tests, fixtures and child processes run in it.
+
+    Tests that need only the programs stay outside: their module's own servers may start before the namespace exists.
+    """
+    marker = item.get_closest_marker("cluster")
+    if not os.environ.get("CAPI_ROLLOUT_TEST_KUBECONFIG") and not (marker and marker.args == ("tools",)):
         network.enter()
 
 
