@@ -43,7 +43,7 @@ _FLAGS = (*KNOBS, *(knob for knob in BACKSTOP_KNOBS if knob.field not in Paramet
 Model = TypeVar("Model", bound=BaseModel)
 
 DEFAULTS = "defaults"
-"""The key in the `siteValues` YAML for all clusters, and within `canary` the key that the pools inherit from."""
+"""The `siteValues` YAML key for the settings that all clusters inherit or, within `canary`, all pools."""
 ALL_POOLS = "all"
 """The key in the `siteValues` YAML, within `hooks`, that applies to all pools."""
 

@@ -364,7 +364,10 @@ class BackstopParameters(BaseModel):
 
 
 class RoundParameters(BaseModel):
-    """The parameters of a pod in a round (`round`). An invalid value raises `pydantic.ValidationError`."""
+    """The parameters of the `round` command, whose pod shows one stage of a machine's replacement in the Argo UI.
+
+    An invalid value raises `pydantic.ValidationError`.
+    """
 
     model_config = ConfigDict(
         frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True, defer_build=True
@@ -433,4 +436,7 @@ BACKSTOP_KNOBS = _knobs(BackstopParameters)
 """The parameters of the `backstop` verb."""
 
 ROUND_KNOBS = _knobs(RoundParameters)
-"""The parameters of the `round` verb. Only the WorkflowTemplate calls it, so it has no flags."""
+"""The parameters of the `round` command, which shows one stage of a machine's replacement in the Argo UI.
+
+Only the WorkflowTemplate calls it, so it has no flags.
+"""

@@ -75,7 +75,10 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
 
 
 def _machines(verb: str, parameters: Parameters, client: Client, stop: threading.Event) -> TalosMachines | None:
-    """Return a Talos client if this step may remediate, else None. The client's code is imported only when needed."""
+    """Return a Talos client if this step may reboot or delete stuck machines, else None.
+
+    The client's code is imported only when needed.
+    """
     if parameters.max_remediations == 0 or verb not in SCOPES:
         return None
     from guards.talos.client import TalosClient

@@ -77,12 +77,15 @@ class Environment:
     readings: Callable[[], Mapping[Check, Reading]] = dict
     """A non-blocking function that returns the latest health check results. A check without a result never passes."""
     tools: Tools = field(default_factory=Tools)
-    """The tools that precondition probes need besides the API. A probe that lacks its tool never passes."""
+    """The Secrets and talosctl program that precondition probes use. A probe that needs a missing one never passes."""
 
 
 POLL_AGAIN = timedelta(seconds=10)
 GATE_TRIES = 8
-"""Number of gate probes, 5 s apart. Admission discovers a new parameter kind within 30 s."""
+"""Number of attempts, 5 s apart, to prove that the admission gate is enforcing.
+
+The API server can take 30 s to discover a policy's new parameter kind.
+"""
 UNLISTED = (
     "Cluster {} is not in the exported rollout.yaml, so it has no Lease: watch mode, no remediation, and no state "
     "is kept between pods or runs; next: add it to clusters in rollout.yaml, capi-rollout export, and sync"
@@ -113,9 +116,10 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 
 
 def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Result:
-    """Return the preflight result, or a failure if the gate is not live in enforce mode.
+    """Return the preflight result, or a failure if enforce mode is on but the admission gate is not rejecting requests.
 
-    Both a rollout and a refusal without pause commands rely on the gate.
+    This applies to both starting and refusing a rollout: a refusal prints no pause commands, because it relies on the
+    gate.
     """
     if not poll.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
@@ -132,7 +136,8 @@ def run_workers(environment: Environment, parameters: Parameters) -> Result:
 
 
 def run_wait(environment: Environment, parameters: Parameters) -> Result:
-    """Run the `wait` step, which monitors a waiting run.
+    """Run the `wait` step, which monitors the cluster without granting permits while the run waits, such as for an
+    approval.
 
     Its decision `roll` restarts the step that requested the wait.
     """
@@ -154,7 +159,9 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
 
 
 def run_conclude(environment: Environment, parameters: Parameters) -> Result:
-    """Close the gate, and output the input of the `afterRollout` hooks for the pools that had a round."""
+    """Revoke all permits, and output the arguments for the `afterRollout` hooks of the pools whose machine replacements
+    this run showed.
+    """
     cluster, clock = environment.cluster, environment.clock
     result = result_of_run(cluster, clock, parameters)
     failed = revoke_all(cluster, clock, parameters, result.sentence) if parameters.enforce else ""
@@ -173,7 +180,8 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
 
 
 def run_report(environment: Environment, parameters: Parameters) -> Result:
-    """Derive the run's result from its Workflow nodes and report it, including on the Cluster.
+    """Derive the run's result from the nodes in its Argo Workflow's status, then record it on the Cluster and send
+    notifications.
 
     The Lease is released so that the next run need not wait.
     """
@@ -254,7 +262,7 @@ def _poller(environment: Environment, parameters: Parameters) -> Poller:
 
 
 def _first_poll(environment: Environment, parameters: Parameters, poller: Poller) -> Snapshot:
-    """Check the permissions, then return the first snapshot.
+    """Check the step's RBAC permissions, then poll the cluster and return the first snapshot.
 
     Infrastructure machine kinds are known only after polling, so a missing permission for one is reported on its pool.
     """
@@ -266,9 +274,10 @@ def _first_poll(environment: Environment, parameters: Parameters, poller: Poller
 
 
 def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[str]:
-    """Return the missing read permissions.
+    """Return the RBAC read permissions that the step needs but lacks.
 
-    The configured provider's kinds are exempt if the Cluster has another kind of control plane.
+    Permissions on the configured control-plane provider's kinds are not required if the Cluster has another kind of
+    control plane.
     """
     adapter, namespace = registry.of_provider(parameters.control_plane_provider), parameters.cluster_namespace
     missing = missing_permissions(cluster, used_kinds(parameters, adapter.kinds if adapter else ()), namespace)
@@ -344,9 +353,9 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
 
 
 def _workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
-    """Read the approvals and other state from the run's Workflow.
+    """Read the granted approvals and other run state from this run's Argo Workflow.
 
-    Approvals exist only as its resumed nodes, which no pod may write.
+    An approval is recorded only as a resumed Suspend node in the Workflow's status, which no pod may write.
     """
     if not (parameters.enforce and parameters.workflow_uid):
         return WorkflowState()
@@ -397,7 +406,9 @@ def _may_do(parameters: Parameters, only_watches: str | None) -> str:
 
 
 def _why_it_only_watches(environment: Environment, parameters: Parameters) -> str | None:
-    """Return why this step will never remediate; None if it may whenever its credential is usable."""
+    """Return why this step will never reboot or delete machines, or None if it may do so given a valid Talos
+    credential.
+    """
     if parameters.max_remediations == 0:
         return "maxRemediations is 0"
     if not parameters.workflow_uid or not parameters.node_name:
@@ -420,7 +431,9 @@ def _credential_problem(environment: Environment, parameters: Parameters) -> str
 
 
 def _newer_run(environment: Environment, parameters: Parameters, snapshot: Snapshot) -> str | None:
-    """Describe the unfinished Workflow of a newer control-plane generation, or return None if there is none."""
+    """Describe the unfinished Workflow that a later change of the control plane has triggered, or return None if there
+    is none.
+    """
     pools = snapshot.pools_of(Scope.CONTROL_PLANE)
     if not parameters.tcp_generation or not parameters.workflow_namespace or not pools:
         return None

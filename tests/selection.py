@@ -14,7 +14,7 @@ SWITCHES = {
     "cluster": "need the test cluster or its programs",
     "thorough": "are slow: whole rollouts, processes",
 }
-"""The reason why each marker's tests do not run by default. The marker is also the name of the command-line switch."""
+"""The pytest markers whose tests do not run by default, each with the reason. `--<marker>` enables those tests."""
 
 DESELECTED = pytest.StashKey[dict[str, int]]()
 """The stash key for the number of deselected tests per marker."""

@@ -27,7 +27,7 @@ def test_import_linter_contracts_are_kept() -> None:
 
 @pytest.mark.thorough
 def test_core_imports_only_allowlisted_modules_without_io() -> None:
-    """Use an allowlist, because a denylist would miss new ways to reach a file or a socket."""
+    """The decision code in guards/core may import only listed modules. A denylist would miss new ways to do I/O."""
     pure = "collections.abc contextlib dataclasses datetime enum functools hashlib ipaddress itertools json math "
     pure += "operator re shlex statistics typing urllib.parse zoneinfo"
     nodes = [node for file in (ROOT / "guards/core").rglob("*.py") for node in ast.walk(ast.parse(file.read_text()))]
@@ -50,7 +50,7 @@ def test_watch_only_step_does_not_import_remediation_code() -> None:
     assert loaded & {"guards.steps", "guards.runner.remediator", "grpclib", "cryptography"} == {"guards.steps"}
 
 
-def test_signals_are_handled_before_the_libraries_are_loaded() -> None:
+def test_step_entry_point_imports_no_heavy_libraries_so_signal_handlers_are_installed_early() -> None:
     probe = "import sys, guards.__main__; print(*sys.modules)"
     assert set(python("-c", probe).stdout.split()) & {"guards", "urllib3", "pydantic"} == {"guards"}
 

@@ -45,7 +45,7 @@ def _reset() -> Iterator[None]:
 
 
 @pytest.mark.thorough
-def test_the_objects_have_the_exported_content(expected: list[Any]) -> None:
+def test_public_hera_objects_have_the_same_content_as_the_exported_manifests(expected: list[Any]) -> None:
     kinds = [hera.WorkflowTemplate, hera.WorkflowTemplate, hera.CronWorkflow, hera.Workflow]
     assert [type(each) for each in objects()] == kinds
     exported = [document for text in FILES.values() for document in yaml.load_all(text, yaml.CSafeLoader)]
@@ -90,7 +90,7 @@ def test_hera_global_defaults_do_not_change_the_exported_objects(expected: list[
     assert hera.Workflow(name="mine").parallelism == 7
 
 
-def test_export_calls_no_hook_and_fetches_no_token() -> None:
+def test_export_does_not_call_the_callers_hera_pre_build_hooks_or_token_function() -> None:
     for kind in (hera.Script, hera.Steps, hera.Suspend, hera.WorkflowTemplate, hera.CronWorkflow, hera.Workflow):
 
         def hook(built: Any) -> kind:
@@ -107,7 +107,7 @@ def test_objects_can_be_built_from_several_threads(expected: list[Any]) -> None:
         assert list(pool.map(lambda _: contents(), range(3))) == [expected] * 3
 
 
-def test_an_object_can_be_extended_and_uses_the_callers_server(expected: list[Any]) -> None:
+def test_returned_hera_template_can_be_extended_and_uses_the_callers_argo_server_host(expected: list[Any]) -> None:
     global_config.host = "https://argo.example"
     with workflows.hera_workflow_template(SITE) as template:
         hera.Container(name="mine", image="busybox")

@@ -29,7 +29,7 @@ def test_the_public_names_are_documented() -> None:
         getattr(workflows, "exprot")  # noqa: B009 - mypy knows that it is not there
 
 
-def test_no_module_hides_a_public_name() -> None:
+def test_no_submodule_of_workflows_has_the_same_name_as_a_public_function_or_class() -> None:
     """Importing a module `workflows.export` would replace the function of the same name."""
     assert [name for name in workflows.__all__ if (ROOT / f"workflows/{name}.py").exists()] == []
 
@@ -71,7 +71,7 @@ def test_step_can_be_run_from_python_with_cluster_clock_and_parameters(capsys: p
     assert result.sentence in capsys.readouterr().out
 
 
-def test_export_rejects_a_pool_that_it_does_not_export(site: Site, tmp_path: Path) -> None:
+def test_export_raises_if_the_only_argument_names_an_unknown_pool(site: Site, tmp_path: Path) -> None:
     with pytest.raises(SiteError, match="no pool nope"):
         workflows.export(site, tmp_path, check=True, only="nope")
 

@@ -1,4 +1,6 @@
-"""The scenarios in tests/cluster distinguish a failure of the test lab from a failure of the product."""
+"""Tests that the scenarios in tests/cluster tell a fault of the test cluster (`LabFailed`) from a
+bug in the product.
+"""
 
 import pytest
 
@@ -24,31 +26,33 @@ def recorded(*life: Object) -> Recording:
 
 
 @pytest.mark.parametrize("notes", [{}, HUNG], ids=["before its fault", "with its fault"])
-def test_machine_that_becomes_ready_despite_injected_hang_is_a_lab_failure(notes: dict[str, str]) -> None:
+def test_machine_that_becomes_ready_despite_an_injected_hang_is_blamed_on_the_test_cluster(
+    notes: dict[str, str],
+) -> None:
     with pytest.raises(LabFailed, match=r"^the lab did not do its part: new was born with"):
         recorded(machine(notes, ready=True), machine(HUNG)).check()
 
 
 @pytest.mark.parametrize("notes", [HUNG | {"reboot-calls": "1"}, {"born": HUNG["born"]}], ids=["reboot", "by hand"])
-def test_hung_machine_healed_by_reboot_or_manually_is_no_lab_failure(notes: dict[str, str]) -> None:
+def test_hung_machine_fixed_by_a_reboot_or_manually_is_not_blamed_on_the_test_cluster(notes: dict[str, str]) -> None:
     seen = recorded(machine({}), machine(HUNG), machine(notes, ready=True))
     seen.check()
     assert "new" in seen.first_ready
 
 
-def test_missing_injected_fault_is_a_lab_failure_only_once_machine_has_a_node() -> None:
+def test_missing_injected_fault_is_blamed_on_the_test_cluster_only_once_the_machine_has_a_node() -> None:
     assert [is_born_with(machine(notes), {"node": "hung"}) for notes in ({}, HUNG)] == [False, True]
     with pytest.raises(LabFailed, match="born with no fault"):
         is_born_with(machine({}, ready=True), {"node": "hung"})
 
 
-def test_lab_failure_is_tried_three_times_with_a_warning_per_retry() -> None:
+def test_scenario_that_fails_because_of_the_test_cluster_is_tried_three_times_with_warnings() -> None:
     with pytest.warns(match="waiting for a Node") as told, pytest.raises(LabFailed):
         played_well(lambda: wait_for_lab("a Node", lambda: None, 0))
     assert len(told) == 2
 
 
-def test_product_failure_is_not_retried() -> None:
+def test_cluster_scenario_that_fails_an_assertion_is_not_retried() -> None:
     tries = []
 
     def wrong() -> None:

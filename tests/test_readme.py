@@ -45,9 +45,9 @@ def test_readme_table_lists_every_docs_page() -> None:
 
 @pytest.mark.thorough
 def test_readme_commands_run_and_demo_prints_the_output_shown() -> None:
-    """The commands run in order, in one shell, from the repository root.
+    """Run the README's commands in order, in one shell, from the repository root.
 
-    What they write must leave the tree as committed.
+    Files that they write must be identical to the committed ones.
     """
     shell = ["bash", "-exc", "\n".join(runnable())]
     done = subprocess.run(

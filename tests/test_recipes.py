@@ -12,7 +12,7 @@ RECIPES = sorted(CLUSTER.rglob("go.mod"))
 DIRECTIVES = {"module", "go", "tool", "require", "replace", "exclude", "retract", "toolchain"}
 
 
-def test_every_program_group_has_a_go_mod_file() -> None:
+def test_each_go_build_directory_of_the_test_cluster_has_a_go_mod_file() -> None:
     assert [path.parent.name for path in RECIPES] == ["talos-lab", "capi", "etcd", "events", "k8s", "talos"]
 
 

@@ -27,13 +27,13 @@ def test_every_github_action_is_pinned_to_a_commit_with_a_version_comment(workfl
     assert [each for each in used if not re.fullmatch(r"[\w/-]+@[0-9a-f]{40} # v\d+\.\d+\.\d+", each)] == []
 
 
-def test_the_signer_is_installed_and_logged_in_before_the_image_is_pushed() -> None:
+def test_release_workflow_installs_cosign_and_logs_in_before_it_pushes_and_signs_the_image() -> None:
     text = (ROOT / ".github/workflows/release.yml").read_text()
     order = [text.index(each) for each in ("cosign-installer", "cosign login", "--push", "cosign sign")]
     assert order == sorted(order)
 
 
-def test_a_plain_install_can_load_a_kubeconfig_and_the_released_extras_exist() -> None:
+def test_kubernetes_client_is_a_default_dependency_and_previously_released_pip_extras_still_exist() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     assert "kubernetes" in {each.partition(">")[0] for each in DEPENDENCIES}
     assert {"kubeconfig", "workflows"} <= project["optional-dependencies"].keys()
@@ -72,7 +72,7 @@ def test_release_notes_fail_if_tag_differs_from_package_version(tmp_path: Path) 
 
 
 @pytest.mark.thorough
-def test_the_lock_names_only_pypi_and_matches_the_project_and_the_image() -> None:
+def test_uv_lock_uses_only_pypi_and_agrees_with_pyproject_and_the_image_requirements() -> None:
     text = (ROOT / "uv.lock").read_text()
     assert set(re.findall(r"://([^/]+)", text)) == {"pypi.org", "files.pythonhosted.org"}
     locked = {each["name"]: each for each in tomllib.loads(text)["package"]}
@@ -94,7 +94,7 @@ def test_the_lock_names_only_pypi_and_matches_the_project_and_the_image() -> Non
         ("darwin", "macosx_14_0_arm64", True),
     ],
 )
-def test_a_build_requires_cel_only_where_it_has_a_wheel(
+def test_package_depends_on_cel_expr_python_only_on_platforms_that_have_a_wheel_for_it(
     platform: str, tag: str, has_cel: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     interface = SimpleNamespace(MetadataHookInterface=object)  # hatchling exists only in a build environment

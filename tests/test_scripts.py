@@ -1,4 +1,4 @@
-"""scripts/install never writes to a linked environment, and the everyday scripts are portable."""
+"""Tests that scripts/install never writes to a symlinked .venv, and that the developer scripts are portable."""
 
 import os
 import re
@@ -18,7 +18,9 @@ def program(path: Path, body: str) -> None:
 
 
 @pytest.mark.parametrize("matches_lock", [True, False])
-def test_a_linked_environment_is_used_or_unlinked_but_never_modified(matches_lock: bool, tmp_path: Path) -> None:
+def test_install_script_reuses_or_unlinks_a_symlinked_venv_but_never_modifies_its_target(
+    matches_lock: bool, tmp_path: Path
+) -> None:
     shared, venv = tmp_path / "shared", tmp_path / "clone/.venv"
     (tmp_path / "clone/scripts").mkdir(parents=True)
     install = shutil.copy(ROOT / "scripts/install", tmp_path / "clone/scripts")

@@ -60,7 +60,7 @@ _PLACES = {
 
 
 def __getattr__(name: str) -> Any:
-    """Import on first use: Hera takes a second to load, and most commands do not need it."""
+    """Import a public API name on first use. Hera takes a second to load, and most commands do not need it."""
     if name not in _PLACES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     module, attribute = _PLACES[name]

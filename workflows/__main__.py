@@ -1,4 +1,6 @@
-"""`capi-rollout COMMAND`, or `python -m workflows COMMAND` in a clone of the repository."""
+"""The CLI entry point, run as `capi-rollout COMMAND`, or as `python -m workflows COMMAND` in a
+clone of the repository.
+"""
 
 import sys
 

@@ -107,7 +107,7 @@ PAGES: dict[str, Callable[[str], str]] = {
     "rollout.schema.json": lambda _: site.schema(),
     "status.schema.json": lambda _: document.schema(),
 }
-"""Generated file -> the function that updates its text."""
+"""The function that regenerates each documentation page or schema from its current text, keyed by file path."""
 
 
 if __name__ == "__main__":

@@ -43,7 +43,7 @@ if old == nil then return true end
 if not cluster(old.metadata) then return true end
 return new.generation ~= old.metadata.generation
 """
-"""Lua filter that passes only new generations.
+"""The Sensor's Lua filter, which passes an event only if the control plane has a new `metadata.generation`.
 
 Status updates do not change the generation. A deletion does, but must not start a run.
 """
@@ -53,14 +53,17 @@ WORKFLOW_NAME = (
     "-{{ .Input.body.metadata.uid | trunc 8 }}"
     "-g{{ .Input.body.metadata.generation | int64 }}"
 )
-"""The Sprig equivalent of guards.shared.naming.triggered_workflow. Without `int64`, Go would print 1.234567e+06."""
+"""The Go template with which the Sensor names a Workflow. It must match guards.shared.naming.triggered_workflow.
+
+Without `int64`, Go would print a large generation as 1.234567e+06.
+"""
 
 KEYS = {
     "clusterName": "body.metadata.labels." + CLUSTER_LABEL.replace(".", r"\."),
     "clusterNamespace": "body.metadata.namespace",
     "tcpGeneration": "body.metadata.generation",
 }
-"""Run argument -> the path of its value in the event."""
+"""The path in the Argo Events payload from which the Sensor fills each Workflow argument, by argument name."""
 
 _LABELLED = f'{{{{ index .Input.body.metadata.labels "{CLUSTER_LABEL}" }}}}'
 _OWNER = '{{ range .Input.body.metadata.ownerReferences }}{{ if eq .kind "Cluster" }}{{ .name }}{{ end }}{{ end }}'
@@ -98,7 +101,10 @@ def names(site: Site) -> list[tuple[str, str]]:
 
 
 def _sources(watched: _Events) -> dict[str, dict[str, events.ControlPlaneGeneration]]:
-    """Return the events of each EventSource, by its name."""
+    """Return the control-plane watches of each EventSource, keyed by EventSource name.
+
+    They are split over several EventSources if one would be too large.
+    """
     resources = ((event, _watched(*source)) for event, source in watched.items())
     parts = packed(((each, [each[0], each[1].written()]) for each in resources), ENVIRONMENT)
     return dict(numbered(NAME, map(dict, parts)))
@@ -141,7 +147,7 @@ def _sensors(site: Site, watched: _Events, source_of: dict[str, str]) -> Iterato
 def event_bus(site: Site, jetstream: JetStream) -> Manifest:
     """Return the JetStream EventBus, for installations without an existing one.
 
-    Argo CD waits for it before the Sensor.
+    Its sync wave makes Argo CD wait for it before applying the Sensor.
     """
     # In the wave of the Roles: a Degraded bus fails the sync, and `submit` must work without it.
     volume = events.Persistence(volume_size=jetstream.volume_size) if jetstream.volume_size else None
@@ -154,9 +160,9 @@ def event_bus(site: Site, jetstream: JetStream) -> Manifest:
 
 
 def _events(site: Site) -> _Events:
-    """Return the namespace and adapter for each event name.
+    """Return the namespace and control-plane provider adapter to watch, keyed by Argo Events event name.
 
-    Each namespace has its own, because watching all would need a ClusterRole.
+    Each namespace has its own event, because watching all namespaces would need a ClusterRole.
     """
     suffix = "" if len(site.namespaces) == 1 else "-{}"
     return {

@@ -30,7 +30,10 @@ from workflows.site import Site
 from workflows.site.model import as_site
 
 LOCK_NAMESPACE = "capi-rollout"
-"""Part of the lock's key only, so that runs in different namespaces share it; no such namespace needs to exist."""
+"""The namespace in the key of the per-cluster Argo mutex.
+
+It is fixed so that runs in different namespaces share the mutex; no such namespace needs to exist.
+"""
 
 WATCH_MODE = (
     "Watches while Cluster API replaces the machines of a cluster that has none to spare. Cluster API moves control "
@@ -56,7 +59,9 @@ CLUSTER = "{{workflow.parameters.clusterNamespace}}/{{workflow.parameters.cluste
 ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
 CONTROL_PLANE_DONE = "'{{steps.control-plane.status}}' in ('Succeeded', 'Skipped')"
 STILL_ROLLING = pasted(f"({output_of(Scope.CONTROL_PLANE, DECISION)}) in ['', 'roll']")
-"""Argo condition that the control-plane step did not find the run superseded, which can happen after a wait."""
+"""Argo condition for starting the workers: the control-plane step did not end the run early, as it does if a newer run
+supersedes this one during a wait.
+"""
 
 
 def _value_of(name: str) -> str:
@@ -106,7 +111,10 @@ def _preflight(site: Site) -> Script:
 
 
 def _scopes(site: Site, preflight: Script) -> Sequence[Script | Steps]:
-    """Return the template of each scope: one pod in watch mode, plus a round per machine in enforce mode."""
+    """Return the Argo templates that roll out the control plane and the workers.
+
+    Each is a single monitoring pod in watch mode. Enforce mode adds a group of steps for each replaced machine.
+    """
     more = EXPECTS_MORE if site.enforced else {}
     supervisors = [
         step(site, scope, summary(), timeline(), *_asks_to_wait(site), acts=True, **more) for scope in SCOPES

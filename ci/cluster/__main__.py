@@ -99,7 +99,7 @@ def run_verb(arguments: argparse.Namespace) -> int:
 
 
 def on_kind(arguments: argparse.Namespace) -> int:
-    """Run a subcommand that has a separate implementation for the kind cluster."""
+    """Run the `scripts/cluster` subcommand against the kind-based test cluster, and return its exit code."""
     match arguments.verb:
         case "down":
             kind.down()

@@ -79,9 +79,9 @@ def programs() -> tuple[Program, ...]:
 
 
 def up() -> None:
-    """Start the API level and return once the API server responds.
+    """Start etcd, kube-apiserver and kube-controller-manager, and return once the API server responds.
 
-    ServiceAccounts may not exist yet; see `programs`.
+    The default ServiceAccounts may not exist yet; see `programs`.
     """
     run(etcd(), *forwarder())
     run(apiserver())

@@ -1,4 +1,6 @@
-"""Level argo: the scheduler, Argo's full CRDs and RBAC, and the workflow-controller with its own service account."""
+"""Test cluster level `argo`: kube-scheduler, Argo's full CRDs and RBAC, and the workflow-controller with its
+ServiceAccount.
+"""
 
 import json
 
@@ -50,9 +52,10 @@ def rbac() -> list[render.Object]:
 
 
 def settings() -> list[render.Object]:
-    """Return the controller's ConfigMap, and RBAC that lets test Workflows (ServiceAccount `default`) report results.
+    """Return the workflow-controller's ConfigMap, and RBAC that lets test Workflows (ServiceAccount `default`) report
+    results.
 
-    The exported overlay has its own ServiceAccounts and Roles.
+    The orchestrator's generated manifests have their own ServiceAccounts and Roles.
     """
     here = {"namespace": ARGO_NAMESPACE}
     data = {

@@ -17,7 +17,10 @@ GATES = "ClusterTopology=true,MachinePool=false"
 
 @dataclass(frozen=True)
 class Provider:
-    """A Cluster API provider's manager. `folder` holds its kustomization in `module`; `number` sets its three ports."""
+    """The controller manager of a Cluster API provider, run as a local process.
+
+    `folder` is the path of its kustomization within the Go module `module`. `number` is the offset of its three ports.
+    """
 
     number: int
     name: str

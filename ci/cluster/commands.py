@@ -1,4 +1,4 @@
-"""Short-lived system commands."""
+"""Helpers that run short-lived system commands for the test cluster."""
 
 import subprocess
 

@@ -1,4 +1,7 @@
-"""Forwards the API port from the host's loopback address into the namespace, so one kubeconfig works on both sides."""
+"""Forward the API server port from the host's loopback address into the test cluster's network namespace.
+
+One kubeconfig then works on both sides.
+"""
 
 import asyncio
 import socket

@@ -1,4 +1,6 @@
-"""Level gitops: Argo CD's application controller and repo server, with Redis. It syncs from `file://` repositories."""
+"""Test cluster level `gitops`: Argo CD's application controller, repo server and Redis, syncing from `file://`
+repositories.
+"""
 
 import secrets
 import socket
@@ -12,7 +14,10 @@ NAMESPACE = "argocd"
 DATA = STATE / "argocd"
 REDIS, REPO_SERVER, REPO_METRICS, CONTROLLER_METRICS = 16379, 18081, 18084, 18082
 BUS = events.Nats("gitops-nats", 14223, 18223)
-"""A separate NATS server for the installation that Argo CD syncs. On a shared one, same-named Sensors steal events."""
+"""A separate NATS server for the orchestrator installation that Argo CD syncs.
+
+On a shared server, Sensors with the same name would consume each other's events.
+"""
 RESTARTABLE = frozenset(("redis", "argocd-repo-server", "argocd-application-controller"))
 """Processes that hold only caches. If one has died, `up` restarts it and keeps the cluster."""
 

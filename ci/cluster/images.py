@@ -1,4 +1,4 @@
-"""The images a pod of the cluster needs besides the step image, made by hand and kept in the cache."""
+"""Build and cache the auxiliary container images of the test cluster: pause, Argo's executor and talosctl."""
 
 import re
 import subprocess
@@ -51,7 +51,10 @@ def executor_archive() -> Path:
 
 
 def talosctl_archive() -> Path:
-    """The layout of the official image, which has only /talosctl. The conda-forge build also needs the loader."""
+    """Return the archive of a talosctl image, building it if needed.
+
+    Like the official image, it has only /talosctl, plus the dynamic loader that the conda-forge build needs.
+    """
     archive = IMAGES / f"talosctl-{pins()['TALOSCTL_VERSION']}.tar"
     if not archive.exists():
         with tempfile.TemporaryDirectory(dir=IMAGES) as scratch:

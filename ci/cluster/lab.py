@@ -1,4 +1,4 @@
-"""Labs: test workload clusters with 3 control-plane and 3 worker machines in memory and no spare.
+"""Create and delete test workload clusters ("labs") with 3 control-plane and 3 worker machines in memory and no spare.
 
 Several can coexist.
 """
@@ -14,12 +14,17 @@ KINDS = ("talos", "kubeadm")
 
 
 def manifest(kind: str, name: str, namespace: str = "default") -> str:
-    """Return the YAML of a lab cluster: Cluster NAME, control plane NAME-cp and MachineDeployment NAME-workers."""
+    """Return the YAML of a test workload cluster: Cluster NAME, control plane NAME-cp and MachineDeployment
+    NAME-workers.
+    """
     return Template((HERE / "labs" / f"{kind}.yaml").read_text()).substitute(name=name, namespace=namespace)
 
 
 def create(kind: str, name: str, namespace: str = "default") -> None:
-    """Create a lab cluster. For Talos, create its CAs first, because the in-memory backend accepts only RSA."""
+    """Create a test workload cluster.
+
+    For Talos, create its CAs first, because the in-memory backend accepts only RSA.
+    """
     if namespace != "default":
         kube.apply(f"{{apiVersion: v1, kind: Namespace, metadata: {{name: {namespace}}}}}")
     if kind == "talos":
@@ -32,7 +37,7 @@ def create(kind: str, name: str, namespace: str = "default") -> None:
 
 
 def delete(name: str, namespace: str = "default") -> None:
-    """Delete a lab's Cluster and wait. Owner references remove the rest.
+    """Delete a test workload cluster's Cluster object and wait. Owner references remove the rest.
 
     Do not delete the whole manifest: the DevCluster would go first, and the machines' finalizers would never be
     removed.

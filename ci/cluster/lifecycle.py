@@ -1,4 +1,7 @@
-"""Start and stop the test cluster: levels start in order with a fresh etcd, and teardown leaves nothing behind."""
+"""Start and stop the test cluster.
+
+Its component groups ("levels") start in order, and teardown leaves nothing behind.
+"""
 
 import fcntl
 import shutil
@@ -14,7 +17,9 @@ from ci.cluster.settings import HERE, KIND, LEVELS, LOGS, STATE, ClusterError
 
 LOCK = STATE.with_suffix(".lock")
 LEVEL = STATE / "level"
-"""The file that lists the running levels, one per line. A level is added once it is complete."""
+"""The file that lists the test cluster's running component groups ("levels"), one per line, each added once it is fully
+up.
+"""
 THROWN_AWAY = (
     "etcd", "containerd", "kubelet", "cni", "pod-logs", "volume-plugins", "nats", "processes", "level", "cgroup",
     "argocd",
@@ -53,7 +58,7 @@ def reachable(level: str) -> tuple[str, ...]:
 
 @network.outside()  # builds and manifests may need downloads
 def up(level: str, talos_lab_flags: tuple[str, ...]) -> None:
-    """Bring the cluster up to at least this level, restarting any process whose flags have changed."""
+    """Start the test cluster's components up to at least `level`, restarting any process whose flags have changed."""
     wanted = reachable(level)
     if "pods" in wanted:
         pods.check()
@@ -83,7 +88,10 @@ def build(*groups: str) -> None:
 
 
 def healthy() -> bool:
-    """Return whether processes are recorded and all that cannot be restarted are alive. If not, `up` starts afresh."""
+    """Return whether the test cluster was started and all of its non-restartable processes are alive.
+
+    If not, `up` recreates the cluster.
+    """
     found = [record for record in records() if record.name not in gitops.RESTARTABLE]
     for record in found:
         if not record.alive():

@@ -14,15 +14,18 @@ from ci.cluster.commands import required
 from ci.cluster.settings import API_PORT, API_SERVICE, NETNS, NODE_IP, TALOS_SUBNET
 
 TALOS_ROUTE = ("local", f"{TALOS_SUBNET}.0.0/16", "dev", "lo")
-"""Makes the addresses of the Talos machines local, so that talos-lab answers them, also for pods."""
+"""The `ip route` arguments that make the simulated Talos machines' addresses local, so that talos-lab answers on them.
+
+This also works for pods.
+"""
 _CLONE_NEWNET = 0x40000000
 _CURRENT = Path("/proc/thread-self/ns/net")
 _ORIGINAL = os.open(_CURRENT, os.O_RDONLY) if _CURRENT.exists() else None
-"""The namespace that this process started in; None on other systems than Linux."""
+"""A file descriptor of the network namespace in which this process started. None on systems other than Linux."""
 
 
 def create(namespace: Path = NETNS) -> None:
-    """Create and configure the namespace."""
+    """Create the test cluster's network namespace, with its addresses, routes and NAT rules."""
     required("ip", "netns", "add", namespace.name)
     to_api = f"-d {API_SERVICE}/32 -p tcp --dport 443 -j DNAT --to-destination {NODE_IP}:{API_PORT}"
     for command in (

@@ -1,4 +1,7 @@
-"""Level pods: containerd and a kubelet on this machine, so that the pods of a Workflow really run. Needs root."""
+"""Test cluster level `pods`: containerd and a kubelet on this host, so that a Workflow's pods really run.
+
+Needs root.
+"""
 
 import json
 import os
@@ -105,7 +108,7 @@ def import_images(archives: Iterable[Path]) -> None:
 
 
 def built() -> build.Image:
-    """Build this tree's step image, or return the cached one."""
+    """Build the container image for the workflow's pods from this checkout, or return the cached one."""
     try:
         with network.outside():
             return build.build()
@@ -114,7 +117,7 @@ def built() -> build.Image:
 
 
 def step_image() -> build.Image:
-    """Build this tree's step image if needed, and import it into containerd if that is running."""
+    """Build the image for the workflow's pods if needed, and import it into containerd if containerd is running."""
     image = built()
     if containerd_answers() and image.reference not in known_images():
         import_images([image.archive])

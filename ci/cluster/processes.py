@@ -47,7 +47,7 @@ class Program:
     wrapper: tuple[str, ...] = ()
     """A command that prepares the process and then execs `argv`."""
     on_host: bool = False
-    """Start it outside the cluster's network namespace."""
+    """Whether to start the process on the host, outside the test cluster's network namespace."""
 
     def digest(self) -> str:
         """Return a hash of the flags, environment, configuration files and binary. A change requires a restart."""

@@ -1,6 +1,6 @@
-"""Record real API objects at key moments of a rollout, as fixtures for the parser's tests.
+"""Record real API objects at key moments of a rollout, as fixtures for the tests of the Cluster API parser.
 
-A lab cluster is created and its scopes are rolled out. Each poll lists all kinds in every recorded API version, and the
+A test cluster is created and its pools are rolled out. Each poll lists all kinds in every recorded API version, and the
 first poll that shows a moment is kept. An object that is unchanged between moments is written once, as
 name/resourceVersion. No Secrets, and no status or data of TalosConfigs, are written.
 """
@@ -43,7 +43,7 @@ class Look:
 TARGET = ROOT / "tests" / "kube" / "recorded"
 NAME = "homelab"
 VERSION = "v1.35.1"
-"""The Kubernetes version that the labs are upgraded to, from v1.35.0."""
+"""The Kubernetes version to which the recorded test clusters are upgraded, from v1.35.0."""
 MACHINES = "cluster.x-k8s.io/v1beta2/machines"
 CAPI = tuple(
     f"cluster.x-k8s.io/{version}/{plural}"
@@ -60,7 +60,10 @@ KEPT = {
     "talos": ("created", "workers-gone", "control-plane-deleting", "control-plane-new-machine", "control-plane-rolled"),
     "kubeadm": ("workers-deleting", "workers-rolled"),
 }
-"""The moments that are stored in the repository: enough to cover each type of moment and both types of pool."""
+"""The rollout stages whose API snapshots are committed as fixtures, by cluster type.
+
+They are enough to cover each type of stage and both types of pool.
+"""
 PROGRAMS = {
     "kubernetes": "K8S_VERSION",
     "cluster-api": "CAPI_VERSION",
@@ -74,7 +77,11 @@ def namespace(kind: str) -> str:
 
 
 def record(kind: str) -> Path:
-    """Record a rollout of one kind of lab and return the file. Raise ClusterError if a moment is never observed."""
+    """Roll out a `talos` or `kubeadm` test cluster, record its API objects at key stages, and return the fixture's
+    path.
+
+    Raise ClusterError if an expected stage is never observed.
+    """
     lab.create(kind, NAME, namespace(kind))
     try:
         moments = {"created": first(kind, new_machine, 60), "settled": first(kind, settled, 240)}
@@ -88,7 +95,9 @@ def record(kind: str) -> Path:
 
 
 def roll(kind: str, scope: str, what: str, change: Object) -> dict[str, Look]:
-    """Patch one object and return the first poll of each rollout moment, once the cluster has settled again."""
+    """Start a rollout by patching a pool, wait until it ends, and return the first API snapshot of
+    each of its stages.
+    """
     kube.kubectl("-n", namespace(kind), "patch", what, "--type=merge", "-p", json.dumps(change))
     wanted: dict[str, Callable[[list[Object]], bool]] = {
         f"{scope}-deleting": deleting,
@@ -146,7 +155,9 @@ def rolled(look: Look, scope: str) -> bool:
 
 
 def looks(kind: str, seconds: float) -> Iterator[Look]:
-    """Yield consistent polls of all kinds for `seconds`, about ten per second over one connection."""
+    """Yield consistent snapshots of the test cluster's Cluster API objects for `seconds`, about ten per second over one
+    connection.
+    """
     context = ssl.create_default_context(cafile=str(PKI / "ca.crt"))
     context.load_cert_chain(PKI / "admin.crt", PKI / "admin.key")
     connection = http.client.HTTPSConnection("127.0.0.1", 6443, context=context, timeout=10)
@@ -188,7 +199,10 @@ def cleaned(thing: Object) -> Object:
 
 
 def supervised(kind: str, look: Look) -> dict[str, list[Object]]:
-    """Return the objects that the guards evaluate. For a kubeadm lab, the control plane's objects are omitted."""
+    """Return the snapshot's objects that belong in the fixture.
+
+    For a kubeadm cluster, the control plane's objects are omitted.
+    """
     if kind == "talos":
         return look.objects
     return {path: [each for each in found if not of_control_plane(each)] for path, found in look.objects.items()}

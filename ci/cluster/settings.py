@@ -20,10 +20,10 @@ KIND = Path("/var/tmp/capi-rollout-kind")  # noqa: S108  fixed for the same reas
 """The folder with the kind cluster's kubeconfig. It exists only while the test cluster runs on kind."""
 
 LEVELS = ("api", "argo", "pods", "capi", "events", "gitops")
-"""The levels of the test cluster. Each includes the ones before it."""
+"""The component groups ("levels") of the test cluster, in start order. Starting one also starts all earlier ones."""
 NODE = "node0"
 NETWORK = "capi-rollout-cluster"
-"""Name of the CNI network, of the cgroup below the caller's own, and of the network namespace."""
+"""The name shared by the test cluster's CNI network, its cgroup and its network namespace."""
 NETNS = Path("/run/netns") / NETWORK
 NODE_IP = "10.89.0.1"
 API_PORT = 6443
@@ -32,7 +32,10 @@ POD_CIDR = "10.244.0.0/24"
 SERVICE_CIDR = "10.96.0.0/16"
 API_SERVICE = "10.96.0.1"
 TALOS_SUBNET = "10.90"
-"""First two octets of the in-memory Talos machines: local to the network namespace, and reachable from its pods."""
+"""The first two octets of the simulated Talos machines' IP addresses.
+
+The addresses are local to the test cluster's network namespace, and reachable from its pods.
+"""
 ARGO_NAMESPACE = "argo"
 
 
@@ -48,7 +51,10 @@ def pins() -> dict[str, str]:
 
 
 def node_ip() -> str:
-    """The address at which pods reach the node. Without the namespace, the primary address of the host."""
+    """Return the IP address at which pods reach the test cluster's node.
+
+    If the cluster has no network namespace, this is the host's primary address.
+    """
     if NETNS.exists():
         return NODE_IP
     # 192.0.2.1 (TEST-NET-1) is never contacted; the kernel only looks up the route.

@@ -1,8 +1,9 @@
-"""The step image without a container engine: three layers, Debian's Python, the locked libraries, the `guards` package.
+"""Build the image for the workflow's pods without a container engine.
 
-The reference is keyed by everything that goes in, so an edited guard is a new image and an old one is never run by
-mistake. The lower layers (a minute, needs the Debian and Python package registries) are cached; the top takes a moment.
-Containerfile beside this file makes the same content where there is a container engine.
+It has three layers: Debian's Python, the locked libraries and the `guards` package. The tag is a hash of all inputs, so
+edited code gives a new image and an old one is never run by mistake. The lower layers are cached, since they take a
+minute and need the Debian and Python package registries. The Containerfile beside this file builds the same content
+with a container engine.
 """
 
 import hashlib
@@ -22,7 +23,9 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "capi
 HOME = "opt/capi-rollout"
 """The folder of the libraries and the `guards` package in the image, which is also its PYTHONPATH."""
 UNUSED = "cel_expr_python/ext"
-"""CEL's extensions, which no check can use: 47 MB."""
+"""The folder of the CEL library's extensions, which is left out of the image: no health check can use them, and they
+take 47 MB.
+"""
 CONFIG = {
     "User": "65532:65532",
     "WorkingDir": "/tmp",  # noqa: S108  a folder of the image

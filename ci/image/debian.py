@@ -98,9 +98,9 @@ def python(root: Path) -> tuple[str, ...]:
 
 
 def compile_all(interpreter: Sequence[str], root: Path, folder: str) -> None:
-    """Compile a folder of `root` to bytecode that is used without checking the source.
+    """Compile a folder below `root` to bytecode that Python uses without checking the source.
 
-    A step starts in a third of a second, but only if nothing has to be compiled.
+    This lets a workflow step start in a third of a second.
     """
     options = f"-m compileall -q -f --invalidation-mode unchecked-hash -s {root} -p /".split()
     run(*interpreter, *options, str(root / folder))

@@ -1,1 +1,4 @@
-"""Evaluate health checks: all I/O with workload clusters and Prometheus. `guards.core.gate.checks` decides."""
+"""Evaluate health checks by querying clusters and Prometheus.
+
+`guards.core.gate.checks` decides whether the results block a machine's removal.
+"""

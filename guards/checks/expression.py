@@ -47,7 +47,7 @@ class Expression:
         self._has_variables = bool(re.search(rf"\b({'|'.join(variables)})\b", text))
 
     def objection(self, item: Object, now: datetime) -> str | None:
-        """Return None only if the result is the boolean true; otherwise the values seen, or the error."""
+        """Return None if the expression is true for the object, otherwise the field values read or the error."""
         try:
             result = self._program.eval(data={"object": item, "now": now})
         except (RuntimeError, ValueError, OverflowError) as error:
@@ -59,14 +59,14 @@ class Expression:
         return None if result.value() is True else self.values(item) or "false"
 
     def is_never_true(self) -> bool:
-        """Return whether the result is known without the variables, and is not true."""
+        """Return whether the expression can never be true, whatever the values of `object` and `now`."""
         result = self._program.eval(data={})
         if result.type() == self._error:
             return not self._has_variables
         return result.value() is not True
 
     def values(self, item: Object) -> str:
-        """Return the scalar fields that the expression names, such as `status.phase="Ready"`."""
+        """Format the object's scalar fields that the expression refers to, such as `status.phase="Ready"`."""
         found = ((path, _at(item, path)) for path in self._fields)
         scalars = ((path, value) for path, value in found if isinstance(value, str | int | float))
         return " ".join(f"{path}={printable(json.dumps(value, ensure_ascii=False), 60)}" for path, value in scalars)

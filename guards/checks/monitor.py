@@ -13,7 +13,10 @@ from guards.shared.text import printable
 
 @dataclass
 class Monitor:
-    """Keeps the latest reading of each check, in memory only: a new pod starts every `stableFor` again."""
+    """Runs health checks in background threads and keeps the latest result of each.
+
+    Results are kept in memory only, so a new pod restarts every `stableFor` period.
+    """
 
     evaluators: Mapping[Check, Callable[[], Outcome]]
     clock: Clock

@@ -18,7 +18,10 @@ def kind_of(check: ObjectCheck) -> Kind:
 
 
 def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespace: str) -> Outcome:
-    """Pass if all selected objects satisfy the expression. Raise KubeError if they cannot be read."""
+    """Return a passing outcome if all Kubernetes objects that the check selects satisfy the CEL expression.
+
+    Raise KubeError if they cannot be read.
+    """
 
     def judge(item: Object) -> tuple[bool, str]:
         head = item["metadata"]
@@ -45,7 +48,7 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespa
 
 
 def _empty(check: ObjectCheck, client: Client, namespace: str) -> Outcome:
-    """Return the outcome for an empty list, which the API server also returns for a nonexistent namespace."""
+    """Return the outcome of a check that selects no objects, failing it if its namespace does not exist."""
     labels = f" with labels {check.selector}" if check.selector else ""
     seen = f"no {check.kind}{labels} in {namespace or 'the cluster'}"
     if not check.allow_empty:

@@ -16,7 +16,7 @@ from guards.shared.check_specs import admin_secret
 from guards.shared.naming import talosconfig_key
 
 TOO_MUCH = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
-"""Cluster-wide permissions that reveal a kubeconfig as more than read-only."""
+"""The cluster-wide permissions that are probed to reject a kubeconfig that is not read-only."""
 
 
 @contextmanager
@@ -40,17 +40,20 @@ def session(connection: Connection, seconds: float) -> Iterator[Client]:
 
 @dataclass
 class WorkloadCluster:
-    """Each session reads the kubeconfig again. Not thread-safe."""
+    """Opens read-only API sessions to a workload cluster, rereading its kubeconfig each time. Not thread-safe."""
 
     namespace: str
     name: str
     secrets: Secrets
     _read_only: bytes | None = field(default=None, init=False, repr=False)
-    """The kubeconfig whose permissions have been reviewed."""
+    """The last kubeconfig that was verified to be read-only, kept to avoid repeating the verification."""
 
     @contextmanager
     def session(self, secret: str, seconds: float) -> Iterator[Client]:
-        """Yield a client for the kubeconfig in this Secret. Raises Unusable unless it is read-only, and KubeError."""
+        """Yield a client for the kubeconfig in this Secret.
+
+        Raise Unusable if the kubeconfig is missing or not read-only, and KubeError if a request fails.
+        """
         key = talosconfig_key(self.namespace, self.name)
         where = f"key {key} of Secret {secret}"
         if secret == admin_secret(self.name):

@@ -11,7 +11,10 @@ from guards.core.verdict import Wait
 LONGEST_GAP = timedelta(minutes=5)
 """The most time that counts as elapsed between the last Lease renewal and the next pod's first poll."""
 SHARPEST = timedelta(seconds=30)
-"""The clock tolerance between pods: one that starts this long before the last renewal has a different clock."""
+"""The tolerated clock skew between successive pods.
+
+A pod that appears to start more than this before the last Lease renewal is assumed to have a different clock.
+"""
 UNANSWERED = timedelta(days=14)
 """The time after which a run that waits for an operator counts as inactive for the CapiRolloutHeld alert."""
 
@@ -31,7 +34,7 @@ def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
 
 
 def handed_back(memory: RunState, now: datetime) -> RunState:
-    """Return the run state that the `wait` step passes to the next pod, which may be its own retry."""
+    """Return the run state that the `wait` step saves for the next pod, which may be a retry of that step."""
     kept = suspended(memory, Wait("next", "", until=now), now)
     return replace(kept, suspensions=memory.suspensions, suspended_approval=memory.suspended_approval)
 
@@ -39,7 +42,7 @@ def handed_back(memory: RunState, now: datetime) -> RunState:
 def lasting_part(memory: RunState) -> RunState:
     """Return the part of the run state that a restarted pod could not rebuild from the cluster.
 
-    Milestones are kept only for machines that are starting, deleting or down.
+    Per-machine progress (`milestones`) is kept only for machines that are starting, deleting or down.
     """
     kept: dict[str, Any] = {one.name: getattr(memory, one.name) for one in fields(RunState) if one.metadata["lasting"]}
     on_the_way = {

@@ -103,7 +103,7 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """The responses of all machines to one round of Talos API queries, by Machine UID."""
+    """The responses from querying every machine once through the Talos API, by Machine UID."""
 
     begun_at: datetime
     """The time just before the first query was sent. No response in the round is older."""

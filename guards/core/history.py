@@ -25,7 +25,10 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """The event for an attempt's first poll. Machines without an event at this time are Ready or gone."""
+    """The event for the first poll of a step's attempt.
+
+    Machines without an event of their own at this time are Ready or gone.
+    """
 
     type: ClassVar[str] = "start"
     at: datetime
@@ -94,7 +97,7 @@ class PermitChanged:
 
 @dataclass(frozen=True, slots=True)
 class ReplacementChanged:
-    """An event for a replacement that opened (its machine departed) or closed in enforce mode."""
+    """An event for a machine replacement that started or finished in enforce mode."""
 
     type: ClassVar[str] = "replacement"
     at: datetime
@@ -123,7 +126,7 @@ class Dropped:
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """The result of the attempt. Always the last event."""
+    """The last event of a step's attempt, with its exit code and status message."""
 
     type: ClassVar[str] = "end"
     at: datetime
@@ -133,7 +136,7 @@ class Ended:
     rule: str = ""
     """The ID of the last rule that the message cites."""
     replaced: int | None = None
-    """The number of machines replaced in the run so far. None if this attempt supervised nothing."""
+    """The number of machines replaced in the run so far. None if this attempt never monitored a rollout."""
     updated: int | None = None
     """The number of machines updated in place in the run so far. None if there are none."""
 

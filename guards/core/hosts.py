@@ -1,4 +1,4 @@
-"""Bare-metal hosts and the machines that want them, in the same terms for every infrastructure provider."""
+"""A provider-independent model of bare-metal hosts and of the machines waiting for one."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -7,20 +7,20 @@ from enum import Enum, auto
 
 class HostState(Enum):
     FREE = auto()
-    """A new machine can take it now."""
+    """The host is available for a new machine."""
     RELEASING = auto()
-    """It becomes free once it has been deprovisioned or wiped."""
+    """The host becomes available once it has been deprovisioned or wiped."""
     TAKEN = auto()
-    """A machine runs on it, or it is out of service."""
+    """The host is in use by a machine, or is out of service."""
 
 
 @dataclass(frozen=True, slots=True)
 class Problem:
     cause: str
-    """A predicate for the host, such as "is cordoned"."""
+    """The problem as a phrase that follows the host's name in a message, such as "is cordoned"."""
     fix: str
     blocks_deletion: bool = False
-    """Its Machine would stay in deletion and get no successor, so a free host does not help."""
+    """Whether the problem keeps the host's Machine from finishing deletion, so that a spare host would not help."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,9 +29,9 @@ class Host:
     name: str
     state: HostState
     machine: str = ""
-    """The Machine in the Cluster's namespace that holds it."""
+    """The name of the Machine that uses this host. Empty unless that Machine is in the Cluster's namespace."""
     power: Problem | None = None
-    """Why it cannot be power-cycled."""
+    """The reason why the host cannot be power-cycled. None if no problem is known."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
@@ -39,23 +39,23 @@ class Host:
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """A machine of any cluster that has no host yet."""
+    """A machine, in any cluster, that is waiting for a bare-metal host."""
 
     name: str
     hosts: frozenset[str]
-    """The hosts that it could take once they are free. Those reserved for others are not among them."""
+    """The names of the hosts that this machine could use once they are free, excluding those reserved for others."""
     machine: str = ""
-    """The name of its Machine, if that is in the Cluster's namespace."""
+    """The name of the waiting Machine. Empty unless it is in the Cluster's namespace."""
 
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """Which hosts the new machines of a pool accept."""
+    """The result of matching a pool's infrastructure template against the bare-metal hosts."""
 
     misfits: Mapping[str, Problem] = field(default_factory=dict)
-    """Host name -> why they would not take it even if it were free."""
+    """The reason why the pool's new machines cannot use a host even if it is free, by host name."""
     unknown: str = ""
-    """Why that cannot be evaluated."""
+    """The reason why the template could not be matched against the hosts. Empty if it could."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,4 +65,4 @@ class Inventory:
     hosts: tuple[Host, ...]
     waiting: tuple[Claim, ...]
     templates: Mapping[str, Template]
-    """By pool, as `Kind name`: the pools of this provider that have machines to replace."""
+    """The host matching results for each of this provider's pools that has machines to replace, by `Kind name`."""

@@ -73,7 +73,10 @@ class RemediationRecord:
 
     @property
     def given_back(self) -> bool:
-        """Return whether Talos refused this reboot, so that it uses neither the budget nor the machine's one reboot."""
+        """Return whether this is a reboot that Talos refused.
+
+        It counts against neither the remediation budget nor the limit of one reboot per machine.
+        """
         return self.action is Action.REBOOT and self.state is State.REFUSED
 
     def __str__(self) -> str:
@@ -131,9 +134,9 @@ class LeaseState:
 
 
 def with_history(memory: RunState, ledger: LeaseState) -> RunState:
-    """Add the replacement times and unconfirmed pools of earlier runs to the run state.
+    """Return the run state plus earlier runs' replacement times and pools whose rollout was not confirmed complete.
 
-    Runs in watch mode record only a `Pace`, which serves as the fallback.
+    Runs in watch mode record only typical durations (`Pace`), which serve as the fallback.
     """
     paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
     measured = ledger.progress.replacement_times if ledger.progress else {}
@@ -142,7 +145,7 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
-    """Return the value of `LastRun.earlier` for a run that supervises these pool UIDs.
+    """Return the last failed run that covered a pool outside `pools` (UIDs), to keep as `LastRun.earlier`.
 
     `last` is the recorded result, which may belong to the same run.
     """
@@ -205,7 +208,10 @@ def open_act(ledger: LeaseState) -> RemediationRecord | None:
 
 
 def spent(ledger: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
-    """Return the actions that count against the remediation budget: those of the last 24 h or of a live generation."""
+    """Return the actions that count against the remediation budget.
+
+    These were taken in the last 24 h, or at their pool's current generation.
+    """
     live = {pool.uid: pool.generation for pool in snapshot.pools}
     since = snapshot.taken_at - BUDGET_PERIOD
     counted = (act for act in ledger.acts if not act.given_back)

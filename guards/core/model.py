@@ -38,7 +38,7 @@ class MachineFacts:
     """The name of the Machine's Node. Empty until one has registered."""
     infrastructure_ready: bool
     updating: str
-    """The state of the Machine's in-place update, as Cluster API reports it if it does. Empty if none is running."""
+    """The status of the Machine's running in-place update, in Cluster API's words if any. Empty if none is running."""
     unmet: tuple[str, ...]
     """Conditions that the run requires and that are not True ("StorageSettled is False: …")."""
     paused: bool
@@ -75,7 +75,9 @@ class MachineFacts:
     awaits_bootstrap_data: bool = False
     """Whether the bootstrap provider has yet to generate the Machine's configuration."""
     cause: str = ""
-    """Cluster API's message about the first missing stage: bootstrap data, infrastructure or Ready."""
+    """Cluster API's message for the first provisioning stage not yet reached: bootstrap data,
+    infrastructure or Ready.
+    """
     node_ready: Ready = Ready.UNKNOWN
     """The Node's own Ready condition, without pressure and readiness gates."""
     node_ready_since: datetime | None = None
@@ -203,18 +205,24 @@ class Pool:
     blocked: str = ""
     """The controller's reported reason for being unable to create or remove the next Machine. For messages only."""
     provider: str = ""
-    """Control plane: the `controlPlaneProvider` of the adapter that has read it."""
+    """The name of the control plane's provider, as in the `controlPlaneProvider` setting. Empty for workers."""
     removal_order: tuple[str, ...] = ()
     """Control plane: Machine names in the provider's removal order.
 
     If empty: marked first, then outdated, then oldest.
     """
     expendable: tuple[str, ...] | None = None
-    """Control plane: Machines whose peers all have a healthy etcd member. None if the provider does not report that."""
+    """The control-plane Machines for which all other etcd members are healthy.
+
+    None if the provider does not report the health of each member.
+    """
     deletions: tuple[Deletion, ...] = ()
     """Control plane: the deletion state of each Machine, if the adapter tracks the provider's pre-terminate hook."""
     ungated: str = ""
-    """Enforce mode: why the exported policy does not hold this pool, with the fix."""
+    """The reason why the installed admission policy does not cover this pool, and how to fix that.
+
+    Enforce mode only.
+    """
     from_topology: bool = False
     """Whether the topology controller writes the pool's spec, from the Cluster and its ClusterClass."""
     pending: str = ""
@@ -228,7 +236,10 @@ class Pool:
     wrong_strategy: str = ""
     """MachineDeployment in enforce mode: the reason why its rollout strategy is unsupported and gets no permit."""
     left_to_delete: int = 0
-    """OnDelete MachineDeployment in enforce mode: the number of outdated machines, which rules treat as up to date."""
+    """The number of outdated machines in a MachineDeployment with the OnDelete strategy, in enforce mode.
+
+    The rules treat these machines as up to date.
+    """
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
@@ -242,7 +253,7 @@ class Topology:
     step: str
     """The control plane's current target version in a chained upgrade. Empty if there is none."""
     following: frozenset[str]
-    """The topology's MachineDeployment entries whose upgrade is not deferred."""
+    """The names of the MachineDeployments in `spec.topology` whose upgrade is not deferred."""
     unapplied: str
     """The reason why the pools may not reflect the topology yet, regardless of their versions. Empty if they do."""
 
@@ -274,7 +285,7 @@ class ClusterFacts:
 
     @property
     def hold(self) -> str | None:
-        """Return the value of the Cluster's hold annotation, which may be empty. None if the Cluster is not held."""
+        """Return the value, possibly empty, of the Cluster annotation that stops the rollout. None if it is not set."""
         return self.marks.get(HOLD_ANNOTATION)
 
 
@@ -310,7 +321,7 @@ class Snapshot(Facts):
     server_ahead: timedelta = timedelta(0)
     """The offset of the API server's clock from `taken_at`. Server timestamps are compared with the sum of both."""
     whole: bool = False
-    """Whether every kind was freshly listed for this poll."""
+    """Whether every Kubernetes resource kind was listed from the API server for this poll, rather than cached."""
     after_failure: bool = False
     """Whether the previous poll failed."""
     restored: str = ""
@@ -318,9 +329,9 @@ class Snapshot(Facts):
     gate: Gate | None = None
     """The RolloutPermit, read before everything else; None in watch mode."""
     unsupported_control_plane: str = ""
-    """The message for a control-plane kind without an adapter."""
+    """The error message if the Cluster's control-plane kind is unsupported. Empty otherwise."""
     wrong_provider: str = ""
-    """How the live control plane differs from the run's `controlPlaneProvider`, with the fix."""
+    """The error message, with the fix, if the Cluster's control plane does not match `controlPlaneProvider`."""
     no_remediation: str = ""
     """The reason why remediation is unsupported for this kind of cluster. Empty if it is supported."""
     readings: Mapping[Check, Reading] = field(default_factory=dict)

@@ -14,7 +14,7 @@ class Status(StrEnum):
     UNKNOWN = "unknown"
     """The probe applies, but could not be evaluated. A run withholds permits, as for a failure."""
     SKIPPED = "skipped"
-    """The probe does not apply, for example to this provider. It is reported as not checked, and holds nothing."""
+    """The probe does not apply, for example to this provider. It is reported as not checked, and blocks no permit."""
 
 
 @dataclass(frozen=True, slots=True)

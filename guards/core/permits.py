@@ -27,7 +27,10 @@ class Permit:
     granted_at: datetime | None = field(default=None, compare=False)
     revoked_at: datetime | None = field(default=None, compare=False)
     ready: int | None = None
-    """MachineSet only: its `status.readyReplicas`. A failure or a recovery changes which machine would go."""
+    """The MachineSet's `status.readyReplicas` for which the permit is valid. None for a Machine's permit.
+
+    A failure or a recovery changes which machine would be removed.
+    """
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}" + ("" if self.floor is None else f" (down to {self.floor} replicas)")
@@ -65,6 +68,9 @@ class Gate:
     """Why the RolloutPermit does not exist; empty if it does."""
     records: Records = field(default_factory=Records)
     current_sets: Mapping[str, str] = field(default_factory=dict)
-    """MachineDeployment name -> its current MachineSet, which the policy keeps current while a permit is pending."""
+    """The name of each MachineDeployment's up-to-date MachineSet, by MachineDeployment name.
+
+    The admission policy keeps that MachineSet current while a permit is pending.
+    """
     stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""

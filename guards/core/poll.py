@@ -66,7 +66,7 @@ class Poll(Facts):
     def parked(self) -> tuple[Pool, ...]:
         """Return the MachineDeployments that cannot roll out (paused, or wrong strategy) but do not block the run yet.
 
-        Such a pool is parked while another pool has work, or while it has none itself.
+        Such a pool is skipped while another pool has work, or while it has none itself.
         """
         busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
         stuck = [pool for pool in self.pools if is_paused(pool) or pool.wrong_strategy]
@@ -76,8 +76,8 @@ class Poll(Facts):
 
     @cached_property
     def blocking_pauses(self) -> tuple[str, ...]:
-        """Return the paused objects that block the run: `paused` without parked pools, their
-        MachineSets and Machines.
+        """Return the paused objects that block the run, leaving out those of worker pools that the
+        run skips for now.
         """
         aside = {what for pool in self.parked for what in pool.paused}
         aside |= {f"Machine {machine.name}" for pool in self.parked for machine in self.snapshot.machines_in(pool)}
@@ -89,9 +89,9 @@ class Poll(Facts):
         return asked.control_plane_timeout if scope is Scope.CONTROL_PLANE else asked.workers_timeout
 
     def remembering(self, **streaks: Any) -> "Poll":
-        """Return this poll with the given run state fields replaced, keeping its cached results.
+        """Return a copy of this poll with the given run state fields replaced, keeping its cached results.
 
-        This is safe for streaks, because no cached count depends on them.
+        Use it only for fields on which no cached result depends, such as counters of consecutive polls.
         """
         poll = replace(self, memory=replace(self.memory, **streaks))
         poll.worked_out.update(self.worked_out)
@@ -111,10 +111,10 @@ def _is_busy(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def allowed(poll: Poll, *scopes: Scope) -> int:
-    """Return how many machines of one budget may be down at once.
+    """Return how many machines of these scopes may be down at once.
 
-    For the control plane this is capped at what etcd can tolerate: the parameter applies to all pools, and values above
-    1 are meant for workers.
+    For the control plane this is capped at what etcd can tolerate: `maxConcurrentUnavailable` applies to all pools, and
+    values above 1 are meant for workers.
     """
     limit = poll.parameters.max_concurrent_unavailable
     if scopes != (Scope.CONTROL_PLANE,):

@@ -9,13 +9,13 @@ from guards.parameters import Role, Scope
 
 
 class Cause(StrEnum):
-    """The reason why a replacement record was opened."""
+    """How the machine removal that started a replacement came about: permitted, unpermitted or inferred."""
 
     PERMIT = "permit"
     UNPERMITTED = "unpermitted"
     """The machine left without a permit: by an override, a MachineHealthCheck, a manual delete or a scale-down."""
     INFERRED = "inferred"
-    """The departure was inferred afterwards, because no run observed it."""
+    """The machine's removal was inferred afterwards, because no run observed it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +27,7 @@ class Departure:
     addresses: str = ""
     version: str = ""
     prepared: Mapping[str, str] = field(default_factory=dict, hash=False)
-    """The name of a `beforeMachine` hook -> its result."""
+    """The result of each `beforeMachine` hook, by hook name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,15 +35,18 @@ class Replacement:
     """The record of one replica's replacement, from the permit until the successor passes the soak time and checks."""
 
     name: str
-    """The Machine that opened the record. If that is unknown: its successor, or a name for the vacant replica."""
+    """The name of the Machine first replaced. If unknown, that of the new Machine or a placeholder for the replica."""
     pool: str
-    """The `guards.shared.canary.pool_key` of the pool."""
+    """The key of the machine's pool, as returned by `guards.shared.canary.pool_key`."""
     cause: Cause
     opened_at: datetime
     departed: str = ""
-    """The Machine that left last: a successor that is removed continues the record. Empty if none is known."""
+    """The name of the Machine removed most recently in this replacement. Empty if none is known.
+
+    If the new Machine is removed too, the same record continues with its name here.
+    """
     departed_at: datetime | None = None
-    """The time at which the Machine departed. None while the permit is unused."""
+    """The time at which the old Machine's removal began. None while its permit is unused."""
     gone_at: datetime | None = None
     """When the departed Machine was first seen to be gone."""
     successor: str = ""
@@ -54,15 +57,18 @@ class Replacement:
     was_ready: bool = False
     """Whether the successor's Node has or may have been Ready, so that it may hold data."""
     node_changed_at: datetime | None = None
-    """The successor's last NodeReady transition time up to which the Node is known never to have been Ready."""
+    """The new Node's last Ready transition time, up to which the Node is known never to have been Ready."""
     available_at: datetime | None = None
     """When the soak time and `stableFor` start; None while the successor is missing or unavailable."""
     permitted: Departure | None = None
-    """With `afterMachine` hooks: the Machine that has a permit and has not departed yet."""
+    """The `afterMachine` hook input for the Machine that has a permit but is not being removed yet.
+
+    None if there is no such Machine or no such hook.
+    """
     pending: tuple[Departure, ...] = ()
     """The departed Machines whose `afterMachine` hooks have not succeeded."""
     waiting_for: str = ""
-    """A human-readable description of what keeps the record open. No decision depends on it."""
+    """A description of what the replacement is waiting for, for display only."""
 
     @property
     def scope(self) -> Role:
@@ -80,10 +86,10 @@ class Replacement:
 
 @dataclass(frozen=True, slots=True)
 class Records:
-    """The open replacements of a Cluster, and the baseline from which the next ones are detected."""
+    """A Cluster's unfinished machine replacements, and the list of machines used to detect new ones."""
 
     replacements: tuple[Replacement, ...] = ()
     roster: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """The machines that may hold data, by pool key. A record is opened when a Machine leaves this set."""
+    """The Machines that may hold data, by pool key. A replacement record is created when one leaves this set."""
     cluster_uid: str = ""
     """The Cluster's UID when the records were written. A different live UID indicates a restore from a backup."""

@@ -1,4 +1,7 @@
-"""The rounds that a step announces in the Lease, and their state in the Argo Workflow."""
+"""Data types for rounds: the groups of Workflow steps that show each machine's replacement and run its hooks.
+
+The supervising step publishes them in the Lease, and reads their state from the Argo Workflow.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -10,23 +13,31 @@ from guards.shared.stages import Stage
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """The progress of one Machine, from its selection until its replacement closes. The stage only moves forward."""
+    """One machine's replacement as shown in the Argo Workflow, from its selection to completion.
+
+    The stage only moves forward.
+    """
 
     number: int
     machine: str
     pool: str
-    """The `guards.shared.canary.pool_key` of the pool."""
+    """The key of the machine's pool, as returned by `guards.shared.canary.pool_key`."""
     stage: Stage
     since: datetime | None = None
-    """When the stage began, by the API server's clock. A finished round keeps neither this nor `stages` and `calls`."""
+    """The time at which the current stage began, by the API server's clock.
+
+    Once the round is finished, this is cleared, as are `stages` and `calls`.
+    """
     record: str = ""
-    """The name of the replacement; empty until the Machine has departed."""
+    """The name of the machine's replacement record in the RolloutPermit. Empty until its removal has begun."""
     stages: tuple[Stage, ...] = ()
-    """The stages that get their own node in the Workflow."""
+    """The optional stages of the replacement, such as soak or checks, that appear as separate Argo Workflow nodes."""
     calls: Mapping[Phase, str] = field(default_factory=dict)
-    """The hooks of the current stage, from `guards.shared.hooks.encode_call`."""
+    """The hooks to run at the current stage and their inputs, by phase, encoded by
+    `guards.shared.hooks.encode_call`.
+    """
     abandoned: str = ""
-    """The reason why the round ended before its replacement was complete. Empty if it was not abandoned."""
+    """The reason why the Workflow stopped showing this machine's replacement before it was complete, or empty."""
 
     @property
     def finished(self) -> bool:
@@ -35,7 +46,7 @@ class Round:
 
 @dataclass(frozen=True, slots=True)
 class HookRun:
-    """The result of one phase's finished hooks in a round."""
+    """The result of running all hooks of one phase, such as `beforeMachine`, for one machine's replacement."""
 
     round: int
     phase: Phase
@@ -47,16 +58,16 @@ class HookRun:
 
 @dataclass(frozen=True, slots=True)
 class Display:
-    """The state of the rounds and hooks, as read from the run's own Workflow."""
+    """The state of the per-machine steps (rounds) and their hooks, as read from the run's Argo Workflow."""
 
     active: bool = False
-    """Whether the Workflow is following this step's rounds. Hooks can run only if it is."""
+    """Whether the Workflow is running the per-machine steps that this supervising step requests. Hooks need that."""
     shown: int = 0
-    """The highest round number that has a node in the Workflow."""
+    """The sequence number of the latest machine replacement (round) that has an Argo node in the Workflow."""
     hooks: tuple[HookRun, ...] = ()
     failed: frozenset[int] = frozenset()
-    """The rounds whose node has failed. They run no further hooks."""
+    """The sequence numbers of the machine replacements (rounds) whose Argo node failed. They run no further hooks."""
     templates: frozenset[str] = frozenset()
     """The names of the Workflow's templates; empty if unknown."""
     full: bool = False
-    """Whether the Workflow is too large for further rounds."""
+    """Whether the Workflow object is too large to add steps for further machine replacements."""

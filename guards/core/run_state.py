@@ -95,16 +95,16 @@ class Handover:
 
 @dataclass(frozen=True, slots=True)
 class Attempts:
-    """A pool's best progress so far, and the attempts made since then (guards.core.rollout.tracking.retries)."""
+    """A pool's best rollout progress so far and the machines created or updated since, to detect a replacement loop."""
 
     revision: str
     """The pool's generation and current MachineSet, which identify the rollout's target."""
     backlog: int
-    """The smallest backlog of the pool so far."""
+    """The least remaining work seen so far: outdated machines plus replicas without a Ready, up-to-date machine."""
     created: int = 0
-    """The number of machines that were starting when the backlog last shrank, or were created since."""
+    """The number of machines that were starting when the pool's rollout last advanced, or were created since."""
     updates: int = 0
-    """The number of polls since the backlog last shrank at which an in-place update had started or ended."""
+    """The number of polls that saw an in-place update start or end since the pool's rollout last advanced."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,14 +130,17 @@ class WorkflowState:
     """The state read from the run's own Argo Workflow."""
 
     approved: frozenset[str] = frozenset()
-    """The approval stops that an operator has approved."""
+    """The IDs of the manual approval points that an operator has approved."""
     can_suspend: bool = True
     suspended: bool = False
     """Whether the Workflow is suspended with Argo's Suspend. Unlike the other fields, this is read at each poll."""
     has_slot: bool = False
     """Whether the run holds a place in the `maxConcurrentClusters` semaphore."""
     display: Display = field(default_factory=Display)
-    """The Workflow's rounds and hook results. Reread while a permit or a hook is awaited."""
+    """The state of the Workflow's per-machine steps and their hook results.
+
+    Reread while a permit or hook is awaited.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,7 +177,7 @@ class RunState:
     """The time of the last poll outside an outage, on the API server's clock."""
     outage_since: datetime | None = lasting(default=None)
     sight: Streak | None = passing(default=None)
-    """The consecutive polls with connectivity, while the outage is not yet considered over."""
+    """The consecutive polls since the workload cluster became reachable again, until the outage counts as over."""
 
     # machines and pools
     handover: Handover | None = lasting(default=None)
@@ -195,19 +198,24 @@ class RunState:
     """The time of the latest start or end of an in-place update that this run has seen."""
     progress: Mapping[Scope, Progress] = lasting(default_factory=dict)
     pinned: Mapping[str, Pin] = lasting(default_factory=dict)
-    """The pinned properties of each pool, by pool UID (guards.core.rollout.tracking.pools)."""
+    """The generation, replicas and strategy recorded for each pool, by pool UID, to detect changes during the run."""
     attempts: Mapping[str, Attempts] = lasting(default_factory=dict)
     """The replacement attempts of each pool, by pool UID."""
 
     # deliberate waits (guards.core.rollout.rules.waiting)
     waits: tuple[Wait, ...] = lasting(moves=True, server_time=True, default=())
-    """The deliberate waits at the latest poll."""
+    """The intentional delays, such as soak time, health checks or approval, pending at the latest poll."""
     waiting_since: datetime | None = lasting(default=None)
-    """The time since which the step has been waiting only for deliberate waits."""
+    """The time since which only intentional delays, such as soak or approval, have held the step up. Otherwise None."""
     waited: timedelta = lasting(default=timedelta(0))
-    """The total duration of the finished periods in which the step waited only for deliberate waits."""
+    """The total time that the run has spent on intentional delays, such as soak or approval,
+    excluding the current one.
+    """
     unconfirmed: frozenset[str] = lasting(default=frozenset())
-    """The UIDs of the pools in which a release without replacement records left a soak time or checks pending."""
+    """The UIDs of the pools whose soak time or checks were left pending by an older version of this tool.
+
+    That version stored no replacement records.
+    """
     held_since: datetime | None = lasting(server_time=True, default=None)
     """The time since which there has been a wait that may need an operator (guards.core.rollout.tracking.attention)."""
     stable_at: datetime | None = passing(default=None)
@@ -218,7 +226,10 @@ class RunState:
     suspended_until: datetime | None = lasting(server_time=True, default=None)
     """The time at which a suspended run's next pod is due. None if the run is not suspended."""
     suspended_approval: str = lasting(default="")
-    """The id of the approval node during which Argo's Suspend was set (guards.core.rollout.standby)."""
+    """The ID of the pending Argo approval node if the Workflow was also suspended manually meanwhile, else empty.
+
+    See guards.core.rollout.standby.
+    """
     never_ready: Mapping[str, datetime] = passing(default_factory=dict)
     """The time of the latest poll that confirmed each successor as never Ready (guards.core.gate.tracking)."""
     control_plane_size: int = lasting(default=0)
@@ -229,12 +240,12 @@ class RunState:
     replacement_times: Mapping[str, tuple[timedelta, ...]] = lasting(default_factory=dict)
     """The durations of each pool's latest replacements, keyed by `Kind name`. The next run inherits them."""
     observes: bool = passing(default=False)
-    """Whether the reader is a CLI command, which shows the run's stored `waits` instead of evaluating them."""
+    """Whether a read-only CLI command built this state, and so shows the stored `waits` instead of evaluating them."""
 
     # rounds (guards.core.rollout.agenda)
     rounds: tuple[Round, ...] = lasting(server_time=True, default=())
     rounds_ended: bool = lasting(default=False)
-    """Whether the step is about to exit and will announce no further round."""
+    """Whether the supervising step is about to exit and will request no further per-machine Workflow steps."""
 
     # notifications and counters
     replaced: int = lasting(moves=True, default=0)
@@ -255,9 +266,12 @@ class RunState:
     # streaks of consecutive polls
     looked_at: datetime | None = passing(default=None)
     steady: Streak | None = passing(default=None)
-    """The consecutive polls without a gap. The API servers must have been reachable for a while before remediation."""
+    """The consecutive polls with connectivity and a stable clock. Remediation requires a minimum of these."""
     sustained: Mapping[tuple[str, str], Streak] = passing(default_factory=dict)
-    """The streak of each sustained condition, by name and budget or scope (guards.core.rollout.tracking.debounce)."""
+    """How long each debounced condition has held, keyed by its name and its budget or scope.
+
+    See guards.core.rollout.tracking.debounce.
+    """
 
 
 def acted(memory: RunState, scope: Scope, now: datetime, what: str) -> RunState:

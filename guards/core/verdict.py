@@ -49,7 +49,7 @@ class Wait:
     rule: RuleId
     reason: str
     seen: str = ""
-    """The value that was observed."""
+    """The observed value behind the wait, such as a health check's output, for the status message."""
     until: datetime | None = None
     """The time at which the wait ends on the API server's clock. None if unknown."""
     suspends: bool = False
@@ -58,16 +58,16 @@ class Wait:
     The run is then suspended until `until` or, if that is None, until it is resumed.
     """
     key: str = ""
-    """The wait's notification key, by default derived from the next removal.
+    """The key that deduplicates notifications about this wait. If empty, it is derived from the next removal.
 
-    For an approval, it lists the space-separated stops that resuming approves.
+    For an approval, it lists the space-separated approval points that resuming the Workflow approves.
     """
     command: str = ""
     """A command that an operator can run to end the wait."""
     pool: str = ""
-    """The held pool as `Kind name`. Set by `waits`, as is `before`."""
+    """The pool that is waiting, as `Kind name`. Filled in by `guards.core.gate.waits.waits`, as is `before`."""
     before: str = ""
-    """The removal that the wait holds. Empty if the wait follows the pool's last removal."""
+    """The names of the machines whose removal is delayed. Empty if the wait follows the pool's last removal."""
     urgent: bool = False
     """Whether an operator is paged immediately."""
 
@@ -93,7 +93,7 @@ class Approval:
     rejected: bool = False
     """Whether someone failed the approval node without stopping the Workflow."""
     void: bool = False
-    """Whether the node is void, so that it approves nothing regardless of how it ends."""
+    """Whether this approval request is invalid, so that it approves nothing however its Argo node ends."""
 
     @property
     def pending(self) -> bool:
@@ -123,7 +123,7 @@ class Verdict:
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout. They are not part of `sentence`."""
     suspension: Wait | None = None
-    """The wait for which the run is suspended, if the step exits with code 0 but is unfinished."""
+    """The reason to suspend the run, such as a pending approval, if the step exits with code 0 but is unfinished."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +139,7 @@ class Result:
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout. Only `run_step` also appends them to `sentence`."""
     suspension: Wait | None = None
-    """The wait after which the step must run again, if it exited with code 0 but is unfinished."""
+    """The reason to suspend the run and repeat the step later, if it exited with code 0 but is unfinished."""
     resume_in: timedelta | None = None
     """The duration of the suspension. None if an operator must end it."""
 

@@ -13,7 +13,7 @@ def few(texts: Iterable[str], most: int = 3) -> str:
 
 
 def plural(number: int, noun: str) -> str:
-    """`1 machine`, `2 machines`."""
+    """Format a count with its noun in the singular or plural, such as `1 machine` or `2 machines`."""
     return f"{number} {noun}{'s' * (number != 1)}"
 
 

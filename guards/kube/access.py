@@ -159,13 +159,16 @@ HOOK_RULES = (_RESULTS,)
 """The RBAC rules that a hook's pod needs."""
 
 SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)
-"""The RBAC rules that the Sensor needs in the run namespace."""
+"""The RBAC rules that the Argo Events Sensor needs to create Workflows in their namespace."""
 
 EVENT_SOURCE_VERBS, BACKSTOP_VERBS = ("list", "watch"), ("list",)
-"""The verbs that the EventSource and the backstop use on the control planes in a Cluster's namespace."""
+"""The RBAC verbs that the Argo EventSource and the `backstop` resync job need on control-plane objects."""
 EVENT_SOURCE_RULES = rules_for((TALOS_CONTROL_PLANE,), EVENT_SOURCE_VERBS)
 BACKSTOP_RULES = rules_for((TALOS_CONTROL_PLANE,), BACKSTOP_VERBS)
-"""The RBAC rules of the EventSource and the backstop if all control planes are TalosControlPlanes."""
+"""The RBAC rules of the Argo EventSource and the `backstop` resync job if all control planes are TalosControlPlanes."""
 
 BACKSTOP_RUN_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "create")))
-"""The RBAC rules that the backstop needs in the run namespace: to write task results, and to get and create runs."""
+"""The RBAC rules that the `backstop` resync job needs in the Workflows' namespace.
+
+It writes task results, and gets and creates Workflows.
+"""

@@ -20,7 +20,7 @@ class Unreachable(KubeError):
 
 
 class WentBack(KubeError):
-    """Lists have been older than earlier ones for minutes, as after an etcd restore."""
+    """The API server has returned outdated resourceVersions for minutes, as after an etcd restore."""
 
     exit = Exit.REFUSED
 

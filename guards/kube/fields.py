@@ -172,7 +172,7 @@ def strings(item: Object, *path: str) -> dict[str, str]:
 
 
 def selector(item: Object, *path: str) -> Selector:
-    """A label selector; the empty one when absent."""
+    """Return the label selector at the path, or an empty selector if it is absent."""
     rows = items(item, *path, "matchExpressions")
     expressions = tuple((text(row, "key"), text(row, "operator"), texts(row, "values")) for row in rows)
     return Selector(strings(item, *path, "matchLabels"), expressions)

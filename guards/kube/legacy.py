@@ -37,7 +37,10 @@ def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
 
 
 def last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
-    """Return the last run's result, splitting the commands out of its message if `stored` has no field for them."""
+    """Return the last run's result, converting the old format in which the pause commands were part of the message.
+
+    `stored` is the raw JSON from the Lease.
+    """
     if last.earlier:
         last = replace(last, earlier=last_run(last.earlier, stored["earlier"]))
     if "commands" in stored:
@@ -47,14 +50,17 @@ def last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
 
 
 def memory(stored: Any) -> Any:
-    """Rename the key under which release 0.1 stored the pinned pools."""
+    """Return the run state's JSON with the key `pins`, which release 0.1 wrote, copied to `pinned`."""
     if isinstance(stored, dict) and "pins" in stored and "pinned" not in stored:
         return {**stored, "pinned": stored["pins"]}
     return stored
 
 
 def events(lines: Sequence[tuple[datetime | None, str]], began: datetime) -> tuple[list[Event], int]:
-    """Convert a run's timeline to events, and count the replaced machines. A line without a time marks a gap."""
+    """Convert the log lines of an older release's run to events, and count the replaced machines.
+
+    A line without a time marks a gap.
+    """
     machines, at = _Machines.of([text for _, text in lines]), began
     found: list[Event] = []
     for time, text in lines:
@@ -79,7 +85,7 @@ class _Machines:
 
     scopes: set[str]
     rolled: set[str]
-    """Scopes in which a machine was deleted."""
+    """The scopes (control plane, workers or cluster) in which the log shows a deleting machine."""
     old: set[str]
     provisioned: set[str]
     states: dict[str, dict[str, State]] = field(default_factory=dict)

@@ -11,7 +11,10 @@ from guards.shared.text import printable
 
 MESSAGE_LIMIT = 1_000
 _PROBE = {"probe": True, "currentSets": {}}
-"""The status fields of the probe's dry run. An older CRD rejects or prunes `currentSets`, as it would the records."""
+"""The status fields sent in the dry-run update that tests whether the admission policy is active.
+
+An older CRD rejects or prunes `currentSets`, as it would the replacement records.
+"""
 _OUTDATED = "is from an earlier release: export again, and apply gate-crd.yaml and gate-policy.yaml"
 
 
@@ -68,7 +71,10 @@ def _override(target: str, entry: Object) -> Override:
 
 
 def write_gate(cluster: ManagementCluster, gate: Gate) -> Gate:
-    """Store the run's part of the status, if it differs. Raises Conflict if the object changed since it was read."""
+    """Write the permits, replacement records and message to the RolloutPermit's status, if they have changed.
+
+    Raises Conflict if the object changed since it was read.
+    """
     if is_stored(gate):
         return gate
     body = _body(gate)
@@ -76,7 +82,7 @@ def write_gate(cluster: ManagementCluster, gate: Gate) -> Gate:
 
 
 def is_stored(gate: Gate) -> bool:
-    """Return whether the object that the gate was read from already has this content."""
+    """Return whether the RolloutPermit, as last read, already has this status, so that no write is needed."""
     return _body(gate) == gate.stored
 
 
@@ -107,15 +113,16 @@ def permit_entry(permit: Permit) -> Object:
 
 
 def with_status(gate: Gate, fields: Object) -> Object:
-    """Return the stored object with these status fields replaced and all others preserved."""
+    """Return the RolloutPermit object as read, with these status fields replaced and all others preserved."""
     return {**gate.stored, "status": {**(gate.stored.get("status") or {}), **fields}}
 
 
 def probe(cluster: ManagementCluster, gate: Gate, *, deletes: bool = False) -> str | None:
-    """Return why the gate cannot be relied on; None if it is live. Raises KubeError, Conflict if `gate` is outdated.
+    """Test the admission policy with a dry run. Return why it cannot be relied on, or None if it is active.
 
     The policy that guards Machines also rejects this dry run, quoting the version of the RolloutPermit that it sees.
-    With `deletes`, it must also be a policy that gates the control-plane provider's DELETE.
+    With `deletes`, it must also be a policy that gates the control-plane provider's DELETE. Raises KubeError, and
+    Conflict if `gate` is outdated.
     """
     if gate.missing:
         return gate.missing

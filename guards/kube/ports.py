@@ -64,7 +64,10 @@ class ManagementCluster(Protocol):
         ...
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
-        """Replace an object's status subresource if its resourceVersion is the one in `body` (Conflict when not)."""
+        """Replace an object's status subresource.
+
+        Raise Conflict if its resourceVersion differs from the one in `body`.
+        """
         ...
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:

@@ -13,9 +13,9 @@ READS = (1, 120)
 A poll's burst is repaid by waiting after it.
 """
 LISTS = (25, 9)
-"""The (burst, per minute) limit for lists between two milestones.
+"""The (burst, per minute) limit for list requests. It is reset whenever a machine makes progress.
 
-With WATCHES: at most 150 in any ten minutes, 15 a minute.
+Together with WATCHES, this allows at most 150 requests in any ten minutes, 15 a minute.
 """
 WATCHES = (8, 2)
 """The (burst, per minute) limit for new watches.
@@ -23,7 +23,7 @@ WATCHES = (8, 2)
 Each kind needs one every five to ten minutes, but a proxy may end them after seconds.
 """
 FOR_A_PERSON = (100, 120)
-"""The (burst, per minute) limit for the `watch` command's reads and lists between two milestones.
+"""The (burst, per minute) limit for API requests of the CLI's `watch` command, reset when a machine progresses.
 
 Events arrive in bursts, and the relevant one comes last.
 """

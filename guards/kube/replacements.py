@@ -1,4 +1,4 @@
-"""The replacement records in the status of a RolloutPermit."""
+"""Parse and serialize the records of unfinished machine replacements in a RolloutPermit's status."""
 
 from dataclasses import fields
 from datetime import datetime
@@ -12,7 +12,7 @@ from guards.kube.ports import Object
 
 
 def parse_records(item: Object) -> Records:
-    """Parse the records of a RolloutPermit. Raises Malformed."""
+    """Parse the machine replacement records in a RolloutPermit's status. Raises Malformed."""
     entries, roster = (mapping(item, "status", name) for name in ("replacements", "roster"))
     return Records(
         replacements=tuple(_replacement(item, name, mapping(entries, name)) for name in entries),
@@ -54,7 +54,10 @@ def _departure(entry: Object) -> Departure:
 
 
 def record_fields(records: Records) -> Object:
-    """Return the status fields that store the records. A map lets a merge patch remove one replacement."""
+    """Serialize the machine replacement records as RolloutPermit status fields.
+
+    Replacements are stored in a map, so that a merge patch can remove one.
+    """
     return {
         "replacements": {each.name: _entry(each) for each in records.replacements},
         "roster": {str(pool): " ".join(sorted(machines)) for pool, machines in records.roster.items()},

@@ -74,7 +74,10 @@ class Journal:
         self._last = lines
 
     def record(self, events: Iterable[Event], replaced: int, updated: int = 0) -> None:
-        """Add the events of one poll to the `events` output, and note the run's counters for the `end` event."""
+        """Add one poll's events to the `events` output, and save the counts of replaced and updated machines.
+
+        The final `end` event reports those counts.
+        """
         with self._lock:
             self._replaced, self._updated = replaced, updated or None
             for event in events:
@@ -98,14 +101,17 @@ class Journal:
                 _write(self._outputs / name, value)
 
     def release(self, approval: str) -> None:
-        """Set the ID of the approval node to release when the `wait` step ends. Empty for none."""
+        """Set the ID of the pending Argo approval node to end, unapproved, when the `wait` step exits.
+
+        Empty for none.
+        """
         self._release = approval
 
     @property
     def released(self) -> str:
-        """Return the value of the `released` output.
+        """Return the `released` output: the ID of the Argo approval node to end without an approval.
 
-        Empty if Argo retries this attempt, so that the approval stays open.
+        Empty if Argo retries this attempt, so that the approval stays pending.
         """
         return (self._release or "") if self._result and self._result.exit not in RETRIED else ""
 
@@ -139,7 +145,10 @@ class Journal:
                 self._emit(now, self._note(now, text), event)
 
     def recall(self, lines: Iterable[str]) -> None:
-        """Replace the timeline with the log lines of the run's steps, to which `report` adds its own status message."""
+        """Replace the `timeline` output with the given log lines of all the run's steps.
+
+        The `report` step uses this, and then adds its own status message.
+        """
         timeline = Timeline(OF_A_RUN)
         for line in lines:
             timeline.add(printable(line, LINE_LIMIT))
@@ -147,9 +156,9 @@ class Journal:
             self._timelines = (timeline,)
 
     def _note(self, now: datetime, text: str) -> str:
-        """Add a line to the timelines and return it sanitized.
+        """Sanitize a log line, add it to the `timeline` output and return it.
 
-        This precedes printing, which can block on an unread pipe.
+        This precedes printing, which can block on a pipe without a reader.
         """
         line = printable(text, LINE_LIMIT)
         for timeline in self._timelines:
@@ -162,7 +171,7 @@ class Journal:
                 log.add(event)
 
     def _emit(self, now: datetime, line: str, event: Event | None) -> None:
-        """Print a log line. A rehearsal overrides this to keep each line with its event."""
+        """Print a log line. The `rehearse` simulation overrides this to keep each line with its event."""
         self._print(now, line)
 
     def _print(self, now: datetime, line: str) -> None:
@@ -187,7 +196,10 @@ class Journal:
 
 
 def _suspension(result: Result) -> dict[str, str]:
-    """Return the output parameters for a suspension, with template tags defused because Argo substitutes them."""
+    """Return the output parameters that make the Workflow suspend, or none if the result has no suspension.
+
+    `{{` is broken up in the values, because Argo would substitute it.
+    """
     if (wait := result.suspension) is None:
         return {}
     duration = f"{math.ceil(result.resume_in.total_seconds())}s" if result.resume_in else suspension.INDEFINITE

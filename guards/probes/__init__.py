@@ -1,1 +1,1 @@
-"""Probes: read-only evaluation of the preconditions that need data beyond a poll."""
+"""Probes: read-only precondition checks that need more than the Cluster API objects, such as hosts or images."""

@@ -15,13 +15,13 @@ def is_deleting(item: Object) -> bool:
 
 
 def machine_of(item: Object, namespace: str) -> str:
-    """Return the name of the Machine that owns it; empty if there is none in this namespace."""
+    """Return the name of the Machine that owns this infrastructure machine. Empty if there is none in `namespace`."""
     owners = items(item, "metadata", "ownerReferences") if text(item, "metadata", "namespace") == namespace else []
     return next((text(each, "name") for each in owners if text(each, "kind") == "Machine"), "")
 
 
 def wants_host(item: Object) -> bool:
-    """Return whether its provider would look for a host. It ignores an infrastructure machine without an owner."""
+    """Return whether the provider would assign this infrastructure machine a host: it is owned and not deleting."""
     return bool(items(item, "metadata", "ownerReferences")) and not is_deleting(item)
 
 

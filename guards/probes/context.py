@@ -1,4 +1,4 @@
-"""The data that a probe can read. One evaluation shares each list between all probes and pools."""
+"""Give the precondition probes access to cluster objects, caching each list for all probes and pools."""
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -21,7 +21,10 @@ from guards.shared.naming import CLUSTER_LABEL
 T = TypeVar("T")
 
 SECONDS = 4.0
-"""The time that a probe may spend outside the management cluster, for all pools. A permit needs a recent poll."""
+"""The seconds that a probe may spend on requests outside the management cluster, in total for all pools.
+
+The limit is short because a permit must be based on a recent poll.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +36,10 @@ class Tools:
     either is missing.
     """
     talosctl: Callable[[], Path | None] = lambda: None
-    """Return the program, or None if there is none. It may raise `Unavailable` to say why."""
+    """A function that returns the path of talosctl, or None if it is missing.
+
+    It may raise `Unavailable` with a reason.
+    """
 
 
 @dataclass
@@ -92,7 +98,7 @@ class Context:
         return item
 
     def adapter_of(self, pool: Pool) -> Adapter:
-        """Return the adapter for the object of a control plane."""
+        """Return the provider adapter that matches the kind and API version of this control-plane pool."""
         adapter = registry.of_version(pool.kind, required(self.object_of(pool), "apiVersion").rpartition("/")[2])
         assert adapter is not None, "a poll has only pools that an adapter reads"
         return adapter

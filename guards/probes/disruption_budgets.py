@@ -31,7 +31,7 @@ _NOT_DRAINED = "machine.cluster.x-k8s.io/exclude-node-draining"
 
 
 def disruption_budgets(context: Context, pool: Pool) -> Iterator[Outcome]:
-    """Yield each budget that stops the drain of one of the pool's outdated machines."""
+    """Yield a failed precondition for each PodDisruptionBudget that would block draining an outdated machine."""
     machines = [machine for machine in in_order(context.snapshot, pool) if machine.node]
     if not machines:
         return
@@ -46,7 +46,10 @@ def disruption_budgets(context: Context, pool: Pool) -> Iterator[Outcome]:
 
 
 def _inspect(context: Context) -> dict[Obstacle, set[str]] | str:
-    """Return the obstacles or the error. An error of the workload cluster must not count as a failed poll."""
+    """Return the workload cluster's drain-blocking PodDisruptionBudgets with their Nodes, or an error message.
+
+    An error of the workload cluster is not raised, because it must not count as a failed poll.
+    """
     secret = parse_probes(context.parameters.preconditions)[Probe.DISRUPTION_BUDGETS]
     new = WorkloadCluster(context.namespace, context.snapshot.cluster.name, context.tools.secrets)
     workload: WorkloadCluster = context.kept.setdefault("workload-cluster", new)

@@ -1,4 +1,4 @@
-"""Probe: the bare-metal host of each machine to replace will come back."""
+"""The precondition probe that checks that each replacement machine will get a bare-metal host."""
 
 from collections.abc import Callable, Iterator, Mapping
 
@@ -18,11 +18,11 @@ READERS: dict[tuple[str, str], Callable[[Context, Mapping[Pool, Object]], Invent
     (INFRASTRUCTURE, "MetalMachineTemplate"): sidero.inventory,
     (INFRASTRUCTURE, "Metal3MachineTemplate"): metal3.inventory,
 }
-"""By the group and kind of a machine template."""
+"""The function that reads each provider's bare-metal hosts, by the group and kind of its machine template."""
 
 
 def hosts(context: Context, pool: Pool) -> Iterator[Outcome]:
-    """Yield each host that its machine's successor may not get, unless enough other hosts are free."""
+    """Yield an unmet precondition for each host that cannot be reused, unless enough other hosts are free."""
     named = context.infrastructure_of(pool)
     provider = named.group, named.kind
     if provider not in READERS:
@@ -44,7 +44,7 @@ def _template(context: Context, pool: Pool) -> Object | None:
 
 
 def _templates(context: Context, provider: tuple[str, str]) -> dict[Pool, Object]:
-    """Return the template of each pool that competes for this provider's hosts."""
+    """Return the infrastructure template of each pool that has machines to replace on this provider's hosts."""
     named = {pool: context.infrastructure_of(pool) for pool in pools_to_replace(context.snapshot)}
     found = {pool: _template(context, pool) for pool, each in named.items() if (each.group, each.kind) == provider}
     return {pool: template for pool, template in found.items() if template is not None}

@@ -23,7 +23,7 @@ _MANIFESTS = (
     "application/vnd.docker.distribution.manifest.list.v2+json",
     "application/vnd.docker.distribution.manifest.v2+json",
 )
-"""A registry returns 404 for a manifest whose type is not accepted."""
+"""The image manifest media types for the Accept header. A registry returns 404 for a type that is not listed."""
 _CAUSES = {
     "its certificate": "its TLS certificate is not trusted",
     "gaierror": "its name does not resolve",
@@ -32,14 +32,17 @@ _CAUSES = {
 
 
 class _Stopped(Exception):
-    """A lookup has ended before the server said whether the image exists."""
+    """Raised when an image lookup ends before the server has confirmed or denied that the image exists."""
 
     def __init__(self, cause: str, status: Status = Status.UNKNOWN) -> None:
         self.problem = Problem(status, cause)
 
 
 def look_up(image: Image, deadline: float) -> Problem | None:
-    """Return None if a source has the image. The sources share the time until `deadline` of `time.monotonic`."""
+    """Return None if the image exists at any of its URLs, otherwise the Problem.
+
+    The URLs share the time until `deadline`, a `time.monotonic` value.
+    """
     problems = []
     for index, each in enumerate(image.sources):
         now = time.monotonic()
@@ -84,7 +87,7 @@ def _head(url: str, headers: dict[str, str], until: float) -> Response:
 
 
 def _anonymous_token(url: str, refusal: Response, until: float) -> dict[str, str]:
-    """Return the header that answers a Bearer challenge; none for another challenge."""
+    """Fetch an anonymous registry token and return its Authorization header. Empty unless the challenge is Bearer."""
     scheme, _, rest = refusal.headers.get("WWW-Authenticate", "").partition(" ")
     if scheme.lower() != "bearer":
         return {}
@@ -110,7 +113,10 @@ def _anonymous_token(url: str, refusal: Response, until: float) -> dict[str, str
 
 @contextmanager
 def _connected(url: str, until: float) -> Iterator[tuple[Transport, float]]:
-    """Yield a connection and its time limit. Of an error only the kind is kept: the rest can quote the URL."""
+    """Yield an HTTP connection for the URL and the seconds left for it.
+
+    Errors are reduced to their kind, because their text can quote the URL.
+    """
     if (seconds := until - time.monotonic()) <= 0:
         raise _Stopped(f"no time was left to ask {host_of(url)}")
     try:

@@ -30,7 +30,7 @@ _ENDINGS = {
 
 @dataclass
 class _Lookups:
-    """The lookups of one evaluation, which all pools share."""
+    """A cache of image lookup results with one deadline, shared by all pools during one evaluation of the probe."""
 
     context: Context
     deadline: float = field(default_factory=lambda: time.monotonic() + SECONDS)
@@ -51,7 +51,7 @@ class _Lookups:
 
 
 def images(context: Context, pool: Pool) -> Iterator[Outcome]:
-    """Yield each image that is missing or has not been checked."""
+    """Yield an unmet precondition for each image of the pool's new machines that is missing or cannot be checked."""
     named = context.infrastructure_of(pool)
     spec: Object = {}
     if named.kind in ("Metal3MachineTemplate", "MetalMachineTemplate"):
@@ -115,7 +115,10 @@ def _sidero(context: Context, kind: str, name: str) -> Object:
 
 
 def _environment(context: Context, pool: Pool, name: str) -> Iterator[Outcome]:
-    """After a failed download, Sidero leaves the previous URLs in the status."""
+    """Yield a failed precondition if the Sidero Environment is missing or its kernel or initrd is not downloaded.
+
+    The URLs are compared, because Sidero leaves the previous ones in the status after a failed download.
+    """
     if not (found := _sidero(context, "Environment", name)):
         message = f"Environment {name} does not exist; create it, or correct the ServerClass in git"
         yield _outcome(pool, name, Status.FAILED, message)

@@ -21,7 +21,7 @@ _NODE_REUSE = f"{INFRASTRUCTURE}/node-reuse"
 _PAUSED, _DETACHED = "baremetalhost.metal3.io/paused", "baremetalhost.metal3.io/detached"
 _EXCLUDING = (_PAUSED, "capm3.metal3.io/unhealthy", "capi.metal3.io/unhealthy")
 _PAUSED_WITH_CLUSTER = _PAUSED, "metal3.io/capm3"
-"""The provider sets this annotation while the Cluster is paused, and removes it afterwards."""
+"""The annotation key and value that Metal3 sets on a BareMetalHost for as long as the Cluster is paused."""
 _UNCLAIMED = {
     "available": HostState.FREE,
     "ready": HostState.FREE,
@@ -33,7 +33,7 @@ _INTEGER = re.compile(r"[-+]?[0-9]{1,18}")
 
 @dataclass(frozen=True, slots=True)
 class _Candidate:
-    """What decides which machines may take a host once it is free."""
+    """The labels, reservation and exclusion that determine which machines may use a BareMetalHost once it is free."""
 
     labels: Mapping[str, str]
     reserved_for: str
@@ -41,7 +41,10 @@ class _Candidate:
 
 
 def inventory(context: Context, templates: Mapping[Pool, Object]) -> Inventory:
-    """Describe every BareMetalHost of the Cluster's namespace, with two list requests."""
+    """Return the BareMetalHosts of the Cluster's namespace, the machines waiting for one, and which each pool accepts.
+
+    This takes two list requests.
+    """
     namespace = context.namespace
     machines = context.listed(context.cluster.discovered(INFRASTRUCTURE, "Metal3Machine"), namespace)
     new = {_reuse_name(pool): item for pool, item in templates.items()}
@@ -83,9 +86,10 @@ def _pool_of(machine: Object) -> str:
 
 
 def _reservation(context: Context, holder: Object, new: Mapping[str, Object]) -> str:
-    """Return the node-reuse label that the host gets when this Metal3Machine releases it.
+    """Return the node-reuse label that the host gets when this Metal3Machine releases it. Empty if it gets none.
 
-    The old template decides. For a control plane the new one must agree, because provider versions differ in that.
+    That depends on `nodeReuse` in the template that the machine was cloned from. For a control plane the new template
+    must set it too, because provider versions differ in which one they read.
     """
     pool, cloned_from = _pool_of(holder), annotation(holder, f"{CAPI}/cloned-from-name") or ""
     deciding = [context.template(Reference(INFRASTRUCTURE, "Metal3MachineTemplate", cloned_from)) or {}]
@@ -103,9 +107,10 @@ def _excluded(item: Object) -> Problem | None:
 
 
 def _power(item: Object) -> Problem | None:
-    """A Machine is not gone until its host has been deprovisioned, which each of these problems prevents.
+    """Return why Metal3 cannot manage this BareMetalHost's power, or None if it can.
 
-    `errorMessage` is not quoted: it can contain URLs with credentials, and changes between retries.
+    Each such problem prevents deprovisioning, and therefore the Machine's deletion. `errorMessage` is not quoted: it
+    can contain URLs with credentials, and changes between retries.
     """
     problem = partial(Problem, blocks_deletion=True)
     if annotation(item, _DETACHED) is not None or text(item, "status", "operationalStatus") == "detached":
@@ -147,7 +152,10 @@ def _misfits(spec: Object, pool: str, candidates: Mapping[str, _Candidate]) -> d
 
 
 def _matches(value: str | None, operator: str, values: tuple[str, ...]) -> bool:
-    """Evaluate one requirement. The provider selects no host with an invalid one, such as `DoesNotExist`."""
+    """Return whether a label value satisfies one hostSelector requirement.
+
+    As in the provider, an invalid requirement, such as `DoesNotExist`, matches no host.
+    """
     match operator, values:
         case ("=" | "==", [_]) | ("in", [_, *_]):
             return value in values

@@ -31,7 +31,10 @@ _MODULES = {
 
 @dataclass
 class Prober:
-    """Raises Unauthenticated and WentBack, as a poll does. Not thread-safe."""
+    """Runs the precondition probes when needed, and caches their results between polls.
+
+    Raises Unauthenticated and WentBack, as a poll does. Not thread-safe.
+    """
 
     cluster: ManagementCluster
     parameters: Parameters
@@ -87,7 +90,11 @@ def _evaluate(probe: Probe, context: Context, pools: list[Pool]) -> Iterator[Out
 
 
 def _unknown(probe: Probe, context: Context, pool: Pool, error: KubeError) -> Outcome:
-    """None of the probe's rules has been evaluated, so a waiver for one of them must not cover the others."""
+    """Return an UNKNOWN precondition result for a probe that failed with an API error.
+
+    It is reported under a rule that is not waived, if any: none of the probe's rules was evaluated, so a waiver for one
+    must not cover the others.
+    """
     rules, waivers = RULES_OF[probe], context.parameters.waive
     rule = next((each for each in rules if not is_waived(waivers, each, pool.name)), rules[0])
     return Outcome(rule, Status.UNKNOWN, str(pool), pool.name, f"preconditions.{probe}: {_cause(error)}")

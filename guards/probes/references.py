@@ -58,7 +58,11 @@ def references(context: Context, pool: Pool) -> Iterator[Outcome]:
 
 
 def _unreadable_template(context: Context, pool: Pool, named: Reference) -> Outcome:
-    """The export grants the templates of the configured infrastructure and control-plane provider."""
+    """Return the precondition result for a template that RBAC forbids listing.
+
+    It is UNKNOWN if the generated Role should allow it, as for the configured infrastructure and control-plane
+    providers, and otherwise SKIPPED.
+    """
     adapter = registry.of_provider(context.parameters.control_plane_provider)
     known = named.group != BOOTSTRAP or (adapter is not None and named.kind == adapter.bootstrap_template.name)
     fix = "check `infrastructure` in rollout.yaml, export and sync" if known else "grant that to check it"
@@ -86,7 +90,10 @@ def _metal3_references(named: Reference, spec: Object) -> list[tuple[str, str, s
 
 
 def _keys_of(context: Context, name: str) -> frozenset[str] | None:
-    """Return None if the Secret may not be read. Asking first keeps denied requests out of the audit log."""
+    """Return the Secret's keys, or None if it may not be read.
+
+    An access review comes first, to keep denied requests out of the audit log.
+    """
     if not context.cluster.allowed("get", SECRET.group, SECRET.plural, context.namespace, name):
         return None
     return frozenset(mapping(context.cluster.get(SECRET, context.namespace, name), "data"))

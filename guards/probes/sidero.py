@@ -18,17 +18,20 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class _Server:
-    """All that is kept of a Server, whose spec can hold the password of its BMC."""
+    """The state of a Sidero Server that the host checks need. It omits the spec, which can hold the BMC password."""
 
     clean: bool
     cordoned: bool
     excluded: Problem | None
-    """Why no machine can use it."""
+    """The reason why no machine can use this Server, or None."""
     power: Problem | None
 
 
 def inventory(context: Context, templates: Mapping[Pool, Object]) -> Inventory:
-    """Describe every Server, with four list requests."""
+    """Return all Sidero Servers, the machines waiting for one, and which Servers each pool accepts.
+
+    This takes four list requests.
+    """
     servers = _listed(context, SIDERO, "Server", _server)
     classes = _listed(context, SIDERO, "ServerClass", _members)
     bindings = _listed(context, INFRASTRUCTURE, "ServerBinding", lambda item: key(item, "spec", "metalMachineRef"))
@@ -77,7 +80,10 @@ def _server(item: Object) -> _Server:
 
 
 def _has_bmc_credentials(item: Object) -> bool:
-    """`at` quotes no value in its errors, unlike the typed readers."""
+    """Return whether the Server has a BMC user and password.
+
+    The fields are read with `at`, which, unlike the typed readers, quotes no value in its errors.
+    """
     return all(at(item, "spec", "bmc", each) or at(item, "spec", "bmc", f"{each}From") for each in ("user", "pass"))
 
 
@@ -88,7 +94,10 @@ def _members(item: Object) -> frozenset[str] | None:
 
 
 def _template(spec: Object, servers: Mapping[str, _Server], classes: Mapping[str, frozenset[str] | None]) -> Template:
-    """Evaluate the spec of a MetalMachine. Its `serverRef` takes precedence, and ignores cordons."""
+    """Return which Servers a MetalMachine with this spec cannot use, and why.
+
+    `serverRef` takes precedence over `serverClassRef`, and ignores cordons.
+    """
     pinned, wanted = (printable(text(spec, each, "name"), 253) for each in ("serverRef", "serverClassRef"))
     members = frozenset({pinned}) if pinned else classes.get(wanted, frozenset())
     if members is None:

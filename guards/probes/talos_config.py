@@ -26,14 +26,14 @@ _TYPES = {"init": "controlplane", "controlplane": "controlplane", "worker": "wor
 _CONTRACT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")
 _INSTALLER = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
 _HOSTNAME_DOCUMENT = (1, 12)
-"""From this talosVersion on, the provider sets the hostname by a last patch."""
+"""The first talosVersion for which the bootstrap provider sets the hostname with a final HostnameConfig patch."""
 
 Verdict = tuple[Status, str] | None
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class _Source:
-    """Everything that the configuration is rendered from."""
+    """The inputs from which a Talos machine configuration is rendered."""
 
     spec: Object
     kubernetes_version: str
@@ -41,7 +41,7 @@ class _Source:
 
 
 def talos_config(context: Context, pool: Pool) -> Iterator[Outcome]:
-    """Yield an outcome unless talosctl accepts the configuration, or the pool does not use Talos."""
+    """Yield an unmet precondition if the pool uses Talos and talosctl cannot validate its machine configuration."""
     if pool.scope is Scope.CONTROL_PLANE:
         name, owner = pool.name, ""  # every message names the pool
         is_talos = context.adapter_of(pool).uses_talos
@@ -75,7 +75,7 @@ def _verdict(context: Context, pool: Pool) -> Verdict:
 
 
 def _unusable(spec: Object) -> str:
-    """Return what the provider rejects before it generates anything."""
+    """Return why the bootstrap provider would reject this TalosConfig spec outright. Empty if it would not."""
     if text(spec, "generateType") == "none":
         return "" if text(spec, "data") else "generateType is none and data is empty"
     if text(spec, "generateType") not in _TYPES:

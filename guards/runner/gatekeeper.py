@@ -1,5 +1,6 @@
-"""Apply the gate's plan: revoke permits immediately, and grant them only with fresh lists, a live
-gate and the Lease.
+"""Write the RolloutPermit in enforce mode: revoke permits immediately, and grant them only when it is safe.
+
+A grant needs freshly listed objects, an active admission policy and the Lease.
 """
 
 from collections.abc import Iterator, Mapping
@@ -38,7 +39,7 @@ from guards.runner.revocation import LAST_RESULT, Withheld, revoke, run_name, tr
 from guards.runner.session import OUTCOME_RETRY, LeaseSession
 
 FRESH = timedelta(seconds=10)
-"""The maximum age of the lists on which a new permit may be based."""
+"""The maximum age of the cluster snapshot on which a new permit may be based."""
 RETRY_FIRST, RETRY_LONGEST = timedelta(seconds=1), timedelta(minutes=1)
 """The first and the longest retry delay after a failed write or probe. The delay doubles each time."""
 
@@ -55,7 +56,10 @@ class Gatekeeper:
     _delay: timedelta = RETRY_FIRST
     _problem: str = ""
     _attention: list[datetime | None] = field(default_factory=list)
-    """The attention timestamp that this pod last published. Empty if it has published none."""
+    """The waiting-since time that this pod last wrote to the Lease of the CapiRolloutNeedsAttention alert.
+
+    Empty if it has written none.
+    """
     _unpermitted: set[str] = field(default_factory=set)
 
     def with_workflow(self, poll: Poll) -> Poll:
@@ -93,7 +97,10 @@ class Gatekeeper:
         return verdict
 
     def keep_closed(self, poll: Poll) -> None:
-        """Store the records and the message of a waiting run. A failed write is repeated at the next poll."""
+        """Update the RolloutPermit while the run waits: revoke all permits, and store the replacements and message.
+
+        A failed write is repeated at the next poll.
+        """
         gate = gate_of(poll.snapshot)
         if self.session.fence.held and not gate.missing:
             with self._retried():
@@ -101,7 +108,10 @@ class Gatekeeper:
             self._publish_attention(poll.memory.held_since)
 
     def _reconcile(self, poll: Poll) -> bool:
-        """Reconcile the permits with at most one write. Return True if a permit only awaits fresh lists."""
+        """Grant or revoke permits with at most one write.
+
+        Return True if all objects must be relisted before a grant.
+        """
         permits, active = wanted(poll, self.session.step), set(outstanding(poll.snapshot))
         lacking, gate = not active.issuperset(permits), gate_of(poll.snapshot)
         sets = current_sets(poll, permits)
@@ -177,7 +187,10 @@ class Gatekeeper:
             self.journal.line(poll.now, event.finding, event)
 
     def finish(self, poll: Poll, verdict: Verdict) -> Verdict:
-        """Revoke the permits at the end of the step, and add any bypass or gate failure to its status message."""
+        """Revoke the permits at the end of the step, and return the verdict with any gate problems in its message.
+
+        These are machines that were removed without a permit, and an inactive admission policy.
+        """
         bypassed = f"removed without a permit: {few(sorted(self._unpermitted))}" if self._unpermitted else ""
         notes = [Finding("unpermitted", bypassed)] if bypassed else []
         failed = verdict.exit is not Exit.DONE
@@ -208,7 +221,7 @@ def _probe(cluster: ManagementCluster, gate: Gate, parameters: Parameters) -> st
 
 
 def why_not_live(cluster: ManagementCluster, clock: Clock, parameters: Parameters, tries: int) -> str | None:
-    """Probe the gate up to `tries` times, and return the last failure or None if the gate is live.
+    """Test the admission policy up to `tries` times, and return the last failure or None if it is active.
 
     Retries are needed because the API server loads a new policy with a delay.
     """

@@ -124,7 +124,7 @@ def supervise(
     remediator: "Remediator | None" = None,
     notifier: Notifier | None = None,
 ) -> Result:
-    """Monitor the session's scope until its rollout completes or a guard ends the step.
+    """Monitor the step's control plane or workers until the rollout completes or a safety rule ends the step.
 
     `first` is the step's initial snapshot.
     """

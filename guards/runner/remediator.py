@@ -86,9 +86,9 @@ class Remediator:
         return poll, replace(verdict, findings=(*verdict.findings, *findings))
 
     def _disabled(self, poll: Poll, verdict: Verdict, why: str) -> tuple[Poll, Verdict]:
-        """Report remediation as disabled until the credential is renewed.
+        """Add a finding that remediation is disabled because the Talos credential is unusable.
 
-        Contact no machine, and keep the exit code.
+        No machine is contacted, and the exit code is unchanged.
         """
         self._answers, self._against = None, ()
         unasked = Round(poll.now, {}, {})
@@ -207,9 +207,10 @@ class Remediator:
         return act
 
     def _last_check(self, order: Order, act: RemediationRecord, poll: Poll, answers: Round) -> None:
-        """Check the evidence age and the invariants just before the call, and withdraw the intent if either fails.
+        """Just before a reboot or delete, check that the evidence is recent and the safety invariants hold.
 
-        Only this process may withdraw it, since only it can be sure that the call was not sent.
+        If not, remove the intended action from the Lease. Only this process may do so, since only it can be sure that
+        the call was not sent.
         """
         if too_old(poll.snapshot, answers, self.clock.now(), self.clock.server_ahead()):
             self._withdraw(act)
@@ -221,7 +222,10 @@ class Remediator:
             raise
 
     def _withdraw(self, act: RemediationRecord) -> None:
-        """Remove the intent from the Lease by compare-and-swap. If that fails, it stays recorded and counts."""
+        """Remove a reboot or delete that was recorded but never sent from the Lease, by compare-and-swap.
+
+        If that fails, it stays recorded and counts against the remediation budget.
+        """
         self.session.store(withdrawn(self.session.fence.ledger, act))
 
     def _send(self, order: Order, act: RemediationRecord, channel: Channel | None) -> State:
@@ -246,7 +250,10 @@ class Remediator:
 
 
 def credential_problem(talos: TalosMachines, now: datetime, parameters: Parameters) -> str | None:
-    """Return why the credential must not be used now. It is read each time, because the Secret can change."""
+    """Return why the Talos credential must not be used now, or None if it is usable.
+
+    It is read each time, because the Secret can change.
+    """
     try:
         return unusable(talos.credential(), now, parameters)
     except (NoCredential, BadCredential) as error:

@@ -1,4 +1,4 @@
-"""Close the gate when a step or a run ends, also on behalf of a run that has died."""
+"""Revoke all permits when a step or a run ends, including those left behind by a run that has died."""
 
 from dataclasses import replace
 from datetime import datetime
@@ -29,7 +29,10 @@ def run_name(parameters: Parameters) -> str:
 
 
 def try_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> bool:
-    """Publish the attention Lease, and return False if that should be retried. A failure must not hold the rollout."""
+    """Update the Lease of the CapiRolloutNeedsAttention alert, and return False if that should be retried.
+
+    Errors are not raised, because a failure must not block the rollout.
+    """
     try:
         publish_attention(cluster, parameters, since)
     except KubeError as error:
@@ -38,14 +41,14 @@ def try_attention(cluster: ManagementCluster, parameters: Parameters, since: dat
 
 
 def revoke_all(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: str) -> str:
-    """Close the gate at the end of a run. Return a suffix for the status message if that failed."""
+    """Revoke all permits at the end of a run. Return a suffix for the status message if that failed."""
     return revoke(cluster, clock, parameters, f"{LAST_RESULT}{result}", None)
 
 
 def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, message: str, last: Poll | None) -> str:
     """Revoke this run's permits, or those of a dead run. Return a status message suffix if that failed.
 
-    `last` is the step's last poll. Its records are stored too, unless they have changed since.
+    `last` is the step's last poll. Its replacement records are stored too, unless the stored ones have changed since.
     """
     until, fence = clock.now() + OUTCOME_TIMEOUT, LeaseLock(cluster, clock, parameters)
     while True:

@@ -1,4 +1,7 @@
-"""The `round` step: a pod that represents one stage of a round in Argo's graph. It never writes the Lease."""
+"""The `round` step: a pod that shows one stage of a machine's replacement in Argo's graph.
+
+It only reads the Lease, and never writes it.
+"""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -23,14 +26,16 @@ from guards.shared.naming import lease_name
 from guards.shared.stages import MACHINE, NUMBER, POOL, ROUND, STAGES, Stage, display_name
 
 SHORTEST, LONGEST = timedelta(seconds=1), timedelta(seconds=20)
-"""The time between polls is a tenth of the pod's age, within these bounds."""
+"""The minimum and maximum interval at which a `round` pod polls the Lease. In between, it is a tenth of its age."""
 SILENCE = timedelta(seconds=45)
 """Time without a Lease renewal after which the supervising step may have died."""
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The result of one poll: the rounds in the Lease and the phase of the supervising step."""
+    """The result of one poll: each machine's replacement stage from the Lease, and the supervising
+    step's Argo phase.
+    """
 
     rounds: tuple[Round, ...]
     step_phase: str
@@ -38,7 +43,7 @@ class Seen:
 
 
 def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """Wait for the next round, or until a stage has ended."""
+    """Wait until the next machine's replacement begins or, if a stage is given, until that stage has ended."""
     try:
         follow = _stage if parameters.stage else _next
         result = follow(cluster, clock, journal, parameters)
@@ -48,7 +53,10 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
 
 
 def _next(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """Wait for the next round and write its outputs. Skip rounds abandoned before their machine was touched."""
+    """Wait until the next machine's replacement begins, and write its name, pool and stages as Argo outputs.
+
+    Replacements that were abandoned before their machine was touched are skipped.
+    """
     last = shown(_nodes(cluster, parameters))
     for seen in _polls(cluster, clock, journal, parameters):
         later = (each for each in seen.rounds if each.number > last)

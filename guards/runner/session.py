@@ -38,9 +38,9 @@ OUTCOME_RETRY = 5.0
 
 
 class LeaseSession:
-    """Holds the Lease for one step, on a best-effort basis.
+    """Holds the Cluster's Lease for one step and persists the run state in it, on a best-effort basis.
 
-    A step that only watches just loses more state without it.
+    Without the Lease, a step that only monitors keeps running, but loses more state if its pod restarts.
     """
 
     renew_every = RENEW_EVERY

@@ -36,7 +36,10 @@ from guards.shared.naming import triggered_workflow
 from guards.shared.suspension import SUSPEND
 
 TRIGGER_WATCH = timedelta(minutes=5)
-"""Time after a commit during which every poll checks for the triggered run. Later, only full relists do."""
+"""The time after a spec change during which every poll checks whether that change has triggered a newer run.
+
+Later, only polls that relist everything do.
+"""
 
 
 class WaitSession(LeaseSession):
@@ -47,7 +50,7 @@ class WaitSession(LeaseSession):
         self._store_last(replace(self.ledger(poll), progress=handed_back(poll.memory, poll.snapshot.server_time)))
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
-        """Return the run's outcome, without generations once it has ended.
+        """Return the run's result to store in the Lease, omitting the pool generations if the run ends while waiting.
 
         No rollout fails during a wait, so the next run needs no `--acknowledge`.
         """
@@ -56,8 +59,9 @@ class WaitSession(LeaseSession):
 
 
 def own_workflow(poller: Poller) -> Object:
-    """Return the run's Workflow, and mark its approval node for release on any final exit until the approval is
-    validated.
+    """Return the run's Workflow, and arrange for its Argo approval node to end unapproved when this step exits.
+
+    This applies to any exit that Argo does not retry, unless the approval is validated first.
     """
     parameters, cluster = poller.observer.parameters, poller.observer.cluster
     workflow = poller.reachable(lambda: cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))
@@ -78,7 +82,7 @@ def stand_by(poller: Poller, first: Snapshot, session: WaitSession, notifier: No
     gatekeeper = Gatekeeper(cluster, poller.clock, journal, session)
     memory, snapshot = session.begin(first), first
     if not is_under_way(session.fence.ledger, session.parameters.workflow_uid):
-        # `argo retry` deletes the attempt that released the node, and the Lease has no record of the Suspend.
+        # `argo retry` deletes the attempt that ended the approval node, and the Lease has no record of the Suspend.
         earlier = suspensions.requested(own_workflow(poller))
         memory = replace(memory, suspended_approval=earlier.id if earlier and earlier.resumed else "")
     spec, spec_since = spec_id(first), first.taken_at

@@ -75,9 +75,10 @@ def admin_secret(cluster: str) -> str:
 
 
 def encode(checks: Iterable[Check]) -> str:
-    """Return JSON without `{{` and `$`, which Argo, kubelet and Flux would substitute in an expression.
+    """Serialize the health checks as JSON, escaping `{{` and `$`, which Argo, kubelet and Flux would substitute.
 
-    Optional fields are omitted at their defaults, so that a new field does not change an existing export.
+    Optional fields are omitted at their defaults, so that a new field does not change manifests that were already
+    generated.
     """
     rows = [asdict(check, dict_factory=_without_defaults) for check in checks]
     return re.sub(r"\{(?=\{)|\$", lambda found: f"\\u{ord(found[0]):04x}", json.dumps(rows)) if rows else ""

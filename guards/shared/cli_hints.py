@@ -3,7 +3,7 @@
 PROGRAM = "capi-rollout"
 """The installed command. The CLI replaces it in its terminal output if it was started under another name."""
 MODULE = "python -m workflows"
-"""The same CLI in a clone. Text that earlier releases stored names this one."""
+"""The command that runs the CLI from a Git clone. Messages stored by earlier releases use this form."""
 
 
 def cli_hint(verb: str, cluster: str, namespace: str = "", *flags: str) -> str:

@@ -49,7 +49,7 @@ VALUES = {
 """The inputs that a hook may declare. Each is text, and empty where it does not apply or is unknown."""
 
 CALL = "call"
-"""The only input of a phase's template: the result of `encode_call`."""
+"""The name of the only input parameter of a hook phase's Argo template. Its value comes from `encode_call`."""
 LONGEST_RESULT = 4_096
 """The maximum size in bytes of a stored `beforeMachine` hook result. A longer one is not stored."""
 
@@ -87,7 +87,7 @@ def names_in_call(call: str) -> tuple[str, ...]:
 
 
 def run_in_call(call: str) -> str:
-    """Return the name of the Workflow for which a call was made; empty if that is unknown."""
+    """Return the name of the Workflow in encoded hook inputs (see `encode_call`). Empty if it is unknown."""
     return next((values.get("run", "") for values in _decoded(call).values()), "")
 
 

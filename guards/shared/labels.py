@@ -6,11 +6,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Selector:
-    """An empty selector matches everything, and so does an unknown operator."""
+    """A Kubernetes label selector. An empty selector matches everything, and so does an unknown operator."""
 
     labels: Mapping[str, str]
     expressions: tuple[tuple[str, str, tuple[str, ...]], ...] = ()
-    """(key, operator, values)."""
+    """The selector's `matchExpressions`, each as (key, operator, values)."""
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         if any(labels.get(key) != value for key, value in self.labels.items()):
@@ -18,7 +18,7 @@ class Selector:
         return all(_holds(labels, *expression) for expression in self.expressions)
 
     def may_overlap(self, other: "Selector") -> bool:
-        """Return False if the two require different values of one label."""
+        """Return whether both selectors could match the same object, judging by `matchLabels` only."""
         return all(other.labels.get(key, value) == value for key, value in self.labels.items())
 
 

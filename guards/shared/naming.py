@@ -27,7 +27,7 @@ TALOS_FOLDER = "/var/run/capi-rollout/talos"
 
 TALOSCTL_FOLDER = "/var/run/capi-rollout/talosctl"
 TALOSCTL = f"{TALOSCTL_FOLDER}/talosctl"
-"""Where a sidecar puts the program."""
+"""The path in a step's pod at which a sidecar container puts the talosctl binary."""
 
 NOTIFY_FOLDER = "/var/run/capi-rollout/notify"
 """The folder in which the notification Secrets are mounted: one subfolder per Secret, one file per key."""
@@ -59,11 +59,17 @@ NUDGE_ANNOTATION = f"{MARK}nudge"
 GATE_LABEL, GATE_DISABLED = f"{MARK}gate", "disabled"
 """The Namespace label and value that exclude a namespace from the admission policy."""
 GATE_LIVE = "capi-rollout gate is live at resourceVersion "
-"""The policy rejects a probe with this text, the resourceVersion of its cached RolloutPermit, and a full stop."""
+"""The start of the message with which the admission policy rejects the dry-run write that tests it.
+
+The resourceVersion of its cached RolloutPermit and a full stop follow.
+"""
 GATES_SPEC = " It ties each permit to a spec."
-"""The text that follows GATE_LIVE in the message of every policy that supports `status.currentSets`."""
+"""The sentence in the admission policy's reply to a dry-run test that shows support for `status.currentSets`."""
 GATES_DELETE = " It gates the DELETE of the control-plane provider."
-"""The text that follows GATE_LIVE in the message of a policy that gates the control-plane provider's DELETE."""
+"""The sentence in the admission policy's reply to a dry-run test that shows that it gates Machine deletion.
+
+That is needed for control-plane providers that delete a Machine before removing its etcd member.
+"""
 
 
 def permit_name(cluster: str) -> str:

@@ -12,7 +12,10 @@ _ENTRY = re.compile(r"([A-Za-z]+)(?:=([a-z0-9][-a-z0-9.]{0,252}))?")
 
 
 class Probe(StrEnum):
-    """The preconditions that need reads beyond a poll. Each value is also the key that enables it in `rollout.yaml`."""
+    """The optional precondition checks that need more than the Cluster API objects, such as hosts or images.
+
+    Each value is also the key that enables the check in `rollout.yaml`.
+    """
 
     REFERENCES = "references"
     TALOSCTL = "talosctl"

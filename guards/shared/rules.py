@@ -55,7 +55,7 @@ GUARDS = {
         "informational. The machine counts against the budget when it is down, and never counts as a replica",
     ),
 }
-"""Rule -> the condition, per scope, and its effect on the run."""
+"""The documentation of the budget rules G1 to G6, by rule ID: the condition, per scope, and its effect on the run."""
 REFUSALS = {
     "max-surge": (
         "`maxSurge` is not 0. On a control plane it defaults to 1 and must not be a percentage; on a "
@@ -97,7 +97,7 @@ REFUSALS = {
     "replicas": "watch mode: the replicas of a rolling pool change during the run",
     "identity": "an object is recreated or deleted during the run",
 }
-"""Rule -> the condition that fails preflight, or fails a run when it arises later."""
+"""The description of each condition that fails preflight, or fails a run when it arises later, by rule ID."""
 OBJECTIONS = {
     "R-budget": "`maxRemediations` is used up for 24 h or for the current generation, across all runs; the run fails",
     "R-ladder": "no escalation step is left; the run fails",
@@ -142,7 +142,7 @@ OBJECTIONS = {
         "the final check failed: the machine changed, the Lease was lost, the Workflow is not running, or a call failed"
     ),
 }
-"""Rule -> the condition that blocks rebooting or deleting a stuck machine."""
+"""The description of each condition that blocks rebooting or deleting a stuck machine, by rule ID."""
 QUORUM = {
     "Q-others": "there is no other control-plane machine to query",
     "Q-silent": "another machine's etcd does not respond",
@@ -156,7 +156,7 @@ QUORUM = {
     ),
     "Q-voters": "fewer than two voting members would remain without the machine",
 }
-"""Rule -> the etcd condition that blocks remediation of a control-plane machine."""
+"""The description of each etcd condition that blocks remediating a control-plane machine, by rule ID."""
 REMARKS = {
     "newest-spec": "the run follows a newer generation",
     "window": "no maintenance window is open: enforce mode waits for the next one, watch mode only reports it",
@@ -172,7 +172,7 @@ REMARKS = {
     "note": "a warning about the objects that the run reads",
     "act": "a remediation action and its outcome",
 }
-"""Rule -> the meaning of an informational message."""
+"""The description of each informational message, by rule ID."""
 GATE = {
     "next": "the machine that is permitted next",
     "permit": "a permit was granted or revoked",
@@ -202,7 +202,7 @@ GATE = {
     ),
     "scale-down": "one write would remove more machines than may be open at a time; exits with code 3",
 }
-"""Rule -> its meaning in enforce mode."""
+"""The description of each enforce-mode message about permits, by rule ID."""
 PRECONDITIONS = {
     "minor-skip": "the control plane would skip a Kubernetes minor version; exits with code 3",
     "downgrade": "the control plane would return to a minor version that none of its machines runs; exits with code 3",
@@ -217,7 +217,7 @@ PRECONDITIONS = {
     "missing-image": "the installer or OS image does not exist",
     "disruption-budget": "a PodDisruptionBudget allows no eviction even when all its pods are healthy",
 }
-"""Rule -> the reason not to replace a machine. `preconditions.waive` accepts these ids."""
+"""The description of each failed precondition, by rule ID. `preconditions.waive` accepts these IDs."""
 
 RULES = frozenset((*GUARDS, *GATE, *PRECONDITIONS, *REFUSALS, *OBJECTIONS, *QUORUM, *REMARKS))
 """All valid values of `Finding.rule`."""

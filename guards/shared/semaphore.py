@@ -1,9 +1,12 @@
 """Names that the WorkflowTemplate and the steps share for the queue of `maxConcurrentClusters`."""
 
 QUEUE = "queue"
-"""The template that holds a slot of the semaphore, and the step that calls it."""
+"""The name of the Argo template that acquires the `maxConcurrentClusters` semaphore, and of the step that calls it."""
 QUEUES = (QUEUE, f"{QUEUE}-control-plane", f"{QUEUE}-workers")
-"""The templates that hold a slot: one for the whole run in earlier releases, now one for each scope."""
+"""The names of the Argo templates that acquire the `maxConcurrentClusters` semaphore.
+
+There is one for each scope, and one for the whole run that only earlier releases used.
+"""
 ENFORCED = "enforced"
 """Name of the preflight output that is 1 in enforce mode and 0 in watch mode."""
 SEMAPHORE, LIMIT = "capi-rollout-semaphore", "maxConcurrentClusters"

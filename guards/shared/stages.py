@@ -4,30 +4,36 @@ import re
 from enum import StrEnum
 
 ROUNDS = "rounds"
-"""The Steps template that repeats ROUND beside the step `control-plane` or `workers`."""
+"""The name of the Argo Steps template that runs one round (a machine's replacement steps) after another.
+
+It runs alongside the step `control-plane` or `workers`.
+"""
 ROUND = "round"
-"""Name of one round's Steps template, of its pods' subcommand, and of the global output that extends ROUNDS."""
+"""The name of the Argo Steps template for one round: the steps shown for one machine's replacement.
+
+It also names the subcommand of those steps' pods, and the global output that makes ROUNDS add another round.
+"""
 MACHINE = "machine"
-"""The Steps template that is named after the round's Machine."""
+"""The name of the Argo Steps template for one machine's stages, which the UI shows under that Machine's name."""
 NEXT, STAGE = "next", "stage"
-"""The Script templates that wait for the next round, and for the end of a stage."""
+"""The names of the Argo Script templates that wait for the next machine's replacement, and for a stage to end."""
 NUMBER, POOL, STAGES = "number", "pool", "stages"
-"""Outputs of NEXT besides MACHINE, and inputs of MACHINE."""
+"""The names of the parameters that the `next` Argo template outputs and the `machine` template takes as inputs."""
 CONCLUDE = "conclude"
-"""The step that closes the gate and computes the input of the `afterRollout` hooks."""
+"""The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
 REFERENCED = "referenced"
 """The step that calls the `templateRef` of a hook."""
 
 
 class Stage(StrEnum):
-    """The stages of a round, in order. Each value is the name of the stage's Argo node."""
+    """The stages of one machine's replacement, in order. Each value is the name of the stage's Argo node."""
 
     CHECK_BEFORE = "check-before"
     PREPARE = "prepare"
-    """The `beforeRollout` and `beforeMachine` hooks, which have nodes of their own."""
+    """The stage in which the `beforeRollout` and `beforeMachine` hooks run, each as its own Argo node."""
     REPLACE = "replace"
     FINISH = "finish"
-    """The `afterMachine` hooks."""
+    """The stage in which the `afterMachine` hooks run."""
     AVAILABLE = "become-available"
     SOAK = "soak"
     CHECK = "check"

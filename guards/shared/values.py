@@ -44,9 +44,9 @@ class Deletion:
 
     machine: str
     stage: DeletionStage | None
-    """None if the Machine is not deleting, or waits for something else."""
+    """The stage at which the Machine's deletion is waiting. None if it is not deleting, or waits for something else."""
     detail: str
     unsafe: str
-    """Why a DELETE now would not remove its etcd member safely; empty if it would."""
+    """The reason why deleting this Machine now would not remove its etcd member safely. Empty if it would."""
     endless_drain: bool
     """True if the Machine has a Node and no drain timeout, so that its drain can block indefinitely."""

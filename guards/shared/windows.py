@@ -30,10 +30,13 @@ class Window:
     lasts: timedelta
     zone: str
     fixed_end: bool = False
-    """It ends at a local time, also on a day when the clocks change."""
+    """Whether the window ends at a fixed local time instead of after a duration, which differs on DST changes."""
 
     def around(self, now: datetime) -> Iterator[Opening]:
-        """Yield its openings from a week ago until two weeks ahead. ZoneInfoNotFoundError if the zone is unknown."""
+        """Yield the start and end of each occurrence of this window from a week ago until two weeks ahead.
+
+        Raise ZoneInfoNotFoundError if the time zone is unknown.
+        """
         zone = _zone(self.zone)
         today = now.astimezone(zone).date()
         begins = (datetime.combine(today + timedelta(days=n), self.start, zone) for n in range(-7, 15))
@@ -116,7 +119,7 @@ def parse_windows(text: str) -> tuple[Window, ...]:
 
 
 def openings(windows: Iterable[Window], now: datetime) -> list[Opening]:
-    """Return the current and the coming openings in order. Windows that touch or overlap are one opening."""
+    """Return the current and upcoming maintenance periods in order, merging windows that touch or overlap."""
     merged: list[Opening] = []
     for begin, end in sorted((each for one in windows for each in one.around(now)), key=lambda o: o[0].timestamp()):
         if merged and begin.timestamp() <= merged[-1][1].timestamp():

@@ -30,9 +30,9 @@ class Admission:
         self._seconds = seconds
         self.bound = False
         self.gates_delete = False
-        """True if the policy was exported for the community provider, and so also gates Machine deletion."""
+        """Whether the simulated policy also gates Machine deletion, as it does for the community Talos provider."""
         self.exempt: set[str] = set()
-        """Names of the pools that the exported policy does not gate."""
+        """The names of the pools that the simulated admission policy does not gate."""
         self.lag = 0.0
         """Seconds until admission sees a write to the RolloutPermit."""
         self.frozen: Revision | None = None
@@ -61,7 +61,7 @@ class Admission:
         return not self.bound or self._admits(machine, is_unspent)
 
     def admits_delete(self, machine: MachineRecord) -> bool:
-        """Whether the provider may delete this Machine."""
+        """Return whether the admission policy lets the control-plane provider delete this Machine."""
         return not (self.gates_delete and ETCD_HOOK in machine.annotations) or self.admits_leaving(machine)
 
     def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:
@@ -78,7 +78,9 @@ class Admission:
         return self._admits(machine_set, covers)
 
     def admits_current(self, pool: Pool, machine_set: str) -> bool:
-        """Whether the controller may create this MachineSet, or give it the highest revision."""
+        """Return whether the admission policy lets the controller create this MachineSet or make it the latest
+        revision.
+        """
         if not self.bound:
             return True
         status = self.cached.status

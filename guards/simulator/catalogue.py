@@ -29,4 +29,7 @@ NOT_PLAYED = {
         "tests/core/test_quorum_names_its_evidence.py",
     ),
 }
-"""R or Q rule -> why no rehearsal triggers it, and the test file that covers it instead."""
+"""The remediation (R) and quorum (Q) rules that no `rehearse` scenario triggers.
+
+Each rule ID maps to the reason, and to the test file that covers the rule instead.
+"""

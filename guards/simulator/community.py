@@ -22,14 +22,17 @@ from guards.simulator.wire import instant
 
 OBSERVED_AT = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
 FAIL_OPEN = timedelta(minutes=2)
-"""The default of --etcd-cleanup-timeout."""
+"""The time after which the provider gives up removing an etcd member: the default of --etcd-cleanup-timeout."""
 HOOK_RETRY = 15.0
 EVENT_REFRESH = timedelta(minutes=30)
-"""client-go writes the first repetition of an event at once, and later ones at this interval."""
+"""The interval at which client-go rewrites a recurring Kubernetes event. It writes the first repetition at once."""
 
 
 def reconcile_community(world: State, pool: Pool) -> None:
-    """Reconcile a TalosControlPlane once. A pause also stops the hook."""
+    """Simulate one reconcile of the community Talos control-plane provider.
+
+    Do nothing, not even process the etcd pre-terminate hook, if the control plane is paused or the provider is down.
+    """
     if world.is_paused(pool) or world.provider_down:
         return
     machines = world.machines(pool)
@@ -49,7 +52,10 @@ def add_hooks(world: State, machines: list[MachineRecord]) -> None:
 
 
 def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
-    """Create or delete one Machine. Return the message of Resized=False, or "" if the count fits."""
+    """Create or delete at most one control-plane Machine.
+
+    Return the message of the Resized=False condition, or "" if no scaling is needed.
+    """
     outdated = outdated_in(pool, machines)
     if pool.in_place and _updates_in_place(world, machines, outdated):
         outdated = []
@@ -75,7 +81,7 @@ def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
 
 
 def _updates_in_place(world: State, machines: list[MachineRecord], outdated: list[MachineRecord]) -> bool:
-    """Start the update of the oldest machine that allows it. Return False if the outdated ones must be replaced.
+    """Start an in-place update of the oldest eligible machine. Return False if the outdated ones must be replaced.
 
     A Machine is not outdated any more once its update has begun, so only etcd's health delays the next one.
     """
@@ -103,7 +109,10 @@ def _preflight(world: State, machines: list[MachineRecord], victim: MachineRecor
 
 
 def _serve_hook(world: State, machines: list[MachineRecord]) -> None:
-    """Handle the etcd hook of the oldest deleting Machine, unless any deleting Machine lacks the hook."""
+    """Remove the etcd member of the oldest deleting Machine, then release its pre-terminate hook.
+
+    Do nothing if any deleting Machine lacks the hook.
+    """
     deleting = sorted((m for m in machines if m.deleted), key=lambda m: (m.deleted, m.name))
     if not deleting or any(ETCD_HOOK not in m.annotations for m in deleting) or deleting[0].deleting != HELD:
         return

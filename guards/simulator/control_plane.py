@@ -1,7 +1,8 @@
-"""A model of CACPPT (the Talos control-plane provider, v0.5.13) during a rollout with the runbook's maxSurge.
+"""A simulation of the Talos control-plane provider (CACPPT v0.5.13) during a rollout, normally with maxSurge 0.
 
 It deletes the oldest outdated machine, waits until the object is gone and creates a new one. It then waits for the
-Node, etcd and the end of the boot sequence, but not for Ready, so the control-plane handover (G3) occurs here too.
+Node, etcd and the end of the boot sequence, but not for Ready, so a starting and a deleting machine overlap (rule G3)
+here too.
 
 Source: cluster-api-control-plane-provider-talos v0.5.12, controllers/{upgrade,scale,taloscontrolplane_controller}.go.
 """

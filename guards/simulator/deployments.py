@@ -102,7 +102,7 @@ def _size(world: State, machine_set: SetRecord) -> Size:
 
 
 def _roll(world: State, pool: Pool, current: SetRecord) -> None:
-    """Write the current MachineSet, then the old ones, oldest first. The first rejection ends the reconcile."""
+    """Scale the current MachineSet, then the old ones, oldest first, stopping at the first rejected write."""
     sets = [current, *(s for s in sets_of(world, pool) if s is not current)]
     sizes = [_size(world, s) for s in sets]
     if _backs_off(world, pool, sizes):

@@ -49,7 +49,7 @@ class Etcd:
         """Active alarms, such as `NOSPACE of member 1a2b`."""
         self.loss: Loss | None = None
         self.audited = True
-        """True if the provider's member audit runs. Otherwise the members of deleted machines remain."""
+        """Whether the simulated provider removes the etcd members of deleted machines. If False, they remain."""
         self._uid, self._now = uid, now
         self._taken: set[str] = set()
         self._joined = 0
@@ -95,12 +95,12 @@ class Etcd:
         return member is not None and not member.learner
 
     def leave(self, machine: MachineRecord) -> bool:
-        """Make the machine's member leave gracefully, which requires it to be up. Return whether it is out."""
+        """Make the machine's etcd member leave gracefully, which requires it to be up. Return whether it is gone."""
         member = self.member_of(machine)
         return member is None or (member.up and self._remove(member))
 
     def remove(self, machine: MachineRecord) -> bool:
-        """Remove the machine's member through a peer, whether it runs or not. Return whether it is out."""
+        """Remove the machine's etcd member through a peer, even if the member is down. Return whether it is gone."""
         member = self.member_of(machine)
         return member is None or self._remove(member)
 
@@ -141,7 +141,10 @@ class Etcd:
         self._taken.discard(machine.uid)
 
     def lost_by(self, uids: Collection[str]) -> bool:
-        """Return whether quorum was lost only because clients took members down (those in `uids`, if given)."""
+        """Return whether etcd lost quorum only because healthy members were rebooted or deleted through the API.
+
+        If `uids` is not empty, only the actions on those Machines count.
+        """
         if self.loss is None:
             return False
         taken = self.loss.taken & frozenset(uids) if uids else self.loss.taken

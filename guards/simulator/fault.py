@@ -74,12 +74,12 @@ class Fault:
     """The number of machines that the pool must have, or 0 for any number."""
 
     def under(self, parameters: Mapping[str, str]) -> "Fault":
-        """Return a copy of this fault that requires the given run parameters."""
+        """Return a copy of this fault that requires the given run parameters instead of its own."""
         return replace(self, parameters=parameters)
 
     @property
     def label(self) -> str:
-        """The summary and rule ID without the HUNG prefix, for lists that have it as their heading."""
+        """Return the fault's summary and rule ID, without the prefix "a new machine hangs" that `story` may add."""
         return self.summary + (f" [{self.rule}]" if self.rule else "")
 
     @property

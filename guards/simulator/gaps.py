@@ -5,7 +5,10 @@ from guards.simulator.wire import Object
 from guards.simulator.world import World
 
 ADDRESSES, NODE, CONDITIONS = "addresses", "nodeRef", "conditions"
-"""Status parts that can be omitted. CONDITIONS means all v1beta2 conditions; any other string names one type."""
+"""The names of the status parts that the simulator can omit from an object.
+
+CONDITIONS means all v1beta2 conditions. Any other string names one condition type.
+"""
 
 
 def lose(world: World, record: Record, *what: str) -> None:

@@ -1,4 +1,4 @@
-"""The RolloutPermit object: installation, the status subresource, and manual changes."""
+"""Simulate the RolloutPermit object: its installation, its status subresource, and an operator's edits."""
 
 from copy import deepcopy
 from dataclasses import replace
@@ -18,7 +18,7 @@ STATUS_FIELDS = {
 
 
 def install(world: State) -> None:
-    """Create the RolloutPermit, without a status, and the binding."""
+    """Create the simulated RolloutPermit, without a status, and enable the admission policy's binding."""
     name = permit_name(world.cluster.name)
     record = Stored(
         kind=ROLLOUT_PERMIT.name, name=name, uid=world.uid(ROLLOUT_PERMIT.name, f"{name}/{world.version}"),
@@ -30,13 +30,13 @@ def install(world: State) -> None:
 
 
 def delete(world: State) -> None:
-    """Delete the RolloutPermit and keep the binding."""
+    """Delete the simulated RolloutPermit, leaving the admission policy's binding in place."""
     world.remove(_record(world))
     world.admission.store(world.version, None)
 
 
 def status(world: State) -> Object:
-    """Return a copy of the stored status."""
+    """Return a copy of the simulated RolloutPermit's current status."""
     return deepcopy(world.admission.revisions[-1].status or {})
 
 
@@ -46,13 +46,13 @@ def patch(world: State, **fields: object) -> None:
 
 
 def override(world: State, target: str, **fields: object) -> None:
-    """Open the gate for `Kind/name`."""
+    """Add an operator's override to the simulated RolloutPermit, which opens the gate for `target` (`Kind/name`)."""
     entry = {"by": "alice", "reason": "repair"} | fields
     patch(world, overrides=status(world).get("overrides", {}) | {target: entry})
 
 
 def update_status(world: State, record: Stored, body: Object, *, dry_run: bool) -> Stored:
-    """Handle a PUT of the status subresource: preconditions, then the schema, then admission."""
+    """Apply a status update to the simulated RolloutPermit, after checking its version, the schema and admission."""
     stored.check_update(ROLLOUT_PERMIT, ROLLOUT_PERMIT.versions[0], record, body)
     new = body.get("status") or {}
     _validate(record, new)

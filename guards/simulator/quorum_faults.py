@@ -11,7 +11,7 @@ from guards.simulator.timing import NEVER
 
 
 def _beside(lever: Callable[..., None], *more: str) -> Twist:
-    """Return a secondary fault that applies `lever` to a peer's etcd member."""
+    """Return a secondary fault that calls the etcd fault function `lever` on another control-plane machine."""
     return lambda stage: partial(lever, stage.world, stage.neighbour, *more)
 
 

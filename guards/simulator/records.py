@@ -40,7 +40,7 @@ class Template:
     infrastructure: str
     """Name of the infrastructure machine template."""
     extension: str = field(default="", repr=False)
-    """A system extension in `imageFactory`, which v1alpha3 does not show."""
+    """A Talos system extension listed in the spec's `imageFactory` field. The v1alpha3 API omits that field."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class ClusterRecord(Record):
     control_plane: str
     paused: bool = False
     contact_lost_at: datetime | None = None
-    """Last contact with the workload API; None while it answers."""
+    """Time at which Cluster API lost contact with the workload cluster's API server. None while it is reachable."""
     probe: Condition
     """The Cluster's RemoteConnectionProbe condition."""
     control_plane_status: dict[str, int] = field(default_factory=dict)
@@ -83,11 +83,14 @@ class Pool(Record):
     in_place: bool = False
     """True if a runtime extension applies every change in place, except a new infrastructure template."""
     failures: int = 0
-    """Consecutive reconciles that admission rejected."""
+    """Number of consecutive reconciles of this pool whose requests the admission policy rejected."""
     retry_at: float = -math.inf
     """The simulated second of the controller's next retry."""
     watched: object = None
-    """The state of the watched objects at the controller's last attempt. Any change ends the back-off."""
+    """The state of the objects that the pool's controller watches, as of its last reconcile.
+
+    Any change to them ends its retry back-off.
+    """
 
     @property
     def scope(self) -> str:
@@ -165,18 +168,18 @@ class MachineRecord(Record):
     hostname: str = ""
     """Name of the machine's Node and etcd member. It is the Machine's name, unless the server keeps an earlier one."""
     virtual: list[str] = field(default_factory=list)
-    """Virtual addresses that Cluster API lists before the machine's own, and at which other machines respond."""
+    """Virtual IPs that appear before the machine's own IP in status.addresses, but are answered by other machines."""
     booted_at: datetime | None = None
     """Time of the last kernel start. None before Talos is installed and after shutdown."""
     boots: int = 0
-    """Reboots so far."""
+    """Number of times that this machine has rebooted."""
     lag_until: float = -math.inf
     """The simulated second until which the Machine controller does not update this machine."""
     away: bool = False
     """True while the machine is offline for a reboot."""
     etcd_stopped: bool = False
     delete_fails: bool = False
-    """The control-plane provider's DELETE fails, after the etcd member has left."""
+    """True if the control-plane provider fails to delete this Machine after removing its etcd member."""
     apid: Apid = field(default_factory=Apid)
     bootstrap_ready: bool = False
     infrastructure_ready: bool = False
@@ -189,7 +192,7 @@ class MachineRecord(Record):
     booted: bool = False
     """True once the Talos boot sequence has finished and, on the control plane, the etcd member has joined."""
     deleting: str = ""
-    """Reason of the condition Deleting, once the Machine controller has noticed."""
+    """Reason of the Machine's Deleting condition. Empty until the Machine controller notices the deletion."""
     drain_started: datetime | None = None
     hooks_started: datetime | None = None
     updating: str = ""

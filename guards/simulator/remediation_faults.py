@@ -1,4 +1,7 @@
-"""Simulated faults with a hung machine, which trigger remediation or the R rules that block it."""
+"""Simulated faults in which a machine hangs.
+
+Each triggers remediation (reboot or delete), or a safety rule (R-*) that blocks it.
+"""
 
 from collections.abc import Callable
 from functools import partial
@@ -14,7 +17,9 @@ TWO = {"maxConcurrentUnavailable": "2"}
 """Run parameters that let the run continue with two machines down."""
 
 Twist = Callable[[Stage], Callable[[], object]]
-"""A secondary fault: it resolves machine names first, and returns the action to run once the replacement hangs."""
+"""An extra fault to inject while a new machine hangs: a function that picks the affected machine and returns the
+injection to run later.
+"""
 
 
 def heals(stage: Stage) -> None:
@@ -26,7 +31,9 @@ def broken(stage: Stage) -> None:
 
 
 def hung(twist: Twist, minutes: float = 1) -> Callable[[Stage], None]:
-    """Return a fault that hangs the replacement machine and applies `twist` `minutes` after its Node registers."""
+    """Return a fault that hangs the replacement machine, then injects the extra fault `twist` a delay of `minutes`
+    after its Node registers.
+    """
 
     def strike(stage: Stage) -> None:
         heals(stage)

@@ -9,7 +9,7 @@ from guards.simulator.timing import NEVER
 
 
 def second_failure(stage: Stage) -> None:
-    """Cut a peer's power two minutes after the first replacement machine is created."""
+    """Power off another machine of the pool two minutes after the first replacement machine is created."""
     fail = partial(faults.power_loss, stage.world, stage.neighbour)
     there = partial(stage.world.machine, stage.newcomer)
     stage.world.once(lambda: there() is not None, lambda: stage.world.engine.after(2 * MINUTE, fail))

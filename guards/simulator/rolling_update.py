@@ -1,4 +1,4 @@
-"""The replicas that the MachineDeployment controller plans for its MachineSets.
+"""Simulation of how the MachineDeployment controller scales its MachineSets during a rolling update.
 
 Source: cluster-api v1.14, core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupdate.go.
 """
@@ -17,7 +17,7 @@ class Size(NamedTuple):
 
 
 def planned_replicas(pool: Pool, new: Size, old: list[Size]) -> list[int]:
-    """Return the next replicas of the current MachineSet, followed by those of the old ones (oldest first)."""
+    """Return the next spec.replicas of each MachineSet: the new one first, then the old ones, oldest first."""
     surge, unavailable = fenceposts(pool)
     sizes = [new, *old]
     room = pool.replicas + surge - sum(max(size.spec, size.existing) for size in sizes)
@@ -34,9 +34,10 @@ def planned_replicas(pool: Pool, new: Size, old: list[Size]) -> list[int]:
 
 
 def _scale_down(old: list[Size], allowance: int, spare: int) -> list[int]:
-    """Remove up to `allowance` replicas, unavailable ones first; `spare` available machines may be lost.
+    """Return the old MachineSets' replica counts after removing up to `allowance` replicas, unavailable ones first.
 
-    The controller cannot choose the machine, so it assumes that each deletion takes an available one.
+    At most `spare` available machines may be lost. The controller cannot choose the machine, so it assumes that each
+    deletion takes an available one.
     """
     planned = [size.spec for size in old]
     for keep_available in (True, False):

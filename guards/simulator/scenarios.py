@@ -44,13 +44,17 @@ class Scenario:
 
 
 def commit(world: World) -> None:
-    """Upgrade the control plane and the workers in one change, like the runbook's combined commit."""
+    """Change the Kubernetes version of the control plane and the workers at once, as a single Git commit would."""
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     world.change(WORKERS, version=NEW_VERSION)
 
 
 def _one_by_one(world: World) -> None:
-    """Upgrade the control plane, then the workers. Control-plane Nodes are Ready at once, to avoid a handover (G3)."""
+    """Upgrade the control plane, then the workers.
+
+    New control-plane Nodes become Ready almost at once, so a starting machine never overlaps with the next deletion
+    (rule G3).
+    """
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     for number in range(4, 7):
         world.plan(f"{CONTROL_PLANE}-{number}", ready=4.0)
@@ -77,7 +81,9 @@ def _workers(strike: Callable[[Stage], None]) -> Callable[[Simulation], None]:
 
 
 def _community(name: str, summary: str, expected: Exit, strike: Callable[[Stage], None] | None = None) -> Scenario:
-    """Build a community-provider scenario in which a commit changes the control plane's `imageFactory`."""
+    """Build a scenario for the community Talos provider in which a commit changes the control
+    plane's `imageFactory`.
+    """
 
     def prepare(world: Simulation) -> None:
         world.change(CONTROL_PLANE, extension="siderolabs/nvme-cli")

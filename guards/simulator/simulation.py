@@ -54,14 +54,17 @@ class Simulation(World):
         self.revoked: set[tuple[str, str]] = set()
         """The (verb, plural) permissions that have been removed from the Role."""
         self.restored = ""
-        """The evidence that `went_back` reports of a management cluster restored from backup. Empty if none."""
+        """Description of the evidence that the management cluster was restored from a backup.
+
+        Empty if it was not. `went_back` returns it.
+        """
         self.requests = 0
         """Number of API requests so far, excluding discovery, which the real client caches."""
         self._watched: dict[str, Kind] = {}
         self._wire: dict[str, tuple[int, Object]] = {}
         super().__init__(**world)
         self.exported_for = self.provider
-        """The `controlPlaneProvider` of the exported Role."""
+        """The `controlPlaneProvider` setting for which the simulated RBAC Role was generated."""
         self.at_v1beta1 = set(TALOS_KINDS if self.provider == COMMUNITY else ())
         """The Talos kinds that are served at v1beta1 as well as at v1alpha3."""
 
@@ -90,7 +93,7 @@ class Simulation(World):
         self.resync()
 
     def upgrade_provider(self) -> None:
-        """Replace the siderolabs providers with the community's. The admission policy stays as it was exported."""
+        """Replace the siderolabs Talos providers with the community ones, without regenerating the admission policy."""
         self.provider, self.at_v1beta1 = COMMUNITY, set(TALOS_KINDS)
         self.poke(self.control_plane)
 
@@ -242,7 +245,10 @@ class Simulation(World):
         return wire_community.at_v1beta1(record, item, self.namespace) if newer else item
 
     def _object(self, record: Record) -> Object:
-        """Return the record's API object, cached per resourceVersion and copied down to spec and status."""
+        """Return the record as an API object.
+
+        Rendering is cached per resourceVersion, and metadata, spec and status are shallow copies.
+        """
         if isinstance(record, Stored):
             return render_stored(record, "/".join(filter(None, OTHER_VERSIONS[record.kind])))
         version, wire = self._wire.get(record.uid, (0, {}))

@@ -35,7 +35,7 @@ class State(ABC):
         """How far the clocks of the management cluster are ahead of true time."""
         self.plans: dict[str, Plan] = {}
         self.changed: set[str] = set()
-        """Kinds with changes that no wait has reported yet."""
+        """The object kinds that have changed since `wait` last reported changes."""
         self.etcd = Etcd(self.uid, self.now)
         self.admission = Admission(lambda: self.engine.seconds)
         self.provider = SIDEROLABS
@@ -44,7 +44,7 @@ class State(ABC):
         self.broken: set[str] = set()
         """Names of existing or future Machines that a reboot does not fix."""
         self.virtual: dict[str, str] = {}
-        """Virtual address -> name of the Machine that responds there."""
+        """The name of the Machine that answers at each virtual IP address."""
         self.reboots: dict[str, list[datetime]] = {}
         """When each machine really rebooted, by Machine UID."""
         self.deletes_by_api: list[str] = []

@@ -102,7 +102,7 @@ def render_stored(record: Stored, api_version: str) -> Object:
 
 
 def create(world: State, kind: Kind, version: str, namespace: str, body: Object) -> Stored:
-    """Store a new object, with its server-set fields. Conflict when the name is taken."""
+    """Store a new object and fill in its server-set fields. Raise Conflict if the name is taken."""
     metadata = admit(kind, version, namespace, body)
     if "resourceVersion" in metadata:
         raise Invalid(f"{kind}: resourceVersion should not be set on objects to be created")

@@ -29,7 +29,7 @@ _SEEN = {
 
 
 class SimulatedTalos:
-    """A simulated TalosMachines.
+    """A simulated Talos API client that implements the TalosMachines interface.
 
     Set `roles`, `not_after` or `unusable` for credential faults; per-machine faults are in `MachineRecord.apid`.
     """
@@ -70,7 +70,7 @@ class SimulatedTalos:
         return SimulatedChannel(self, address, found)
 
     def reboot(self, address: str, machine: MachineRecord) -> None:
-        """Handle a reboot request received over a channel, applying any injected reboot fault."""
+        """Reboot the simulated machine, unless an injected fault or its current Talos stage prevents it."""
         if not machine.powered:
             raise Unproven(f"{address}: Reboot: connection reset")
         match machine.apid.reboot:

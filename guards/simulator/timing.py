@@ -5,7 +5,7 @@ from dataclasses import dataclass, fields, replace
 from random import Random
 
 NEVER = math.inf
-"""The duration of a Plan step that never completes."""
+"""An infinite duration, for a machine lifecycle step that never completes."""
 
 Range = tuple[float, float]
 
@@ -15,27 +15,32 @@ class Timings:
     """Shortest and longest duration of each step of a machine's life, in seconds."""
 
     notice: Range
-    """From a change of the Machine object to the Machine controller's first write."""
+    """Time from a change of the Machine object to the Machine controller's first update of it."""
     bootstrap: Range
-    """From the first write to the bootstrap data."""
+    """Time from the Machine controller's first update of a new Machine until its bootstrap data is ready."""
     provision: Range
-    """From a free server to ready infrastructure (power on, install)."""
+    """Time from the assignment of a free server until the infrastructure is ready (power on, install)."""
     boot: Range
-    """From ready infrastructure to a registered Node."""
+    """Time from ready infrastructure to the Node's registration."""
     settle: Range
-    """From the Node to the end of Talos' boot sequence, with etcd joined on the control plane."""
+    """Time from the Node's registration to the end of the Talos boot sequence, which includes joining etcd on the
+    control plane.
+    """
     ready: Range
-    """From the Node to Ready (image pulls, CNI)."""
+    """Time from the Node's registration until it is Ready (image pulls, CNI)."""
     drain: Range
-    """From the deletion's first write to a drained Node; skipped where the Node object is gone."""
+    """Time from the Machine controller noticing a deletion until the Node is drained.
+
+    Skipped if the Node object is gone.
+    """
     shutdown: Range
     """Time from a drained Node to a wiped, free server."""
     finalize: Range
     """Time from the server's release to the removal of the Machine object."""
     reboot: Range
-    """From the reboot of a running machine to the next start of its kernel."""
+    """Time from the reboot of a running machine to the next start of its kernel."""
     latency: Range
-    """From a change to a controller's next reconcile."""
+    """Time from a change of a watched object to the controller's next reconcile."""
 
     def scaled(self, starting: float | None, deleting: float | None) -> "Timings":
         """Return timings scaled so that a machine takes about `starting` seconds to be Ready and `deleting` to be
@@ -69,8 +74,8 @@ METAL = Timings(
 )  # fmt: skip
 """Bare-metal timings: one to two minutes to drain and shut down, five to eight to wipe, install and boot.
 
-A Node is Ready (40 s) before the next control-plane machine is gone (60 s). Otherwise two replicas would be
-unavailable.
+A new Node is Ready within 40 s, and the next control-plane machine takes at least 60 s to be removed. Otherwise two
+replicas would be unavailable at once.
 """
 
 LAB = Timings(

@@ -9,7 +9,7 @@ from guards.simulator.records import MachineRecord, Template
 from guards.simulator.state import State
 
 APPLY = 15.0
-"""Seconds until the configuration is rendered and accepted."""
+"""Seconds that an in-place update takes to render the Talos configuration and have the machine accept it."""
 UNTIL_REBOOT = 5.0
 
 

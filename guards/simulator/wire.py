@@ -21,7 +21,7 @@ def instant(value: datetime) -> str:
 
 
 def api_version(kind: str, capi: str) -> str:
-    """apiVersion of a kind, with Cluster API's own kinds served at `capi`."""
+    """Return the apiVersion of a kind. `capi` is the version at which Cluster API's own kinds are served."""
     if kind == "TalosControlPlane":
         return CONTROL_PLANE_API
     if kind in ("TalosConfig", "TalosConfigTemplate"):
@@ -77,7 +77,7 @@ def _owner(owner: Record, capi: str) -> Object:
 
 
 def conditions(found: dict[str, Condition], generation: int) -> list[Object]:
-    """metav1 conditions, sorted by type."""
+    """Render the conditions as a list of metav1.Condition objects, sorted by type."""
     return [
         {
             "type": type_,

@@ -15,7 +15,10 @@ from guards.simulator.wire import (
 TALOS = "v1.12.0"
 """The Talos version of every simulated machine."""
 CANARY = "SIMULATED-ADMIN-CREDENTIAL"
-"""Placeholder for the admin talosconfig that CABPT writes into a status. Readers must never print or store it."""
+"""Placeholder for the admin talosconfig that the Talos bootstrap provider writes into a TalosConfig's status.
+
+Code that reads the object must never print or store it.
+"""
 
 
 def machine(record: MachineRecord, capi: str, namespace: str) -> Object:
@@ -23,7 +26,7 @@ def machine(record: MachineRecord, capi: str, namespace: str) -> Object:
 
 
 def template_spec(template: Template, cluster: str, capi: str, namespace: str) -> Object:
-    """spec.template.spec of MachineDeployments and MachineSets."""
+    """Render the spec.template.spec of a MachineDeployment or MachineSet."""
     return {
         "clusterName": cluster,
         "version": template.version,
@@ -154,7 +157,9 @@ def talos_config(record: Record, capi: str, namespace: str) -> Object:
 
 
 def talos_spec(pool: Pool, revision: str) -> Object:
-    """The Talos configuration of one revision. Equal revisions give equal specs, others differ."""
+    """Return a TalosConfig spec that embeds `revision`, so that a pool's specs differ exactly when
+    their revisions do.
+    """
     return {
         "generateType": "controlplane" if pool.scope == "control-plane" else "worker",
         "talosVersion": "v1.12",

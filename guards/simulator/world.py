@@ -19,11 +19,14 @@ from guards.simulator.timing import METAL, Timings
 START = datetime(2026, 1, 5, tzinfo=UTC)
 """The simulation's start time. It is midnight, so the time of day in a timeline equals the elapsed time."""
 HISTORY = 86_400.0
-"""Seconds the cluster has existed at the start."""
+"""Age of the simulated cluster, in seconds, when the simulation starts."""
 
 
 class World(State):
-    """A Cluster with a control plane and MachineDeployments, all settled at the start, and no spare server."""
+    """A simulated Cluster with a control plane, MachineDeployments and no spare server.
+
+    All machines start Ready and up to date.
+    """
 
     def __init__(  # noqa: PLR0913 - all by name, all with a default
         self,
@@ -51,7 +54,10 @@ class World(State):
         super().__init__(seed, timings, paces or {}, namespace, start)
         self.engine.seconds = -HISTORY
         self.each_event: list[Action] = []
-        """Callbacks that run after every event, with which tests and rehearsals measure the true state."""
+        """Callbacks that run after every simulated event.
+
+        Tests and the `rehearse` command use them to measure the cluster's true state.
+        """
         self._triggers: list[tuple[Callable[[], bool], Action]] = []
         self.cluster = found_cluster(self, cluster, control_plane or f"{cluster}-cp")
         self.control_plane = found_control_plane(self, control_planes, version)
@@ -128,7 +134,9 @@ class World(State):
         self.engine.after(self.timings.notice[1], self.look_again)
 
     def nudge(self, name: str) -> None:
-        """Annotate a pool, which ends its controller's back-off."""
+        """Change an annotation on the pool, so that its controller reconciles at once instead of waiting out its retry
+        back-off.
+        """
         pool = self.pool(name)
         pool.annotations[NUDGE_ANNOTATION] = str(self.version)
         self.touch(pool)
@@ -154,7 +162,9 @@ class World(State):
         return self.etcd.loss is not None
 
     def etcd_lost_by(self, *uids: str) -> bool:
-        """Return whether a client's reboots and deletes (of the Machines `uids`, if given) cost etcd its quorum."""
+        """Return whether etcd lost quorum because an API client rebooted or deleted a Machine (one of `uids`, if any
+        are given).
+        """
         self.etcd.poll()
         return self.etcd.lost_by(uids)
 

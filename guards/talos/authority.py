@@ -18,9 +18,10 @@ TALOS = "talos"
 
 
 async def looked_at(connection: Connection, first: Unanswered) -> Unanswered:
-    """Refine the unknown-CA failure `first` with an unverified handshake.
+    """Repeat the TLS handshake without verification to tell a machine in maintenance mode from a server outside this
+    cluster.
 
-    Return it unchanged if that is inconclusive.
+    `first` is the original unknown-CA failure. It is returned unchanged if the handshake is inconclusive.
     """
     async with Connection(connection.address, connection.port, _unverified(), connection.limits) as poll:
         try:
@@ -41,9 +42,10 @@ def _unverified() -> ssl.SSLContext:
 
 
 def _judge(certificate: bytes | None, wants: bool | None) -> tuple[NoAnswer, str] | None:
-    """Classify a server by its certificate, or return None if that is inconclusive.
+    """Classify a server by its certificate: a Talos machine in maintenance mode, a server outside this cluster, or None
+    if unclear.
 
-    `wants` is whether it requested a client certificate, or None if unknown.
+    `wants` is whether the server requested a client certificate, or None if that is unknown.
     """
     if certificate is None:
         return None

@@ -1,4 +1,5 @@
-"""Explain an error of `talosctl` without quoting a value: its own messages do, and patches can contain secrets.
+"""Translation of `talosctl` errors into messages that are safe to show. The originals quote patch values, which can be
+secrets.
 
 Only the constant texts of this module and the path of an unknown key are ever returned.
 """
@@ -13,9 +14,15 @@ import yaml
 FAILED_TEST = "a JSON6902 test operation fails"
 _UNKNOWN_KEYS = re.compile(r"([^\n]*)unknown keys found during decoding:\n(.*)", re.DOTALL)
 _KIND = re.compile(r"error decoding document (\w+)/(\w+)/")
-"""Keys are checked only in a document of a known kind, so the kind is not a user's text."""
+"""Pattern that extracts a document's apiVersion and kind from a talosctl unknown-key error.
+
+Both are safe to show, because talosctl checks keys only in documents of a kind that it knows.
+"""
 _FIELD = re.compile(r"[a-z][A-Za-z]{0,39}")
-"""Other keys are not named: they may be a user's own, or a value that a missing space has joined to its key."""
+"""Pattern of the key names that are safe to show in an error message.
+
+Other keys are masked: they may be user-defined, or contain a value that a missing space has joined to its key.
+"""
 _DEEPEST = 12
 _CAUSES = {
     "not supported for multi-document": (
@@ -51,19 +58,25 @@ _CAUSES = {
     "inline manifest name": "a name in cluster.inlineManifests is empty or occurs twice",
     "image is not valid": "an image reference is invalid",
 }
-"""A pattern in the message -> the cause. The first match counts."""
+"""The safe explanation for each regular expression that matches a talosctl error. The first match is used."""
 _WITHHELD = "a setting is invalid (talosctl's message can quote secrets; run `talosctl validate` to see it)"
 
 
 def cause(message: str, knows: Callable[[str], bool]) -> str:
-    """Return why talosctl rejected a configuration. `knows` tells whether it knows every key of a document."""
+    """Return why talosctl rejected a configuration, without quoting any value from its error `message`.
+
+    `knows` returns whether talosctl recognizes every key of a given document.
+    """
     if unknown := _UNKNOWN_KEYS.match(message):
         return f"unknown key {_first_unknown(unknown[1], unknown[2], knows)}".rstrip()
     return next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), _WITHHELD)
 
 
 def _first_unknown(heading: str, excerpt: str, knows: Callable[[str], bool]) -> str:
-    """The excerpt includes everything below an unknown key, so ask where the known part of its first path ends."""
+    """Return the dotted path of the first unknown key in the YAML excerpt of a talosctl error, or "" if none is found.
+
+    The excerpt also includes everything below the unknown key, so `knows` is called on ever longer paths to find it.
+    """
     try:
         node = yaml.compose(excerpt, yaml.SafeLoader)
     except (yaml.YAMLError, RecursionError):

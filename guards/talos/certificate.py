@@ -7,7 +7,7 @@ from datetime import datetime
 from cryptography import x509
 
 Name = tuple[tuple[str, str], ...]
-"""Type and value of each attribute, such as ("O", "os:operator")."""
+"""An X.509 distinguished name as (attribute type, value) pairs, such as ("O", "os:operator")."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -87,7 +87,10 @@ class TalosClient:
 
 
 class OpenChannel:
-    """The `guards.talos.ports.Channel` to a real machine. Its event loop does not run between calls."""
+    """An open Talos API connection to a real machine, used to reboot it.
+
+    Its asyncio event loop runs only during method calls.
+    """
 
     def __init__(self, machine: Answer, made: Callable[[], Connection], stop: threading.Event) -> None:
         self._stop, self._version = stop, machine.version
@@ -118,7 +121,11 @@ class OpenChannel:
 
 
 def _supported(mode: RebootMode, version: str) -> RebootMode:
-    """Return `mode`, or a power cycle, the most thorough fallback, if this Talos version has no forced reboot."""
+    """Return the reboot mode to send: `mode`, or POWERCYCLE if `mode` is FORCE and this Talos version is too old for
+    it.
+
+    A power cycle is the most thorough fallback.
+    """
     found = re.match(r"v?(\d+)\.(\d+)", version)
     too_old = found is not None and (int(found[1]), int(found[2])) < FORCE_SINCE
     return RebootMode.POWERCYCLE if mode is RebootMode.FORCE and too_old else mode

@@ -47,15 +47,18 @@ _EXPECTED = {
 
 
 def silent(error: Exception, connection: Connection) -> Unanswered:
-    """Classify a failed call as an `Unanswered`.
+    """Convert the exception from a failed Talos API call into an `Unanswered` result with a failure category.
 
-    Unexpected errors count as BROKEN, because UNREACHABLE can lead to remediation.
+    Unexpected errors count as BROKEN, because UNREACHABLE can lead to a reboot or deletion of the machine.
     """
     return unanswered(connection, *_judge(_cause(error, connection.lost), connection.doing))
 
 
 def unanswered(connection: Connection, why: NoAnswer, seen: str) -> Unanswered:
-    """Build an `Unanswered` whose message has the address, the operation, and what was seen and expected."""
+    """Build the result for a failed Talos API call.
+
+    Its message gives the address, the operation, and what was seen and expected.
+    """
     text = f"{connection.address}: {connection.doing}: {printable(seen, 300)}, expected {_EXPECTED[why]}"
     return Unanswered(why, text)
 

@@ -46,14 +46,20 @@ async def about_itself(connection: Connection) -> Answer:
 
 
 async def who(connection: Connection) -> tuple[str, int]:
-    """Return the hostname and boot time, which identify one boot of one machine. Raises like `about_itself`."""
+    """Return the machine's hostname and boot time, which together identify one boot of one machine.
+
+    Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
+    """
     hostname = await _hostname(connection)
     boot_time, _ = await _boot(connection)
     return hostname, boot_time
 
 
 async def about_etcd(connection: Connection) -> EtcdView:
-    """Query the status, alarms and member list of this machine's etcd member. Raises like `about_itself`."""
+    """Query the status, alarms and member list of this machine's etcd member.
+
+    Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
+    """
     status = _one((await ETCD_STATUS(connection, Empty())).messages).member_status
     _given("member id", status.member_id)
     alarms = _one((await ETCD_ALARM_LIST(connection, Empty())).messages).member_alarms

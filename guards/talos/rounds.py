@@ -1,6 +1,6 @@
-"""One round of Talos queries to all machines in parallel.
+"""Parallel Talos API queries to all machines of a cluster.
 
-For each, the first address that proves to be its own is used.
+A machine may have several addresses; the first one that answers with the expected hostname is used.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ _TELLING = (
     NoAnswer.NOT_ASKED,
     NoAnswer.FOREIGN,
 )
-"""Failure reasons by precedence, for a machine that fails at several addresses.
+"""Failure reasons in order of precedence, used to choose one when a machine fails at several addresses.
 
 UNREACHABLE wins only if the machine was queried and showed no sign of life at any address. A response from an unrelated
 host is no sign of life, and an address without a route (IPv6) is no evidence.
@@ -50,7 +50,7 @@ async def ask_all(targets: Sequence[Target], tls: SSLContext, port: int, limits:
 
 @dataclass(frozen=True, slots=True)
 class _Asked:
-    """The queries for one machine in a round."""
+    """The Talos API queries to one target machine, at each of its addresses."""
 
     target: Target
     targets: Sequence[Target]
@@ -59,10 +59,11 @@ class _Asked:
     limits: Limits
 
     async def found(self) -> Found:
-        """Return the machine's own response, else its failure, else the first response from another machine.
+        """Query every address of the target machine, and return its own response if there is one.
 
-        Another machine's response never hides a failure, because a virtual address moves to a peer exactly when its
-        owner hangs. All addresses are queried in parallel, so such a response does not use up the timeout either.
+        Otherwise return the failure, or, if no address failed, the first response from a different machine. Such a
+        response never hides a failure, because a virtual address moves to a peer exactly when its owner hangs. All
+        addresses are queried in parallel, so it does not use up the timeout either.
         """
         until = _clock() + self.limits.machine
         tasks = [asyncio.create_task(self._at(each, until)) for each in filter(is_ip, self.target.addresses)]
@@ -105,9 +106,10 @@ class _Asked:
         return await about_itself(connection)
 
     def _is_itself(self, machine: Answer) -> bool:
-        """Return whether the hostname matches the target's Node.
+        """Return whether a response came from the target machine, by comparing its hostname with the target's Node
+        name.
 
-        If it has no Node, any name but another target's Node matches.
+        If the target has no Node yet, any hostname is accepted except the Node name of another target.
         """
         if self.target.node:
             return same_host(machine.hostname, self.target.node)

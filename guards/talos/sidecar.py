@@ -9,11 +9,16 @@ from pathlib import Path
 from guards.talos.talosctl import Unavailable, session
 
 PATIENCE = 30.0
-"""Seconds for the pull and the copy. If they take longer, a later evaluation finds the program."""
+"""Seconds to wait for the sidecar to pull its image and copy talosctl.
+
+If it takes longer, a later precondition evaluation finds talosctl.
+"""
 
 
 def delivered(program: Path, stop: threading.Event, patience: float = PATIENCE) -> Callable[[], Path]:
-    """Return a function that waits for the program. It raises Unavailable once the time is up."""
+    """Return a function that waits until the sidecar has copied talosctl to `program`, and raises Unavailable after
+    `patience` seconds.
+    """
     deadline = time.monotonic() + patience
 
     def wait() -> Path:
@@ -29,7 +34,10 @@ def delivered(program: Path, stop: threading.Event, patience: float = PATIENCE) 
 
 
 def _runs(program: Path) -> bool:
-    """Linux does not execute a file while it is open for writing, so an unfinished copy is never used."""
+    """Return whether the copied talosctl can be executed.
+
+    Linux does not execute a file while it is open for writing, so an unfinished copy is never used.
+    """
     with suppress(OSError, Unavailable), session(program) as talosctl:
         program.chmod(0o755)
         return bool(talosctl.version)

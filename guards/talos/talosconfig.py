@@ -23,12 +23,12 @@ from guards.talos.ports import BadCredential, NoCredential
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """A usable talosconfig. The private key is inside `tls` and nowhere else."""
+    """The client credential and TLS context from a valid talosconfig. Only `tls` holds the private key."""
 
     credential: Credential
     tls: ssl.SSLContext
-    """TLS context that presents the client certificate, and requires a server certificate from this cluster's Talos CA
-    for the address.
+    """TLS context that presents the client certificate, and accepts only a server certificate that this cluster's Talos
+    CA issued for the dialed address.
     """
 
 

@@ -1,4 +1,6 @@
-"""Validate patches with `talosctl`, offline: patch a throwaway configuration in a temporary folder."""
+"""Offline validation of Talos config patches: `talosctl` applies them to a throwaway machine configuration in a
+temporary folder.
+"""
 
 import os
 import re
@@ -15,19 +17,22 @@ from guards.shared.text import printable
 from guards.talos.versions import minor
 
 SWITCH = "CAPI_ROLLOUT_TALOSCTL"
-"""Environment variable: the program to use instead of `talosctl`, or `off`."""
+"""Name of the environment variable that selects the talosctl executable. The value `off` disables talosctl."""
 TIMEOUT = 60
 _UNKNOWN = re.compile(r"unknown keys found|not registered")
 _FILE_ERROR = re.compile(r"(open|read|write) \S+\.yaml: ")
 
 
 class Unavailable(Exception):
-    """talosctl gave no verdict. The text is the reason, and quotes no patch."""
+    """talosctl is missing or failed to run, so the patches could not be validated.
+
+    The message gives the reason and quotes no patch.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Base:
-    """A configuration before any patch."""
+    """The unpatched Talos machine configuration to which patches are applied for validation."""
 
     machine_type: str
     talos_version: str
@@ -41,22 +46,27 @@ class Base:
 @dataclass(frozen=True, slots=True)
 class Rejection:
     patch: int
-    """Index of the patch from which on the configuration is invalid; -1 if it is invalid without any."""
+    """Index of the patch that makes the configuration invalid, or -1 if it is already invalid without patches."""
     reason: str = field(repr=False)
-    """The message in one line. It can quote secrets."""
+    """The talosctl error message, shortened to one line. It can quote secrets."""
     conclusive: bool
-    """False for a key or kind that may be newer than this talosctl."""
+    """False if the rejection may be spurious: talosctl is older than the target Talos version and did not recognize a
+    key or kind.
+    """
     message: str = field(default="", repr=False)
-    """What talosctl printed. It can quote secrets."""
+    """The full error output of talosctl. It can quote secrets."""
 
     @property
     def may_be_newer(self) -> bool:
-        """Whether a newer Talos may know the key or kind."""
+        """True if talosctl reported an unknown key or kind, which a newer Talos version might accept."""
         return bool(_UNKNOWN.search(self.message))
 
 
 class Talosctl:
-    """Every method raises Unavailable if the program fails on something other than a patch."""
+    """A wrapper that runs talosctl to validate patches.
+
+    Its methods raise Unavailable if talosctl fails for a reason other than a bad patch.
+    """
 
     def __init__(self, program: str, folder: Path) -> None:
         self._program, self._folder = program, folder
@@ -89,7 +99,7 @@ class Talosctl:
         return Rejection(culprit, reason, not (older and _UNKNOWN.search(message)), message)
 
     def knows(self, document: str) -> bool:
-        """Return whether every key of a document is known, whatever its values."""
+        """Return whether talosctl recognizes every key in a Talos config document. Invalid values are ignored."""
         self._write("keys.yaml", document)
         return "unknown keys found" not in self._run("validate", "--mode", "cloud", "--config", "keys.yaml").stderr
 
@@ -168,7 +178,7 @@ def _failure(done: subprocess.CompletedProcess[str]) -> str:
 
 
 def installed() -> Path:
-    """Return the user's talosctl. Raises Unavailable if there is none."""
+    """Return the path of the locally installed talosctl. Raise Unavailable if it is missing or disabled."""
     name = os.environ.get(SWITCH) or "talosctl"
     if name == "off":
         raise Unavailable(f"{SWITCH} is off")
@@ -180,7 +190,10 @@ def installed() -> Path:
 
 @contextmanager
 def session(program: Path | None = None) -> Iterator[Talosctl]:
-    """Yield a talosctl, by default the user's, and delete its files afterwards. Raises Unavailable."""
+    """Yield a Talosctl wrapper that works in a temporary folder, which is deleted afterwards.
+
+    `program` defaults to the locally installed talosctl. Raises Unavailable if there is none.
+    """
     program = program or installed()
     with tempfile.TemporaryDirectory(prefix="capi-rollout-") as folder:
         yield Talosctl(str(program), Path(folder))

@@ -1,4 +1,4 @@
-"""Versions of Talos."""
+"""Parsing of Talos version strings."""
 
 import re
 

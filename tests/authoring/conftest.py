@@ -1,4 +1,6 @@
-"""Fixtures for the example config file, its parsed export, and the third-party programs that check it."""
+"""Fixtures for the example rollout.yaml, the manifests generated from it, and the third-party programs that validate
+them.
+"""
 
 import os
 import shutil
@@ -37,8 +39,8 @@ def watch_site(site: Site) -> Site:
 
 @pytest.fixture(scope="session")
 def rich_site(site: Site) -> Site:
-    """Return a config with every option: remediation, two namespaces, a digest, secrets, an
-    EventBus and the backstop.
+    """Return a config that enables every option: remediation, two namespaces, an image digest, secrets, an EventBus and
+    the periodic resync.
     """
     document = site.model_dump(by_alias=True)
     other = document["clusters"][0] | {"name": "lab", "namespace": "lab", "overlay": None, "enforce": False}

@@ -29,7 +29,7 @@ class Encrypted:
     root: Path
     key: Path
     tools: Path
-    """The folder with sops, age-keygen and the fake ksops. It comes first on PATH."""
+    """The folder with sops, age-keygen and the fake ksops, which is put first on PATH."""
 
     @property
     def overlay(self) -> Path:

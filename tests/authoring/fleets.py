@@ -1,4 +1,4 @@
-"""Config files of any size, in which every cluster has settings of its own."""
+"""Generate rollout.yaml configs with any number of clusters, each with its own settings."""
 
 from typing import Any
 

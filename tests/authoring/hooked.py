@@ -21,7 +21,7 @@ def named(*names: str) -> list[dict[str, Any]]:
 
 
 def written(folder: Path, top: Any = None, code: str = "", cluster: Any = None, pool: Any = None, **more: Any) -> Path:
-    """Write rollout.yaml with hooks on the site, its cluster and its worker pool, and `code` as mine.py."""
+    """Write a rollout.yaml with the given top-level, cluster and worker pool hooks, and write `code` to mine.py."""
     site = yaml.safe_load(EXAMPLE.read_text()) | more
     first = site["clusters"][0]
     for level, given in ((site, top), (first, cluster), (first["workers"][0], pool)):

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 import yaml
 
 MATCHED = re.compile(r"(^|/)kustomization\.ya?ml$")
-"""The manager's default managerFilePatterns."""
+"""The pattern of the files that Renovate's kustomize manager reads by default (its managerFilePatterns)."""
 
 
 @dataclass(frozen=True)

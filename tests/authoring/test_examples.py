@@ -28,7 +28,9 @@ def own_steps(repository: Path) -> str:
 
 @pytest.fixture(scope="module")
 def inserted_steps(site: Site) -> str:
-    """Return the YAML from the example of earlier releases, which inserts steps into the entrypoint."""
+    """Return the WorkflowTemplate YAML built by an earlier release's example, which inserts user steps into the
+    entrypoint.
+    """
     return yaml.safe_dump(earlier.build(site))
 
 

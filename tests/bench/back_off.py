@@ -1,6 +1,8 @@
-"""How long a held MachineDeployment takes to use its permit: `scripts/bench --back-off [default|PERIOD]...`.
+"""Measure how long a MachineDeployment that the gate has blocked takes to use its permit, given the controller's
+back-off.
 
-No run takes part. The benchmark writes the permits, so that one wait yields a sample for each MachineDeployment.
+Usage: `scripts/bench --back-off [default|PERIOD]...`. No Workflow runs. The benchmark writes the permits itself, so
+that one wait yields a sample for each MachineDeployment.
 """
 
 import json
@@ -24,13 +26,18 @@ from tests.cluster.gate.provision import provisioned
 from tests.cluster.management import Management, wait_for
 
 HOLDS = {f"held-{hold}": hold for hold in range(240, 500, 50)}
-"""Seconds from the commit to the permit, by MachineDeployment. The spacing spreads the permits over a 1m period."""
+"""Seconds from the spec change until the permit is granted, by MachineDeployment.
+
+The spacing spreads the permits evenly over a sync period of one minute.
+"""
 DEFAULT = "default"
 
 
 @contextmanager
 def sync_period(period: str) -> Iterator[None]:
-    """Run the core controller with `--sync-period`, and restore its flags afterwards."""
+    """Run Cluster API's core controller with this `--sync-period` for the duration of the block, then restore its
+    flags.
+    """
     core = next(each for each in capi.PROVIDERS if each.name == "core").program()
     try:
         processes.run(replace(core, argv=(*core.argv, f"--sync-period={period}")))
@@ -53,7 +60,9 @@ def grant(lab: Lab, pool: str) -> float:
 
 
 def delays(lab: Lab) -> dict[str, float]:
-    """Return the seconds from each pool's permit to the departure of its machine."""
+    """Change every worker pool, grant each a permit after its delay, and return the seconds from permit to machine
+    removal, by pool.
+    """
     controller = core_process()
     lab.commit(1, *HOLDS)
     began, granted = time.monotonic(), {}

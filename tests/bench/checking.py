@@ -16,7 +16,10 @@ from guards.shared.check_specs import decode
 from tests.bench.poll import peak
 
 PATIENCE = 300
-"""The timeout in seconds. It is generous, so that a busy host does not fail the memory measurement."""
+"""The timeout of API requests and health checks, in seconds.
+
+It is generous, so that a busy host does not fail the benchmark.
+"""
 
 
 def main(url: str, checks: str, times: str, *modules: str) -> None:

@@ -1,4 +1,4 @@
-"""Benchmark with thousands of machines: the time and memory of a poll through the real client and of its evaluation."""
+"""Benchmark the time and memory that a step needs to read and evaluate a cluster of thousands of machines."""
 
 import json
 import subprocess

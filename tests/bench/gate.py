@@ -28,7 +28,7 @@ def seconds(samples: Sequence[float]) -> str:
 
 
 def cycles(seen: Verdict, *pools: str) -> list[float]:
-    """Return the seconds between consecutive departures within each pool."""
+    """Return the seconds between consecutive machine removals within each pool."""
     times = ([each.at for each in seen.departures if each.pool == pool] for pool in pools)
     return [later - earlier for each in times for earlier, later in pairwise(each)]
 
@@ -52,9 +52,9 @@ def latencies(gated: Verdict, ungated: Verdict) -> Iterator[Row]:
 
 
 def rollouts(gated: Lab, ungated: Lab) -> Iterator[Row]:
-    """Roll out a gated and an ungated lab and yield their timings.
+    """Roll out one test cluster in enforce mode and one in watch mode, and yield their timings.
 
-    The ungated pools are committed one after another, so that their machines do not wait for each other.
+    The pools of the latter are changed one after another, so that their machines do not wait for each other.
     """
     gated.nudges = False
     began = time.monotonic()

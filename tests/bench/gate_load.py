@@ -14,13 +14,17 @@ from tests.cluster.management import Object
 
 WRITES, MINUTES = 300, 2
 RESOURCES = {"lease": "leases", "sidecar": "workflowtaskresults", "step": "*"}
-"""The API resource for each category of counted requests. The first match wins."""
+"""Maps each category of API requests that the benchmark counts to its resource.
+
+A request counts for the first match.
+"""
 
 
 def admission(gated: Lab, ungated: Lab) -> Iterator[Row]:
-    """Yield the admission time that the gate adds per write.
+    """Yield the time that the gate's admission policy adds to a write of a Machine or MachineSet.
 
-    Dry-run patches pass admission and wake no controller. They alternate, so both labs see the same load.
+    The writes are dry-run patches, which pass admission but wake no controller. They alternate between a gated and an
+    ungated cluster, so that both see the same load.
     """
     for kind in ("machines", "machinesets"):
         targets = [(lab, lab.management.list(kind, lab.namespace)[0]["metadata"]["name"]) for lab in (gated, ungated)]
@@ -36,7 +40,9 @@ def _write(lab: Lab, kind: str, name: str) -> float:
 
 
 def requests_per_minute(lab: Lab) -> Iterator[Row]:
-    """Yield the API request rates of a waiting step, counted by FlowSchemas for the lab's ServiceAccounts."""
+    """Yield the API request rates of a waiting workflow step, counted by FlowSchemas for the test cluster's
+    ServiceAccounts.
+    """
     for name in RESOURCES:
         lab.management.apply(json.dumps(_flow_schema(lab.namespace, name)))
     try:

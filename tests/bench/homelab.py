@@ -10,7 +10,7 @@ MACHINES, SETS, DEPLOYMENTS = (
     f"{CAPI}/v1beta2/{plural}" for plural in ("machines", "machinesets", "machinedeployments")
 )
 BULK = [{"manager": name, "operation": "Update", "fieldsV1": {f"f:{key}": {} for key in range(60)}} for name in "ab"]
-"""Filler managedFields, which real objects carry and the guards never read."""
+"""Filler managedFields that give the fake objects a realistic size. The code under test never reads them."""
 
 
 def homelab(machines: int, deployments: int = 1) -> Objects:

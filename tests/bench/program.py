@@ -1,4 +1,4 @@
-"""Run a monitoring program for a benchmark, and record its timestamped output and CPU time."""
+"""Run a cluster-monitoring command as a subprocess for a benchmark, and record its timestamped output and CPU time."""
 
 import os
 import signal

@@ -1,4 +1,6 @@
-"""Benchmark the startup time of a step and of export, and the size of the image's dependencies."""
+"""Benchmark the startup time of a workflow step and of the `export` command, and the size of the
+image's dependencies.
+"""
 
 import re
 from collections.abc import Iterator

@@ -1,4 +1,7 @@
-"""`scripts/bench --rounds`: measure the cost of rounds at Argo's default requeue time. It only prints figures."""
+"""`scripts/bench --rounds`: measure the time and Workflow size that the Argo steps for each machine's replacement add.
+
+It uses Argo's default requeue time, and only prints figures.
+"""
 
 import base64
 import gzip
@@ -44,7 +47,10 @@ def default_requeue_time() -> Iterator[None]:
 
 
 def size_with(workflow: Object, machines: int) -> int:
-    """Return the stored size of the Workflow with copies of its second round, each with other ids, names and times."""
+    """Estimate the Workflow's stored size in bytes after replacing `machines` machines.
+
+    The Argo status nodes of its second replacement are copied, each time with other ids, names and times.
+    """
     status, dice = workflow["status"], random.Random(0)
     own = {key: node for key, node in status["nodes"].items() if ".round(1:2)" in node["name"]}
     (machine,) = (node["displayName"] for node in own.values() if node.get("templateName") == "machine")

@@ -29,17 +29,17 @@ class Sizes(NamedTuple):
     machines: int = 5_000
     deployments: int = 200
     roll: str = "thirteen"
-    """The scenario of the timed rehearsal."""
+    """The name of the simulated rollout scenario whose CPU time is measured."""
     stuck: str = "stuck"
     times: int = 5
-    """The number of repetitions, of which the fastest counts."""
+    """How often each measurement is repeated. The fastest result counts."""
     quiet: float = 60
-    """The length of the idle measurement, in seconds."""
+    """Seconds for which API requests and CPU use are measured while the cluster does not change."""
     pause: float = 5
     """Seconds that the kubectl and jq loop sleeps between polls."""
     changes: int = 12
     storm: float = 15
-    """The length of the burst of object changes, in seconds."""
+    """Seconds for which API requests are measured while the cluster's objects change constantly."""
     manifests: int = 5_000
     """The number of files in the larger tree for the verify benchmark."""
 

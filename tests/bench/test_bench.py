@@ -34,5 +34,5 @@ def test_every_benchmark_row_has_a_measurement(monkeypatch: pytest.MonkeyPatch) 
     assert len(rows) >= 18
 
 
-def test_missing_kubectl_and_jq_are_reported_as_skip_reason() -> None:
+def test_kubectl_polling_baseline_is_skipped_with_a_reason_if_kubectl_and_jq_are_missing() -> None:
     assert no_loop("/nowhere") == "left out: no kubectl and no jq"

@@ -34,7 +34,10 @@ TOOLS = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "capi
 
 
 def watching(sizes: Sizes, meanwhile: Callable[[], object]) -> Iterator[Row]:
-    """Yield the rows that compare the step with the kubectl loop. `meanwhile` runs during the idle measurement."""
+    """Yield benchmark rows that compare the workflow step with a kubectl and jq polling loop.
+
+    `meanwhile` is called while both are measured on an unchanging cluster.
+    """
     path = f"{TOOLS}{os.pathsep}{os.environ['PATH']}"
     missing = no_loop(path)
     if missing:

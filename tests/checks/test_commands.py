@@ -77,7 +77,9 @@ def test_doctor_and_plan_report_success_only_for_a_passing_check(
 @pytest.mark.parametrize(
     ("query", "results"), [('absent(ALERTS{alertname="X"})', ["good", "unknown"]), ("healthy", ["good"])]
 )
-def test_doctor_warns_about_a_query_on_alerts(cluster: Installation, query: str, results: list[str]) -> None:
+def test_doctor_warns_about_a_promql_check_that_queries_the_alerts_metric(
+    cluster: Installation, query: str, results: list[str]
+) -> None:
     with closing(Faulty()) as server:
         server.script = [reply(200, {"status": "success", "data": {"resultType": "scalar", "result": [1.5, "1"]}})]
         configure({"prometheus": {"url": server.url, "query": query}})
@@ -85,7 +87,9 @@ def test_doctor_warns_about_a_query_on_alerts(cluster: Installation, query: str,
     assert [row["result"] for row in rows if row["check"] == "health-checks"] == results
 
 
-def test_plan_does_not_contact_check_url_that_is_not_yet_deployed(source: Source, cluster: Installation) -> None:
+def test_plan_does_not_contact_a_check_url_that_is_only_in_the_local_config_file(
+    source: Source, cluster: Installation
+) -> None:
     source.script = [listing(volume("a"))]
     with closing(Source()) as other:
         configure({"prometheus": {"url": other.url, "query": "up"}})
@@ -100,14 +104,18 @@ def test_rehearse_names_the_checks_that_it_assumes_to_pass(source: Source, clust
     assert "(storage)" in done.stdout
 
 
-def test_rehearse_names_the_windows_that_it_ignores(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rehearse_names_the_maintenance_windows_that_it_ignores(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
     site = yaml.safe_load((ROOT / "rollout.yaml").read_text())
     Path("rollout.yaml").write_text(yaml.safe_dump(site | {"enforce": True, "windows": ["sat 22:00 1m"]}))
     assert "sat 22:00 1m" in json.loads(cli("rehearse", "--only", "homelab-workers", "-o", "json").stdout)["summary"]
 
 
-def test_without_cel_a_check_is_not_evaluated(cluster: Installation, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_plan_warns_that_check_was_not_evaluated_if_cel_library_is_not_installed(
+    cluster: Installation, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setitem(sys.modules, "cel_expr_python", None)
     (found,) = planned()
     assert found["level"] == "warning"

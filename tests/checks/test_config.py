@@ -39,7 +39,9 @@ def loaded(folder: Path, *checks: dict, enforce: bool = True, **of_cluster: obje
 
 
 @pytest.mark.parametrize("check", [objects(selector="app: db"), objects(expression="false"), query(query="up == 0")])
-def test_file_with_a_check_that_can_never_pass_still_opens_outside_export(tmp_path: Path, check: dict) -> None:
+def test_config_with_a_check_that_can_never_pass_is_rejected_by_export_but_loads_for_other_commands(
+    tmp_path: Path, check: dict
+) -> None:
     with pytest.raises(SiteError):
         loaded(tmp_path, check)
     assert [each.name for each in load(tmp_path / "rollout.yaml").checks] == ["a"]
@@ -136,7 +138,7 @@ def test_check_with_conflicting_or_forbidden_settings_is_rejected(tmp_path: Path
         query(query="absent(errors > 5)"),
     ],
 )
-def test_a_check_that_may_pass_is_accepted(tmp_path: Path, check: dict) -> None:
+def test_valid_checks_that_are_able_to_pass_are_accepted(tmp_path: Path, check: dict) -> None:
     assert [each.name for each in loaded(tmp_path, check).checks] == ["a"]
 
 
@@ -147,7 +149,7 @@ def test_checks_require_enforce_mode_and_unique_names(tmp_path: Path) -> None:
         loaded(tmp_path, query(), checks=[objects()])
 
 
-def test_checks_of_all_levels_are_exported_and_only_scope_steps_mount_their_secrets(tmp_path: Path) -> None:
+def test_all_checks_are_exported_and_only_control_plane_and_workers_steps_mount_their_secrets(tmp_path: Path) -> None:
     text = "object.metadata.name != '{{workflow.name}}'"
     site = loaded(
         tmp_path,
@@ -192,7 +194,7 @@ def received(folder: Path, *checks: dict) -> tuple[Check, ...]:
     return decode(applied_values(template.build(loaded(folder, *checks)), "default", "homelab")["checks"])
 
 
-def test_skip_for_repair_reaches_the_step(tmp_path: Path) -> None:
+def test_skip_for_repair_option_of_a_check_is_passed_to_the_workflow_step(tmp_path: Path) -> None:
     checks = received(tmp_path, query("a"), objects("b") | {"skipForRepair": True, "stableFor": "0s"})
     assert [(each.skip_for_repair, each.stable_seconds) for each in checks] == [(False, 60), (True, 0)]
 
@@ -203,17 +205,17 @@ def test_decoding_rejects_non_boolean_skip_for_repair() -> None:
         decode(json.dumps([row]))
 
 
-def test_tenant_reaches_the_step(tmp_path: Path) -> None:
+def test_tenant_option_of_a_prometheus_check_is_passed_to_the_workflow_step(tmp_path: Path) -> None:
     checks = received(tmp_path, query("a"), query("b", url="http://mimir/prometheus", tenant="team-a"))
     assert [each.source.tenant for each in checks] == ["", "team-a"]
 
 
-def test_allow_empty_reaches_the_step(tmp_path: Path) -> None:
+def test_allow_empty_option_of_a_check_is_passed_to_the_workflow_step(tmp_path: Path) -> None:
     checks = received(tmp_path, objects("a"), objects("b", allowEmpty=True))
     assert [each.source.allow_empty for each in checks] == [False, True]
 
 
-def test_allow_empty_grants_get_only_on_the_checked_namespace(tmp_path: Path) -> None:
+def test_check_with_allow_empty_gets_permission_to_read_only_the_namespace_object_it_checks(tmp_path: Path) -> None:
     checks = objects("a", cluster="management", allowEmpty=True, namespace="ops")
     site = loaded(tmp_path, checks, objects("b", cluster="management", allowEmpty=True))
     roles = [each for each in rbac.build(site) if (each["kind"], each["metadata"]["name"]) == ("Role", ROLE)]

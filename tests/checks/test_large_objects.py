@@ -18,7 +18,9 @@ ETCD_LIMIT = 1536 * KIB
 
 
 class Paginated(Source):
-    """Serves one Volume for each of `sizes`, and honors `limit` and `continue` as an API server does."""
+    """A fake API server that lists one Volume of each size in `sizes`, and honors the `limit` and `continue`
+    parameters.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -51,7 +53,7 @@ def server() -> Iterator[Paginated]:
     [[50 * KIB] * 60, [ETCD_LIMIT] * 7, [3 * MIB], [*[100] * 70, 6 * MIB, *[100] * 70]],
     ids=["page over the limit", "etcd's limit", "one object over the page limit", "one large among small"],
 )
-def test_every_object_is_evaluated_once(server: Paginated, sizes: list[int]) -> None:
+def test_check_evaluates_every_object_exactly_once_whatever_its_size(server: Paginated, sizes: list[int]) -> None:
     server.sizes = sizes
     passed = server.check()
     assert passed.state is State.PASSING
@@ -61,7 +63,7 @@ def test_every_object_is_evaluated_once(server: Paginated, sizes: list[int]) -> 
     assert (failed.state, f"storage/v{server.unhealthy} " in failed.seen) == (State.FAILING, True)
 
 
-def test_small_objects_use_full_pages(server: Paginated) -> None:
+def test_small_objects_are_listed_with_the_maximum_page_size(server: Paginated) -> None:
     server.sizes = [6 * KIB] * 120
     assert (server.check().state, server.limits) == (State.PASSING, [50, 50, 50])
 
@@ -81,7 +83,7 @@ def test_oversized_page_is_never_parsed(server: Paginated, monkeypatch: pytest.M
 
 
 @pytest.mark.thorough
-def test_memory_does_not_grow_with_the_list(source: Source) -> None:
+def test_check_memory_use_does_not_grow_with_the_number_of_listed_objects(source: Source) -> None:
     def page(number: int) -> bytes:
         return listing(volume(f"v{number}") | {"x": "x" * MIB}, token=str(number) if number < 40 else "")
 
@@ -96,12 +98,12 @@ def test_memory_does_not_grow_with_the_list(source: Source) -> None:
     assert (outcome.seen, peak < 10 * MIB) == ("all 40 Volume objects", True)
 
 
-def test_named_object_may_exceed_the_page_limit(source: Source) -> None:
+def test_object_fetched_by_name_may_be_larger_than_the_size_limit_of_a_list_page(source: Source) -> None:
     source.script = [reply(200, volume("a") | {"x": "x" * 3 * MIB})]
     assert source.evaluator(volumes(namespace="storage", name="a"))().state is State.PASSING
 
 
-def test_object_over_the_object_limit_fails(server: Paginated) -> None:
+def test_check_fails_if_a_single_object_exceeds_the_size_limit(server: Paginated) -> None:
     server.sizes = [100, 8 * MIB]
     outcome = server.check()
     assert (outcome.state, "for a single Volume" in outcome.seen, server.limits[-1]) == (State.FAILING, True, 1)

@@ -24,7 +24,7 @@ def test_a_hanging_evaluation_delays_neither_the_step_nor_another_check() -> Non
         stop.set()
 
 
-def test_only_passing_outcome_counts_as_passing_and_only_changes_wake_the_step() -> None:
+def test_unknown_or_crashed_check_does_not_pass_and_step_is_woken_only_when_passing_changes() -> None:
     script = [PASS, PASS, Outcome(State.UNKNOWN, ""), Outcome(State.FAILING, ""), PASS]
     wakes, seen = [], []
     monitor = Monitor({QUICK: lambda: script.pop(0)}, StandingClock(NOW), lambda: wakes.append(len(seen)))

@@ -52,7 +52,7 @@ def test_an_empty_result_or_an_error_never_passes(source: Source, script: list) 
     assert source.evaluator(volumes(expression="true"))().state is not State.PASSING
 
 
-def test_allow_empty_passes_an_empty_list_and_still_evaluates_objects(source: Source) -> None:
+def test_check_with_allow_empty_passes_on_empty_list_but_fails_on_an_unhealthy_object(source: Source) -> None:
     source.script = [listing(), listing(volume("a")), listing(token="next"), listing(volume("a", "restoring"))]
     evaluate = source.evaluator(volumes(allow_empty=True))
     assert [evaluate().state for _ in range(3)] == [State.PASSING, State.PASSING, State.FAILING]
@@ -134,7 +134,9 @@ def test_management_cluster_check_defaults_to_the_clusters_namespace(source: Sou
         ({"server": None}, {}, "server"),
     ],
 )
-def test_a_kubeconfig_must_be_self_contained(source: Source, cluster: dict, user: dict, named: str) -> None:
+def test_check_fails_if_its_kubeconfig_is_incomplete_insecure_or_uses_plugins_or_files(
+    source: Source, cluster: dict, user: dict, named: str
+) -> None:
     source.secrets[KUBECONFIGS, KEY] = source.kubeconfig(cluster, user)
     outcome = source.evaluator(volumes())()
     assert (outcome.state, source.connections) == (State.FAILING, [])
@@ -142,7 +144,7 @@ def test_a_kubeconfig_must_be_self_contained(source: Source, cluster: dict, user
 
 
 @pytest.mark.parametrize("content", [b"", b"[]", b"users: 1", f"token: {TOKEN}: [".encode(), b"\xff"])
-def test_a_broken_kubeconfig_is_reported_and_not_quoted(source: Source, content: bytes) -> None:
+def test_malformed_kubeconfig_fails_the_check_without_leaking_its_content(source: Source, content: bytes) -> None:
     source.secrets[KUBECONFIGS, KEY] = content
     outcome = source.evaluator(volumes())()
     assert (outcome.state, KEY in outcome.seen, TOKEN in outcome.seen) == (State.FAILING, True, False)
@@ -160,7 +162,9 @@ def test_cluster_api_admin_kubeconfig_secret_is_rejected(source: Source) -> None
 
 
 @pytest.mark.parametrize("permission", [("delete", "nodes"), ("delete", "pods"), ("list", "secrets")])
-def test_kubeconfig_rotated_to_excessive_permissions_is_rejected(source: Source, permission: tuple) -> None:
+def test_check_fails_after_its_kubeconfig_is_replaced_by_one_with_excessive_permissions(
+    source: Source, permission: tuple
+) -> None:
     source.script = [listing(volume("a"))]
     evaluate = source.evaluator(volumes())
     assert evaluate().state is State.PASSING

@@ -68,7 +68,9 @@ M3_LIMITED = '{"Series":1,"Datapoints":1,"TotalSeries":3,"Limited":true}'
         ({}, {"m3-returned-data-limited": M3_LIMITED}, "m3-returned-data-limited"),
     ],
 )
-def test_partial_result_fails_and_names_its_marker(source: Source, fields: dict, headers: dict, marker: str) -> None:
+def test_check_fails_on_partial_query_result_and_names_the_field_or_header_that_flags_it(
+    source: Source, fields: dict, headers: dict, marker: str
+) -> None:
     source.secrets["prom", "ca.crt"] = AUTHORITY.crt
     source.script = [reply(200, vector("1") | fields, **headers)]
     outcome = source.evaluator(PrometheusCheck(source.url, "up", "prom"))()
@@ -96,7 +98,7 @@ def check(source: Source) -> PrometheusCheck:
     return PrometheusCheck(f"{source.url}/prefix/", 'up{job=~"a|b&c"} + 0 == bool 1', "prom")
 
 
-def test_the_query_is_sent_as_written_with_the_token(source: Source, check: PrometheusCheck) -> None:
+def test_promql_query_is_sent_unchanged_with_the_bearer_token(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(200, vector("1", "0"))]
     outcome = source.evaluator(check)()
     assert (outcome.state, '{osd="1"} is 0' in outcome.seen) == (State.FAILING, True)
@@ -170,7 +172,7 @@ def test_an_error_that_repeats_the_password_is_redacted(source: Source, check: P
     ("key", "value", "named"),
     [("username", b"", "no username"), ("password", b"\n", "no password"), ("username", b"a:b", "colon")],
 )
-def test_invalid_login_sends_no_request(
+def test_check_with_incomplete_or_invalid_basic_auth_credentials_fails_without_a_request(
     source: Source, check: PrometheusCheck, key: str, value: bytes, named: str
 ) -> None:
     source.secrets |= LOGIN | {("prom", "token"): b"", ("prom", key): value}

@@ -95,7 +95,7 @@ def documented(name: str) -> str:
     return CHECKS[name]["prometheus"]["query"]
 
 
-def test_metric_query_fails_while_the_alert_is_only_pending(server: Server) -> None:
+def test_ceph_health_metric_check_already_fails_while_the_matching_alert_is_only_pending(server: Server) -> None:
     server.expose("ceph_health_status 0", "")
     assert server.query(documented("ceph-metrics")).state is State.PASSING
     server.expose("ceph_health_status 1", "")
@@ -108,7 +108,7 @@ def test_metric_query_fails_if_the_metric_is_missing(server: Server) -> None:
     assert server.query(documented("ceph-metrics")) == Outcome(State.FAILING, "the result is empty")
 
 
-def test_counting_query_fails_if_a_series_is_missing(server: Server) -> None:
+def test_documented_query_that_counts_healthy_replicas_fails_if_a_series_is_missing(server: Server) -> None:
     two = 'storage_healthy{disk="a"} 1\nstorage_healthy{disk="b"} 1'
     states = []
     for third in ("storage_healthy 1", "storage_healthy 0", ""):

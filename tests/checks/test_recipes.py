@@ -91,10 +91,12 @@ def passes(name: str, found: dict) -> bool:
     ("annotations", "passing"),
     [({"cnpg.io/hibernation": "on"}, True), ({"cnpg.io/hibernation": "off"}, False), ({"other": "on"}, False)],
 )
-def test_postgres_without_instances_passes_only_if_hibernated(annotations: dict, passing: bool) -> None:
+def test_documented_postgres_check_passes_without_ready_instances_only_if_cluster_is_hibernated(
+    annotations: dict, passing: bool
+) -> None:
     cluster = {"metadata": {"annotations": annotations}, "spec": SPEC, "status": {"phase": HEALTHY}}
     assert passes("postgres", cluster) is passing
 
 
-def test_longhorn_node_without_disks_passes() -> None:
+def test_documented_longhorn_disk_check_passes_for_a_node_without_disks() -> None:
     assert passes("longhorn-disks", {"spec": {"disks": {}}, "status": longhorn_node("True", "") | {"diskStatus": None}})

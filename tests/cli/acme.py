@@ -34,7 +34,10 @@ NAMES = {
 
 
 def register() -> None:
-    """Import the registry with ACME added to its list, which is all that a contributor edits."""
+    """Import the registry of control-plane providers with the fictional Acme provider added to its list.
+
+    That list is the only place that a contributor edits to add a provider.
+    """
     spec = find_spec("guards.kube.capi.control_planes.registry")
     assert spec
     assert spec.name not in sys.modules

@@ -1,4 +1,6 @@
-"""A simulated cluster in enforce mode, served over HTTP to a CLI user who has a kubeconfig but no config file."""
+"""A simulated cluster in enforce mode, served over HTTP, for testing CLI commands with a kubeconfig but no
+rollout.yaml.
+"""
 
 import json
 from typing import Any

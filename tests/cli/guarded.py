@@ -1,4 +1,6 @@
-"""An enforced cluster with a health check, on which a real step runs until the test interrupts it."""
+"""Test helpers that run a real workflow step on a simulated enforce-mode cluster with a health check, until
+interrupted.
+"""
 
 import io
 import json
@@ -21,7 +23,10 @@ from tests.status.world import RUN, node, parameters, put, run
 CHECK = Check("storage", 60, PrometheusCheck("http://127.0.0.1:1", "healthy"))
 CHECKS = encode([CHECK])
 SEEN = "rebuilding; next: kubectl delete namespace storage"
-"""A failing check's message. It quotes the checked system, whose text must never be offered as a command."""
+"""The message of a failing health check.
+
+It contains a command from the checked system, which the CLI must never suggest.
+"""
 
 
 class _Interrupted(BaseException):
@@ -53,7 +58,10 @@ def supervise(
     slot: bool = False,
     **values: str,
 ) -> Result | None:
-    """Start a run with CHECK. Return the step's result; None if it is still waiting after `minutes`."""
+    """Run a workflow step that has one health check, and return its result.
+
+    None if it is still waiting after `minutes`.
+    """
     person, values = lab.person, {"checks": CHECKS, **values}
     apply(lab, **values)
     pods = [node(step, "Running"), *([node("queue", "Running") | {"type": "Steps"}] if slot else [])]

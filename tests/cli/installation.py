@@ -69,7 +69,11 @@ class Installation(Management):
         return self._stored(parse_qs(url.query).get("labelSelector", [""])[0], **found.groupdict())
 
     def _permit(self, method: str, path: str, body: Any) -> tuple[int, Any]:
-        """Add what the simulator lacks of `protect`: the exported metadata, and the rejection of the probe."""
+        """Answer a RolloutPermit request, emulating the `protect` option, which the simulator lacks.
+
+        The response gets the exported permit's metadata, and the test write that probes the protection policy is
+        rejected.
+        """
         bound = any(_name(each).startswith(protection.binding_name("default", "")) for each in self.objects)
         if method == "PUT" and bound and body["status"].get("message") == protection.PROBE:
             return status(422, f"denied request: {protection.PROBE} rejected")
@@ -136,7 +140,9 @@ def _selected(labels: dict[str, str], selector: str) -> bool:
 
 
 def _exported(site: Site) -> list[Document]:
-    """Return the exported objects except the cluster's own, with the health checks as Argo CD's ConfigMap."""
+    """Return the orchestrator's exported objects, without the Cluster API ones, and with the Lua health checks in
+    argocd-cm.
+    """
     files = {str(path): list(yaml.load_all(text, yaml.CSafeLoader)) for path, text in rendered(site).items()}
     objects = [
         document

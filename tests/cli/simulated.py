@@ -21,9 +21,10 @@ DONE = run("Succeeded", node("workers", "Succeeded", summary="all done"), node("
 
 
 class Cluster(Management):
-    """A simulated management cluster with the WorkflowTemplate, and a fake Argo that ends every run after a minute.
+    """A simulated management cluster with the WorkflowTemplate, and a fake Argo that ends each submitted run after a
+    minute.
 
-    `ends_when_seen` names an existing run whose minute starts when Workflows are first listed.
+    `ends_when_seen` may name an existing run, which then ends a minute after a client first lists Workflows.
     """
 
     def __init__(self, simulation: Person, worker_order: str = "") -> None:

@@ -50,7 +50,7 @@ def warnings(lab: Enforced) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize("compressed", [False, True])
-def test_approve_accepts_the_spec_shown_by_status_and_explain(lab: Enforced, compressed: bool) -> None:
+def test_approve_accepts_the_spec_hash_printed_by_status_and_explain(lab: Enforced, compressed: bool) -> None:
     key = suspend(lab, compressed=compressed)
     spec = key.partition(":")[0]
     assert warnings(lab) == []
@@ -63,7 +63,7 @@ def test_approve_accepts_the_spec_shown_by_status_and_explain(lab: Enforced, com
     assert lab.cli("approve").exit_code == 3
 
 
-def test_approve_is_refused_without_suspended_run_or_for_a_different_spec(lab: Enforced) -> None:
+def test_approve_is_refused_if_no_run_awaits_approval_or_the_spec_hash_differs(lab: Enforced) -> None:
     assert lab.cli("approve").exit_code == 3
     suspend(lab)
     assert lab.cli("approve", "--spec", "0123456789ab").exit_code == 3
@@ -88,7 +88,7 @@ def test_status_warns_when_pending_approval_blocks_a_queued_run_or_repair(lab: E
 
 
 def watch(lab: Enforced, key: str, suspend: str, reason: str) -> None:
-    """Replace the run's nodes with those of the `wait` step."""
+    """Rewrite the Workflow's Argo status nodes so that its `wait` step appears to be running for the given reason."""
     path, uid = f"{RUN}[2].workers[1].wait", stored(lab)["metadata"]["uid"]
     group = {"name": path, "type": "Steps", "templateName": "waiting", "phase": "Running"}
     nodes = {
@@ -114,7 +114,7 @@ def test_approve_works_while_the_wait_step_keeps_running(lab: Enforced) -> None:
 
 
 @pytest.mark.parametrize("rule", ["window", "check"])
-def test_window_or_check_wait_without_suspend_node_is_shown_as_suspended(lab: Enforced, rule: str) -> None:
+def test_run_waiting_for_maintenance_window_or_health_check_is_shown_as_suspended(lab: Enforced, rule: str) -> None:
     watch(lab, suspend(lab), "3600s", f"held [{rule}]")
     assert lab.document("status")["run"]["suspendedFor"] == rule
     assert f"suspended for a {rule}" in lab.cli("status").stdout
@@ -127,7 +127,7 @@ def test_window_or_check_wait_without_suspend_node_is_shown_as_suspended(lab: En
     assert stored(lab)["spec"]["shutdown"] == "Stop"
 
 
-def test_waiting_for_suspended_run_prints_approve_command_once(lab: Enforced) -> None:
+def test_cli_prints_approve_command_only_once_while_following_a_run_that_awaits_approval(lab: Enforced) -> None:
     suspend(lab)
     told: list[str] = []
     follower = Follower(lab.person, lab.person, "argo", RUN, stored(lab)["metadata"]["uid"], told.append)

@@ -27,7 +27,7 @@ def warnings(lab: Enforced) -> list[tuple[str, list[str]]]:
     return [(each["rule"], each["commands"]) for each in lab.document("status")["insights"] if each["level"] != "info"]
 
 
-def test_argo_suspension_is_shown_by_status_explain_and_runs(lab: Enforced) -> None:
+def test_status_explain_and_runs_commands_show_that_workflow_was_suspended_in_argo(lab: Enforced) -> None:
     suspend(lab)
     found = lab.document("status")
     assert (found["run"]["suspendedFor"], found["gate"]["pending"][0]["rule"]) == ("manual", "suspended")
@@ -37,7 +37,7 @@ def test_argo_suspension_is_shown_by_status_explain_and_runs(lab: Enforced) -> N
         assert ("suspended in Argo" in text, "goes next" in text) == (True, False)
 
 
-def test_waiting_for_run_reports_argo_suspension_once(lab: Enforced) -> None:
+def test_cli_reports_only_once_that_the_followed_workflow_was_suspended_in_argo(lab: Enforced) -> None:
     suspend(lab)
     told: list[str] = []
     follower = Follower(lab.person, lab.person, "argo", RUN, workflow(lab)["metadata"]["uid"], told.append)

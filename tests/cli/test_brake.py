@@ -53,7 +53,7 @@ def test_brake_and_release_require_confirmation_and_print_next_command(on: Run, 
     assert paused(cluster) == []
 
 
-def test_release_keeps_manual_pause_and_prints_command_to_remove_it(on: Run, cluster: Cluster) -> None:
+def test_release_does_not_undo_a_pause_set_by_hand_and_prints_the_command_that_does(on: Run, cluster: Cluster) -> None:
     with cluster.lock:
         pool = cluster.person.get(MACHINE_DEPLOYMENT, "default", "homelab-workers")
         by_hand = pool["metadata"] | {"annotations": {PAUSED_ANNOTATION: "true"}}
@@ -75,7 +75,7 @@ class TestTwoRollingPools:
         yield served
         served.close()
 
-    def test_releasing_two_pools_warns_of_parallel_rollout_and_suggests_pool_flag(
+    def test_unpausing_two_pools_at_once_warns_of_parallel_rollout_and_suggests_pool_flag(
         self, on: Run, cluster: Cluster
     ) -> None:
         on("brake", "--yes")
@@ -87,7 +87,9 @@ class TestTwoRollingPools:
         assert "parallel" in on("release", "--yes").stdout
         assert paused(cluster) == []
 
-    def test_releasing_second_pool_warns_only_while_first_is_rolling_out(self, on: Run, cluster: Cluster) -> None:
+    def test_unpausing_second_pool_warns_only_while_the_first_is_still_rolling_out(
+        self, on: Run, cluster: Cluster
+    ) -> None:
         on("brake", "--yes")
         first = on("release", "--pool", "storage", "--yes")
         assert "parallel" not in first.stdout

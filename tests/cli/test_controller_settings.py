@@ -70,7 +70,7 @@ FROM_SECRET = {"name": "ARGO_NAMESPACED", "valueFrom": {"secretKeyRef": {"name":
         ({"data": {"config": "a: ["}}, {}, "unknown", CONFIG_MAP),
     ],
 )
-def test_doctor_fails_if_no_controller_picks_up_the_runs(
+def test_doctor_fails_if_no_argo_controller_matches_the_namespace_and_instance_id_of_runs(
     run: Run, cluster: Installation, folder: Path, config: Document, container: Document, result: str, named: str
 ) -> None:
     configure(cluster, config, **container)
@@ -90,7 +90,9 @@ def test_doctor_fails_if_no_controller_has_the_configured_instance_id(
 def test_doctor_checks_only_the_controller_with_matching_instance_id(
     run: Run, cluster: Installation, folder: Path
 ) -> None:
-    """The other controller is ready and has a supported version, but must not satisfy the check."""
+    """A second Argo controller with another instance ID must not satisfy the check, although it is
+    ready and supported.
+    """
     other = copy.deepcopy(cluster.the("Deployment", "workflow"))
     other["metadata"] |= {"name": "other", "namespace": "team"}
     cluster.objects.insert(0, other)
@@ -176,7 +178,7 @@ def test_doctor_reports_controller_defaults_that_the_template_cannot_override(
     ("name", "value", "result"),
     [("WORKFLOW_COMPRESSION_ALGORITHM", "zstd", "unknown"), ("ALWAYS_OFFLOAD_NODE_STATUS", "true", "bad")],
 )
-def test_doctor_flags_zstd_compressed_or_offloaded_node_status(
+def test_doctor_flags_argo_controller_that_zstd_compresses_or_offloads_workflow_node_status(
     run: Run, cluster: Installation, folder: Path, name: str, value: str, result: str
 ) -> None:
     configure(cluster, {}, env=[{"name": name, "value": value}])
@@ -184,7 +186,7 @@ def test_doctor_flags_zstd_compressed_or_offloaded_node_status(
 
 
 @pytest.mark.thorough
-def test_doctor_fails_if_old_template_inherits_controller_exit_handler(
+def test_doctor_fails_if_workflow_template_without_on_exit_would_inherit_the_default_exit_handler(
     run: Run, cluster: Installation, folder: Path
 ) -> None:
     configure(cluster, defaults(onExit="notify"))
@@ -193,7 +195,9 @@ def test_doctor_fails_if_old_template_inherits_controller_exit_handler(
 
 
 @pytest.mark.thorough
-def test_init_finds_the_namespace_and_the_instance_id(run: Run, cluster: Installation, folder: Path) -> None:
+def test_init_detects_the_argo_controllers_namespace_and_instance_id(
+    run: Run, cluster: Installation, folder: Path
+) -> None:
     configure(cluster, {"instanceID": "010a"}, args=["--namespaced"])
     done = run("init", "--kubeconfig", str(kubeconfig(folder / "config", cluster.url)), "--site", "new.yaml")
     assert done.exit_code == 0, done.output
@@ -217,7 +221,9 @@ def test_client_dry_run_takes_instance_id_from_config_file(
     assert body["metadata"]["labels"].get(LABEL) == expected
 
 
-def test_submit_refuses_two_different_instance_ids(on: Run, api: FakeApi, folder: Path) -> None:
+def test_submit_fails_if_instance_id_in_config_differs_from_that_of_the_applied_template(
+    on: Run, api: FakeApi, folder: Path
+) -> None:
     set_instance_id(folder, "platform")
     api.template["metadata"]["labels"] = {LABEL: "team"}
     assert (on("submit").exit_code, api.posts()) == (Exit.CONTRACT, [])

@@ -234,7 +234,7 @@ UNKNOWN: dict[str, tuple[str, Change, str, str]] = {
     [("bad", case) for case in BAD] + [("unknown", case) for case in UNKNOWN],
     ids=[*BAD, *UNKNOWN],
 )
-def test_doctor_reports_each_problem_with_a_next_command(
+def test_doctor_reports_each_installation_problem_with_a_suggested_command(
     doctor: Run, cluster: Installation, result: str, case: str
 ) -> None:
     name, change, seen, command = (BAD | UNKNOWN)[case]
@@ -262,7 +262,7 @@ def test_doctor_reports_missing_cluster_and_missing_talos_credential(doctor: Run
 
 
 @pytest.mark.thorough
-def test_name_output_lists_only_failed_checks(doctor: Run, cluster: Installation) -> None:
+def test_doctor_with_output_format_name_lists_only_failed_checks(doctor: Run, cluster: Installation) -> None:
     gate(cluster)
     no_such_image(cluster)
     assert doctor("-o", "name").stdout == "gates\nimage\n"

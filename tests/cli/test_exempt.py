@@ -1,4 +1,7 @@
-"""Pools that are exempt or use another strategy: no command reports them as held, and `plan` agrees with the run."""
+"""Tests of pools that are exempt from the gate, or that use OnDelete or maxSurge 1.
+
+No command reports an exempt pool as held, and `plan` predicts the run's result.
+"""
 
 import json
 from collections.abc import Iterator
@@ -42,7 +45,9 @@ def write_site(folder: Path, **exempt: object) -> None:
 
 
 @pytest.mark.parametrize("pool", KEYS)
-def test_an_exempt_pool_is_neither_held_nor_refused(lab: Enforced, run: Run, folder: Path, pool: str) -> None:
+def test_status_explain_and_plan_report_no_hold_or_max_surge_error_for_an_exempt_pool(
+    lab: Enforced, run: Run, folder: Path, pool: str
+) -> None:
     exempt(lab, pool)
     for verb in ("status", "explain", "plan"):
         done = lab.cli(verb)
@@ -68,7 +73,7 @@ def test_brake_names_the_exempt_pool_that_it_skips(lab: Enforced, pool: str, pau
 
 @pytest.mark.parametrize("others", [True, False])
 @pytest.mark.parametrize("strategy", [{"strategy": "OnDelete"}, {"max_surge": 1}])
-def test_plan_agrees_with_run_for_on_delete_or_surging_pool(
+def test_plan_predicts_the_runs_result_for_a_pool_with_on_delete_strategy_or_max_surge_1(
     lab: Enforced, strategy: dict[str, Any], others: bool
 ) -> None:
     for name, value in strategy.items():
@@ -123,7 +128,9 @@ def problems(run: Run) -> dict[str, tuple[str, str]]:
     return {row["check"]: (row["result"], row["seen"]) for row in rows if row["result"] != "good"}
 
 
-def test_doctor_accepts_any_provider_release_of_an_exempt_control_plane(installed: Installation, run: Run) -> None:
+def test_doctor_accepts_unsupported_provider_version_if_the_control_plane_is_exempt_from_the_gate(
+    installed: Installation, run: Run
+) -> None:
     (container,) = installed.the("Deployment", "cacppt")["spec"]["template"]["spec"]["containers"]
     container["image"] = container["image"].replace("0.5.13", "0.5.12")
     assert problems(run) == {}

@@ -46,7 +46,7 @@ def test_a_command_without_a_config_file_suggests_init(command: str) -> None:
     assert (result.exit_code, "Next: capi-rollout init" in result.stderr) == (2, True)
 
 
-def test_init_writes_the_schema_that_the_first_line_names() -> None:
+def test_init_writes_the_json_schema_file_that_the_generated_config_refers_to() -> None:
     Path("site").mkdir()
     assert cli(f"{INIT} --site site/lab.yaml").exit_code == 0
     text = Path("site/lab.yaml").read_text(encoding="utf-8")
@@ -55,19 +55,19 @@ def test_init_writes_the_schema_that_the_first_line_names() -> None:
     jsonschema.validate(yaml.safe_load(text), json.loads(named.read_text(encoding="utf-8")))
 
 
-def test_a_time_zone_gets_its_official_case() -> None:
+def test_time_zone_of_a_maintenance_window_is_normalized_to_its_official_capitalization() -> None:
     configure(windows=["Mon-Fri  2:00-4:00 europe/berlin", "sat,sun 22:00 90m UTC"])
     assert load(SITE).windows == ("Mon-Fri 2:00-4:00 Europe/Berlin", "sat,sun 22:00 90m UTC")
 
 
 @pytest.mark.parametrize("field", ["status.phase", "spec.unschedulable", "metadata.name"])
-def test_an_expression_without_object_gets_a_hint(field: str) -> None:
+def test_cel_expression_missing_the_object_prefix_fails_export_with_a_hint(field: str) -> None:
     configure(checks=[check(f"{field} == 'x'")])
     result = cli("export")
     assert (result.exit_code, f"write object.{field}" in result.stderr) == (2, True)
 
 
-def test_export_without_cel_warns_and_writes_the_same_files(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_export_without_cel_library_warns_but_writes_the_same_files_as_with_it(monkeypatch: pytest.MonkeyPatch) -> None:
     configure(checks=[check("object.status.phase == 'Running'")])
     with monkeypatch.context() as patched:
         patched.setitem(sys.modules, "cel_expr_python", None)
@@ -77,7 +77,7 @@ def test_export_without_cel_warns_and_writes_the_same_files(monkeypatch: pytest.
     assert (result.exit_code, "not evaluated" in result.stderr) == (0, False)
 
 
-def test_a_file_with_the_earlier_header_is_still_generated() -> None:
+def test_export_treats_file_with_an_earlier_releases_header_as_generated_and_updates_it() -> None:
     configure(windows=["sat 22:00 6h"])
     cli("export")
     (file,) = Path("overlay").rglob("rbac.yaml")

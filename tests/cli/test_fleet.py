@@ -38,7 +38,9 @@ def three(folder: Path) -> None:
 
 @pytest.mark.usefixtures("three")
 class TestSubmit:
-    def test_each_run_ends_before_the_next_is_created(self, on: Run, api: FakeApi) -> None:
+    def test_submit_all_waits_for_each_clusters_run_to_end_before_creating_the_next(
+        self, on: Run, api: FakeApi
+    ) -> None:
         api.course = [DONE]
         result = on("submit", "--all", "--scope", "workers", "-o", "json")
         assert (result.exit_code, states(result.stdout)) == (0, [("c", "done"), ("a", "done"), ("b", "done")])
@@ -76,7 +78,9 @@ class TestSubmit:
 
 
 class Twins(Enforced):
-    """A simulated cluster that supports `in` label selectors, and adds another cluster's objects to such lists."""
+    """A simulated cluster that supports `in` label selectors, and adds a second cluster's objects to the results of
+    such queries.
+    """
 
     def _answer(self, method: str, path: str, body: Any) -> tuple[int, Any]:
         url = urlsplit(path)
@@ -122,7 +126,7 @@ def test_status_all_reports_cluster_as_unreadable_if_listing_runs_is_forbidden(t
     assert states(run("status", "--all", "-o", "json").stdout)[1] == ("homelab", "unreadable")
 
 
-def test_queued_run_causes_no_warning_and_stop_ends_its_wait(twins: Twins, run: Run) -> None:
+def test_run_queued_by_fleet_limit_causes_no_status_warning_and_can_be_stopped(twins: Twins, run: Run) -> None:
     twins.commit(FIRST)
     put(twins.person, queued())
     assert states(run("status", "--all", "-o", "json").stdout)[1] == ("homelab", "queued")

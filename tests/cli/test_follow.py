@@ -67,7 +67,7 @@ def test_wait_prints_no_progress_and_exits_with_the_runs_code(on: Run, api: Fake
     assert result.stderr.splitlines()[2:] == [f"exit 3: {SENTENCE}"]
 
 
-def test_pause_commands_are_printed_last_one_per_line(on: Run, api: FakeApi) -> None:
+def test_submit_wait_prints_suggested_pause_commands_last_and_one_per_line(on: Run, api: FakeApi) -> None:
     said = "main: Error (exit code 3): 2 down [G2]. Brake: kubectl one; kubectl two (release with another)."
     api.course = [state("Failed", said, PREFLIGHT, node("report", "Failed", said))]
     *_, sentence, _, one, two = on("submit", "--wait").stderr.splitlines()

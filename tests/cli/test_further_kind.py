@@ -32,7 +32,7 @@ def exported(site: Path, kind: str) -> str:
     return json.dumps([each for each in documents if each.get("kind") == kind])
 
 
-def test_init_detects_new_control_plane_kind(done: dict[str, Any], site: Path) -> None:
+def test_init_detects_a_newly_registered_control_plane_kind(done: dict[str, Any], site: Path) -> None:
     assert done["init"]["exit"] == 0, done["init"]
     (cluster,) = yaml.safe_load((site / "rollout.yaml").read_text())["clusters"]
     assert (cluster["controlPlaneProvider"], cluster["controlPlaneServiceAccount"]) == ("acme", "programs/own")
@@ -49,7 +49,9 @@ def test_rbac_trigger_and_policy_are_exported_for_new_control_plane_kind(done: d
     assert "pre-terminate.delete.hook.machine.cluster.x-k8s.io/acme" in policy
 
 
-def test_doctor_flags_only_the_service_account_mismatch_of_new_kind(done: dict[str, Any]) -> None:
+def test_doctor_accepts_newly_registered_control_plane_kind_but_flags_its_wrong_service_account(
+    done: dict[str, Any],
+) -> None:
     rows = json.loads(done["doctor"]["stdout"])["checks"]
     (row,) = (each for each in rows if each["result"] == "bad")
     assert (row["check"], "programs/own" in row["next"]) == ("gate-provider", True)

@@ -18,7 +18,9 @@ def open_gate(lab: Enforced, *argv: str) -> Result:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", [CP, FIRST, SECOND])
-def test_machine_override_removes_exactly_one_machine_despite_hold(lab: Enforced, pool: str) -> None:
+def test_gate_open_for_a_machine_lets_exactly_that_machine_go_despite_the_hold_annotation(
+    lab: Enforced, pool: str
+) -> None:
     lab.person.cluster.annotations[HOLD_ANNOTATION] = "freeze"
     lab.person.touch(lab.person.cluster)
     lab.commit(CP, FIRST, SECOND)
@@ -90,7 +92,7 @@ def test_pool_override_lets_only_that_pool_roll_out_until_gate_close(lab: Enforc
 
 
 @pytest.mark.thorough
-def test_closed_override_admits_no_removal_but_still_counts_against_budget(lab: Enforced) -> None:
+def test_just_closed_override_allows_no_removal_but_is_counted_against_the_budget(lab: Enforced) -> None:
     lab.commit(FIRST, SECOND)
     open_gate(lab, "--machine", lab.outdated(SECOND)[0])
     lab.cli("gate", "close")
@@ -139,12 +141,14 @@ def test_gate_open_preserves_concurrent_writes_to_the_permit(lab: Enforced, writ
         ("--pool", CP),
     ],
 )
-def test_bad_or_unconfirmed_input_writes_nothing(lab: Enforced, flags: tuple[str, ...]) -> None:
+def test_gate_open_with_invalid_flags_or_without_confirmation_writes_nothing(
+    lab: Enforced, flags: tuple[str, ...]
+) -> None:
     assert (open_gate(lab, *flags).exit_code, permits.status(lab.person)) == (2, {})
 
 
 @pytest.mark.thorough
-def test_a_machine_that_is_not_held_gets_no_override(lab: Enforced) -> None:
+def test_gate_open_refuses_a_machine_whose_removal_the_gate_is_not_blocking(lab: Enforced) -> None:
     codes = {open_gate(lab, "--machine", each["name"]).exit_code for each in lab.document("status")["machines"][::3]}
     assert (codes, permits.status(lab.person)) == ({3}, {})
 

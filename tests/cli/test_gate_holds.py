@@ -1,4 +1,6 @@
-"""The override suggested for a hold removes the held machine, and `gate close` cleans up after a dead run."""
+"""When the gate blocks a removal, the suggested `gate open` command unblocks it; `gate close` cleans up after a dead
+run.
+"""
 
 import pytest
 
@@ -92,7 +94,9 @@ def test_a_broken_worker_of_another_machine_set_needs_its_own_override(lab: Enfo
 
 
 @pytest.mark.parametrize("polling", [True, False])
-def test_gate_close_clears_current_sets_only_if_run_is_dead(lab: Enforced, polling: bool) -> None:
+def test_gate_close_clears_current_machine_sets_recorded_in_the_permit_only_if_the_run_is_dead(
+    lab: Enforced, polling: bool
+) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     permits.patch(lab.person, currentSets={FIRST: "current"})

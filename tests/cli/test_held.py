@@ -31,7 +31,7 @@ def insights(lab: Enforced) -> dict[str, Any]:
 
 
 @pytest.mark.thorough
-def test_a_held_rollout_names_the_next_machine_and_the_command(lab: Enforced) -> None:
+def test_status_explain_and_plan_name_next_machine_and_submit_command_when_gate_holds_rollout(lab: Enforced) -> None:
     lab.commit(CP, FIRST, SECOND)
     SCHEMA.validate(lab.document("status"))
     assert pending(lab) == [(CP, "held", ""), (FIRST, "held", "order"), (SECOND, "held", "order")]
@@ -71,14 +71,16 @@ def test_rollout_is_not_reported_as_held_if_gate_is_inactive(lab: Enforced, miss
 
 
 @pytest.mark.thorough
-def test_a_read_only_user_sees_an_unverified_gate(lab: Enforced, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_status_shows_the_gate_as_unverified_to_a_user_without_update_permission(
+    lab: Enforced, monkeypatch: pytest.MonkeyPatch
+) -> None:
     lab.commit(FIRST)
     monkeypatch.setattr(lab.person, "_permitted", lambda verb, *_: verb != "update")
     assert (lab.document("status")["gate"]["state"], pending(lab)) == ("unverified", [(FIRST, "held", "")])
     assert lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").exit_code == 77
 
 
-def test_overdue_unused_permit_is_a_warning_and_not_attributed_to_back_off(lab: Enforced) -> None:
+def test_status_warns_about_long_unused_permit_instead_of_blaming_controller_back_off(lab: Enforced) -> None:
     apply(lab, syncPeriod="1m")
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
@@ -110,7 +112,7 @@ def test_permit_unused_during_controller_back_off_is_only_informational(lab: Enf
 
 
 @pytest.mark.thorough
-def test_hold_reasons_depend_on_active_runs_scope_and_templates(lab: Enforced) -> None:
+def test_reason_shown_for_a_held_pool_depends_on_which_pools_the_active_run_covers(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.commit(SECOND)
@@ -141,7 +143,7 @@ def test_failed_machines_get_repair_commands_instead_of_pause_commands(lab: Enfo
 
 
 @pytest.mark.thorough
-def test_override_is_suggested_instead_of_submit_when_over_budget(lab: Enforced) -> None:
+def test_gate_open_is_suggested_instead_of_submit_when_more_machines_are_down_than_budget_allows(lab: Enforced) -> None:
     lab.commit(FIRST)
     healthy, *down = lab.outdated(FIRST)
     for name in down:

@@ -48,7 +48,9 @@ def cluster(marker: Path, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iter
     installed.close()
 
 
-def test_only_export_imports_a_hook(run: Run, cluster: Installation, marker: Path, folder: Path) -> None:
+def test_export_is_the_only_command_that_imports_a_hooks_python_file(
+    run: Run, cluster: Installation, marker: Path, folder: Path
+) -> None:
     assert run("export").exit_code == 0
     marker.unlink()
     committed(folder)
@@ -67,7 +69,7 @@ def test_only_export_imports_a_hook(run: Run, cluster: Installation, marker: Pat
     assert (run("export", "--check").exit_code, marker.exists()) == (0, True)
 
 
-def test_export_writes_nothing_if_a_hook_is_unusable(run: Run, folder: Path) -> None:
+def test_export_writes_nothing_if_a_hooks_python_file_fails_to_import(run: Run, folder: Path) -> None:
     written(folder, HOOKS, "import absent")
     result = run("export")
     assert (result.exit_code, (folder / "overlay").exists()) == (2, False)

@@ -91,28 +91,34 @@ def test_init_never_overwrites_config_or_writes_an_invalid_one(run: Run, folder:
 
 
 def edit(cluster: Installation, path: str, change: Callable[[list[Any]], object]) -> None:
-    """Change the items of a cluster-wide list."""
+    """Apply `change` to the items that the fake API server returns for the all-namespaces list at `path`."""
     code, listed = copy.deepcopy(cluster.answer("GET", f"{path}?limit=500", None))
     change(listed["items"])
     cluster.replies[path] = code, listed
 
 
 @pytest.mark.thorough
-def test_without_an_event_bus_no_sensor_is_exported(init: Run, cluster: Installation, folder: Path) -> None:
+def test_init_disables_the_argo_events_trigger_if_no_event_bus_exists(
+    init: Run, cluster: Installation, folder: Path
+) -> None:
     cluster.remove("EventBus", "default")
     assert "no EventBus" in init().stderr
     assert load(folder / "rollout.yaml").events.enabled is False
 
 
 @pytest.mark.thorough
-def test_runs_default_to_the_namespace_of_the_controller(init: Run, cluster: Installation, folder: Path) -> None:
+def test_init_uses_argo_controllers_namespace_for_runs_if_namespace_argo_does_not_exist(
+    init: Run, cluster: Installation, folder: Path
+) -> None:
     cluster.remove("Namespace", "argo")
     assert init().exit_code == 0
     assert load(folder / "rollout.yaml").argo.namespace == "programs"
 
 
 @pytest.mark.parametrize("image", ["localhost:5000/guards:1.0", f"quay.io/me/guards:v2@sha256:{'a' * 64}"])
-def test_the_given_image_is_used(run: Run, folder: Path, image: str) -> None:
+def test_init_writes_the_image_flag_to_the_config_without_a_placeholder_warning(
+    run: Run, folder: Path, image: str
+) -> None:
     assert "placeholder" not in run(*FLAGS, "--site", "new.yaml", "--image", image).stderr
     assert load(folder / "new.yaml").image.reference == image
     assert "placeholder" not in run("export", "--site", "new.yaml").stderr
@@ -124,7 +130,7 @@ def test_a_malformed_image_is_refused(run: Run, folder: Path, image: str) -> Non
     assert not (folder / "new.yaml").exists()
 
 
-def test_a_placeholder_image_is_reported(run: Run) -> None:
+def test_init_and_export_warn_that_the_default_image_is_a_placeholder(run: Run) -> None:
     assert "placeholder" in run(*FLAGS, "--site", "new.yaml").stderr
     assert "placeholder" in run("export", "--site", "new.yaml").stderr
 
@@ -135,7 +141,9 @@ def test_init_keeps_names_that_look_like_numbers_or_booleans_as_strings(run: Run
 
 
 @pytest.mark.thorough
-def test_an_unsupported_cluster_is_named_and_left_out(init: Run, cluster: Installation, folder: Path) -> None:
+def test_init_reports_and_omits_a_cluster_that_it_does_not_support(
+    init: Run, cluster: Installation, folder: Path
+) -> None:
     other = {"metadata": {"name": "old", "namespace": "default"}, "spec": {"controlPlaneRef": {"kind": "Kubeadm"}}}
     edit(cluster, CLUSTERS, lambda items: items.append(items[0] | other))
     assert re.search("default/old: left out: .*Kubeadm", init().stderr)
@@ -153,7 +161,7 @@ def test_an_unsupported_cluster_is_named_and_left_out(init: Run, cluster: Instal
         ("v1.13.4", "Talos (v1.12.9)", "v1.13.4"),
     ],
 )
-def test_the_talosctl_tag_is_the_newest_known_talos(
+def test_init_picks_talosctl_tag_from_newest_known_talos_version_in_the_cluster_or_a_default(
     init: Run, cluster: Installation, folder: Path, talos_version: str, os_image: str, tag: str
 ) -> None:
     config = {"controlPlaneConfig": {"controlplane": {"talosVersion": talos_version}}}
@@ -170,7 +178,9 @@ def test_the_talosctl_tag_is_the_newest_known_talos(
 
 
 @pytest.mark.parametrize(("provider", "tag"), [("talos-community", pins()["TALOSCTL_VERSION"]), ("kubeadm", None)])
-def test_only_talos_clusters_get_talosctl(run: Run, folder: Path, provider: str, tag: str | None) -> None:
+def test_init_configures_a_talosctl_image_only_for_talos_clusters(
+    run: Run, folder: Path, provider: str, tag: str | None
+) -> None:
     assert run(*FLAGS, "--site", "new.yaml", "--provider", provider).exit_code == 0
     image = load(folder / "new.yaml").preconditions.talosctl
     assert (image and image.tag) == tag
@@ -204,7 +214,9 @@ def printed_edits(stderr: str) -> list[Any]:
 
 
 @pytest.mark.thorough
-def test_strategy_edits_are_printed_for_the_pools_that_need_them(init: Run, cluster: Installation) -> None:
+def test_init_prints_required_rollout_strategy_changes_only_for_pools_that_need_them(
+    init: Run, cluster: Installation
+) -> None:
     assert printed_edits(init("--site", "first.yaml").stderr) == []
     edit(cluster, CONTROL_PLANES, lambda items: items[0]["spec"].pop("rolloutStrategy"))
     edit(cluster, DEPLOYMENTS, lambda items: items[0]["spec"].pop("rollout"))
@@ -216,7 +228,7 @@ def test_strategy_edits_are_printed_for_the_pools_that_need_them(init: Run, clus
 
 
 @pytest.mark.thorough
-def test_init_offers_valid_exemption_as_alternative_to_strategy_edit(
+def test_init_suggests_a_valid_exempt_setting_as_alternative_to_changing_a_pools_strategy(
     init: Run, run: Run, cluster: Installation, folder: Path
 ) -> None:
     edit(cluster, DEPLOYMENTS, lambda items: items[0]["spec"].pop("rollout"))
@@ -231,7 +243,9 @@ def test_init_offers_valid_exemption_as_alternative_to_strategy_edit(
 def test_install_bundle_is_not_exported_if_crd_is_missing(
     init: Run, run: Run, cluster: Installation, folder: Path
 ) -> None:
-    """Applying the bundle would create a policy binding without its RolloutPermit."""
+    """Without the RolloutPermit CRD, applying overlay/install would create a policy binding without
+    its RolloutPermit.
+    """
     cluster.remove("CustomResourceDefinition", "rolloutpermits")
     assert (init().exit_code, run("export").exit_code) == (0, 0)
     assert not (folder / "overlay/install").exists()

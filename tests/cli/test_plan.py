@@ -58,13 +58,13 @@ def test_plan_from_git_lists_changes_without_contacting_cluster(on: Type, cluste
 
 
 @pytest.mark.thorough
-def test_plan_from_git_with_context_lists_machine_names(on: Type, edited: Path) -> None:
+def test_plan_from_git_lists_machine_names_when_a_kubeconfig_context_is_given(on: Type, edited: Path) -> None:
     result = on("--git", "HEAD", "--context", "mgmt", "-o", "name")
     assert (result.exit_code, result.stdout.split()) == (0, [f"homelab-workers-{n}" for n in (1, 2, 3)]), result.stderr
 
 
 @pytest.mark.thorough
-def test_plan_reports_refusal_for_commit_with_max_surge(on: Type, edited: Path) -> None:
+def test_plan_predicts_that_the_run_will_refuse_a_commit_that_sets_max_surge_to_1(on: Type, edited: Path) -> None:
     text = (edited / "lab/all.yaml").read_text()
     written(edited, {"lab/all.yaml": text.replace('maxSurge: "0%"', "maxSurge: 1")})
     result = on("--git", "HEAD", "--context", "mgmt")
@@ -108,7 +108,7 @@ def test_plan_rejects_unknown_commit_and_accepts_empty_range(
 
 
 @pytest.mark.thorough
-def test_a_folder_without_pools(on: Type, folder: Path) -> None:
+def test_plan_from_git_exits_2_with_a_hint_if_the_repository_has_no_machine_pools(on: Type, folder: Path) -> None:
     committed(folder)
     result = on("--git", "HEAD")
     assert (result.exit_code, "Next: cd to the root of your GitOps repository" in result.stderr) == (2, True)

@@ -1,4 +1,6 @@
-"""The CLI works without the calls that macOS or Windows lack. The test removes them from a fresh interpreter."""
+"""The CLI works without the system calls that macOS or Windows lack, which the test removes from a
+fresh interpreter.
+"""
 
 import subprocess
 import sys

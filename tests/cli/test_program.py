@@ -39,7 +39,9 @@ def test_suggested_commands_use_the_program_name_as_invoked(
     assert program.as_typed("Next: python -m workflows export") == f"Next: {name} export"
 
 
-def test_every_command_is_renamed_but_no_object(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_program_name_is_rewritten_in_suggested_commands_but_not_in_kubernetes_object_names(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(sys, "orig_argv", [".venv/bin/python", "-m", "workflows"])
     monkeypatch.setattr(sys, "argv", ["workflows/__main__.py"])
     for verb in {*typer.main.get_command(app).commands, "gate open", "gate close"} - {"gate"}:
@@ -49,17 +51,17 @@ def test_every_command_is_renamed_but_no_object(monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.parametrize("name", ["capi-rollout", "python -m workflows"])
-def test_a_command_is_found_in_current_and_stored_findings(name: str) -> None:
+def test_suggested_command_is_extracted_from_a_message_under_either_program_name(name: str) -> None:
     finding = Finding("approval", f"Role capi-rollout waits; to continue: {name} approve --cluster lab")
     assert split_commands(finding)[1] == (f"{name} approve --cluster lab",)
 
 
-def test_a_hint_leaves_out_empty_parts() -> None:
+def test_suggested_command_omits_empty_arguments() -> None:
     assert cli_hint("stop", "lab") == "capi-rollout stop --cluster lab"
     assert cli_hint("submit", "a", "b", "", "-w") == "capi-rollout submit --cluster a --cluster-namespace b -w"
 
 
-def test_no_source_or_export_suggests_the_command_of_a_clone() -> None:
+def test_source_and_exported_files_never_suggest_running_python_m_workflows() -> None:
     root = Path(__file__).parents[2]
     files = (*root.glob("guards/**/*.py"), *root.glob("workflows/**/*.py"), *root.glob("overlay/**/*.yaml"))
     lines = (line for file in files for line in file.read_text(encoding="utf-8").splitlines())

@@ -1,4 +1,6 @@
-"""The config key `protect`: its export, and what `doctor` verifies."""
+"""Tests of the config key `protect`, which rejects pool deletions: its exported manifests, and what
+`doctor` verifies.
+"""
 
 import json
 from collections.abc import Iterator
@@ -36,12 +38,14 @@ def site(folder: Path, *clusters: dict[str, Any], **keys: Any) -> Site:
         ({}, {"enforce": True, "clusterApiUser": "a' || true"}, "clusterApiUser.*a Kubernetes user name"),
     ],
 )
-def test_invalid_keys_are_rejected(tmp_path: Path, entry: dict[str, Any], keys: dict[str, Any], problem: str) -> None:
+def test_protect_without_enforce_mode_and_invalid_cluster_api_user_are_rejected(
+    tmp_path: Path, entry: dict[str, Any], keys: dict[str, Any], problem: str
+) -> None:
     with pytest.raises(SiteError, match=problem):
         site(tmp_path, entry, **keys)
 
 
-def test_the_key_only_adds_to_the_export(tmp_path: Path) -> None:
+def test_enabling_protect_adds_its_admission_policies_and_labels_only_for_protected_clusters(tmp_path: Path) -> None:
     clusters = {}, {"name": "off", "protect": False}, {"name": "watched", "enforce": False}
     keys = {"enforce": True, "parameters": {"maxConcurrentUnavailable": "2"}}
     plain, protected = (files(site(tmp_path, *clusters, **keys, **more)) for more in ({}, {"protect": True}))
@@ -55,7 +59,9 @@ def test_the_key_only_adds_to_the_export(tmp_path: Path) -> None:
     assert [each["metadata"]["labels"].get("capi-rollout/protect") for each in protected[PERMITS_FILE]] == ["2", None]
 
 
-def test_export_names_the_binding_that_is_left_over(run: Run, folder: Path) -> None:
+def test_export_prints_command_to_delete_leftover_policy_binding_after_protect_is_disabled(
+    run: Run, folder: Path
+) -> None:
     site(folder, enforce=True, protect=True)
     assert run("export").exit_code == 0
     site(folder, enforce=True)
@@ -97,7 +103,9 @@ CASES: dict[str, Change] = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("seen", CASES)
-def test_doctor_finds_each_fault(doctor: Run, cluster: Installation, seen: str) -> None:
+def test_doctor_detects_each_misconfiguration_of_the_pool_deletion_protection(
+    doctor: Run, cluster: Installation, seen: str
+) -> None:
     assert problems(doctor, "protect")[1] == []
     CASES[seen](cluster)
     code, (row,) = problems(doctor, "protect")
@@ -105,7 +113,9 @@ def test_doctor_finds_each_fault(doctor: Run, cluster: Installation, seen: str) 
 
 
 @pytest.mark.thorough
-def test_doctor_mentions_a_cluster_without_protection(doctor: Run, cluster: Installation, folder: Path) -> None:
+def test_doctor_passes_but_suggests_protect_option_for_a_cluster_without_it(
+    doctor: Run, cluster: Installation, folder: Path
+) -> None:
     site(folder, enforce=True)
     assert len(problems(doctor, "protect")[1]) == 1, "the RolloutPermit still has the label"
     del cluster.the("RolloutPermit", "")["metadata"]["labels"]["capi-rollout/protect"]
@@ -114,6 +124,6 @@ def test_doctor_mentions_a_cluster_without_protection(doctor: Run, cluster: Inst
 
 
 @pytest.mark.thorough
-def test_doctor_finds_the_binding_of_a_cluster_in_watch_mode(doctor: Run, folder: Path) -> None:
+def test_doctor_reports_leftover_protect_policy_binding_of_a_cluster_in_watch_mode(doctor: Run, folder: Path) -> None:
     site(folder)
     assert any("capi-rollout-protect.default.homelab" in row for row in problems(doctor, "gate-leftovers")[1])

@@ -29,7 +29,9 @@ def offline(run: Run, folder: Path, provider: str) -> None:
 
 @pytest.fixture
 def community(run: Run, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Installation]:
-    """Yield a default installation of the community Talos provider, with its export applied."""
+    """Yield a simulated management cluster with the community Talos provider and the orchestrator's
+    default manifests.
+    """
     offline(run, folder, "talos-community")
     installed = Installation(load(folder / "rollout.yaml"), "talos-community")
     installed.the("Deployment", "cacppt")["metadata"]["namespace"] = "cacppt-system"
@@ -83,7 +85,7 @@ def test_doctor_verifies_that_policy_gates_deletes_by_provider_service_account(
 
 
 @pytest.mark.parametrize("configured", ["talos", "kubeadm", "other"])
-def test_doctor_fails_if_another_provider_is_configured(
+def test_doctor_fails_if_configured_control_plane_provider_differs_from_the_installed_one(
     run: Run, community: Installation, folder: Path, configured: str
 ) -> None:
     offline(run, folder, configured)
@@ -125,7 +127,7 @@ def test_commands_name_unsupported_control_plane_kind(
     assert registry.unsupported("RKE2ControlPlane") in " ".join(run(*command.split()).output.split())
 
 
-def test_cluster_class_strategy_edits_target_template_and_topology() -> None:
+def test_strategy_advice_for_cluster_class_edits_control_plane_template_and_cluster_topology() -> None:
     cluster = {"spec": {"topology": {"version": "v1.35.0"}}}
     labels = {"topology.cluster.x-k8s.io/owned": "", "topology.cluster.x-k8s.io/deployment-name": "gpu"}
     pool = {"apiVersion": "x/v1beta2", "metadata": {"name": "a-x7k2p", "labels": labels}, "spec": {"replicas": 3}}
@@ -140,7 +142,7 @@ def test_cluster_class_strategy_edits_target_template_and_topology() -> None:
 
 
 @pytest.mark.parametrize(("provider", "code"), [("talos-community", 0), ("kubeadm", 3), ("other", 3)])
-def test_rehearse_simulates_community_talos_and_refuses_kubeadm_and_other(
+def test_rehearse_supports_community_talos_provider_but_refuses_kubeadm_and_unsupported_ones(
     run: Run, folder: Path, provider: str, code: int
 ) -> None:
     offline(run, folder, provider)

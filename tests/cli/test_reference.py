@@ -1,4 +1,7 @@
-"""The generated references are complete. tests/authoring/exporter/test_golden.py checks that they are current."""
+"""The generated CLI and config reference pages are complete.
+
+tests/authoring/exporter/test_golden.py checks that they are up to date.
+"""
 
 import json
 

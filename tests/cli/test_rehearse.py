@@ -99,7 +99,7 @@ def test_pool_drain_timeout_ends_stuck_drain(run: Run, folder: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_rehearse_reports_parameters_that_it_changes_for_a_fault(run: Run, snapshot: Path) -> None:
+def test_rehearse_reports_the_run_parameters_that_it_overrides_to_simulate_a_fault(run: Run, snapshot: Path) -> None:
     flags = ("rehearse", "--snapshot", str(snapshot), "--only", "cpu", "--fault", "neighbour-down")
     said = " ".join(run(*flags).stdout.split())
     assert "[R-others] (cpu); simulated with --max-concurrent-unavailable 2 --max-remediations 2 A simulated" in said
@@ -152,7 +152,7 @@ def test_invalid_snapshot_errors_include_line_numbers(run: Run, folder: Path) ->
 
 
 @pytest.mark.thorough
-def test_save_overwrites_only_snapshot_files(run: Run, folder: Path) -> None:
+def test_rehearse_save_flag_refuses_to_overwrite_a_file_that_is_not_a_snapshot(run: Run, folder: Path) -> None:
     before = (folder / "rollout.yaml").read_text()
     result = run("rehearse", "--only", "homelab-workers", "--save", "rollout.yaml")
     assert (result.exit_code, "not a snapshot" in result.stderr) == (3, True)
@@ -165,7 +165,7 @@ def test_save_overwrites_only_snapshot_files(run: Run, folder: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_enforced_snapshot_rolls_out_machine_deployments_in_listed_order(run: Run, folder: Path) -> None:
+def test_rehearsal_in_enforce_mode_rolls_out_machine_deployments_in_the_snapshots_order(run: Run, folder: Path) -> None:
     workers = [{"name": name, "replicas": 1} for name in "ba"]
     flags = ("rehearse", "--snapshot", str(written(folder, SNAPSHOT | {"enforce": True, "workers": workers})))
     result = run(*flags, "--scope", "workers", "--log")
@@ -174,13 +174,13 @@ def test_enforced_snapshot_rolls_out_machine_deployments_in_listed_order(run: Ru
     assert "[parallel-deployments]" in run(*flags, "--no-enforce").stdout
 
 
-def test_a_saved_cluster_keeps_its_mode_and_worker_order() -> None:
+def test_rehearsal_snapshot_keeps_the_clusters_enforce_mode_and_worker_order() -> None:
     saved = Blueprint.model_validate(SNAPSHOT).with_values({"enforce": "true", "workerOrder": "one"})
     assert (saved.enforce, [pool.name for pool in saved.workers], saved.parameters) == (True, ["one", "cpu", "gpu"], {})
 
 
 @pytest.mark.thorough
-def test_compare_shows_full_outage_after_watch_mode_run_has_failed(run: Run) -> None:
+def test_compare_flag_shows_all_control_plane_machines_down_in_watch_mode_but_one_in_enforce_mode(run: Run) -> None:
     result = run("rehearse", "slow-nodes", "--compare")
     assert result.exit_code == 0
     assert "control plane 3 of 3 1 of 3" in " ".join(result.stdout.split())

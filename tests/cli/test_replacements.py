@@ -1,4 +1,4 @@
-"""`status`, `explain`, `watch`, `plan` and `stop` while a replacement is open."""
+"""Tests of `status`, `explain`, `watch`, `plan` and `stop` while a machine's replacement is unfinished."""
 
 import json
 import shlex
@@ -54,14 +54,14 @@ def test_status_and_explain_show_check_results_from_the_active_run(lab: Enforced
     assert not any("not been evaluated" in each["what"] for each in insights(lab, "check", "plan"))
 
 
-def test_a_check_that_has_passed_is_not_listed_during_the_soak_time(lab: Enforced) -> None:
+def test_status_shows_replacement_waiting_only_for_soak_time_once_its_health_check_has_passed(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervise(lab, 30, lambda: True, canary='{"": {"soak": "2h"}}')
     ((_, waiting_for),) = replacements(lab)
     assert ("soak time" in waiting_for, "check" in waiting_for) == (True, False)
 
 
-def test_open_replacement_record_holds_the_next_machine_when_no_run_is_active(lab: Enforced) -> None:
+def test_unfinished_replacement_blocks_the_next_machine_even_when_no_run_is_active(lab: Enforced) -> None:
     fail_after_the_first_machine(lab)
     lab.person.drop_workflow(RUN)
     assert replacements(lab) == [(f"{FIRST}-1", "check storage")]
@@ -71,7 +71,7 @@ def test_open_replacement_record_holds_the_next_machine_when_no_run_is_active(la
 
 
 @pytest.mark.parametrize("readable", [True, False])
-def test_a_rollout_is_not_complete_until_its_last_record_is_closed(
+def test_rollout_is_not_reported_complete_while_its_last_replacement_is_recorded_as_unfinished(
     lab: Enforced, run: Run, folder: Path, readable: bool
 ) -> None:
     fail_after_the_last_machine(lab)
@@ -92,7 +92,9 @@ def test_a_rollout_is_not_complete_until_its_last_record_is_closed(
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "up-to-date")]
 
 
-def test_replacement_without_soak_time_or_check_closes_without_a_run(lab: Enforced) -> None:
+def test_replacement_without_soak_time_or_check_is_shown_as_finished_even_after_its_run_is_deleted(
+    lab: Enforced,
+) -> None:
     lab.commit(FIRST)
     supervise(lab, 5, checks="")
     lab.person.drop_workflow(RUN)
@@ -101,7 +103,7 @@ def test_replacement_without_soak_time_or_check_closes_without_a_run(lab: Enforc
     assert replacements(lab) == []
 
 
-def test_machine_deleted_between_runs_suggests_submit_but_no_manual_close_command(lab: Enforced) -> None:
+def test_status_suggests_only_submit_after_a_machine_was_deleted_between_runs(lab: Enforced) -> None:
     lab.commit(SECOND)
     assert supervise(lab, 120, lambda: True).exit == 0
     lab.person.drop_workflow(RUN)
@@ -112,7 +114,7 @@ def test_machine_deleted_between_runs_suggests_submit_but_no_manual_close_comman
     assert [" submit " in command for command in insight["commands"]] == [True]
 
 
-def test_watch_prints_when_a_replacement_opens_and_closes(lab: Enforced) -> None:
+def test_watch_prints_when_a_machine_replacement_is_waiting_and_when_it_finishes(lab: Enforced) -> None:
     fail_after_the_last_machine(lab)
     before = Status.model_validate(lab.document("status"))
     assert f"replacement of {LAST}  waits for check storage (failing)" in changes(None, before)

@@ -147,8 +147,8 @@ STOPPED = {
 @pytest.mark.thorough
 @pytest.mark.parametrize("case", STOPPED)
 def test_stop_chooses_stop_or_terminate_by_the_state_of_the_run(on: Type, cluster: Cluster, case: str) -> None:
-    """A run that cannot pull its image is terminated: its report step could not start either and
-    would keep the lock.
+    """`stop` terminates a run that cannot pull its image, because its report step could not start either and would keep
+    the lock.
     """
     workflow, shutdown, said = STOPPED[case]
     with cluster.lock:

@@ -138,8 +138,13 @@ def test_ambiguous_or_unknown_target_asks_for_the_cluster_option(on: Run, folder
     assert on("submit", "--cluster", "lab").exit_code == 0, "a site file is a convenience, not a condition"
 
 
-def test_the_first_kubeconfig_file_wins(run: Run, api: FakeApi, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The official Python client would use the last file, and so a different cluster than kubectl."""
+def test_submit_uses_current_context_of_the_first_file_listed_in_kubeconfig_variable(
+    run: Run, api: FakeApi, folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """With several files in KUBECONFIG, the first must win, as in kubectl.
+
+    The official Python client would use the last.
+    """
     first = kubeconfig(folder / "first", api.url, "mgmt")
     last = kubeconfig(folder / "last", "http://127.0.0.1:1", "work")
     monkeypatch.setenv("KUBECONFIG", f"{first}{os.pathsep}{last}")
@@ -156,7 +161,7 @@ def test_missing_workflow_template_exits_with_code_78(on: Run, api: FakeApi) -> 
 
 
 def test_parameter_unknown_to_the_installed_template_is_rejected(on: Run, api: FakeApi) -> None:
-    """Argo would silently ignore the argument."""
+    """`submit` must reject a parameter that the WorkflowTemplate lacks, because Argo would silently ignore it."""
     api.template["spec"] = {"arguments": {"parameters": [{"name": "clusterName"}, {"name": "clusterNamespace"}]}}
     result = on("submit", "--scope", "workers")
     assert (result.exit_code, api.posts()) == (78, [])
@@ -207,7 +212,7 @@ def test_unreachable_api_server_exits_with_code_69(run: Run, folder: Path) -> No
     assert "Next: kubectl --context mgmt version" in result.stderr
 
 
-def test_create_with_unknown_outcome_is_not_retried(on: Run, api: FakeApi) -> None:
+def test_workflow_creation_is_not_retried_after_a_503_that_leaves_its_outcome_unknown(on: Run, api: FakeApi) -> None:
     api.replies["POST", WORKFLOWS] = status(503, "etcdserver: leader changed")
     result = on("submit")
     assert (result.exit_code, len(api.posts())) == (69, 1)

@@ -23,7 +23,10 @@ SITE = Site.load(ROOT / "rollout.yaml")
 
 
 class FakeArgoServer(FakeApi):
-    """FakeApi behind Argo Server's paths, under the base path /ui. It omits apiVersion and kind, as Argo does."""
+    """A fake Argo Server under the base path /ui.
+
+    Like the real one, it omits apiVersion and kind from its responses.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -91,7 +94,7 @@ def test_succeeded_workflow_without_a_report_step_counts_as_failed(server: FakeA
     assert wait(submit(SITE)).exit_code == 1
 
 
-def test_wait_can_be_repeated_after_timeout_and_keeps_the_original_server(
+def test_wait_can_be_called_again_after_timeout_and_uses_the_server_that_the_run_was_submitted_to(
     server: FakeApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     server.course = [PENDING, DONE]
@@ -120,12 +123,16 @@ def test_failed_workflow_creation_is_never_retried(server: FakeApi, reply: Any, 
     assert (type(caught.value), caught.value.exit_code, len(server.posts())) == (error, code, 1)
 
 
-def test_a_redirect_does_not_repeat_the_create(argo: FakeArgoServer, run: Run) -> None:
+def test_http_redirect_from_argo_server_does_not_cause_a_second_workflow_creation(
+    argo: FakeArgoServer, run: Run
+) -> None:
     argo.replies["POST", WORKFLOWS] = 307, {}
     assert (run("submit").exit_code, len(argo.posts())) == (69, 1)
 
 
-def test_submit_via_argo_server_prints_its_url_and_a_notice_about_watch(argo: FakeArgoServer, run: Run) -> None:
+def test_submit_via_argo_server_prints_the_server_url_and_a_notice_about_the_watch_flag(
+    argo: FakeArgoServer, run: Run
+) -> None:
     argo.course = [PENDING, DONE]
     result = run("submit", "--watch")
     assert (result.exit_code, result.stdout) == (0, f"workflow.argoproj.io/{NAME} created\n")
@@ -226,7 +233,7 @@ def test_wait_fails_with_code_69_when_argo_server_hangs(argo: FakeArgoServer, mo
 
 
 @pytest.mark.thorough
-def test_the_library_needs_no_typer_and_prints_nothing(server: FakeApi) -> None:
+def test_python_submit_and_wait_work_without_typer_or_rich_and_print_nothing(server: FakeApi) -> None:
     server.course = [DONE]
     code = (
         "import sys; sys.modules['typer'] = sys.modules['rich'] = None; from workflows import *;"

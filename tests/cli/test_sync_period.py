@@ -69,7 +69,7 @@ def test_sync_period_flag_is_parsed_like_the_controller_does(
     assert detect([core], ["talos"]) == (seconds and timedelta(seconds=seconds))
 
 
-def test_kubeadm_controller_counts_only_if_a_cluster_uses_it(cluster: Installation) -> None:
+def test_kubeadm_controllers_sync_period_is_considered_only_if_a_cluster_uses_kubeadm(cluster: Installation) -> None:
     core = cluster.the("Deployment", CORE)
     kubeadm = copy.deepcopy(core)
     container(kubeadm).update(image="registry.k8s.io/cluster-api/kubeadm-control-plane-controller:v1.14.2", args=[])
@@ -81,7 +81,7 @@ def test_kubeadm_controller_counts_only_if_a_cluster_uses_it(cluster: Installati
 @pytest.mark.parametrize(
     ("args", "path", "value"), [(["--leader-elect"], "args/-", "--sync-period=1m"), ([], "args", ["--sync-period=1m"])]
 )
-def test_doctor_prints_a_patch_for_the_deployment(
+def test_doctor_suggests_a_kubectl_patch_that_sets_sync_period_on_the_cluster_api_controller(
     cli: Run, cluster: Installation, args: list[str], path: str, value: object
 ) -> None:
     core = cluster.the("Deployment", CORE)
@@ -122,7 +122,7 @@ def test_doctor_reports_an_unreadable_sync_period_as_not_checked(cli: Run, clust
 
 
 @pytest.mark.parametrize(("visible", "seconds"), [(True, 60), (False, 0)])
-def test_init_passes_the_detected_value_to_the_runs(
+def test_init_writes_the_detected_controller_sync_period_into_the_run_parameters(
     cli: Run, cluster: Installation, folder: Path, visible: bool, seconds: int
 ) -> None:
     if not visible:

@@ -31,7 +31,7 @@ SPEAKS = (
 )  # fmt: skip
 """Commands that write to stdout."""
 LOOKS = ("plan", "status", "watch", "explain", "runs", "stop", "doctor", "brake", "release", "report")
-"""Commands that need a cluster with a run."""
+"""The CLI commands whose tests need a simulated cluster with an existing Workflow."""
 
 Ended = tuple[int, str]
 Run = Callable[..., Ended]
@@ -78,8 +78,8 @@ def closed_pipe() -> Iterator[IO[str]]:
         yield pipe
 
 
-def test_list_of_stdout_commands_covers_every_registered_command() -> None:
-    """The exception is `init`, which writes a file and prints nothing to stdout."""
+def test_output_failure_tests_cover_every_cli_command_except_init() -> None:
+    """`init` is not covered, because it writes a file and prints nothing to stdout."""
     commands = {each.name or each.callback.__name__ for each in app.registered_commands if each.callback}
     assert commands - {"init"} == {line.split()[0] for line in SPEAKS if not line.startswith("-")}
 

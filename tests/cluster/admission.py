@@ -1,4 +1,7 @@
-"""A namespace with the exported gate and inert Machines: their Cluster does not exist, so no controller moves them."""
+"""Test helpers that create a namespace with the gate's admission policy and with inert Machines.
+
+The Machines' Cluster does not exist, so no controller changes them.
+"""
 
 import json
 from collections.abc import Callable, Iterator
@@ -34,10 +37,11 @@ class Answer:
 
 
 class Gate:
-    """Clusters `a` and `b` are enforced, `watched` is not. Another `group` makes a private copy of the CRD.
+    """The gate's admission policy in a test namespace, with clusters `a` and `b` in enforce mode and `watched` in watch
+    mode.
 
-    `provider` is the `controlPlaneProvider` of `a` and `watched`. `exempt` is the config key of that name for `a`.
-    `keys` are further config keys, by cluster.
+    A non-default API `group` creates a private copy of the RolloutPermit CRD. `provider` is the `controlPlaneProvider`
+    of `a` and `watched`. `exempt` is the `exempt` setting of `a`. `keys` holds further config keys, by cluster name.
     """
 
     def __init__(
@@ -95,7 +99,9 @@ class Gate:
         return self.send("PATCH", self.status_path, {"status": {"probe": True}}, dry_run="All")
 
     def set_status(self, status: Object, user: str = "") -> None:
-        """Replace the status of cluster `a`, and wait until admission has seen it."""
+        """Replace the status of cluster `a`'s RolloutPermit, and wait until the admission policy
+        sees the new version.
+        """
         current = self.must("GET", path_of(self.permits[0]), user=user)
         version = self.must("PUT", self.status_path, current | {"status": status}, user=user)["metadata"]
         expected = f"capi-rollout gate is live at resourceVersion {version['resourceVersion']}."
@@ -175,7 +181,10 @@ def until(request: Callable[[], Answer], expected: int | str) -> None:
 def gated(
     management: Management, group: str = GROUP, provider: str = "talos", exempt: Object | None = None, **keys: Object
 ) -> Iterator[Gate]:
-    """Provide a live gate, with Machine NAME and MachineSet NAME for each cluster NAME."""
+    """Install the gate in a new namespace and yield it once it is active.
+
+    Each configured cluster gets one Machine and one MachineSet, both named after the cluster.
+    """
     gate = Gate(management, group, provider, exempt, **keys)
     gate.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": gate.namespace}})
     try:

@@ -1,4 +1,6 @@
-"""Helpers that call a test cluster's Talos machines with both our client and talosctl, using the same credentials."""
+"""Helpers that call a test cluster's Talos machines with both this project's Talos client and talosctl, using the same
+credentials.
+"""
 
 import re
 import subprocess

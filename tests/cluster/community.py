@@ -68,7 +68,7 @@ def community_crds() -> dict[str, Object]:
 
 
 class Lab(Gate):
-    """Cluster `homelab` in enforce mode, exported for the community providers."""
+    """A test namespace with cluster `homelab` in enforce mode, configured for the community Talos providers."""
 
     def __init__(self, kubeconfig: Path, **defaults: object) -> None:
         super().__init__(SimpleNamespace(kubeconfig=kubeconfig), GROUP)
@@ -124,7 +124,7 @@ class Lab(Gate):
         self._uids[was["uid"]] = stored["metadata"]["uid"]
 
     def as_runner(self) -> AbstractContextManager[Client]:
-        """Return a client with the permissions of the exported Role."""
+        """Return a Kubernetes client that impersonates the ServiceAccount of the workflow's steps."""
         config = yaml.safe_load(self._kubeconfig.read_text())
         config["users"][0]["user"]["as"] = f"system:serviceaccount:{self.namespace}:{RUNNER}"
         path = self._kubeconfig.with_name(self.namespace)

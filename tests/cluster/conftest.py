@@ -23,7 +23,11 @@ from workflows.site import load
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Assign xdist groups for `-n 4 --dist loadgroup`: one for all `plays` tests, and one per module for the rest."""
+    """Assign pytest-xdist groups: one for all tests that share scenarios (marker `plays`), and one per module for the
+    rest.
+
+    The groups apply with `-n 4 --dist loadgroup`.
+    """
     for item in items:
         if item.path.parent == Path(__file__).parent:
             item.add_marker(pytest.mark.xdist_group("stage" if item.get_closest_marker("plays") else item.path.stem))
@@ -50,7 +54,9 @@ def pytest_runtest_teardown() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def management(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Management]:
-    """Provide the management cluster at level `capi`, with the exported WorkflowTemplate and RBAC applied unedited."""
+    """Provide the test management cluster, with Argo, Cluster API, and the exported WorkflowTemplate and RBAC applied
+    unedited.
+    """
     given = os.environ.get("CAPI_ROLLOUT_TEST_KUBECONFIG")
     _, reused = lifecycle.status()
     if given:
@@ -82,7 +88,7 @@ STUCK = tuple(f"stuck-{number}" for number in range(1, 5))
 
 @pytest.fixture(scope="session")
 def stage(management: Management, remediating_template: None, request: pytest.FixtureRequest) -> Iterator[Stage]:
-    """Provide the scenario runner, after starting every scenario that the selected tests need."""
+    """Provide the runner of stuck-machine scenarios, after starting every scenario that the selected tests need."""
     labs = Stage(management, STUCK)
     labs.begin(_last_tests(request.session))
     yield labs
@@ -91,7 +97,10 @@ def stage(management: Management, remediating_template: None, request: pytest.Fi
 
 @pytest.fixture
 def played(stage: Stage, request: pytest.FixtureRequest) -> Iterator[Any]:
-    """Provide the result of this test's scenario; delete its runs after its last test, unless any test failed."""
+    """Provide the result of the scenario named in this test's `plays` marker.
+
+    The scenario's Workflows are deleted after its last test, unless any test failed.
+    """
     scenario = request.node.get_closest_marker("plays").args[0]
     yield stage.outcome(scenario)
     if request.node is _last_tests(request.session)[scenario] and not request.session.testsfailed:

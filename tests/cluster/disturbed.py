@@ -1,4 +1,6 @@
-"""Fault injection for remediating runs: delay their writes in a proxy, kill their process, or start a rival pod."""
+"""Fault injection for runs with remediation: delay their API writes in a proxy, kill their process, or start a
+competing pod.
+"""
 
 import json
 import os

@@ -1,4 +1,6 @@
-"""The last release without replacement records, taken from git history."""
+"""Extract an earlier release from git history: the last one that did not record machine replacements in the
+RolloutPermit.
+"""
 
 import subprocess
 import sys

@@ -1,4 +1,6 @@
-"""Helpers that apply the export of a large fleet to a private API server, with schemaless third-party CRDs."""
+"""Helpers that apply the manifests exported for a large fleet to a private API server, with schemaless third-party
+CRDs.
+"""
 
 import json
 from collections.abc import Iterable

@@ -1,4 +1,6 @@
-"""Access to the tests' management cluster through kubectl, our CLI and its Workflows."""
+"""Helpers to access the tests' management cluster through kubectl and the capi-rollout CLI, and to inspect its
+Workflows.
+"""
 
 import os
 import re
@@ -17,10 +19,10 @@ from ci.cluster.settings import BIN
 from tests.cluster.api import Api, Object
 
 HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/test"
-"""Annotation that keeps a deleting Machine, as a slow wipe would."""
+"""The pre-terminate hook annotation that keeps a Machine in deletion, to simulate a slow disk wipe."""
 T = TypeVar("T")
 TALOS_LAB = ("--node-ready", "0s", "--reboot", "15s", "--boot", "3s")
-"""The talos-lab flags that set the Node-ready, reboot and boot times of the in-memory machines."""
+"""The flags that set the Node-ready, reboot and boot times in talos-lab, the fake Talos provider used in tests."""
 ROOT = Path(__file__).resolve().parents[2]
 SITE = Path(__file__).with_name("rollout.yaml")
 LONGEST = 900
@@ -68,16 +70,16 @@ def played_well(play: Callable[[], T]) -> T:
 
 @dataclass(frozen=True)
 class Management:
-    """One management cluster. `folder` holds the overlay exported for it."""
+    """A handle to the tests' management cluster. `folder` holds the kustomize overlay exported for that cluster."""
 
     kubeconfig: Path
     folder: Path
     image: str
-    """Reference of the step image built from this tree."""
+    """The reference of the container image for the Workflow's steps, built from this checkout."""
     digest: str
-    """Digest of that image's manifest, `sha256:…`."""
+    """The manifest digest (`sha256:…`) of the container image for the Workflow's steps."""
     archive: Path
-    """The image as an OCI archive."""
+    """The path of the OCI archive of the container image for the Workflow's steps."""
 
     @property
     def environment(self) -> dict[str, str]:
@@ -173,7 +175,9 @@ class Run:
 
     @property
     def message(self) -> str:
-        """The Workflow's message; that of its report if the exit handler has several steps."""
+        """The Workflow's status message, or the report step's message if Argo only names a failed child of the exit
+        handler.
+        """
         said = str(self.workflow().get("status", {}).get("message", ""))
         reports = [node.get("message", "") for node in self.nodes("report") if node["type"] == "Pod"]
         return str(reports[-1]) if said.startswith("child ") and reports else said

@@ -14,7 +14,10 @@ LOOPBACK = "127.0.0.1"
 
 @contextmanager
 def private_api(folder: Path) -> Iterator[Path]:
-    """Run both on free loopback ports, and yield an administrator's kubeconfig. Data and logs go into `folder`."""
+    """Run etcd and kube-apiserver on free loopback ports, and yield an admin kubeconfig.
+
+    Data and logs go into `folder`.
+    """
     pki = folder / "pki"
     subprocess.run([HERE / "pki.sh", pki, LOOPBACK, "none"], check=True)
     client, peer, port = _free_ports(3)

@@ -18,12 +18,14 @@ class Recording:
     seen: dict[str, Object] = field(default_factory=dict)
     """The last observed state of each Machine by UID, including deleted ones. `first` holds the first state."""
     pairs: dict[str, list[tuple[int, int]]] = field(default_factory=lambda: {"control-plane": [], "workers": []})
-    """Scope -> the (deleting, notReady) pairs in order, repetitions left out."""
+    """For each scope (control plane, workers), the successive counts of (deleting, not Ready) Machines, without
+    consecutive duplicates.
+    """
 
     most: int = 0
     """The peak number of simultaneous control-plane Machines, excluding those being deleted."""
     first_ready: dict[str, Object] = field(default_factory=dict)
-    """Machine UID -> the machine when it was seen Ready for the first time."""
+    """The first observed Ready state of each Machine, by UID."""
 
     def take(self, event: Object) -> None:
         machine = event["object"]
@@ -57,12 +59,14 @@ class Recording:
 
     @property
     def new(self) -> list[Object]:
-        """The Machines created after the initial six, oldest first."""
+        """The Machines created after the test cluster's initial six, oldest first."""
         return list(self.seen.values())[6:]
 
     def check(self) -> None:
-        """Raise LabFailed if the control plane grew (see `establish`), or a new Machine's fault was
-        injected too late.
+        """Raise LabFailed if the test environment misbehaved: over three control-plane Machines, or a fault injected
+        too late.
+
+        See `establish` for the cause of surplus Machines.
         """
         if self.most > 3:
             raise LabFailed(f"{self.most} control-plane machines were there at once, 3 were wanted")
@@ -89,9 +93,9 @@ def is_ready(machine: Object) -> bool:
 
 @contextmanager
 def recording(management: Management, cluster: str, namespace: str = "default") -> Iterator[Recording]:
-    """Record a cluster's Machines during the block, which starts once all six have been observed.
+    """Record a test cluster's Machines during the `with` block, which starts once all six Machines have been observed.
 
-    Raises LabFailed if the watch breaks off or the recording fails its `check`.
+    Raises LabFailed if the watch breaks off or `Recording.check` fails.
     """
     result, labels = Recording(), f"cluster.x-k8s.io/cluster-name={cluster}"
     with ExitStack() as watch:

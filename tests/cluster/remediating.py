@@ -23,7 +23,9 @@ CONTROL_PLANE = "cluster.x-k8s.io/control-plane"
 
 
 def install(management: Management, folder: Path) -> None:
-    """Export with remediation enabled and apply the RBAC and WorkflowTemplate, changing only some names."""
+    """Export the manifests with remediation enabled, and apply the RBAC and WorkflowTemplate under names that do not
+    clash with other tests.
+    """
     export(load(SITE), folder)
     overlay = folder / "overlay/management"
     rights = list(yaml.safe_load_all((overlay / "capi-rollout/rbac.yaml").read_text()))
@@ -74,7 +76,10 @@ def machines(management: Management, cluster: str, scope: str) -> list[Object]:
 
 
 def annotate(management: Management, machine: str, **faults: str | None) -> None:
-    """Set faults of talos-lab on a Machine (`node="hung"`), or take them away (None)."""
+    """Set fault annotations for the fake Talos provider on a Machine, such as `node="hung"`.
+
+    A value of None removes the fault.
+    """
     change = {"metadata": {"annotations": {f"lab.talos/{key}": value for key, value in faults.items()}}}
     management.patch("machines", machine, change)
 
@@ -86,7 +91,7 @@ def _plan_births(management: Management, cluster: str, scope: str, faults: list[
 
 
 def is_born_with(machine: Object, faults: dict[str, str]) -> bool:
-    """Return whether talos-lab has applied the planned faults to the new Machine.
+    """Return whether the fake Talos provider has applied the planned faults to the new Machine.
 
     Raises LabFailed if the Machine has different faults, or has a Node but no faults.
     """
@@ -110,7 +115,9 @@ def born_late(management: Management, lab: str, count: int) -> Iterator[Recordin
 
 
 def roll_into_a_fault(management: Management, cluster: str, scope: str, **faults: str) -> str:
-    """Roll out one scope with these talos-lab faults (`node="hung"`) on the first new Machine, and return its name."""
+    """Roll out the control plane or workers with faults such as `node="hung"` on the first new Machine, and return its
+    name.
+    """
     _plan_births(management, cluster, scope, [faults])
     known = {one["metadata"]["uid"] for one in machines(management, cluster, scope)}
     whole = {"control_plane": scope == "control-plane", "workers": scope == "workers"}
@@ -161,5 +168,5 @@ def note(management: Management, kind: str, name: str, **notes: str) -> Iterator
 
 
 def fault(management: Management, machine: str, **faults: str) -> AbstractContextManager[None]:
-    """Inject these talos-lab faults into the Machine for the duration of the block."""
+    """Inject these simulated Talos faults into the Machine for the duration of the `with` block."""
     return note(management, "machine", machine, **{f"lab.talos/{key}": value for key, value in faults.items()})

@@ -99,7 +99,7 @@ FAULTS = ("apid", "boot", "births", "etcd", "hostname", "node", "node-ready", "r
 
 
 def clean(management: Management, kind: str, found: Object) -> None:
-    """Remove the annotations that tests set from the object, keeping those that talos-lab writes."""
+    """Remove the annotations that tests set from the object, keeping those that the fake Talos provider writes."""
     ours = {f"lab.talos/{fault}" for fault in FAULTS} | {HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION}
     notes = found["metadata"].get("annotations", {})
     gone = [f"{key}-" for key in notes if key in ours or key.startswith(("pre-drain.", "pre-terminate."))]

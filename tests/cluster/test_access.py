@@ -1,4 +1,6 @@
-"""Tests that each exported ServiceAccount has exactly the permissions in the access table, on a real API server."""
+"""Tests on a real API server that each exported ServiceAccount has exactly the permissions declared in
+`guards.kube.access`.
+"""
 
 import json
 from collections.abc import Iterator
@@ -29,7 +31,7 @@ RUNNER, SENSOR, EVENT_SOURCE = "capi-rollout-runner", "capi-rollout-sensor", "ca
 REMEDIATOR, BACKSTOP = "capi-rollout-remediator", "capi-rollout-backstop"
 ACCOUNTS = (RUNNER, REMEDIATOR, SENSOR, EVENT_SOURCE, BACKSTOP)
 RUNS, CLUSTERS = "rights-runs", "rights-clusters"
-"""Namespaces for a config with every feature enabled, separate from those that other tests use."""
+"""The namespaces for this module's Workflows and Clusters, separate from those that other tests use."""
 MACHINES = ((INFRASTRUCTURE, "devmachines"),)
 LEASES = (lease_name("homelab"),)
 TABLE: dict[tuple[str, str], tuple[Rule, ...]] = {
@@ -51,7 +53,10 @@ apiVersion: cluster.x-k8s.io/v1beta2
 kind: Machine
 metadata: {{name: any, namespace: {CLUSTERS}, annotations: {{cluster.x-k8s.io/paused: "true"}}}}
 """
-"""The Machine manifest that `apply --server-side` sends as a PATCH; the other commands ignore it."""
+"""The Machine manifest that the tests pass to kubectl on stdin.
+
+Only `apply --server-side` reads it, and sends it as a PATCH.
+"""
 Right = tuple[str, str, str, str]
 """An RBAC permission as (verb, group, resource, object name); an empty name means all objects."""
 
@@ -120,13 +125,13 @@ def basics(management: Management, applied: None) -> set[Right]:
     return rights(management, "nobody-special", CLUSTERS)
 
 
-def test_access_table_covers_every_exported_service_account(everything: Site) -> None:
+def test_every_exported_service_account_has_a_list_of_expected_permissions(everything: Site) -> None:
     exported = {each["metadata"]["name"] for each in rbac.build(everything) if each["kind"] == "ServiceAccount"}
     assert exported == set(ACCOUNTS) == {account for account, _ in TABLE}
 
 
 @pytest.mark.parametrize(("account", "namespace"), TABLE)
-def test_rbac_permissions_equal_the_access_table(
+def test_each_service_account_has_exactly_its_declared_rbac_permissions(
     management: Management, basics: set[Right], account: str, namespace: str
 ) -> None:
     wanted = {

@@ -51,7 +51,7 @@ def template(server: Server, preflight: str, repository: Object | None = None) -
 
 
 def result(run: Run) -> Result:
-    """Wait for the run to end and return its result as the CLI reports it."""
+    """Wait for the run to end and return its result as the capi-rollout CLI reports it."""
     found = result_of(run.ended().workflow())
     assert found is not None
     return found
@@ -120,8 +120,10 @@ def test_stop_and_terminate_both_fail_the_run_but_only_stop_runs_the_report(
     assert (run.phase, len(began(run, "report"))) == ("Failed", reports)
 
 
-def test_submit_and_wait_without_a_kubeconfig(server: Server, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The Cluster does not exist, so preflight refuses the run."""
+def test_submit_and_wait_work_through_the_argo_server_without_a_kubeconfig(
+    server: Server, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """The submitted Cluster does not exist, so the expected result is that preflight refuses the run."""
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "absent"))
     monkeypatch.setenv("ARGO_SERVER", server.url.removeprefix("http://"))
     monkeypatch.setenv("ARGO_SECURE", "false")

@@ -1,4 +1,6 @@
-"""Tests of handovers, slow Nodes and budget violations on the real Talos provider, and their message in `argo list`."""
+"""Tests of budget violations and tolerated overlaps of replacements on the real Talos provider, and of the message in
+`argo list`.
+"""
 
 import re
 from collections.abc import Callable
@@ -21,7 +23,10 @@ def hold(management: Management, lab: str, scope: str) -> None:
 
 
 def handover(management: Management, lab: str) -> tuple[Run, Recording, str]:
-    """Run a rollout in which each old machine starts deleting early and is released once the new Node is Ready."""
+    """Run a control-plane rollout in which the next old Machine starts deleting before the previous new Node is Ready.
+
+    The deletion is allowed to finish only once that Node is Ready.
+    """
     with born_late(management, lab, 2) as seen:
         hold(management, lab, "control-plane")
         run = management.submit(lab, "--scope", "control-plane", "--poll-interval", "10s")
@@ -32,7 +37,9 @@ def handover(management: Management, lab: str) -> tuple[Run, Recording, str]:
 
 
 @pytest.mark.plays.with_args(handover)
-def test_control_plane_handover_is_tolerated_and_logged_as_g3(played: tuple[Run, Recording, str]) -> None:
+def test_overlap_of_a_starting_and_a_deleting_control_plane_machine_is_tolerated_and_logged_as_g3(
+    played: tuple[Run, Recording, str],
+) -> None:
     run, seen, log = played
     assert (run.exit, run.phase) == (0, "Succeeded"), run.message
     assert (1, 2) in seen.pairs["control-plane"]
@@ -42,7 +49,10 @@ def test_control_plane_handover_is_tolerated_and_logged_as_g3(played: tuple[Run,
 
 
 def release_gone(management: Management, seen: Recording) -> bool:
-    """Let slow Nodes become Ready once the next Machine is deleting, then release that Machine. Always return True."""
+    """Let delayed Nodes become Ready once the next Machine is deleting, then remove its pre-terminate hook.
+
+    Always return True.
+    """
     mine = [m for m in seen.machines.values() if CONTROL_PLANE in m["metadata"]["labels"]]
     deleting = [m for m in mine if "deletionTimestamp" in m["metadata"]]
     for late in (m for m in mine if deleting and "lab.talos/node" in m["metadata"].get("annotations", {})):
@@ -56,7 +66,9 @@ def release_gone(management: Management, seen: Recording) -> bool:
 
 @dataclass(frozen=True)
 class Breach:
-    """A run that failed with a budget violation, its `argo list` row, its final log and the second machine's name."""
+    """A run that failed with a budget violation, with its `argo list` row, its log, and the name of the second
+    unavailable Machine.
+    """
 
     run: Run
     row: str
@@ -111,20 +123,23 @@ def no_grace(management: Management, lab: str) -> Breach:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(no_grace)
-def test_handover_violates_the_budget_when_the_grace_period_is_zero(played: Breach) -> None:
+def test_overlap_of_starting_and_deleting_machines_violates_the_budget_with_zero_grace_period(played: Breach) -> None:
     told(played, "[G2]")
     judged_at_once(played.lines, first_offence(played.lines, "control-plane", "notReady"))
 
 
 def release_first(management: Management, seen: Recording) -> bool:
-    """Release only the first deleted Machine, so that the next handover violates the budget. Always return True."""
+    """Let only the first Machine finish deleting, so that the next deletion violates the budget. Always return True."""
     mine = [m for m in seen.machines.values() if CONTROL_PLANE in m["metadata"]["labels"]]
     new = [m for m in mine if HOOK not in m["metadata"].get("annotations", {})]
     return release_gone(management, seen) if not new else True
 
 
 def late_nodes(management: Management, lab: str) -> Breach:
-    """Run a rollout in which two new Nodes stay NotReady; release each old Machine only after the run has logged it."""
+    """Run a rollout in which two new Nodes stay NotReady.
+
+    Each old Machine finishes deleting only after the run has logged its deletion.
+    """
     with born_late(management, lab, 2):
         hold(management, lab, "control-plane")
         run = management.submit(lab, "--scope", "control-plane")
@@ -146,8 +161,10 @@ def let_go(management: Management, lab: str) -> None:
 
 
 @pytest.mark.plays.with_args(late_nodes)
-def test_two_not_ready_nodes_fail_the_run_as_soon_as_the_handover_ends(played: Breach) -> None:
-    """The run fails at 0 deleting and 2 not Ready, long before the provider deletes the third machine."""
+def test_two_not_ready_new_nodes_fail_the_run_as_soon_as_the_old_machine_is_deleted(played: Breach) -> None:
+    """The run fails when no Machine is deleting and two are not Ready, long before the provider deletes the third
+    Machine.
+    """
     told(played)
     lines = played.lines
     offence = next(line for line in lines if "deleting 0 (none), notReady 2 (" in line and " control-plane: " in line)
@@ -180,7 +197,7 @@ def second_fails(management: Management, lab: str) -> Breach:
 
 
 @pytest.mark.plays.with_args(second_fails)
-def test_second_not_ready_worker_fails_the_run_with_g2(played: Breach) -> None:
+def test_second_not_ready_worker_fails_the_run_with_budget_rule_g2(played: Breach) -> None:
     told(played, "[G2]")
     judged_at_once(played.lines, first_offence(played.lines, "workers", "notReady"))
 
@@ -191,6 +208,6 @@ def second_deleted(management: Management, lab: str) -> Breach:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(second_deleted)
-def test_manually_deleted_second_worker_fails_the_run_with_g1(played: Breach) -> None:
+def test_manually_deleted_second_worker_fails_the_run_with_budget_rule_g1(played: Breach) -> None:
     told(played, "[G1]")
     judged_at_once(played.lines, first_offence(played.lines, "workers", "deleting"))

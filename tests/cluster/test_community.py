@@ -1,4 +1,6 @@
-"""The community Talos providers' real CRDs on a real API server: export, reading and the admission policy."""
+"""Tests of exported manifests, cluster polling and the admission policy against the community Talos providers' real
+CRDs.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -76,8 +78,8 @@ def differences(snapshot: Snapshot) -> set[str]:
     return {why.split()[0] for machine in snapshot.machines for why in machine.outdated}
 
 
-def test_the_export_is_stored_exactly_as_written(kubeconfig: Path) -> None:
-    """A default or a pruned field in the control plane's configuration would differ from its TalosConfigs."""
+def test_api_server_stores_the_exported_pool_specs_without_defaulting_or_pruning(kubeconfig: Path) -> None:
+    """A defaulted or pruned field would make the control plane's configuration differ from that of its TalosConfigs."""
     lab = Lab(kubeconfig, imageFactory=IMAGE, strategicPatches=["machine: {}\n"])
     for file in ("talos-config-template.yaml", "machine-deployment.yaml", "talos-control-plane.yaml"):
         manifest = lab.exported(file)
@@ -89,7 +91,7 @@ def test_the_export_is_stored_exactly_as_written(kubeconfig: Path) -> None:
     assert [each["apiVersion"] for each in listed["items"]] == [manifest["apiVersion"]]
 
 
-def test_image_factory_is_compared_with_the_talos_configs(lab: Lab) -> None:
+def test_machine_is_outdated_if_its_talos_config_has_other_image_factory_settings_than_its_pool(lab: Lab) -> None:
     def set_image(path: str, spec: Object) -> None:
         lab.must("PATCH", path, {"spec": spec}, query_params=list(STRICT))
 
@@ -108,7 +110,7 @@ def test_image_factory_is_compared_with_the_talos_configs(lab: Lab) -> None:
         assert differences(watching.poll(watching.kinds)) == set()
 
 
-def test_etcd_quorum_hold_is_read_from_the_provider_event_with_the_exported_role(kubeconfig: Path) -> None:
+def test_runner_role_can_read_the_provider_event_that_reports_a_deletion_held_for_etcd_quorum(kubeconfig: Path) -> None:
     lab = Lab(kubeconfig)
     world = lab.simulated()
     world.change("homelab-cp", config="2")
@@ -172,8 +174,10 @@ def test_policy_holds_only_the_first_step_of_the_providers_machine_removal(lab: 
     assert annotate(FIRST, {HOOK: None}).code == 200
 
 
-def test_running_observer_follows_a_crd_upgrade_to_the_community_provider(tmp_path: Path, go_module: Modules) -> None:
-    """Without the conversion webhook, the test rewrites the control plane at v1beta1 itself."""
+def test_cluster_polling_adapts_when_crds_are_upgraded_to_the_community_provider_mid_run(
+    tmp_path: Path, go_module: Modules
+) -> None:
+    """No conversion webhook runs, so the test itself rewrites the TalosControlPlane as v1beta1."""
     newer, older = community_crds(), {}
     for part, pin, kinds in (("control-plane", "CACPPT", TALOS_KINDS[:1]), ("bootstrap", "CABPT", TALOS_KINDS[1:])):
         module = go_module(f"{SIDERO}-{part}-provider-talos@{pins()[f'{pin}_VERSION']}")

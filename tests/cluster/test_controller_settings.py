@@ -1,6 +1,7 @@
-"""Runs under a second workflow controller that has an `instanceID`, one namespace and intrusive `workflowDefaults`.
+"""Tests of runs under a second Argo controller that has an `instanceID`, one namespace and conflicting
+`workflowDefaults`.
 
-The first controller ignores objects with an instance ID, so other tests are not affected.
+The main Argo controller ignores objects with an instance ID, so other tests are not affected.
 """
 
 import json
@@ -25,7 +26,9 @@ from workflows.site import Site, load
 pytestmark = pytest.mark.cluster("capi")
 
 NAME = "second-controller"
-"""The instance ID, the controller's ConfigMap, and the namespace of both runs and clusters."""
+"""The name used for the second Argo controller's instance ID, its ConfigMap, and the namespace of its runs and
+clusters.
+"""
 METRICS_PORT = 19090
 DEFAULTS = {
     "onExit": "site-handler",
@@ -93,7 +96,9 @@ def workflows(management: Management, labels: str) -> list[Object]:
 
 
 def outlive_the_default_ttl(management: Management) -> None:
-    """Wait until a Workflow without settings of its own has run and been deleted."""
+    """Wait until the controller's default TTL has deleted a dummy Workflow, to show that the TTL
+    has had time to apply.
+    """
     metadata = {"name": "control", "namespace": NAME, "labels": {INSTANCE_LABEL: NAME, "control": "true"}}
     spec = {"entrypoint": "any", "templates": [{"name": "any", "suspend": {"duration": "3s"}}]}
     workflow = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": metadata, "spec": spec}
@@ -105,7 +110,7 @@ def pods(run: Run) -> list[Object]:
     return run.management.list("pods", NAME, f"workflows.argoproj.io/workflow={run.name}")
 
 
-def test_a_refused_run_fails_with_its_exit_code_and_is_kept(second: Management) -> None:
+def test_refused_run_keeps_its_exit_code_and_is_not_deleted_by_the_controller_default_ttl(second: Management) -> None:
     """`submit` has no config file for this namespace: the instance ID comes from the applied WorkflowTemplate."""
     done = second.workflows("submit", "-n", NAME, "--cluster", "absent", "--cluster-namespace", NAME, "-o", "name")
     assert done.returncode == 0, done.stderr
@@ -144,7 +149,9 @@ def test_step_is_ended_by_the_workflow_deadline_not_by_controller_default_timeou
     )
 
 
-def test_backstop_and_its_run_are_executed_by_the_controller_with_the_instance_id(second: Management) -> None:
+def test_periodic_resync_and_the_run_it_starts_use_the_controller_with_the_configured_instance_id(
+    second: Management,
+) -> None:
     second.apply(CONTROL_PLANE)
     second.patch("cronworkflow", BACKSTOP, {"spec": {"schedules": ["* * * * *"]}}, NAME)
     (started,) = wait_for("the backstop's run", lambda: workflows(second, "capi-rollout/cluster=lost"), 120)

@@ -34,7 +34,7 @@ CASES: dict[str, tuple[str, int, list[Object]]] = {
     "unscalable": ("Job", 1, [{"maxUnavailable": 1}]),
     "unmanaged": ("Pod", 1, [{"maxUnavailable": 1}]),
 }
-"""Name -> the kind of workload, its replicas and its budgets."""
+"""The test cases by name, each as (workload kind, replicas, PodDisruptionBudget specs)."""
 
 
 def objects(namespace: str) -> Iterator[Object]:
@@ -75,7 +75,7 @@ def namespace(management: Management) -> Iterator[str]:
         management.kubectl("delete", "namespace,clusterrole,clusterrolebinding", name, "--wait=false")
 
 
-def test_a_budget_fails_exactly_if_a_healthy_pod_cannot_be_evicted(
+def test_precondition_fails_exactly_for_pdbs_that_forbid_eviction_when_all_pods_are_healthy(
     management: Management, namespace: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     count = sum(replicas for _, replicas, _ in CASES.values())

@@ -1,4 +1,6 @@
-"""The exported Argo Events objects match the schema of the version that runs here. Its CRDs accept any key."""
+"""Tests that the exported Argo Events objects match the pinned version's JSON schema, because its
+CRDs accept any key.
+"""
 
 import json
 from collections.abc import Callable

@@ -50,7 +50,7 @@ def trigger(management: Management, tmp_path_factory: pytest.TempPathFactory) ->
 
 @pytest.fixture(scope="module")
 def cluster(trigger: Trigger) -> Iterator[Trigger]:
-    """Create a workload cluster without waiting for it, so that the first tests see it bootstrap."""
+    """Create a workload cluster without waiting for it to be Ready, so that the first tests run while it bootstraps."""
     lab.create("talos", NAME, NAMESPACE)
     yield trigger
     lab.delete(NAME, NAMESPACE)
@@ -87,7 +87,7 @@ def test_event_source_and_sensor_use_the_exported_service_accounts(probe: Trigge
 
 
 def test_sensor_sets_the_labels_and_annotations_of_the_workflow(probe: Trigger) -> None:
-    """The Argo controller sets the same metadata, but not on a Workflow that it postpones."""
+    """The Argo controller would set the same labels and annotations, but not on a Workflow whose start it postpones."""
     name = probe.run(PROBE).name
     where = ("-n", "argo", "get", "workflow", name, "-o", "json", "--show-managed-fields")
     written = [entry["fieldsV1"] for entry in json.loads(probe.management.kubectl(*where))["metadata"]["managedFields"]]
@@ -149,7 +149,10 @@ def flipped(trigger: Trigger) -> Object:
 
 
 def pinned(trigger: Trigger) -> None:
-    """Apply the backstop's WorkflowTemplate with the test image, leaving the main template, which other tests use."""
+    """Apply the periodic resync's WorkflowTemplate with the test image.
+
+    The rollout template, which other tests use, is not changed.
+    """
     built = trigger.management.built(trigger.folder / "overlay/management/argo-workflows")
     own = [one for one in yaml.safe_load_all(built) if one["metadata"]["name"] != WORKFLOW_TEMPLATE]
     trigger.management.apply(json.dumps({"apiVersion": "v1", "kind": "List", "items": own}))

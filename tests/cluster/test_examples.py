@@ -13,7 +13,9 @@ from workflows import Site
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
-def test_the_second_run_begins_when_the_first_has_succeeded(management: Management) -> None:
+def test_one_after_another_example_starts_the_second_cluster_only_after_the_first_succeeds(
+    management: Management,
+) -> None:
     with labs(management, ("kubeadm", "one"), ("kubeadm", "another")):
         management.apply(management.run(sys.executable, "-m", "examples.one_after_another", "one", "another").stdout)
         start = ("argo", "submit", "-n", "argo", "--from", "workflowtemplate/one-after-another", "-o", "name")

@@ -1,4 +1,6 @@
-"""The policy's rule for providers that delete a Machine before its etcd member leaves, on a real API server."""
+"""Tests of the gate's admission rule for providers that delete a Machine before its etcd member leaves, on a real API
+server.
+"""
 
 import json
 from collections.abc import Iterator
@@ -91,12 +93,12 @@ def test_permitted_overridden_or_exempt_delete_is_admitted(gate: Gate, name: str
     assert answer.code in (200, 202), answer.message
 
 
-def test_the_rules_for_updates_still_apply(gate: Gate) -> None:
+def test_gate_that_checks_machine_deletes_also_checks_machine_and_machine_set_updates(gate: Gate) -> None:
     assert {HELD[name].play(gate).code for name in ("leaving etcd", "removing a worker")} == {403}
     assert {ADMITTED[name].play(gate).code for name in ("other change of a machine", "set permit")} == {200}
 
 
-def test_probe_response_shows_whether_the_cluster_gates_deletes(gate: Gate) -> None:
+def test_response_to_a_dry_run_probe_shows_whether_the_gate_checks_machine_deletes(gate: Gate) -> None:
     talos = gate.send("PATCH", f"{path_of(gate.permits[1])}/status", {"status": {"probe": True}}, dry_run="All")
     assert [(each.code, GATES_DELETE in each.message) for each in (gate.probe(), talos)] == [(422, True), (422, False)]
 

@@ -28,7 +28,9 @@ EXEMPTIONS = {
     "workers": ({"machineDeployments": ["workers"]}, WORKERS),
     "control-plane": ({"controlPlane": True}, CONTROL_PLANE),
 }
-"""Scope -> the config, and the writes that it admits."""
+"""For each scope, the `exempt` setting that exempts its pool from the gate, and the writes that the
+gate then admits.
+"""
 
 
 @pytest.fixture(scope="module", params=EXEMPTIONS)
@@ -52,7 +54,7 @@ def test_gate_admits_writes_only_for_the_exempt_pool(gate: Gate, scope: str, ver
     assert (admitted, held) == (EXEMPTIONS[scope][1].keys(), answers.keys() - admitted)
 
 
-def test_the_policy_has_no_type_warning(gate: Gate) -> None:
+def test_admission_policy_with_exempt_pools_has_no_cel_type_warnings(gate: Gate) -> None:
     status = wait_for("type checking", lambda: gate.must("GET", path_of(gate.policy))["status"])
     assert status["typeChecking"] == {}
 

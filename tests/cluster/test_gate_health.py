@@ -1,4 +1,4 @@
-"""The exported Argo CD health checks on pools that the gate really holds."""
+"""Tests of the exported Argo CD health checks on real pools whose rollout the gate is holding."""
 
 from pathlib import Path
 

@@ -57,7 +57,7 @@ class Case:
     change: Object
     status: Object = field(default_factory=dict)
     version: str = "v1beta2"
-    """The API version of the request, unless `play` is given one."""
+    """The Cluster API version used for the request, unless the `play` method is passed another version."""
 
     def play(self, gate: Gate, version: str = "") -> Answer:
         uid = gate.must("GET", gate.capi(self.target))["metadata"]["uid"]
@@ -195,7 +195,9 @@ CLAUSES = {
     "new set in an open deployment": ("becomesCurrent || variables.open", "becomesCurrent"),
     "new set without a deployment": ("(request.operation == 'CREATE' ? object : oldObject)", "oldObject"),
 }
-"""Case -> the CEL clause that it depends on, and a replacement that disables the clause."""
+"""For each test case name, the policy's CEL clause that decides the case, and replacement text that disables the
+clause.
+"""
 
 
 @pytest.fixture(scope="module")
@@ -241,7 +243,7 @@ def test_disabling_each_cel_clause_flips_the_result_of_its_case(gate: Gate, name
         until(gate.probe, ": capi-rollout gate")
 
 
-def test_a_worker_permit_is_not_valid_again_after_a_revert(gate: Gate) -> None:
+def test_used_worker_permit_stays_invalid_after_the_machine_set_is_scaled_back_up(gate: Gate) -> None:
     gate.set_status({})
     gate.create("MachineSet", "reverted")
     assert Case("machinesets/reverted", scale(2), permit("MachineSet")).play(gate).code == 200
@@ -262,7 +264,7 @@ def test_rejection_message_ends_with_a_valid_submit_command(
     assert (verb, {name: given[name] for name in wanted}) == ("submit", wanted)
 
 
-def test_a_probe_is_rejected_even_while_the_gate_is_open(gate: Gate) -> None:
+def test_dry_run_probe_of_the_policy_is_rejected_even_while_the_gate_is_open(gate: Gate) -> None:
     gate.set_status(override("Cluster/a"))
     assert gate.probe().code == 422
 
@@ -280,7 +282,9 @@ def test_a_probe_is_rejected_even_while_the_gate_is_open(gate: Gate) -> None:
         ({"replacements": {"a": {"pool": "control-plane"}}}, "openedAt: Required"),
     ],
 )
-def test_the_crd_rejects_incomplete_entries(gate: Gate, status: Object, problem: str) -> None:
+def test_crd_rejects_permits_overrides_and_replacement_records_with_missing_or_invalid_fields(
+    gate: Gate, status: Object, problem: str
+) -> None:
     gate.set_status({})
     assert problem in gate.send("PATCH", gate.status_path, {"status": status}).message
 
@@ -378,7 +382,7 @@ def test_missing_rollout_permit_blocks_only_its_cluster_until_the_gate_is_disabl
 
 
 @pytest.mark.deep
-def test_gate_disabled_label_lets_a_terminating_namespace_finish(management: Management) -> None:
+def test_gate_disabled_label_unblocks_finalizer_removal_in_a_terminating_namespace(management: Management) -> None:
     with gated(management) as own:
         own.create("Machine", "kept", finalizers=["example.org/keep"])
         finalize = {"metadata": {"finalizers": None}}
@@ -389,7 +393,9 @@ def test_gate_disabled_label_lets_a_terminating_namespace_finish(management: Man
 
 
 @pytest.mark.deep
-def test_watch_mode_and_the_gate_disabled_label_still_work_without_the_crd(management: Management) -> None:
+def test_watch_mode_and_gate_disabled_clusters_accept_writes_when_the_permit_crd_is_deleted(
+    management: Management,
+) -> None:
     with gated(management, f"copy-{uuid4().hex[:8]}.example.org") as own:
         own.must("DELETE", path_of(own.crd))
         until(lambda: own.send("GET", path_of(own.crd)), 404)

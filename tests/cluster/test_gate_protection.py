@@ -1,4 +1,7 @@
-"""The policies of `protect: true` on a real API server. No Cluster of these pools reconciles, so no machine exists."""
+"""Tests of the admission policies that `protect: true` exports, on a real API server.
+
+No controller reconciles the test pools' Clusters, so no machine exists.
+"""
 
 import json
 import shlex
@@ -41,7 +44,7 @@ POOLS = {
     "taloscontrolplanes/b": ("b", 5, 5),
     "machinedeployments/watched": ("watched", 5, 5),
 }
-"""Pool -> its cluster, `spec.replicas` and `status.replicas`."""
+"""The test pools by `resource/name`, each as (cluster name, `spec.replicas`, `status.replicas`)."""
 
 
 def path(gate: Gate, target: str, version: str = "v1beta2") -> str:
@@ -57,7 +60,7 @@ def as_user(name: str) -> Object:
 
 @dataclass(frozen=True)
 class Case:
-    """A dry-run PATCH, or a dry-run DELETE if there is no change."""
+    """A test request against a protected object: a dry-run PATCH, or a dry-run DELETE if `change` is None."""
 
     target: str
     change: Object | None = None
@@ -66,7 +69,7 @@ class Case:
     propagation: str = "Background"
     version: str = "v1beta2"
     workers: int | None = 4
-    """The count in the status of Cluster `a`."""
+    """The value written to `status.workers.replicas` of the test Cluster before a request that targets a Cluster."""
 
     def play(self, gate: Gate) -> Answer:
         gate.set_status(self.status)
@@ -185,7 +188,9 @@ CLAUSES = {
     "drop an open entry": ("in variables.openNames", "in ['']"),
     "drop an entry of an open cluster": ("variables.clusterOpen || size(", "size("),
 }
-"""Case -> the clause that it depends on, and a replacement that disables the clause."""
+"""For each test case name, the policy's CEL clause that decides the case, and replacement text that disables the
+clause.
+"""
 
 
 def create_pool(gate: Gate, target: str, **metadata: object) -> None:
@@ -242,20 +247,20 @@ def gate(management: Management) -> Iterator[Gate]:
 
 
 @pytest.mark.parametrize("name", REJECTED)
-def test_rejected(gate: Gate, name: str) -> None:
+def test_deleting_a_protected_pool_or_scaling_it_down_beyond_the_budget_is_rejected(gate: Gate, name: str) -> None:
     answer = REJECTED[name].play(gate)
     assert (answer.code, "protected by capi-rollout" in answer.message) == (403, True), answer.message
 
 
 @pytest.mark.parametrize("name", ADMITTED)
-def test_admitted(gate: Gate, name: str) -> None:
+def test_harmless_overridden_or_exempt_pool_deletions_and_scale_downs_are_admitted(gate: Gate, name: str) -> None:
     answer = ADMITTED[name].play(gate)
     assert answer.code in (200, 202), answer.message
 
 
 @pytest.mark.deep
 @pytest.mark.parametrize("name", CLAUSES)
-def test_a_case_fails_without_its_clause(gate: Gate, name: str) -> None:
+def test_disabling_each_cel_clause_of_the_protection_policy_flips_its_admission_result(gate: Gate, name: str) -> None:
     (clause, replacement), policy = CLAUSES[name], gate.protection[name.startswith("subresource")]
     case, text = (REJECTED | ADMITTED)[name], json.dumps(policy)
     assert text.count(clause) == 1
@@ -275,7 +280,9 @@ def test_a_case_fails_without_its_clause(gate: Gate, name: str) -> None:
         ("subresource, Talos", "TalosControlPlane cp has 5 machines, and scaling it to 1 removes more than 2", "cp"),
     ],
 )
-def test_the_message_has_the_cause_and_a_valid_command(gate: Gate, name: str, cause: str, pool: str) -> None:
+def test_rejection_message_states_the_cause_and_a_valid_gate_open_command(
+    gate: Gate, name: str, cause: str, pool: str
+) -> None:
     seen, _, command = REJECTED[name].play(gate).message.partition("capi-rollout gate open ")
     parser = typer.main.get_command(app).commands["gate"].commands["open"]
     given = parser.make_context("open", shlex.split(command)).params
@@ -283,7 +290,7 @@ def test_the_message_has_the_cause_and_a_valid_command(gate: Gate, name: str, ca
     assert (given["pool"], given["cluster_name"], given["cluster_namespace"]) == (pool, "a", gate.namespace)
 
 
-def test_the_server_adds_no_default_and_no_type_warning(gate: Gate) -> None:
+def test_protection_policies_are_stored_unchanged_and_have_no_cel_type_warnings(gate: Gate) -> None:
     for each in gate.protection:
         assert gate.must("GET", path_of(each))["spec"] == each["spec"]
     for each in gate.protection[:2]:
@@ -305,7 +312,9 @@ def test_the_requests_of_clusterctl_move_are_admitted(management: Management) ->
             until(lambda where=where: own.send("GET", where), 404)
 
 
-def test_the_permit_object_holds_the_settings_and_fails_closed(management: Management) -> None:
+def test_protection_is_configured_by_the_rollout_permit_and_rejects_deletes_if_it_is_missing(
+    management: Management,
+) -> None:
     with protected(management, {"controlPlane": True}) as own:
         for target in (WORKERS, TALOS, "machinedeployments/watched"):
             create_pool(own, target)
@@ -320,7 +329,7 @@ def test_the_permit_object_holds_the_settings_and_fails_closed(management: Manag
 
 
 @pytest.mark.deep
-def test_the_label_lets_a_terminating_namespace_delete_its_pools(management: Management) -> None:
+def test_gate_disabled_label_lets_a_terminating_namespace_delete_its_protected_pools(management: Management) -> None:
     with gated(management, a={"protect": True}) as own:
         create_pool(own, WORKERS)
         until(lambda: own.send("DELETE", path(own, WORKERS), dry_run="All"), 403)

@@ -51,7 +51,7 @@ def test_later_steps_of_an_in_place_update_need_no_permit(gate: Gate) -> None:
 
 
 @pytest.mark.parametrize("owner", ["MachineSet", "RKE2ControlPlane"])
-def test_in_place_update_of_a_machine_with_another_owner_kind_is_not_held(gate: Gate, owner: str) -> None:
+def test_gate_admits_the_in_place_update_annotation_on_machine_set_and_rke2_machines(gate: Gate, owner: str) -> None:
     gate.set_status({})
     owners = [{"apiVersion": "test.invalid/v1", "kind": owner, "name": "other", "uid": "other"}]
     gate.create("Machine", owner.lower(), ownerReferences=owners)

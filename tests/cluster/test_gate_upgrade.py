@@ -1,4 +1,7 @@
-"""The probe against the CRD and policy of an earlier release, on a private API server: the CRD is cluster-wide."""
+"""Tests that the gate's dry-run probe detects the CRD and policy of an earlier release.
+
+They use a private API server, because the CRD is cluster-wide.
+"""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -33,7 +36,9 @@ class Installation:
     policies: dict[str, Object]
 
     def use(self, crd: str, policy: str) -> None:
-        """Install the `old` or `new` version of each, and wait until the API server uses it."""
+        """Install the `old` or `new` version of the CRD and of the admission policy, and wait until the API server uses
+        them.
+        """
         gate = self.gate
         gate.apply(self.crds[crd], self.policies[policy])
         options = {"dry_run": "All", "query_params": [("fieldValidation", "Strict")]}
@@ -74,7 +79,9 @@ def first_object(tree: Path, name: str) -> Object:
 
 
 @pytest.mark.parametrize(("crd", "policy"), [("old", "old"), ("old", "new"), ("new", "old")])
-def test_the_probe_fails_until_crd_and_policy_are_upgraded(installation: Installation, crd: str, policy: str) -> None:
+def test_gate_probe_reports_an_earlier_release_until_both_crd_and_policy_are_upgraded(
+    installation: Installation, crd: str, policy: str
+) -> None:
     installation.use(crd, policy)
     problem = installation.probe() or ""
     assert [word for word in ("earlier release", CRD_FILE, POLICY_FILE) if word not in problem] == [], problem
@@ -82,7 +89,7 @@ def test_the_probe_fails_until_crd_and_policy_are_upgraded(installation: Install
     assert installation.probe() is None
 
 
-def test_a_permit_can_be_revoked_under_the_old_crd(installation: Installation) -> None:
+def test_permit_can_be_revoked_while_the_crd_of_an_earlier_release_is_installed(installation: Installation) -> None:
     gate, client = installation.gate, installation.client
     installation.use("old", "old")
     gate.set_status(permit("MachineSet"))

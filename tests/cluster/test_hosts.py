@@ -1,6 +1,7 @@
-"""The probe `hosts` on a private API server, with the exported Roles. No controller runs: the tests write every object.
+"""Tests of the `hosts` precondition, which inspects bare-metal hosts, on a private API server with the exported Roles.
 
-With CAPI_ROLLOUT_HOST_CRDS, the providers' real CRDs validate the objects. Otherwise CRDs without a schema serve them.
+No controller runs: the tests write every object. If CAPI_ROLLOUT_HOST_CRDS is set, the providers' real CRDs validate
+the objects. Otherwise CRDs without a schema serve them.
 """
 
 import json
@@ -53,7 +54,7 @@ KINDS = (
     (INFRASTRUCTURE, "Namespaced", ("v1beta2", "v1beta1"), ("Metal3Machine", "Metal3MachineTemplate")),
     ("metal3.io", "Namespaced", ("v1alpha1",), ("BareMetalHost",)),
 )
-"""Group, scope, versions with the stored one first, and kinds."""
+"""The Sidero and Metal3 CRDs to install, each as (API group, scope, versions with the stored one first, kinds)."""
 
 
 def schemaless(group: str, scope: str, versions: tuple[str, ...], kind: str) -> Object:
@@ -73,7 +74,10 @@ def schemaless(group: str, scope: str, versions: tuple[str, ...], kind: str) -> 
 
 
 def provider_crds(newest: bool) -> Iterator[Object]:
-    """Yield the CRDs. Unless `newest`, they serve only the older of two versions, as an earlier release does."""
+    """Yield the Sidero and Metal3 CRDs.
+
+    Unless `newest`, those with two versions serve only the older, like an earlier release.
+    """
     folder = os.environ.get(CRDS)
     for group, scope, versions, kinds in KINDS:
         real = crds_in(Path(folder), kinds, versions[0]) if folder else {}
@@ -117,7 +121,9 @@ class HostLab(Lab):
         return self._rack(self._version, self.namespace, self._machines)
 
     def write(self, rack: Rack) -> None:
-        """Replace the objects of the previous rack with those that differ, under strict field validation."""
+        """Make the host inventory in the API server match `rack`, rewriting only changed objects, with strict field
+        validation.
+        """
         wanted = {path_of(item): item for item in rack.objects}
         for path in [path for path, item in self._written.items() if wanted.get(path) != item]:
             if "deleting" in self._written.pop(path):
@@ -135,7 +141,10 @@ class HostLab(Lab):
                     self.must("DELETE", path)
 
     def outcomes(self) -> tuple[Outcome, ...]:
-        """Evaluate the probe as the runner. The Cluster API objects never change, so they are read once."""
+        """Evaluate the `hosts` precondition as the runner ServiceAccount and return its outcomes.
+
+        The Cluster API objects never change, so they are read only once.
+        """
         client, parameters = self.runner, Parameters(clusterName="homelab", clusterNamespace=self.namespace)
         snapshot = self._snapshot = self._snapshot or Observer(client, client, parameters).poll()
         assert [bool(m.outdated) for m in snapshot.machines] == [True] * 5
@@ -162,7 +171,9 @@ def labs(
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
-def test_host_states(labs: Labs, case: Case) -> None:
+def test_hosts_precondition_gives_the_expected_outcome_for_each_sidero_and_metal3_host_state(
+    labs: Labs, case: Case
+) -> None:
     lab = labs[case.rack]
     rack = lab.rack()
     for change in case.changes:
@@ -171,7 +182,7 @@ def test_host_states(labs: Labs, case: Case) -> None:
     case.verify(lab.outcomes())
 
 
-def test_a_missing_cluster_role_binding_is_unknown_and_found_by_doctor(labs: Labs) -> None:
+def test_missing_cluster_role_binding_makes_the_hosts_precondition_unknown_and_doctor_reports_it(labs: Labs) -> None:
     lab = labs[Sidero]
     (binding,) = (each for each in rbac.build(lab.site) if each["kind"] == "ClusterRoleBinding")
     user, servers = (

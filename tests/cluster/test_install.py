@@ -32,7 +32,7 @@ PAGE = (ROOT / "docs/install.md").read_text(encoding="utf-8")
 INSTALL, _, INIT, EXPORT, APPLY = re.findall(r"```sh\n(.*?)\n```", PAGE, re.DOTALL)[0].splitlines()
 (PUSH,) = re.findall(r"`(scripts/image --push [^`]+)`", PAGE)
 DOWNLOADS = re.compile(r"PIP_\w+|SSL_CERT_\w+|(?i:(https?|no)_proxy)")
-"""Variables that pip may need to reach its index."""
+"""The pattern of the environment variable names that pip may need to reach its package index."""
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,9 @@ class Shell:
 
 @pytest.fixture
 def shell(management: Management, tmp_path: Path) -> Iterator[Shell]:
-    """A new home with pipx, a clone of the last commit, an empty GitOps folder and a registry."""
+    """Yield a clean shell whose new home has pipx, a clone of the last commit and an empty GitOps folder, with a local
+    image registry.
+    """
     (tmp_path / "gitops").mkdir()
     for cached in (*build.CACHE.parent.glob("venv-*"), *build.CACHE.glob("debian-*"), *build.CACHE.glob("libraries-*")):
         link = tmp_path / ".cache/capi-rollout" / cached.relative_to(build.CACHE.parent)

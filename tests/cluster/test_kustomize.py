@@ -20,7 +20,9 @@ OVERLAYS = {
     "capi-rollout": {"Sensor", "EventSource", "RolloutPermit"},
     "argo-workflows": set[str](),
 }
-"""Overlay -> kinds that this cluster does not serve: Sidero's, and others whose CRD may not be installed."""
+"""For each overlay, the kinds that the test cluster may not serve: Sidero's, and others whose CRD
+may not be installed.
+"""
 
 
 def taken(management: Management, documents: list[Object]) -> set[str]:

@@ -1,4 +1,6 @@
-"""1,000 clusters with the longest names in one namespace: the API server accepts the export, and its gate holds."""
+"""Tests that the API server accepts the manifests for 1,000 clusters with the longest names in one namespace, and that
+the gate works for them.
+"""
 
 from pathlib import Path
 

@@ -32,11 +32,15 @@ class Story:
     """The observations of the minor-upgrade scenario, in the order of the sync waves."""
 
     deployment: Object
-    """The MachineDeployment while its worker is held back."""
+    """The MachineDeployment as it was while Cluster API's version skew check blocked the creation of a replacement
+    worker.
+    """
     looks: list[frozenset[str]]
-    """The UIDs of all Machines, polled once a second while the worker was held back before wave 0."""
+    """The UIDs of all Machines, polled once a second after the workers' version changed and before the control plane's
+    did.
+    """
     after: Object
-    """The MachineDeployment when everything was done."""
+    """The MachineDeployment after both pools finished upgrading."""
     control_plane: Object
     pairs: Recording
 
@@ -100,21 +104,21 @@ def record(seen: dict[str, Object]) -> None:
 
 
 @pytest.mark.plays.with_args(story)
-def test_exported_health_check_unblocks_wave_0_unlike_argo_cds_default(played: Story) -> None:
+def test_exported_argo_cd_health_check_reports_workers_blocked_by_version_skew_as_healthy(played: Story) -> None:
     assert played.deployment["status"]["phase"] == "ScalingUp"  # Progressing to Argo CD: see tests/gitops
     assert health(MACHINE_DEPLOYMENT_HEALTH, played.deployment)[0] == "Healthy"
 
 
 @pytest.mark.plays.with_args(story)
-def test_machines_do_not_change_until_sync_wave_0_is_applied(played: Story) -> None:
-    """Cluster API's controllers were running and unpaused the whole time."""
+def test_workers_blocked_by_version_skew_do_not_change_until_the_control_plane_is_upgraded(played: Story) -> None:
+    """No Machine changes although Cluster API's controllers are running and unpaused the whole time."""
     assert len(played.looks) == 30
     assert len(set(played.looks)) == 1
     assert len(played.looks[0]) == 5
 
 
 @pytest.mark.plays.with_args(story)
-def test_when_wave_0_follows_everything_converges_one_machine_at_a_time(played: Story) -> None:
+def test_both_pools_upgrade_one_machine_at_a_time_once_the_control_plane_version_is_applied(played: Story) -> None:
     for scope in ("control-plane", "workers"):
         assert played.pairs.worst(scope) == (1, 1), played.pairs.pairs[scope]
     assert len(played.pairs.seen) == 12, "six old UIDs, six new ones"

@@ -78,7 +78,9 @@ def armed(management: Management, lab: str) -> Iterator[subprocess.Popen[str]]:
 
 
 def braked(management: Management, lab: str) -> Braked:
-    """Run a rollout with slow Nodes under an armed brake, which keeps the provider from deleting all three machines."""
+    """Run a rollout with slow Nodes under `watch --arm-brake`, which pauses the provider before it deletes all three
+    machines.
+    """
     with born_late(management, lab, 2) as seen, armed(management, lab) as watch:
         management.submit(lab, "--scope", "control-plane")
         roll(management, lab, newer(management, lab), workers=False)
@@ -103,7 +105,9 @@ def test_armed_brake_prevents_the_third_deletion_and_release_completes_the_rollo
 
 @dataclass(frozen=True)
 class Released:
-    """Workers created under the brake, and the kinds that were paused after each step."""
+    """The workers created while `brake` was in effect, and the kinds that were paused after each
+    step of the scenario.
+    """
 
     created: set[str]
     paused: dict[str, set[str]]
@@ -113,7 +117,11 @@ POOL_PARTS = ("taloscontrolplanes", "machinedeployments", "machinesets")
 
 
 def released_pool_by_pool(management: Management, lab: str) -> Released:
-    """Brake both pools, release the control plane, then replace the workers' pause with the printed commands."""
+    """Pause both pools with `brake`, release the control plane, then pause the workers manually and run `release`
+    again.
+
+    The manual pause uses the kubectl commands that a run prints.
+    """
     labels, paused = f"{CLUSTER_LABEL}={lab}", {}
     pool = builders.pool(builders.WORKERS, name=f"{lab}-workers")
     own = builders.snapshot(builders.old("w-1", pool=pool.name), pools=(pool,))

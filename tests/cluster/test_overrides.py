@@ -25,13 +25,16 @@ def paste(lab: Lab, *sections: str, machine: str = "") -> None:
 
 
 def gate(lab: Lab) -> Any:
-    """Return the gate as `status` finds it without the lab's config file."""
+    """Return the `gate` section of the JSON that `status` prints when it is run without a config file."""
     flags = "--cluster", CLUSTER, "--cluster-namespace", lab.namespace, "-n", lab.namespace
     return json.loads(lab.management.workflows("status", *flags, "-o", "json").stdout)["gate"]
 
 
 def doctor(lab: Lab) -> set[str]:
-    """Return the gate's checks that do not pass. The provider is a process here, so its release is unknown."""
+    """Return the names of the gate-related `doctor` checks that do not pass.
+
+    Other checks are ignored: the provider runs as a local process here, so its release is unknown.
+    """
     rows = json.loads(lab.management.workflows("doctor", "--site", str(lab.site), "-o", "json").stdout)["checks"]
     return {row["check"] for row in rows if row["result"] != "good"} & {"admission-gate", "gate-overrides", "accounts"}
 

@@ -66,7 +66,9 @@ def triggered(management: Management) -> str:
 
 
 @pytest.mark.parametrize("start", [submitted, triggered])
-def test_a_postponed_run_has_its_title_and_is_found_by_its_cluster(full: Management, start: Start) -> None:
+def test_run_postponed_by_argo_parallelism_already_has_its_title_and_cluster_labels(
+    full: Management, start: Start
+) -> None:
     name = start(full)
     wait_for(f"{name} to be postponed", lambda: status(full, name).get("message") == POSTPONED, 60)
 

@@ -57,7 +57,10 @@ def test_second_run_is_pending_and_its_message_names_the_mutex(second: Run, firs
 
 
 def test_run_terminated_while_queued_is_not_reported_as_successful(management: Management, second: Run) -> None:
-    """Argo marks it Succeeded because no step failed. The CLI relies on the report step, which never ran."""
+    """Argo marks a run terminated in the queue as Succeeded, because no step failed.
+
+    The CLI relies on the report step, which never ran.
+    """
     where = ("--site", str(SITE), "--cluster", HELD, "--cluster-namespace", "default")
     command = (sys.executable, "-m", "workflows", "submit", *where, "--scope", "workers", "--wait")
     known = {first["metadata"]["name"] for first in queued(management)}
@@ -83,7 +86,7 @@ def queued(management: Management) -> list[dict]:  # type: ignore[type-arg]
 
 @pytest.fixture(scope="module")
 def other(management: Management) -> Run:
-    """Start a worker rollout and its run on the other cluster."""
+    """Start a worker rollout and its run on the second test cluster, whose mutex is free."""
     run = management.submit(OTHER, "--scope", "workers", "--poll-interval", "10s")
     roll(management, OTHER, "v1.35.1", control_plane=False)
     return run

@@ -175,7 +175,9 @@ def test_preflight_refusal_names_a_paused_machine_or_machine_set(management: Man
     assert "[paused]" in said
 
 
-def test_paused_deployments_do_not_count_as_parallel_rollouts(management: Management, talos: str) -> None:
+def test_paused_machine_deployments_are_refused_as_paused_not_as_parallel_rollouts(
+    management: Management, talos: str
+) -> None:
     """The second MachineDeployment is paused from creation, so it never gets a MachineSet."""
     copy, more = management.get(*MD), ("machinedeployments", f"{NAME}-more")
     copy["metadata"] = {"name": more[1], "namespace": "default", "annotations": {PAUSED: "true"}}
@@ -184,8 +186,9 @@ def test_paused_deployments_do_not_count_as_parallel_rollouts(management: Manage
     management.kubectl("create", "-f", "-", stdin=json.dumps(copy))
 
     def gone() -> bool:
-        """Clear the deployment's finalizers and return whether it is gone; a paused controller may add but not remove
-        one.
+        """Clear the MachineDeployment's finalizers and return whether it is gone.
+
+        While it is paused, its controller may add a finalizer but does not remove one.
         """
         if there := more[1] in [one["metadata"]["name"] for one in management.list(more[0])]:
             free = '{"metadata": {"finalizers": null}}'
@@ -206,7 +209,10 @@ def test_paused_deployments_do_not_count_as_parallel_rollouts(management: Manage
 def test_unserved_infrastructure_kind_is_not_reported_as_a_missing_permission(
     management: Management, talos: str
 ) -> None:
-    """Nor is it an error: the only finding is the pause, which keeps the provider from using that kind."""
+    """The unknown kind causes no error either.
+
+    Preflight reports only the pause, which keeps the provider from using that kind.
+    """
     there = management.get(*TCP)["spec"]["infrastructureTemplate"]["kind"]
     other, back = ({"spec": {"infrastructureTemplate": {"kind": kind}}} for kind in ("NowhereMachineTemplate", there))
     with frozen(management), changed(management, TCP, other, back):
@@ -281,7 +287,7 @@ def test_submit_with_an_invalid_scope_exits_with_code_2(management: Management) 
     assert "worker" in done.stderr
 
 
-def test_submit_names_a_missing_template_or_context(management: Management) -> None:
+def test_submit_error_names_the_missing_workflow_template_or_kubeconfig_context(management: Management) -> None:
     missing = management.workflows("submit", "--cluster", NAME, "-n", "default")
     assert missing.returncode != 0
     assert "capi-rollout-orchestrator" in missing.stderr
@@ -291,7 +297,7 @@ def test_submit_names_a_missing_template_or_context(management: Management) -> N
     assert "nope" in context.stderr
 
 
-def test_the_server_accepts_what_submit_would_send(management: Management) -> None:
+def test_api_server_accepts_the_workflow_of_submit_in_a_server_side_dry_run(management: Management) -> None:
     done = management.workflows("submit", "--cluster", NAME, "--dry-run", "server", "-o", "name")
     assert done.returncode == 0, done.stderr
     assert done.stdout.startswith("workflow.argoproj.io/capi-")

@@ -30,7 +30,9 @@ def pulled(folder: Path) -> tuple[str, str]:
     return listed.stdout, image.manifest
 
 
-def test_the_digest_that_was_built_is_the_one_that_is_pulled(management: Management, tmp_path: Path) -> None:
+def test_containerd_pulls_the_pushed_image_with_the_digest_that_the_build_reported(
+    management: Management, tmp_path: Path
+) -> None:
     listed, digest = pulled(tmp_path)
     assert f" {digest} " in listed
     assert f"linux/{debian.HOST}" in listed

@@ -27,8 +27,8 @@ def test_a_worker_that_a_reboot_heals_is_rebooted_once(played: Played) -> None:
 
 
 def breaks(management: Management, lab: str) -> tuple[Played, Played]:
-    """Spend the remediation budget on a worker that needs a reboot and a delete, then roll out into
-    another hung one.
+    """Use up the remediation budget on a worker that needs a reboot and a delete, then start a second rollout whose new
+    worker hangs.
     """
     first = play(management, lab, node="broken")
     return first, play(management, lab, node="hung")
@@ -69,7 +69,7 @@ def spends(management: Management, lab: str) -> tuple[Played, Played]:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(spends)
-def test_with_remediate_reboot_a_machine_is_never_deleted(played: tuple[Played, Played]) -> None:
+def test_remediation_mode_reboot_never_deletes_a_stuck_machine(played: tuple[Played, Played]) -> None:
     first, _ = played
     assert (first.run.exit, first.run.phase) == (3, "Failed"), first.run.message
     assert "[R-ladder]" in first.run.message

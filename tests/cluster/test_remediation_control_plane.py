@@ -97,7 +97,11 @@ def test_stuck_machine_outside_etcd_is_rebooted_then_deleted(played: Etcd) -> No
 # -- quorum unsafe, or not provable
 
 Doubt = Callable[[Management, str], AbstractContextManager[None]]
-"""A function of (management, peer machine) that returns a context in which etcd's survival cannot be proven."""
+"""A function that takes the management cluster and a peer Machine's name, and returns a context manager that injects an
+etcd or Talos API fault.
+
+While the fault lasts, a run cannot prove that etcd would survive a remediation.
+"""
 
 
 def etcd_is(state: str) -> Doubt:
@@ -116,11 +120,13 @@ DOUBTS: dict[str, tuple[str, Doubt]] = {
     "unreachable machine": ("R-silence", out_of_reach),
     "stale member under its name": ("Q-unmatched", etcd_is("namesake")),
 }
-"""Fault on a peer member -> (the rule that must be logged, the function that injects the fault)."""
+"""The faults to inject on another etcd member, by name, each as (rule id that must be logged, function that injects the
+fault).
+"""
 
 
 def doubtful(management: Management, lab: str) -> tuple[dict[str, str], int, Played]:
-    """Inject each etcd fault in turn while a hold protects the stuck machine, then lift it and let
+    """Inject each etcd fault in turn while the hold annotation blocks remediation, then remove the annotation and let
     the run remediate.
     """
     with recording(management, lab) as seen:
@@ -155,15 +161,18 @@ def test_each_etcd_risk_is_logged_with_its_rule_and_nothing_is_rebooted(
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(doubtful)
-def test_same_run_reboots_the_machine_once_etcd_is_proven_safe(played: tuple[dict[str, str], int, Played]) -> None:
+def test_run_reboots_the_stuck_machine_once_the_etcd_faults_and_the_hold_are_cleared(
+    played: tuple[dict[str, str], int, Played],
+) -> None:
     *_, after = played
     assert (after.run.exit, after.run.phase) == (0, "Succeeded"), after.run.message
     assert after.reboots == {after.stuck: 1}
 
 
 def two_voters(management: Management, lab: str) -> tuple[str, int, Played]:
-    """Run a scenario with two control-plane machines, where quorum needs the stuck one; its fault
-    is cleared at last.
+    """Run a scenario with two control-plane machines, where etcd quorum needs the stuck one.
+
+    The test clears the fault at the end.
     """
     management.patch("taloscontrolplanes", f"{lab}-cp", {"spec": {"replicas": 2}})
     wait_for_lab("two machines", lambda: len(machines(management, lab, STEP)) == 2, 180, 2)

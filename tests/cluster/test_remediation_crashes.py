@@ -1,6 +1,7 @@
-"""Tests on the real cluster that crashes around a remediation action never execute one recorded intent twice.
+"""Tests on a real cluster that a crash just before or after a remediation reboot or delete never causes it to be sent
+twice.
 
-Actions are counted at the receiver: reboots by talos-lab, deletes by a proxy in front of the API server.
+Actions are counted at the receiver: reboots by the fake Talos provider, deletes by a proxy in front of the API server.
 """
 
 from collections.abc import Callable
@@ -38,7 +39,9 @@ class Disturbed(Played):
 
 
 def intent_of(action: str) -> Callable[[str, str], Matches]:
-    """Return a matcher factory for the Lease write that records the intent of this remediation action."""
+    """Return a factory of request matchers for the Lease write that records that `action` (reboot or delete) is about
+    to be sent.
+    """
     return lambda lab, _: (
         lambda request: (
             request.is_lease_write(lab) and "intended" in request.body and rf"\"action\":\"{action}\"" in request.body
@@ -67,7 +70,9 @@ def disturbed(
     after: bool = False,
     node: str = "hung",
 ) -> Disturbed:
-    """Roll out the workers with one stuck machine, and apply the disturbance `what` at the first matching write."""
+    """Roll out the workers with one stuck machine, and call `what`, such as killing the pod, at the first API write
+    that `where` matches.
+    """
     with proxied(management, lab) as (proxy, template), recording(management, lab) as seen:
         run = begin(management, lab, "--scope", "workers", *flags, template=template)
         stuck = roll_into_a_fault(management, lab, "workers", node=node)
@@ -116,7 +121,9 @@ def killed_before_the_intent(management: Management, lab: str) -> Disturbed:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(killed_before_the_intent)
-def test_step_killed_before_recording_the_reboot_intent_reboots_on_retry(played: Disturbed) -> None:
+def test_pod_killed_before_recording_its_planned_reboot_is_retried_and_reboots_the_machine_once(
+    played: Disturbed,
+) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.reboots == {played.stuck: 1}
 
@@ -269,7 +276,7 @@ def test_run_stops_remediating_when_its_lease_is_stolen(played: Disturbed) -> No
 
 
 def two_installations(management: Management, lab: str) -> tuple[Played, str]:
-    """Run two installations that supervise the same rollout and see the same stuck machine."""
+    """Run two installations of capi-rollout that supervise the same rollout and see the same stuck machine."""
     with second_installation(management) as namespace, recording(management, lab) as seen:
         run = begin(management, lab, "--scope", "workers")
         stuck = roll_into_a_fault(management, lab, "workers", node="hung")
@@ -290,7 +297,10 @@ def test_second_installation_does_not_take_over_the_lease_or_remediate(played: t
 
 
 def zombie(management: Management, lab: str, *, forgotten: bool = False) -> tuple[str, int, Played]:
-    """Start a step of a finished Workflow during the next rollout. With `forgotten`, the Lease is deleted first."""
+    """Start a leftover pod of a finished Workflow during the next rollout.
+
+    If `forgotten`, delete the cluster's Lease first.
+    """
     finished = begin(management, lab, "--scope", "workers")
     roll(management, lab, newer(management, lab), control_plane=False)
     finished.ended(300)

@@ -29,7 +29,9 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 PRE_DRAIN = "pre-drain.delete.hook.machine.cluster.x-k8s.io/test"
 Obstacle = Callable[[Management, str, str], AbstractContextManager[None]]
-"""A function of (management, cluster, stuck machine) that returns a context in which remediation is forbidden."""
+"""A function that takes the management cluster, a cluster name and the stuck Machine's name, and returns a context
+manager in which remediation is forbidden.
+"""
 
 
 def maintenance(management: Management, _: str, stuck: str) -> AbstractContextManager[None]:
@@ -91,11 +93,17 @@ OBSTACLES: dict[str, tuple[str, Obstacle]] = {
     "skipped": ("[R-hands-off]", skipped),
     "no connection": ("[R-sight]", out_of_sight),
 }
-"""Obstacle name -> (expected log text, the function that creates it). Each is applied in turn while on hold."""
+"""The conditions that forbid remediation, by name, each as (expected log text, function that creates the condition).
+
+Each is applied in turn while the Cluster has the hold annotation.
+"""
 
 
 def withheld(management: Management, lab: str) -> tuple[dict[str, str], int, Played]:
-    """Apply each obstacle in turn to one hung worker; return the log lines, the reboots until then and the result."""
+    """Apply each condition that forbids remediation in turn to one hung worker.
+
+    Return the log lines, the number of reboots during those conditions, and the run's result.
+    """
     with recording(management, lab) as seen:
         run = begin(management, lab, "--scope", "workers", "--workers-timeout", "40m")
         stuck = roll_into_a_fault(management, lab, "workers", node="hung")
@@ -112,7 +120,7 @@ def withheld(management: Management, lab: str) -> tuple[dict[str, str], int, Pla
 
 
 @pytest.mark.plays.with_args(withheld)
-def test_each_obstacle_is_logged_and_no_reboot_happens_meanwhile(
+def test_each_condition_that_forbids_remediation_is_logged_and_prevents_the_reboot(
     played: tuple[dict[str, str], int, Played],
 ) -> None:
     told, done, _ = played
@@ -126,7 +134,7 @@ def test_each_obstacle_is_logged_and_no_reboot_happens_meanwhile(
 
 
 @pytest.mark.plays.with_args(withheld)
-def test_same_run_reboots_the_machine_once_the_last_obstacle_is_gone(
+def test_run_reboots_the_stuck_machine_once_no_condition_forbids_remediation(
     played: tuple[dict[str, str], int, Played],
 ) -> None:
     *_, after = played
@@ -168,7 +176,10 @@ def test_orphaned_machine_that_is_down_fails_the_run_without_remediation(played:
 
 
 def own_node(management: Management, lab: str) -> tuple[str, int, Run]:
-    """Run a scenario in which the step is configured as running on the stuck machine, whose fault is later cleared."""
+    """Run a scenario in which the Workflow's pod appears to run on the stuck machine's Node.
+
+    The test clears the fault at the end.
+    """
     stuck = roll_into_a_fault(management, lab, "workers", node="hung")
     node = wait_for_lab(
         "its node", lambda: management.get("machine", stuck)["status"].get("nodeRef", {}).get("name"), 60
@@ -182,7 +193,7 @@ def own_node(management: Management, lab: str) -> tuple[str, int, Run]:
 
 
 @pytest.mark.plays.with_args(own_node)
-def test_machine_that_hosts_the_step_is_not_remediated(played: tuple[str, int, Run]) -> None:
+def test_machine_that_hosts_the_workflows_own_pod_is_not_remediated(played: tuple[str, int, Run]) -> None:
     word, done, run = played
     assert "this step itself runs on node" in word
     assert done == 0

@@ -95,7 +95,7 @@ def untouched(management: Management, lab: str) -> Iterator[None]:
         ("report", "Failed", 1),
     ],
 )
-def test_every_template_is_safe_as_an_entrypoint(
+def test_using_any_step_template_as_the_workflow_entrypoint_removes_no_machine(
     management: Management, template: str, phase: str, exit_code: int
 ) -> None:
     run = started(management, entrypoint=template).ended()
@@ -130,7 +130,7 @@ def test_entrypoint_that_skips_preflight_still_applies_its_checks(management: Ma
     ],
     ids=["huge", "tiny"],
 )
-def test_huge_deadline_override_succeeds_and_tiny_one_fails(
+def test_run_succeeds_with_a_huge_active_deadline_seconds_and_fails_with_a_tiny_one(
     management: Management, seconds: int, right: Callable[[Run], bool]
 ) -> None:
     run = started(management, activeDeadlineSeconds=seconds).ended()

@@ -21,7 +21,10 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 NAME = "asked"
 LAB = (("talos", NAME),)
-"""This module's cluster. It is not in LABS, because Talos clusters that boot at the same time starve each other."""
+"""The Talos workload cluster of this test module, as (kind, name).
+
+It is created on its own, because Talos clusters that boot at the same time starve each other.
+"""
 ADMIN, READER, BACKUP = "os:admin", "os:reader", "os:etcd:backup"
 HOUR = timedelta(hours=1)
 READ_BOOT_ID = ("read", "/proc/sys/kernel/random/boot_id")
@@ -134,7 +137,9 @@ def test_client_and_talosctl_reboot_in_the_same_mode(lab: Lab, operator: Caller,
 
 
 def back(lab: Lab, caller: Caller, machine: Target, boot: str) -> dict[str, str]:
-    """Wait until the machine has rebooted and responds, and return its talos-lab annotations."""
+    """Wait until the machine has rebooted and responds, and return the annotations that the fake Talos provider set on
+    it.
+    """
     wait_for(f"another boot of {machine.name}", lambda: lab.notes(machine)["boot-id"] != boot)
     wait_for(f"{machine.name} to answer", lambda: isinstance(caller.answer(machine), Answer), 30)
     return lab.notes(machine)
@@ -156,7 +161,7 @@ def test_machine_stuck_in_boot_reports_stage_booting(lab: Lab, operator: Caller)
 # Machines that do not respond
 
 
-def test_apid_that_is_down_is_unreachable(lab: Lab, operator: Caller) -> None:
+def test_machine_whose_talos_apid_is_down_is_reported_as_unreachable(lab: Lab, operator: Caller) -> None:
     answer = operator.itself(lab.worker)
     with lab.marked(lab.worker, apid="down"):
         operator.is_silent(lab.worker, NoAnswer.UNREACHABLE, ": connect: Connection refused, expected an answer")
@@ -226,7 +231,7 @@ def test_certificate_expired_by_the_machines_clock_is_reported_as_denied(lab: La
     assert "our client certificate is refused: by the machine's clock it is not valid now" in found.text
 
 
-def test_talosconfig_of_another_cluster_is_reported_as_such(lab: Lab) -> None:
+def test_talosconfig_of_another_cluster_is_reported_as_a_cluster_mismatch(lab: Lab) -> None:
     other = lab.caller(pki.talosconfig(pki.Authority(), OPERATOR))
     told = "a machine of another cluster, or our talosconfig is another cluster's"
     other.is_silent(lab.worker, NoAnswer.FOREIGN, told)

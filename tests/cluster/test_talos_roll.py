@@ -20,7 +20,9 @@ pytestmark = pytest.mark.cluster("capi")
 
 @dataclass(frozen=True)
 class Rolled:
-    """A run over the whole cluster, its recorded Machine changes and control-plane log, and a later second run."""
+    """The result of rolling out both pools: the run, its recorded Machine changes, its control-plane log, and a later
+    second run.
+    """
 
     lab: str
     run: Run
@@ -82,7 +84,10 @@ def test_log_has_one_line_per_change_with_machine_counts_and_names(played: Rolle
 
 @pytest.mark.plays.with_args(commit_to_both)
 def test_step_logs_are_kept_in_the_workflows_timeline_outputs(played: Rolled) -> None:
-    """A successful step's pod is kept; its timeline output repeats its log, and the report's combines all of them."""
+    """Each step's `timeline` output repeats its pod's log, and the report step's output combines them.
+
+    Pods of successful steps are kept.
+    """
     lines = [line for line in played.log.splitlines() if not line.startswith("time=")]
     kept = played.run.output("control-plane", "timeline").splitlines()
     assert [line.split(" ", 1)[1] for line in kept] == lines, "the output has the day before the time"
@@ -94,7 +99,7 @@ def test_step_logs_are_kept_in_the_workflows_timeline_outputs(played: Rolled) ->
 
 @pytest.mark.plays.with_args(commit_to_both)
 def test_run_records_replaced_count_and_has_no_argo_metrics_error(played: Rolled) -> None:
-    """The first machine may have become Ready before the first poll."""
+    """The count may be 5 instead of 6, because the first new machine may be Ready before the run's first poll."""
     assert int(played.run.output("report", "replaced")) in (5, 6)
     conditions = played.run.workflow()["status"].get("conditions", [])
     assert [each for each in conditions if each["type"] == "MetricsError"] == []
@@ -111,14 +116,14 @@ def test_run_events_are_stored_in_the_workflow_and_match_the_replaced_count(play
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_a_second_run_has_nothing_to_do(played: Rolled) -> None:
+def test_second_run_after_a_finished_rollout_reports_converged_and_skips_both_pools(played: Rolled) -> None:
     run = played.second
     assert (run.phase, run.output("preflight", "decision")) == ("Succeeded", "converged")
     assert {node["type"] for step in ("control-plane", "workers") for node in run.nodes(step)} == {"Skipped"}
 
 
 def attempts(run: Run) -> list[Object]:
-    """Return the pod nodes of the workers step, oldest first."""
+    """Return the Argo Workflow nodes for the pods of the workers step, one per attempt, oldest first."""
     return sorted((n for n in run.nodes("workers") if n["type"] == "Pod"), key=lambda node: str(node["startedAt"]))
 
 

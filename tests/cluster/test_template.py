@@ -1,4 +1,4 @@
-"""The exported template on the real API server and controller, unedited."""
+"""Tests of the unmodified exported WorkflowTemplate on a real API server and Argo controller."""
 
 import json
 import tarfile
@@ -29,7 +29,7 @@ def test_exported_template_passes_strict_offline_argo_lint(management: Managemen
 
 
 def test_api_server_stores_the_exported_template_unchanged(management: Management) -> None:
-    """Nothing was pruned: every key that was sent came back."""
+    """The API server prunes no field: every key of the exported WorkflowTemplate is read back."""
     from workflows.yamls.plain import load
 
     sent = load(
@@ -72,8 +72,13 @@ def test_scope_workers_skips_the_control_plane_step_without_an_error(management:
     assert {node["phase"] for node in run.nodes("control-plane")} == {"Skipped"}
 
 
-def test_per_cluster_parameters_reach_the_steps_through_site_values(management: Management, workers: str) -> None:
-    """The parameter stays empty in the Workflow, whoever starts it; each step, even the exit handler, fills it in."""
+def test_per_cluster_config_values_reach_the_steps_through_the_site_values_parameter(
+    management: Management, workers: str
+) -> None:
+    """The Workflow's `workersTimeout` stays empty, whoever submits it.
+
+    Each step, even the exit handler, reads the value from `siteValues`.
+    """
     run = management.submit(workers, "--scope", "workers", "--control-plane-timeout", "48m").ended()
     assert run.exit == 0
     (report,) = (node for node in run.nodes("report") if node["type"] == "Pod")

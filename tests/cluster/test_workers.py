@@ -1,4 +1,6 @@
-"""A MachineDeployment of a kubeadm cluster rolls alone: scope=workers needs no TalosControlPlane."""
+"""Tests that a run with scope `workers` rolls out a kubeadm cluster's MachineDeployment without needing a
+TalosControlPlane.
+"""
 
 import re
 from collections.abc import Iterator
@@ -24,7 +26,7 @@ def lab(management: Management) -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def rolled(management: Management, lab: str) -> Rolled:
-    """Run over a commit to the workers; return the run, the recorded Machine changes and the initial UIDs."""
+    """Roll out a new worker version, and return the run, the recorded Machine changes and the initial Machine UIDs."""
     with recording(management, lab) as seen:
         before = set(seen.machines)
         run = management.submit(lab, "--scope", "workers", "--poll-interval", "10s")

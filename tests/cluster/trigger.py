@@ -24,7 +24,9 @@ BACKSTOP = "capi-rollout-backstop"
 
 @dataclass(frozen=True)
 class Trigger:
-    """The EventSource, Sensor and backstop exported from one config file."""
+    """A handle to the objects that start runs automatically: the exported EventSource, Sensor and periodic resync
+    CronWorkflow.
+    """
 
     management: Management
     folder: Path
@@ -43,8 +45,8 @@ class Trigger:
         return Run(self.management, wanted)
 
     def runs(self, *names: str) -> list[str]:
-        """Return the names of the Workflows of these control planes, whatever their UID; of all if
-        no names are given.
+        """Return the names of the Workflows triggered for the named control planes, whatever their UID, or for all if
+        none is named.
         """
         prefixes = tuple(f"capi-{name[:30]}-" for name in names) or ("capi-",)
         here = self.management.list("workflows", "argo", f"capi-rollout/namespace={NAMESPACE}")
@@ -52,7 +54,9 @@ class Trigger:
         return sorted(each for each in found if each.startswith(prefixes))
 
     def change(self, name: str) -> Run:
-        """Change the spec without outdating any machine, and return the new run that this triggers."""
+        """Change the control plane's spec without making any machine outdated, and return the run that the change
+        triggers.
+        """
         before = self.runs()
         surge = self.control_plane(name)["spec"]["rolloutStrategy"]["rollingUpdate"]["maxSurge"]
         self.management.patch(PLURAL, name, strategy(1 - surge), NAMESPACE)

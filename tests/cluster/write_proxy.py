@@ -17,7 +17,9 @@ from ci.cluster.settings import PKI, node_ip
 
 HOP = {"connection", "keep-alive", "transfer-encoding", "content-length"}
 LONGEST_HOLD = 300.0
-"""Seconds after which a request that nobody released is dropped, so that a failed test ends."""
+"""The number of seconds after which the proxy drops a held request that was never released, so that
+a failed test ends.
+"""
 
 
 @dataclass(frozen=True)
@@ -35,7 +37,9 @@ class Request:
 
 @dataclass
 class Hold:
-    """A hold on the first request that `matches`, before or after the API server has processed it."""
+    """An instruction to the proxy to delay the first request that `matches`, before or after the API server has
+    processed it.
+    """
 
     matches: Callable[[Request], bool]
     after: bool

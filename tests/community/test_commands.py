@@ -1,4 +1,4 @@
-"""The community provider in `status`, `explain` and `rehearse`."""
+"""Tests of the `status`, `explain` and `rehearse` commands with the community Talos control-plane provider."""
 
 from pathlib import Path
 
@@ -14,7 +14,9 @@ from workflows.status.explain import explanation
 
 
 @pytest.mark.parametrize(("rule", "cause"), [("quorum-hold", "1 healthy members of 2"), ("unserved-hook", "provider")])
-def test_status_warns_of_a_deletion_blocked_by_quorum_or_an_unserved_hook(rule: str, cause: str) -> None:
+def test_status_warns_of_a_deletion_blocked_by_etcd_quorum_or_a_hook_the_provider_is_not_handling(
+    rule: str, cause: str
+) -> None:
     now = reader(world(rule, 10)).poll()
     (insight,) = (each for each in document(now).insights if each.rule == rule)
     assert (insight.level, "homelab-cp-1" in insight.what, cause in insight.what) == ("warning", True, True)

@@ -14,7 +14,7 @@ NVME = {"extensions": ["siderolabs/nvme-cli"]}
 
 
 def export(folder: Path, top: dict[str, Any], image: Any = None, workers_image: Any = None) -> dict[str, Any]:
-    """Return the last exported object of each kind. `image` goes into `defaults`."""
+    """Export a one-cluster config and return the last object of each kind. `image` becomes `defaults.imageFactory`."""
     defaults = {"version": "v1.35.0", "talosVersion": "v1.12", "machineTemplate": "metal"}
     workers = {"name": "w", "replicas": 2} | ({} if workers_image is None else {"imageFactory": workers_image})
     cluster = {
@@ -50,7 +50,7 @@ def test_switching_provider_changes_api_versions_but_nothing_that_replaces_machi
     assert new == old | {"machineTemplate": {"spec": {"infrastructureRef": reference}}}
 
 
-def test_image_factory_reaches_each_pool_and_renames_the_immutable_template(tmp_path: Path) -> None:
+def test_image_factory_is_exported_for_each_pool_and_changes_the_talos_config_template_name(tmp_path: Path) -> None:
     board = {"overlay": {"name": "rpi_generic", "image": "ghcr.io/siderolabs/sbc-raspberrypi"}, "bootloader": "grub"}
     plain, objects = export(tmp_path, COMMUNITY), export(tmp_path, COMMUNITY, NVME | {"extraKernelArgs": []}, board)
     assert [each["imageFactory"] for each in configs(objects)] == [NVME, board]
@@ -59,7 +59,7 @@ def test_image_factory_reaches_each_pool_and_renames_the_immutable_template(tmp_
     assert objects["MachineDeployment"]["spec"]["template"]["spec"]["bootstrap"]["configRef"]["name"] == name
 
 
-def test_an_empty_image_factory_is_not_written(tmp_path: Path) -> None:
+def test_empty_image_factory_settings_are_omitted_from_the_exported_manifests(tmp_path: Path) -> None:
     assert export(tmp_path, COMMUNITY, {"extensions": []}, {}) == export(tmp_path, COMMUNITY)
 
 
@@ -88,7 +88,9 @@ def test_an_unusable_image_factory_is_a_config_error(tmp_path: Path, top: Any, i
 def test_an_installer_image_in_a_patch_conflicts_with_image_factory(
     tmp_path: Path, patch: Any, conflicts: bool
 ) -> None:
-    """Otherwise every machine could be replaced without getting its extensions."""
+    """A patch that sets the installer image could otherwise replace every machine without installing the imageFactory
+    extensions.
+    """
     defaults = {"version": "v1.35.0", "talosVersion": "v1.12", "machineTemplate": "metal", "strategicPatches": [patch]}
     top = COMMUNITY | {"defaults": defaults}
     assert "imageFactory" not in configs(export(tmp_path, top, workers_image={}))[1]

@@ -39,7 +39,7 @@ def test_blocked_drain_keeps_being_reported_as_drain(world: Simulation) -> None:
     assert stages(world, 30 * MINUTE) == {"cp-2": "drain"}
 
 
-def test_a_quorum_hold_lasts_until_the_member_is_repaired(world: Simulation) -> None:
+def test_deletion_is_reported_as_held_for_etcd_quorum_until_the_stopped_member_is_repaired(world: Simulation) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
     assert [stages(world, minutes * MINUTE) for minutes in (1, 28, 5, 60)] == [{"cp-1": "quorum-hold"}] * 4
     faults.named(world, "cp-3").etcd_stopped = False
@@ -47,7 +47,7 @@ def test_a_quorum_hold_lasts_until_the_member_is_repaired(world: Simulation) -> 
     assert not world.etcd_quorum_lost
 
 
-def test_a_stopped_provider_is_reported_once_the_hook_is_overdue(world: Simulation) -> None:
+def test_stopped_provider_is_reported_once_its_etcd_pre_terminate_hook_is_overdue(world: Simulation) -> None:
     community_faults.stop_provider(world)
     assert stages(world, 3 * MINUTE) == {"cp-1": "etcd-hook"}
     assert stages(world, MINUTE) == {"cp-1": "unserved-hook"}
@@ -66,7 +66,7 @@ def test_long_drain_does_not_make_the_etcd_hook_overdue_when_its_start_time_is_m
         assert stages(world) == {"cp-1": expected}
 
 
-def test_old_quorum_hold_does_not_hide_a_provider_that_stopped_later(world: Simulation) -> None:
+def test_stopped_provider_is_reported_even_if_it_earlier_held_the_deletion_for_etcd_quorum(world: Simulation) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
     world.advance(2 * MINUTE)
     community_faults.stop_provider(world)
@@ -74,14 +74,18 @@ def test_old_quorum_hold_does_not_hide_a_provider_that_stopped_later(world: Simu
 
 
 @pytest.mark.parametrize(("kind", "name"), [("TalosControlPlane", "cp"), ("Cluster", "homelab")])
-def test_pause_is_reported_as_unserved_hook_even_during_a_quorum_hold(world: Simulation, kind: str, name: str) -> None:
+def test_deletion_is_reported_as_unhandled_by_a_paused_provider_even_if_held_for_etcd_quorum(
+    world: Simulation, kind: str, name: str
+) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
     world.advance(MINUTE)
     faults.pause(world, kind, name)
     assert stages(world) == {"cp-1": "unserved-hook"}
 
 
-def test_later_deletion_is_reported_as_unserved_while_the_oldest_is_draining(world: Simulation) -> None:
+def test_second_deletion_is_reported_as_unhandled_by_the_provider_while_the_first_is_draining(
+    world: Simulation,
+) -> None:
     faults.delete(world, "cp-2")
     assert stages(world, 10) == {"cp-1": "drain", "cp-2": "unserved-hook"}
 
@@ -95,7 +99,9 @@ def test_deletion_without_the_etcd_hook_blocks_all_other_deletions(world: Simula
     assert stages(world, MINUTE) == {"cp-1": "unserved-hook", "cp-2": "drain"}
 
 
-def test_quorum_hold_is_not_reported_as_unserved_without_access_to_events(world: Simulation) -> None:
+def test_deletion_held_for_quorum_is_reported_as_waiting_at_etcd_hook_if_events_are_forbidden(
+    world: Simulation,
+) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
     world.revoked.add(("list", "events"))
     assert stages(world, 10 * MINUTE) == {"cp-1": "etcd-hook"}
@@ -106,7 +112,7 @@ def test_third_party_hook_is_not_reported_as_the_etcd_hook(world: Simulation) ->
     assert stages(world, 10 * MINUTE) == {}
 
 
-def test_etcd_hook_fails_open_and_leaves_the_member_when_its_peer_is_unreachable(world: Simulation) -> None:
+def test_machine_is_deleted_but_stays_an_etcd_member_if_the_etcd_hook_cannot_reach_a_peer(world: Simulation) -> None:
     machine = faults.named(world, "cp-1")
     etcd_faults.stop_etcd(world, "cp-2")
     assert stages(world, 2 * MINUTE) == {"cp-1": "etcd-hook"}

@@ -42,13 +42,15 @@ def test_a_settled_control_plane_is_up_to_date_with_either_provider(provider: st
         ({"version": "v1.35.1"}, "version"),
     ],
 )
-def test_each_compared_field_outdates_the_machines(change: dict[str, str], field: str) -> None:
+def test_changing_image_factory_patches_infrastructure_or_version_makes_machines_outdated(
+    change: dict[str, str], field: str
+) -> None:
     world, observer = observed(provider=COMMUNITY)
     world.change(CP, **change)
     assert differences(observer.poll()) == {field}
 
 
-def test_a_change_that_v1alpha3_hides_is_seen_at_the_first_poll_after_an_upgrade() -> None:
+def test_v1beta1_only_field_change_is_detected_at_the_first_poll_after_a_provider_upgrade() -> None:
     world, observer = observed()
     observer.poll()
     world.upgrade_provider()
@@ -70,7 +72,7 @@ def test_provider_upgrade_without_a_spec_change_is_detected(poll: Callable[[Simu
     assert control_plane(poll(world, observer)).provider == COMMUNITY
 
 
-def test_a_newer_control_plane_is_never_compared_with_older_talos_configs() -> None:
+def test_pool_state_is_unknown_if_the_control_plane_is_v1beta1_but_talos_configs_are_v1alpha3() -> None:
     world, observer = observed()
     world.at_v1beta1 = {"TalosControlPlane"}
     snapshot = observer.poll()
@@ -78,7 +80,7 @@ def test_a_newer_control_plane_is_never_compared_with_older_talos_configs() -> N
     assert is_outdated(snapshot, control_plane(snapshot))
 
 
-def test_newer_talos_configs_are_read_at_the_version_of_an_older_control_plane() -> None:
+def test_talos_configs_are_read_as_v1alpha3_while_the_control_plane_is_still_v1alpha3() -> None:
     world, observer = observed(provider=COMMUNITY)
     for record in (world.control_plane, *world.machines(world.control_plane)):
         record.template = type(record.template)("v1.35.0", "1", "metal-1", extension="hidden at v1alpha3")

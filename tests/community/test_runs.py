@@ -25,7 +25,7 @@ def run(cluster: Cluster, **parameters: str) -> Run:
     return cluster.run(controlPlaneProvider=COMMUNITY, **parameters)
 
 
-def test_each_delete_waits_for_a_permit_and_the_member_leaves_after_the_drain() -> None:
+def test_each_machine_delete_waits_for_a_permit_and_its_etcd_member_leaves_after_the_drain() -> None:
     cluster = community("cp", "w")
     machines = cluster.machines(cluster.control_plane)
     cluster.advance(600)
@@ -56,7 +56,7 @@ def test_in_place_updates_overlap_unless_they_are_gated(enforce: bool, exit: int
     assert all(m.up_to_date for m in cluster.machines())
 
 
-def test_a_failed_in_place_update_holds_the_others_and_is_not_remediated() -> None:
+def test_failed_in_place_update_blocks_the_other_machines_and_is_not_remediated() -> None:
     cluster = community(remediator=True)
     cluster.control_plane.in_place = faults.named(cluster, "cp-1").update_fails = True
     cluster.commit("cp")
@@ -81,7 +81,7 @@ def test_remediation_deletes_a_machine_with_the_etcd_hook_and_mentions_the_drain
 
 
 @pytest.mark.parametrize("flaw", ["no hook", "a peer is being cleaned up"])
-def test_remediation_reboots_but_does_not_delete_unless_the_hook_is_ready(flaw: str) -> None:
+def test_remediation_reboots_but_does_not_delete_if_the_etcd_hook_is_missing_or_busy_with_a_peer(flaw: str) -> None:
     cluster = broken_replacement()
 
     def strike() -> None:
@@ -108,14 +108,14 @@ def test_watch_mode_run_survives_a_provider_upgrade_and_a_v1beta1_only_change(se
     ended.succeeded()
 
 
-def test_a_run_does_not_succeed_while_only_the_control_plane_provider_is_upgraded() -> None:
+def test_run_times_out_if_the_control_plane_provider_is_upgraded_but_not_the_bootstrap_provider() -> None:
     cluster = Cluster(enforce=False)
     cluster.upgrade_provider()
     cluster.at_v1beta1 = {"TalosControlPlane"}
     assert cluster.run(enforce="false").exit == 4
 
 
-def test_enforce_mode_is_refused_where_the_provider_runs_without_its_hook() -> None:
+def test_enforce_mode_is_refused_if_a_control_plane_machine_lacks_the_providers_etcd_hook() -> None:
     cluster = community("cp")
     community_faults.stop_provider(cluster)
     del faults.named(cluster, "cp-2").annotations[ETCD_HOOK]
@@ -128,7 +128,9 @@ def test_enforce_mode_is_refused_where_the_provider_runs_without_its_hook() -> N
 
 
 @pytest.mark.parametrize(("installed", "exported"), [(COMMUNITY, "talos"), ("talos", COMMUNITY)])
-def test_enforce_mode_is_refused_where_the_export_is_for_the_other_provider(installed: str, exported: str) -> None:
+def test_enforce_mode_is_refused_if_the_configured_talos_provider_is_not_the_installed_one(
+    installed: str, exported: str
+) -> None:
     cluster = Cluster(provider=installed)
     cluster.admission.gates_delete = exported == COMMUNITY
     cluster.commit("cp")

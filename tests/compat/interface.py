@@ -24,12 +24,16 @@ Interface = dict[str, list[str]]
 Traits = Iterator[tuple[str, str]]
 
 UNTIDY_PATCH = "machine:   # Größe\n     nodeLabels: {z: 'yes', a: '007'} \n\n"
-"""A badly formatted patch that export must preserve: providers compare patches as text, so tidying
-replaces machines.
+"""A badly formatted Talos config patch that the exporter must keep unchanged.
+
+Providers compare patches as text, so reformatting one would replace machines.
 """
 
 DOCUMENTED_TEMPLATES = {"preflight", "control-plane", "workers", "report", "wait-for-approval"}
-"""The templates that the documentation names. The nesting around them is not an interface."""
+"""The names of the Workflow step templates that the documentation mentions.
+
+The templates that wrap them are not public.
+"""
 
 
 def collect(*sources: Traits) -> Interface:
@@ -180,7 +184,10 @@ def python_api(names: Iterable[str]) -> Traits:
 
 
 def workflow_template(name: str, spec: dict[str, Any], *, internals: bool) -> Traits:
-    """Yield the lock, the parameters and the templates; with `internals`, all templates and their parameters."""
+    """Yield the public interface of a WorkflowTemplate: its mutex, its parameters and its documented step templates.
+
+    With `internals`, yield all step templates and their parameters.
+    """
     yield name, f"lock {json.dumps(spec.get('synchronization'), sort_keys=True)}"
     for each in spec.get("arguments", {}).get("parameters", ()):
         yield name, each["name"]
@@ -216,7 +223,11 @@ def exported(name: str, config: str, folder: Path, *, internals: bool = True) ->
 
 
 def exports(config: str, scratch: Path) -> Traits:
-    """Describe what this rollout.yaml exports: as it is, and with the options on and an untidy patch."""
+    """Yield the interface of the manifests exported from this rollout.yaml text.
+
+    The config is exported twice: unchanged, and with the periodic resync, remediation and a badly formatted Talos patch
+    added.
+    """
     example = scratch / "example"
     yield from exported("export", config, example)
     submit = "submit", "--site", example / "rollout.yaml", "--scope", "workers", "--dry-run", "client", "-o", "json"
@@ -234,7 +245,9 @@ def exports(config: str, scratch: Path) -> Traits:
 
 
 def workflow(name: str, manifest: dict[str, Any]) -> Traits:
-    """Yield what selectors, RBAC and the installed WorkflowTemplate depend on in a submitted Workflow."""
+    """Yield the fields of a submitted Workflow that label selectors, RBAC and the installed
+    WorkflowTemplate depend on.
+    """
     metadata, spec = manifest["metadata"], manifest["spec"]
     yield from ((name, f"{key}={metadata[key]}") for key in ("generateName", "namespace"))
     yield from ((name, f"label {key}={value}") for key, value in metadata["labels"].items())
@@ -245,7 +258,9 @@ def workflow(name: str, manifest: dict[str, Any]) -> Traits:
 
 
 def library(path: Path) -> Traits:
-    """Call `submit` against a loopback API server, and the `hera_*` functions."""
+    """Yield the observable results of calling the Python API: `submit`, against a fake API server, and the `hera_*`
+    functions.
+    """
     workflows, fakeapi = import_module("workflows"), import_module("tests.cli.fakeapi")
     arguments = path, "default/homelab", {"scope": "workers", "workersTimeout": "90m", "acknowledge": True}
     with closing(fakeapi.FakeApi()) as api:
@@ -268,13 +283,18 @@ def library(path: Path) -> Traits:
 
 
 def enforced_site(config: str, folder: Path) -> Traits:
-    """Describe the export and the Python API for a config that uses every feature of enforce mode."""
+    """Yield the interface of the exported manifests and the Python API for a config that uses every feature of enforce
+    mode.
+    """
     yield from exported("export+enforce", config, folder, internals=False)
     yield from library(folder / "rollout.yaml")
 
 
 def describe(checkout: Path, configs: dict[str, str], names: Iterable[str], scratch: Path) -> Interface:
-    """`configs`: the content of `rollout.yaml` and, for a release with enforce mode, of `enforced.yaml`."""
+    """Return the public interface of a checkout: CLI, schemas, packaging, Python API and exported manifests.
+
+    `configs` holds the content of `rollout.yaml` and, for a release with enforce mode, of `enforced.yaml`.
+    """
     static = commands(root_command()), step_program(), schemas(), packaging(checkout), python_api(names)
     enforced = [enforced_site(configs["enforced.yaml"], scratch / "enforced")] if "enforced.yaml" in configs else []
     return collect(*static, rehearsals(), exports(configs["rollout.yaml"], scratch), *enforced)

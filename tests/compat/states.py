@@ -22,8 +22,8 @@ RECEIVER = SimpleNamespace(send=lambda message: None)
 
 
 def held() -> Cluster:
-    """Simulate a cluster's second rollout with one machine replaced and soaking, a failing check and an unused
-    override.
+    """Return a simulated cluster in its second rollout, with one machine replaced and soaking, a failing check and an
+    unused override.
     """
     cluster = Checked("w", workers={"w": 3})
     cluster.checked().succeeded()
@@ -42,7 +42,7 @@ def _lose_pod(cluster: Cluster, seconds: float) -> None:
 
 
 def _open_gate(cluster: Cluster) -> None:
-    """Write what `gate open --machine` writes for a worker."""
+    """Write a gate override for one worker into the RolloutPermit, as `gate open --machine` does."""
     old = next(each for each in cluster.all("MachineSet") if each.replicas)
     target = Permit(MACHINE_SET, old.name, old.uid, old.generation, old.replicas - 1)
     body = opened(read_gate(cluster, "default", "homelab"), (target,), Author("alice", "failing disk", cluster.now()))

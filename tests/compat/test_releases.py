@@ -48,5 +48,7 @@ def test_removing_a_cli_flag_is_detected_as_the_only_breaking_change(release: Pa
         ({"f": ["a=1", "requires b", "requires c"]}, ["f: now requires b"]),
     ],
 )
-def test_only_removed_traits_and_new_requirements_are_breaking_changes(current: Interface, expected: list[str]) -> None:
+def test_only_removals_and_new_required_arguments_count_as_breaking_interface_changes(
+    current: Interface, expected: list[str]
+) -> None:
     assert list(breaks({"f": ["a=1", "requires c"]}, current)) == expected

@@ -1,4 +1,7 @@
-"""An upgrade in the middle of a rollout loses nothing that release de0afab stored. `states.py` produced the files."""
+"""Tests that this version reads all mid-rollout state that release de0afab stored in the Lease and the RolloutPermit.
+
+`states.py` produced the stored files.
+"""
 
 import json
 from dataclasses import fields
@@ -43,24 +46,26 @@ def seconds(*values: int) -> tuple[timedelta, ...]:
 
 
 def values(record: object, names: str) -> tuple[Any, ...]:
-    """Select fields by name, so that a later release may add others."""
+    """Return the record's values for these space-separated field names, so that fields added later
+    do not break a test.
+    """
     return tuple(getattr(record, name) for name in names.split())
 
 
 @pytest.mark.parametrize("name", STATES)
-def test_every_stored_progress_key_has_a_field(name: str) -> None:
+def test_every_run_state_key_stored_by_the_earlier_release_is_still_a_run_state_field(name: str) -> None:
     """Unknown keys are ignored, so a renamed field would silently read as its default."""
     progress = json.loads(stored(name)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
     assert progress["memory"].keys() - {field.name for field in fields(RunState)} == set()
 
 
 @pytest.mark.parametrize("name", STATES)
-def test_permits_are_written_back_unchanged(name: str) -> None:
+def test_permits_stored_by_the_earlier_release_are_written_back_unchanged(name: str) -> None:
     item = stored(name)["RolloutPermit"]
     assert [permit_entry(permit) for permit in parse_gate(item).permits] == item["status"]["permits"]
 
 
-def test_held_run_keeps_its_identity_and_history() -> None:
+def test_run_identity_and_history_are_read_from_a_lease_of_the_earlier_release() -> None:
     held = ledger("held")
     assert Holder.parse(stored("held")["Lease"]["spec"]["holderIdentity"]) == Holder("argo", "run-2", "run-2")
     assert values(held, "progress_run progress_step acts") == ("run-2", "control-plane", ())
@@ -78,7 +83,7 @@ def test_held_run_keeps_its_identity_and_history() -> None:
     assert held.progress.told == dict.fromkeys(told.split(), True)
 
 
-def test_held_run_keeps_its_pools_and_progress() -> None:
+def test_pools_and_their_progress_are_read_from_a_lease_of_the_earlier_release() -> None:
     memory = ledger("held").progress
     assert {uid: values(pin, "kind name scope generation replicas template") for uid, pin in memory.pinned.items()} == {
         CP: ("TalosControlPlane", "cp", "control-plane", 2, 3, ""),
@@ -101,7 +106,7 @@ def test_held_run_keeps_its_pools_and_progress() -> None:
     }
 
 
-def test_held_run_keeps_its_soak_and_check_waits() -> None:
+def test_pending_soak_and_failing_check_are_read_from_a_lease_of_the_earlier_release() -> None:
     memory = ledger("held").progress
     soak, check = memory.waits
     assert values(soak, WAIT) == (
@@ -116,7 +121,7 @@ def test_held_run_keeps_its_soak_and_check_waits() -> None:
     assert values(memory, "unconfirmed suspensions suspended_until") == ({CP, W}, 0, None)
 
 
-def test_held_gate_keeps_its_permit_and_override() -> None:
+def test_permit_and_override_are_read_from_a_rollout_permit_of_the_earlier_release() -> None:
     gate = parse_gate(stored("held")["RolloutPermit"])
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("Machine", "cp-1", CP_1, None, None, at("00:24:44"), None)
@@ -128,7 +133,7 @@ def test_held_gate_keeps_its_permit_and_override() -> None:
     assert gate.message.endswith("cp-2 is held: check storage does not pass (rebuilding) [check]")
 
 
-def test_revoked_worker_permit_stays_revoked() -> None:
+def test_worker_permit_revoked_by_the_earlier_release_is_read_as_revoked() -> None:
     gate, memory = parse_gate(stored("revoked")["RolloutPermit"]), ledger("revoked").progress
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("MachineSet", "w-f3a78", "f548aa2f-77d2-31ed-13a2-70d70b637831", 1, 1, at("00:32:13"), at("00:32:43"))
@@ -137,7 +142,7 @@ def test_revoked_worker_permit_stays_revoked() -> None:
     assert memory.unconfirmed == {W}
 
 
-def test_suspended_run_keeps_its_approval_request() -> None:
+def test_approval_request_of_a_suspended_run_is_read_from_a_lease_of_the_earlier_release() -> None:
     suspended = ledger("suspended")
     memory = suspended.progress
     assert values(suspended, "progress_run progress_step") == ("run-1", "control-plane")
@@ -159,7 +164,7 @@ def test_suspended_run_keeps_its_approval_request() -> None:
     assert list(memory.told) == ["2351e6a255fff096", "31241366b95ecac8", "cb4a0bc857b6995b", "6903fadd77255fd4"]
 
 
-def test_suspended_gate_has_only_a_revoked_permit() -> None:
+def test_rollout_permit_of_a_run_suspended_by_the_earlier_release_has_only_a_revoked_permit() -> None:
     gate = parse_gate(stored("suspended")["RolloutPermit"])
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("Machine", "cp-1", CP_1, None, None, at("00:02:08"), at("00:17:26"))
@@ -167,7 +172,7 @@ def test_suspended_gate_has_only_a_revoked_permit() -> None:
     assert values(gate, "run overrides") == ("argo/run-1", ())
 
 
-def test_parameters_of_an_active_run_are_decoded() -> None:
+def test_check_soak_and_approval_parameters_encoded_by_the_earlier_release_are_decoded() -> None:
     parameters = stored("parameters")
     ceph = "ceph.rook.io/v1", "CephCluster", "cephclusters", "object.status.ceph.health == 'HEALTH_OK'", "rook-ceph"
     query = 'sum(ceph_pg_clean{pool=~"data$"}) == bool sum(ceph_pg_total{pool=~"data$"})'
@@ -189,7 +194,7 @@ def test_parameters_of_an_active_run_are_decoded() -> None:
     ]
 
 
-def test_unchanged_checks_are_encoded_as_before(tmp_path: Path) -> None:
+def test_same_checks_config_is_encoded_exactly_as_by_the_earlier_release(tmp_path: Path) -> None:
     config = tmp_path / "rollout.yaml"
     config.write_text(json.loads((HERE / "releases/de0afab.json").read_text())["enforced.yaml"])
     site = Site.load(config)

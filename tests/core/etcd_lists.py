@@ -10,7 +10,7 @@ from tests.core.builders import machine
 
 NOBODY = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.9: no answer")
 DARK = frozenset({0})
-"""The usual set of unresponsive machines: only the remediation target, machine 0."""
+"""The default set of machine numbers that do not answer etcd queries: only machine 0, the one to be remediated."""
 
 
 def address(number: int) -> str:
@@ -40,7 +40,10 @@ def stale(name: str, at: str, number: int = 500) -> Member:
 
 @dataclass
 class Told:
-    """The etcd view that each machine reports. Machines in `silent`, and those without a member, do not respond."""
+    """A builder of the etcd status and member list that each machine reports.
+
+    Machines in `silent`, and those without an etcd member, do not respond.
+    """
 
     cps: list[Machine]
     members: tuple[Member, ...]
@@ -67,8 +70,9 @@ class Told:
         return EtcdView(**told)  # type: ignore[arg-type]
 
     def _leader(self) -> int:
-        """Return the leader's ID: the first responding voter other than the target, else the target, or 0 if none
-        responds.
+        """Return the etcd leader's member ID, or 0 if no voter responds.
+
+        The leader is the first responding voter other than the machine to be remediated, or else that machine.
         """
         able = [m.id for m in self.members if m.id - 100 not in self.silent and m.hostname and not m.learner]
         mine = [each for each in able if each - 100 in range(len(self.cps))]

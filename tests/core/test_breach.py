@@ -8,12 +8,12 @@ from tests.core.looks import last, rules, watch
 from tests.messages import says
 
 
-def test_one_deleting_not_ready_machine_is_within_the_budget() -> None:
+def test_one_machine_that_is_deleting_and_not_ready_is_within_the_budget() -> None:
     verdict = last([snapshot(deleting("w-1"), old("w-2"), old("w-3"))], parameters(), WORKERS)
     assert verdict.exit is None
 
 
-def test_g1_two_deleting_machines_fail_the_run_at_the_first_poll() -> None:
+def test_two_deleting_machines_violate_budget_rule_g1_at_the_first_poll() -> None:
     seen = [snapshot(deleting("w-1"), deleting("w-2"), old("w-3"))]
     verdict = last(seen, parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
@@ -21,7 +21,7 @@ def test_g1_two_deleting_machines_fail_the_run_at_the_first_poll() -> None:
     assert says(verdict.sentence, "deleting (w-1, w-2)", "1 allowed")
 
 
-def test_g1_counts_deleting_machines_that_are_still_ready() -> None:
+def test_budget_rule_g1_counts_deleting_machines_that_are_still_ready() -> None:
     still_ready = {"ready": machine("x").ready}
     seen = snapshot(deleting("w-1", **still_ready), deleting("w-2", **still_ready), old("w-3"))
     verdict = last([seen], parameters(), WORKERS)
@@ -29,7 +29,7 @@ def test_g1_counts_deleting_machines_that_are_still_ready() -> None:
     assert rules(verdict) == {"G1"}
 
 
-def test_g2_second_machine_down_during_a_replacement_fails_the_run() -> None:
+def test_second_machine_down_during_a_replacement_violates_budget_rule_g2() -> None:
     verdict = last([snapshot(deleting("w-1"), down("w-2"), old("w-3"))], parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
     assert rules(verdict) == {"G2"}
@@ -89,7 +89,9 @@ def test_ready_orphaned_machine_does_not_count_as_a_replica() -> None:
 
 
 def gap(*seconds: float) -> list:  # type: ignore[type-arg]
-    """Return snapshots with one replica absent and one starting: only one machine is not Ready, but two are missing."""
+    """Return snapshots in which one replica is absent and one is starting, so one Machine is not Ready but two replicas
+    are unavailable.
+    """
     return [snapshot(starting("w-4"), old("w-3"), at=after(s)) for s in seconds]
 
 

@@ -43,7 +43,7 @@ def at(second: float, ahead: float, *machines: Machine) -> Snapshot:
 def test_two_unavailable_machines_violate_the_budget_at_once_despite_a_clock_jump(
     jump: int, moment: int, rule: str, state: Callable[..., Machine]
 ) -> None:
-    """The violation occurs at the first poll, at the poll of the jump, or at the one after it."""
+    """The budget violation is placed at the first poll, at the poll that sees the clock jump, or at the next one."""
     before = [at(10 * n, 0 if n < 1 else jump) for n in range(moment)]
     verdicts = watch([*before, at(10 * moment, jump, state("w-1"), state("w-2"), old("w-3"))], parameters(), WORKERS)
     assert [v.exit for v in verdicts] == [None] * moment + [Exit.REFUSED]
@@ -51,22 +51,26 @@ def test_two_unavailable_machines_violate_the_budget_at_once_despite_a_clock_jum
 
 
 def overlap(second: float, ahead: float) -> Snapshot:
-    """Return a handover snapshot: cp-2 has been deleting since noon, and cp-4 has a Node but is not Ready."""
+    """Return a snapshot of overlapping replacements: cp-2 has been deleting since noon, and the new cp-4 has a Node but
+    is not Ready.
+    """
     new = down("cp-4", created_at=after(-300))
     return at(second, ahead, deleting("cp-2", since=NOON), new, old("cp-3"))
 
 
 @EACH
 @pytest.mark.parametrize("moment", [20, 60, 119])
-def test_handover_grace_period_is_measured_on_the_local_clock(jump: int, moment: int) -> None:
-    """A forward jump does not shorten the grace period, and a backward jump does not extend it."""
+def test_grace_period_for_overlapping_replacements_is_measured_on_the_local_clock(jump: int, moment: int) -> None:
+    """A forward jump of the API server's clock does not shorten the grace period, and a backward jump does not extend
+    it.
+    """
     looks = [overlap(s, jump if s >= moment else 0) for s in (1, 20, 60, 100, 119)]
     verdicts = watch([*looks, overlap(120, jump)], parameters(), CP)
     assert [v.exit for v in verdicts] == [None] * 5 + [Exit.REFUSED]
 
 
 @EACH
-def test_a_handover_that_is_first_seen_at_the_jump_lasts_no_longer_than_its_grace(jump: int) -> None:
+def test_clock_jump_does_not_extend_the_grace_period_of_a_newly_seen_replacement_overlap(jump: int) -> None:
     before = at(-10, 0, old("cp-2"), starting("cp-4", created=after(-300)), old("cp-3"))
     verdicts = watch([before, *(overlap(s, jump) for s in (1, 60, 100, 122))], parameters(), CP)
     assert verdicts[-1].exit is Exit.REFUSED
@@ -116,15 +120,15 @@ def test_clock_that_keeps_jumping_for_ten_minutes_fails_the_run_with_code_4(size
     assert 20 <= len(verdicts) - 1 <= 22, "ten minutes after the first jump, at 30 s"
 
 
-def test_run_with_a_jumping_clock_fails_at_the_announced_time() -> None:
-    """The run ends exactly ten minutes after the first jump."""
+def test_run_with_a_constantly_jumping_clock_fails_at_the_deadline_given_in_its_warning() -> None:
+    """The run times out exactly ten minutes after the API server's clock first jumps."""
     looks = [at(0, 0), *(at(60 * n, 60 * (n % 2)) for n in range(1, 12))]
     verdicts = watch(looks, parameters(), CP)
     assert [v.exit for v in verdicts] == [None] * 11 + [Exit.TIMED_OUT]
     assert any("12:11:00 UTC" in finding.text for finding in verdicts[-2].findings)
 
 
-def test_each_clock_jump_resets_object_ages() -> None:
+def test_each_clock_jump_resets_the_time_from_which_object_ages_are_measured() -> None:
     memory = RunState(started_at=NOON)
     for poll in (at(0, 0), at(10, 3_600), at(20, 0)):
         memory = advance(memory, poll, parameters()).memory
@@ -177,8 +181,10 @@ def instants(value: object) -> list[datetime]:
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_restart_adds_the_downtime_to_durations_up_to_five_minutes(gap: int) -> None:
-    """This applies to every stored duration, because the clocks of the two pods need not agree."""
+def test_pod_restart_adds_at_most_five_minutes_of_downtime_to_stored_durations(gap: int) -> None:
+    """The five-minute cap applies to every stored duration, because the clocks of the old and the
+    new pod may differ.
+    """
     kept, now = lasting_part(remembered()), after(gap)
     again = resumed(kept, NOON, now)
     credit = timedelta(seconds=min(max(gap, 0), 300))
@@ -205,7 +211,7 @@ def test_state_other_than_local_timestamps_is_unchanged_by_a_restart(gap: int) -
 @pytest.mark.parametrize(
     ("gap", "anew"), [(0, False), (300, False), (301, True), (-1, False), (-30, False), (-31, True)]
 )
-def test_object_ages_reset_after_a_long_or_negative_restart_gap(gap: int, anew: bool) -> None:
+def test_object_ages_reset_if_a_pod_restart_took_too_long_or_the_clock_went_backwards(gap: int, anew: bool) -> None:
     """After a gap of over five minutes, or over 30 s backwards, the server's clock may have jumped unobserved."""
     kept = replace(lasting_part(remembered()), ages_since=None)
     assert resumed(kept, NOON, after(gap)).ages_since == (after(gap) if anew else None)
@@ -213,16 +219,18 @@ def test_object_ages_reset_after_a_long_or_negative_restart_gap(gap: int, anew: 
     assert bool(resumed(kept, NOON, after(gap)).silent_since) is not anew, "who was silent may have spoken meanwhile"
 
 
-def test_only_milestones_of_starting_or_down_machines_are_persisted() -> None:
-    """A healthy machine's milestone can be observed again; for the others, the start time would be lost."""
+def test_lifecycle_stage_is_stored_in_the_lease_only_for_starting_or_down_machines() -> None:
+    """A healthy machine's lifecycle stage can be observed again after a restart; for other machines, the stage's start
+    time would be lost.
+    """
     way, ready = Milestone("w-1", WORKERS, Rank.HAS_A_NODE, NOON), Milestone("w-2", WORKERS, Rank.READY, NOON)
     kept = RunState(started_at=NOON, milestones={"way": way, "ready": ready, "fell": ready}, down_since={"fell": NOON})
     assert lasting_part(kept).milestones == {"way": way, "fell": ready}
 
 
 @pytest.mark.parametrize("ahead", [31, 3_600, 86_400])
-def test_handover_first_seen_at_a_clock_jump_gets_its_full_grace_period(ahead: int) -> None:
-    """By the new clock, the deletion would already be older than the grace period."""
+def test_replacement_overlap_first_seen_at_a_clock_jump_gets_its_full_grace_period(ahead: int) -> None:
+    """After the API server's clock jumps forward, the Machine's deletion would appear older than the grace period."""
     pair = (deleting("cp-2", since=after(0)), down("cp-4", created_at=after(-600)), old("cp-3"))
     run = Step().see(at(0, 0), *(at(second, ahead, *pair) for second in (10, 129)))
     assert run.exits == [None] * 3, run.last.sentence
@@ -232,7 +240,9 @@ def test_handover_first_seen_at_a_clock_jump_gets_its_full_grace_period(ahead: i
 
 
 def test_clock_counts_as_jumping_until_a_minute_passes_without_a_jump() -> None:
-    """API servers with different clocks alternate behind one address; the short intervals do not count as stable."""
+    """API servers with different clocks alternate behind one address; the 40 s between jumps must not count as a stable
+    clock.
+    """
     seen = [at(second, 3_600 * (second // 40 % 2)) for second in range(0, 700, 20)]
     exits = [verdict.exit for verdict in watch(seen, parameters(), CP)]
     assert exits[-1] is Exit.TIMED_OUT

@@ -1,4 +1,6 @@
-"""A refusal of a configuration names its rule, the object and the value that was seen."""
+"""Tests that preflight refuses unsafe cluster configurations, and that each message names the rule, the object and the
+value seen.
+"""
 
 from dataclasses import replace
 
@@ -41,7 +43,7 @@ def only(seen: Snapshot, **changes: object) -> str:
         *(("0%", True, 0), ("0%", False, 0)),
     ],
 )
-def test_integer_or_percentage_is_resolved_against_three_replicas(
+def test_max_surge_or_max_unavailable_as_integer_or_percentage_resolves_to_a_machine_count(
     value: int | str | None, up: bool, resolved: int | None
 ) -> None:
     """maxSurge is rounded up, maxUnavailable down."""
@@ -76,7 +78,7 @@ def test_machine_deployment_strategy_must_replace_one_machine_without_surge(
         assert says(finding, f"[{rule}]", "MachineDeployment homelab-workers", value)
 
 
-def test_strategy_finding_names_its_field_so_verify_can_show_the_line() -> None:
+def test_rollout_strategy_error_names_the_field_so_the_verify_command_can_show_its_line() -> None:
     pools = [pool(WORKERS, strategy=Strategy(kind, 1, 2)) for kind in ("OnDelete", "RollingUpdate")]
     fields = [".".join(finding.field) for each in pools for finding in strategy_of(each)]
     assert fields == ["type", "rollingUpdate.maxSurge", "rollingUpdate.maxUnavailable"]
@@ -91,7 +93,7 @@ def test_control_plane_of_one_is_refused_and_of_two_needs_an_opt_in() -> None:
     assert of(2, allowTwoControlPlanes="true") == of(3) == of(2, scope="workers") == ""
 
 
-def test_requested_scope_without_its_pool_is_refused() -> None:
+def test_run_is_refused_if_the_cluster_has_no_pool_for_the_requested_scope() -> None:
     workers, control_plane = snapshot(pools=(pool(WORKERS),)), snapshot(pools=(pool(CP),))
     for scope in ("all", "control-plane"):
         assert says(only(workers, scope=scope), "[has-pools]", "TalosControlPlane homelab-cp", "--scope workers")
@@ -127,20 +129,20 @@ def test_deployment_counts_as_a_parallel_rollout_only_with_machines_or_replicas(
     assert bool(found(snapshot(*OLD, *machines, pools=(pool(CP), pool(WORKERS), extra)))) is rolls
 
 
-def test_only_an_up_to_date_machine_younger_than_the_timeout_may_be_starting() -> None:
+def test_machine_counts_as_starting_only_if_it_is_up_to_date_and_younger_than_the_timeout() -> None:
     seen = make_poll(snapshot(), workersTimeout="60m")
     assert may_be_starting(starting("w-4", after(-3599)), seen)
     assert not may_be_starting(starting("w-4", after(-3600)), seen)
     assert not may_be_starting(old("w-4", created_at=NOON), seen)
 
 
-def test_cluster_wide_budget_is_refused_when_both_scopes_are_outdated() -> None:
+def test_cluster_wide_budget_is_refused_when_control_plane_and_workers_are_both_outdated() -> None:
     assert says(only(snapshot(*OLD), budgetScope="cluster"), "[shared-budget]", "--budget-scope scope")
     assert found(snapshot(*OLD), budgetScope="cluster", scope="workers") == found(snapshot(*OLD)) == []
     assert found(snapshot(*OLD[:3]), budgetScope="cluster") == []
 
 
-def test_stuck_after_is_compared_with_the_timeout_of_each_scope_that_has_a_pool() -> None:
+def test_stuck_after_setting_longer_than_the_control_plane_or_workers_timeout_is_refused() -> None:
     late = {"stuckAfter": "61m", "maxRemediations": "1"}
     control_plane, workers = found(snapshot(*OLD), **late)
     assert says(control_plane, "[stuck-after]", "1h1m", "control-plane (45m)")
@@ -148,6 +150,6 @@ def test_stuck_after_is_compared_with_the_timeout_of_each_scope_that_has_a_pool(
     assert only(snapshot(*OLD[:3], pools=(pool(CP),)), **late) == control_plane
 
 
-def test_a_hold_names_the_command_that_removes_it() -> None:
+def test_refusal_for_the_hold_annotation_includes_the_kubectl_command_that_removes_it() -> None:
     held = snapshot(*OLD, cluster=replace(CLUSTER, marks={"capi-rollout/hold": ""}))
     assert says(only(held), "[hold]", "kubectl -n default annotate cluster homelab capi-rollout/hold-")

@@ -86,7 +86,7 @@ def test_remediation_action_resets_the_timeout_of_its_own_scope_only() -> None:
 
 
 def test_each_budget_is_computed_only_once_per_poll(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The run state, verdict and remarks share one count, because counting thousands of machines is slow."""
+    """All consumers of a poll share one machine count per budget, because counting thousands of machines is slow."""
     counted: list[str] = []
 
     def counting(label: str, *rest: Any) -> counts.Counts:
@@ -110,11 +110,11 @@ def test_control_plane_keeps_its_own_budget_beside_a_larger_cluster_wide_one() -
     assert [*counted(budgetScope="cluster", maxConcurrentUnavailable="2")] == ["cluster", "control-plane"]
 
 
-def test_handover_is_recorded_only_for_the_control_plane() -> None:
+def test_overlap_of_a_starting_and_a_deleting_machine_is_recorded_only_for_the_control_plane() -> None:
     new = down("cp-4", created_at=NOON)
     found = counted(deleting("cp-2"), new, old("cp-3"))
     assert (found["control-plane"].handover, found["workers"].handover) == (new, None)
 
 
-def test_milestone_ranks_have_readable_names() -> None:
+def test_machine_lifecycle_stages_have_readable_names() -> None:
     assert [*map(str, Rank)] == ["created", "infrastructure ready", "has a node", "Ready", "deleting"]

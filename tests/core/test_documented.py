@@ -1,4 +1,4 @@
-"""No rule is missing from the lists that the documentation and the decisions are built from."""
+"""Tests that every rule is registered in the lists from which the documentation and the run's decisions are built."""
 
 import pkgutil
 from importlib import import_module
@@ -14,8 +14,8 @@ def test_every_rule_id_is_documented() -> None:
     assert set(get_args(RuleId)) == RULES
 
 
-def test_every_debounced_rule_is_registered_in_the_sustained_list() -> None:
-    """A rule missing from the list would never fire."""
+def test_every_rule_that_must_hold_for_several_polls_is_registered_for_tracking() -> None:
+    """A `Sustained` rule that is missing from the SUSTAINED list would never fire."""
     modules = [import_module(each.name) for each in pkgutil.walk_packages(core.__path__, "guards.core.")]
     defined = {each for module in modules for each in vars(module).values() if isinstance(each, Sustained)}
     assert sorted(each.name for each in defined) == sorted(each.name for each in SUSTAINED)

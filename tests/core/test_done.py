@@ -69,7 +69,7 @@ def test_old_machine_set_with_replicas_prevents_completion() -> None:
     assert "MachineSet x" in verdict.sentence
 
 
-def test_a_scope_without_pools_is_never_done() -> None:
+def test_workers_step_never_completes_if_the_cluster_has_no_worker_pool() -> None:
     looks = [snapshot(pools=(pool(CP),), at=after(s)) for s in (0, 20, 40)]
     assert last(looks, parameters(scope="workers"), WORKERS).exit is None
 
@@ -86,7 +86,7 @@ def stuck(*seconds: float) -> list[Snapshot]:
     return [snapshot(starting("cp-4"), old("cp-2"), old("cp-3"), at=after(s)) for s in seconds]
 
 
-def test_step_without_progress_times_out_and_names_the_last_milestone() -> None:
+def test_step_without_progress_times_out_and_its_message_names_the_last_machine_change() -> None:
     begin = snapshot(deleting("cp-1"), old("cp-2"), old("cp-3"))
     looks = [begin, *stuck(60, 60 + 899, 60 + 900)]
     verdicts = watch(looks, parameters(controlPlaneTimeout="15m"), CP)
@@ -95,7 +95,7 @@ def test_step_without_progress_times_out_and_names_the_last_milestone() -> None:
     assert verdicts[-1].commands
 
 
-def test_each_milestone_resets_the_progress_timeout() -> None:
+def test_machine_reaching_its_next_lifecycle_stage_resets_the_progress_timeout() -> None:
     booted = snapshot(starting("cp-4", infrastructure_ready=True), old("cp-2"), old("cp-3"), at=after(800))
     verdicts = watch([*stuck(0), booted, *stuck(1000, 1699)], parameters(controlPlaneTimeout="15m"), CP)
     assert all(v.exit is None for v in verdicts)
@@ -110,7 +110,7 @@ def test_flapping_machine_does_not_count_as_progress() -> None:
     assert verdicts[-1].exit is Exit.TIMED_OUT
 
 
-def test_progress_of_the_other_scope_does_not_count() -> None:
+def test_worker_progress_does_not_reset_the_control_plane_timeout() -> None:
     looks = [*stuck(0)]
     looks += [snapshot(starting("cp-4"), old("cp-2"), old("cp-3"), machine(f"w-{s}"), machine("w-2"), machine("w-3"),
                        at=after(s)) for s in (400, 901)]  # fmt: skip
@@ -127,13 +127,13 @@ def test_a_change_of_replicas_ends_the_run() -> None:
     assert rules(verdict) == {"replicas"}
 
 
-def test_a_change_of_strategy_that_is_still_allowed_ends_the_run_too() -> None:
+def test_rollout_strategy_change_during_a_run_fails_it_even_if_the_new_strategy_is_valid() -> None:
     other = pool(CP, strategy=Strategy("RollingUpdate", "0", None), generation=2)
     verdict = last([snapshot(), snapshot(pools=(other, pool(WORKERS)), at=after(10))], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
 
 
-def test_new_spec_on_a_held_cluster_is_refused_as_in_preflight() -> None:
+def test_spec_change_during_a_run_fails_it_if_the_cluster_has_the_hold_annotation() -> None:
     held, new = replace(CLUSTER, marks={"capi-rollout/hold": "disk swap"}), (pool(CP, generation=2), pool(WORKERS))
     verdict = last([snapshot(), snapshot(pools=new, cluster=held, at=after(10))], parameters(), CP)
     assert verdict.exit is Exit.REFUSED

@@ -1,4 +1,8 @@
-"""G3: the real control-plane provider deletes the next machine before the new one is Ready."""
+"""Tests of rule G3, which briefly tolerates a handover: the next control-plane machine is deleted before the new one is
+Ready.
+
+The real control-plane provider behaves this way.
+"""
 
 from datetime import datetime
 
@@ -32,7 +36,7 @@ def overlap(at: datetime = NOON, **changes: object) -> Snapshot:
     return snapshot(deleting("cp-2", since=NOON), new(**changes), old("cp-3"), at=at)
 
 
-def test_g3_handover_is_tolerated_and_names_both_machines() -> None:
+def test_rule_g3_tolerates_one_starting_plus_one_deleting_machine_and_names_both() -> None:
     verdict = last([overlap()], parameters(), CP)
     assert verdict.exit is None
     assert "G3" in rules(verdict)
@@ -40,7 +44,7 @@ def test_g3_handover_is_tolerated_and_names_both_machines() -> None:
 
 
 @pytest.mark.parametrize(("grace", "second", "ends"), [("2m", 119, False), ("2m", 120, True), ("0s", 0, True)])
-def test_handover_is_tolerated_for_the_grace_period_since_the_deletion_began(
+def test_overlapping_replacements_are_tolerated_for_the_grace_period_since_the_deletion_began(
     grace: str, second: int, ends: bool
 ) -> None:
     verdict = last([overlap(at=after(second))], parameters(handoverGrace=grace), CP)
@@ -54,12 +58,14 @@ def test_handover_is_tolerated_for_the_grace_period_since_the_deletion_began(
     [{"node": ""}, {"pool": "", "foreign": "has no owner"}],
     ids=["no-node", "stranger"],
 )
-def test_handover_does_not_excuse_an_orphaned_machine_or_one_without_a_node(wrong: dict[str, object]) -> None:
+def test_overlap_with_a_deletion_is_not_tolerated_for_an_orphaned_machine_or_one_without_a_node(
+    wrong: dict[str, object],
+) -> None:
     assert last([overlap(**wrong)], parameters(), CP).exit is Exit.REFUSED
 
 
-def test_handover_excuses_an_outdated_machine_only_if_it_is_the_newest() -> None:
-    """A commit may have arrived between the machine's creation and the first poll that saw the handover."""
+def test_outdated_starting_machine_may_overlap_with_a_deletion_only_if_it_is_the_newest() -> None:
+    """A commit may have made the new machine outdated between its creation and the first poll that saw the overlap."""
     behind = {"outdated": ("version",)}
     assert last([overlap(**behind)], parameters(), CP).exit is None
     newer = machine("cp-5", created_at=after(-1))
@@ -68,7 +74,7 @@ def test_handover_excuses_an_outdated_machine_only_if_it_is_the_newest() -> None
     assert last([seen], parameters(), CP).exit is Exit.REFUSED
 
 
-def test_handover_does_not_excuse_a_machine_that_was_ready_earlier_in_the_run() -> None:
+def test_previously_ready_machine_that_fails_during_another_deletion_violates_the_budget() -> None:
     before = snapshot(old("cp-2"), machine("cp-4"), old("cp-3"), at=after(-10))
     verdict = last([before, overlap()], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
@@ -83,7 +89,9 @@ def test_handover_does_not_excuse_a_machine_that_was_ready_earlier_in_the_run() 
     ],
     ids=["two-deleting", "two-starting"],
 )
-def test_larger_budget_does_not_extend_a_handover_to_more_machines(machines: tuple[Machine, ...]) -> None:
+def test_larger_budget_does_not_extend_the_overlap_exception_to_more_than_two_machines(
+    machines: tuple[Machine, ...],
+) -> None:
     """Three of five are down with a budget of two; G3 covers exactly one deleting and one starting machine."""
     seen = snapshot(*machines, old("cp-6"), old("cp-7"), pools=(pool(CP, replicas=5), pool(WORKERS)))
     assert last([seen], parameters(maxConcurrentUnavailable="2"), CP).exit is Exit.REFUSED
@@ -98,13 +106,13 @@ def test_larger_budget_does_not_extend_a_handover_to_more_machines(machines: tup
     ],
     ids=["none is deleting", "three are down", "workers"],
 )
-def test_workers_or_two_starting_machines_are_not_a_handover(machines: tuple[Machine, ...]) -> None:
-    """The real provider produces the first two cases when Nodes are slow to become Ready."""
+def test_overlap_exception_does_not_apply_to_workers_or_to_two_starting_machines(machines: tuple[Machine, ...]) -> None:
+    """The real provider produces the two control-plane cases when Nodes are slow to become Ready."""
     verdict = last([snapshot(*machines)], parameters(), machines[0].scope)
     assert (verdict.exit, rules(verdict)) == (Exit.REFUSED, {"G2"})
 
 
-def test_control_plane_handover_does_not_excuse_a_worker_budget_violation() -> None:
+def test_tolerated_control_plane_overlap_does_not_hide_a_worker_budget_violation() -> None:
     seen = snapshot(deleting("cp-2", since=NOON), new(), old("cp-3"), deleting("w-1"), down("w-2"), old("w-3"))
     verdict = last([seen], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
@@ -112,21 +120,24 @@ def test_control_plane_handover_does_not_excuse_a_worker_budget_violation() -> N
     assert "control-plane:" not in verdict.sentence
 
 
-def test_handover_also_excuses_the_missing_replica() -> None:
+def test_overlap_of_a_starting_and_a_deleting_machine_does_not_trigger_the_missing_replica_rule() -> None:
     looks = [overlap(at=after(second)) for second in (0, 20, 40, 60)]
     assert all(verdict.exit is None for verdict in watch(looks, parameters(), CP))
 
 
-def test_next_poll_is_scheduled_for_the_end_of_the_handover_grace_period() -> None:
+def test_next_poll_is_scheduled_for_the_end_of_the_grace_period_for_overlapping_replacements() -> None:
     verdict = last([overlap(at=after(113))], parameters(), CP)
     assert verdict.poll_within.total_seconds() == 7
     assert any("allowed until 12:02:00 UTC" in f.text for f in verdict.findings)
 
 
 @pytest.mark.parametrize(("began", "code"), [(-3_600, Exit.REFUSED), (-10_800, None)])
-def test_handover_excuses_a_slow_machine_only_if_created_during_the_run(began: float, code: Exit | None) -> None:
-    """The machine takes two hours to get a Node, each stage within the timeout; one older than the
-    run may have failed.
+def test_very_slow_new_machine_may_overlap_with_a_deletion_only_if_created_during_the_run(
+    began: float, code: Exit | None
+) -> None:
+    """The machine takes two hours to get a Node, each stage within the timeout.
+
+    If it predates the run, it may have failed instead.
     """
     slow = new(created_at=after(-7_200))
     looks = [snapshot(slow, old("cp-2"), old("cp-3"), at=after(began)), snapshot(deleting("cp-2"), slow, old("cp-3"))]

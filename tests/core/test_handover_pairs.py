@@ -1,5 +1,7 @@
-"""Tests that a handover (G3) is recorded as one machine pair when first seen, unaffected by later
-commits or restarts.
+"""Tests that a tolerated overlap of one starting and one deleting control-plane machine (rule G3) survives commits and
+pod restarts.
+
+The two machines are recorded as a pair when the overlap is first seen.
 """
 
 from dataclasses import replace
@@ -15,7 +17,7 @@ from tests.core.looks import rules
 from tests.core.outages import NO_PROBE, Step
 
 COMMITTED = {"outdated": ("version v1.35.1, wanted v1.35.2",)}
-"""The field change that a second commit causes in a machine that was up to date."""
+"""The Machine field overrides that mark a previously up-to-date machine as outdated by a second commit."""
 
 
 def new(name: str = "cp-4", **changes: object) -> Machine:
@@ -44,7 +46,7 @@ def pair(second: float, *, generation: int = 1, third: Machine | None = None, **
     ],
     ids=["second-commit", "larger-commit", "revert", "both"],
 )
-def test_commit_or_revert_does_not_affect_an_already_recorded_handover(
+def test_commit_or_revert_does_not_affect_an_already_tolerated_overlap_of_two_replacements(
     starting: dict[str, object], third: Machine, restart: bool
 ) -> None:
     run = Step().see(pair(1))
@@ -58,7 +60,7 @@ def test_commit_or_revert_does_not_affect_an_already_recorded_handover(
 
 
 @pytest.mark.parametrize("restarts", [(5,), (5, 50), (5, 50, 110), (119,)], ids=str)
-def test_pod_restarts_do_not_extend_the_handover_grace_period(restarts: tuple[int, ...]) -> None:
+def test_pod_restarts_do_not_extend_the_grace_period_for_overlapping_replacements(restarts: tuple[int, ...]) -> None:
     run = Step().see(pair(1))
     for second in restarts:
         run.restart(second).see(pair(second, **COMMITTED))
@@ -66,19 +68,19 @@ def test_pod_restarts_do_not_extend_the_handover_grace_period(restarts: tuple[in
     assert run.see(pair(121, **COMMITTED)).last.exit is Exit.REFUSED
 
 
-def test_restart_after_a_long_gap_does_not_extend_the_grace_period() -> None:
+def test_pod_restart_after_an_hour_does_not_extend_the_grace_period_for_overlapping_replacements() -> None:
     run = Step().see(pair(1)).restart(3_600, renewed=5).see(pair(3_600))
     assert run.last.exit is Exit.REFUSED
 
 
-def test_handover_first_seen_after_a_commit_counts_if_its_machine_is_the_newest() -> None:
+def test_replacement_overlap_first_seen_after_a_commit_is_tolerated_if_starting_machine_is_newest() -> None:
     run = Step().see(make_poll(-5, old("cp-2"), new(**COMMITTED), old("cp-3"), generation=2))
     assert run.see(pair(1, generation=2, **COMMITTED)).last.exit is None
     assert run.see(pair(121, generation=2, **COMMITTED)).last.exit is Exit.REFUSED
 
 
 @pytest.mark.parametrize("age", [after(-599), NOON, after(-1)])
-def test_handover_first_seen_after_a_commit_is_rejected_if_another_machine_is_newer(age: object) -> None:
+def test_replacement_overlap_first_seen_after_a_commit_fails_the_run_if_another_machine_is_newer(age: object) -> None:
     younger = machine("cp-3", created_at=age)
     run = Step().see(pair(1, generation=2, third=younger, **COMMITTED))
     assert run.last.exit is Exit.REFUSED
@@ -86,22 +88,28 @@ def test_handover_first_seen_after_a_commit_is_rejected_if_another_machine_is_ne
 
 @pytest.mark.parametrize("restart", [False, True], ids=["one-pod", "restarted"])
 @pytest.mark.parametrize("starting", [{}, COMMITTED], ids=["up-to-date", "after-a-commit"])
-def test_machine_that_was_ready_before_cannot_start_a_handover(starting: dict[str, object], restart: bool) -> None:
+def test_previously_ready_machine_is_not_tolerated_as_starting_while_another_is_deleting(
+    starting: dict[str, object], restart: bool
+) -> None:
     run = Step().see(make_poll(-60, old("cp-2"), machine("cp-4", created_at=after(-600)), old("cp-3")))
     if restart:
         run.restart(-30)
     assert run.see(pair(1, **starting)).last.exit is Exit.REFUSED
 
 
-def test_machine_that_fails_after_becoming_ready_mid_handover_violates_the_budget() -> None:
+def test_new_machine_that_becomes_ready_then_fails_during_another_deletion_violates_the_budget() -> None:
     well = {"ready": Ready.TRUE}
     run = Step().see(pair(1), pair(20, **well), pair(30))
     assert run.exits == [None, None, Exit.REFUSED]
 
 
 @pytest.mark.parametrize(("age", "excused"), [(2_699, True), (2_700, False)])
-def test_handover_needs_a_machine_younger_than_the_timeout_only_when_first_seen(age: int, excused: bool) -> None:
-    """A machine starting for longer than controlPlaneTimeout (45m) is stuck, but a recorded pair keeps its grace."""
+def test_starting_machine_must_be_younger_than_the_timeout_when_its_overlap_is_first_seen(
+    age: int, excused: bool
+) -> None:
+    """A machine starting for longer than controlPlaneTimeout (45m) counts as stuck, but an overlap that is already
+    tolerated keeps its grace period.
+    """
     born = {"created_at": after(-age)}
     run = Step().see(pair(0, **born))
     assert (run.last.exit is None) is excused
@@ -110,8 +118,10 @@ def test_handover_needs_a_machine_younger_than_the_timeout_only_when_first_seen(
         assert run.see(pair(120, **born)).last.exit is Exit.REFUSED
 
 
-def test_second_starting_machine_gets_only_the_remaining_grace_of_the_same_deletion() -> None:
-    """This holds even if the API server's clock has jumped back, so that the deletion appears to have just begun."""
+def test_second_starting_machine_during_the_same_deletion_does_not_restart_the_grace_period() -> None:
+    """The grace period does not restart even if the API server's clock jumps back, so that the deletion appears to have
+    just begun.
+    """
     run = Step().see(pair(1), pair(20, ready=Ready.TRUE))
     jumped = [
         replace(
@@ -125,14 +135,18 @@ def test_second_starting_machine_gets_only_the_remaining_grace_of_the_same_delet
 
 
 @pytest.mark.parametrize("change", [{"uid": "uid-another"}, {"name": "cp-9", "uid": "uid-cp-9"}], ids=str)
-def test_recorded_handover_does_not_excuse_a_different_machine(change: dict[str, object]) -> None:
-    """The machine is neither up to date nor the newest, so only the recorded pair could excuse it."""
+def test_tolerated_replacement_overlap_does_not_carry_over_to_a_different_not_ready_machine(
+    change: dict[str, object],
+) -> None:
+    """The not-Ready machine is neither up to date nor the newest, so it could be tolerated only if mistaken for the
+    recorded starting machine.
+    """
     older = {"created_at": after(-9_000), **change, **COMMITTED}
     run = Step().see(pair(1)).see(pair(20, third=machine("cp-3"), **older))
     assert run.last.exit is Exit.REFUSED
 
 
-def test_next_handover_gets_its_own_record_and_grace_period() -> None:
+def test_next_overlap_of_a_starting_and_a_deleting_machine_gets_its_own_grace_period() -> None:
     run = Step().see(pair(1), pair(90), make_poll(100, machine("cp-4", created_at=after(-600)), old("cp-3")))
     second = [deleting("cp-3", since=after(700)), new("cp-5", created_at=after(200)), machine("cp-4")]
     run.see(make_poll(701, *second), make_poll(819, *second))
@@ -140,15 +154,17 @@ def test_next_handover_gets_its_own_record_and_grace_period() -> None:
     assert run.see(make_poll(820, *second)).last.exit is Exit.REFUSED
 
 
-def test_recorded_handover_does_not_excuse_a_third_unavailable_machine() -> None:
-    """One deleting and two not Ready is excused; a third machine down, or a second deletion, fails the run at once."""
+def test_third_unavailable_machine_fails_the_run_during_a_tolerated_replacement_overlap() -> None:
+    """One deleting plus one starting machine is tolerated; a third machine down, or a second deletion, fails the run at
+    once.
+    """
     run = Step().see(pair(1)).see(pair(20, third=down("cp-3", outdated=("version",))))
     assert run.last.exit is Exit.REFUSED
     run = Step().see(pair(1)).see(pair(20, third=deleting("cp-3", since=after(10))))
     assert run.last.exit is Exit.REFUSED
 
 
-def test_handover_first_seen_after_its_grace_period_violates_the_budget() -> None:
+def test_replacement_overlap_first_seen_after_its_grace_period_violates_the_budget() -> None:
     assert Step().see(pair(120)).last.exit is Exit.REFUSED
     assert Step().see(pair(3_600, **COMMITTED)).last.exit is Exit.REFUSED
 
@@ -158,7 +174,9 @@ def test_handover_first_seen_after_its_grace_period_violates_the_budget() -> Non
     [({"updating": "annotation update-in-progress is set"}, "G2"), ({"unmet": ("StorageSettled is False",)}, "G5")],
     ids=str,
 )
-def test_ready_but_updating_or_unmet_machine_is_not_excused_as_starting(why: dict[str, object], rule: str) -> None:
+def test_ready_machine_that_is_updating_or_lacks_a_required_condition_does_not_count_as_starting(
+    why: dict[str, object], rule: str
+) -> None:
     """The machine has been Ready for a month, so it does not qualify for the exception for never-Ready machines."""
     run = Step().see(
         *(make_poll(s, deleting("cp-2", since=NOON), machine("cp-4", **why), old("cp-3")) for s in (1, 16, 31))
@@ -172,14 +190,16 @@ def out_of_sight(seen: Snapshot) -> Snapshot:
     return replace(seen, cluster=NO_PROBE)
 
 
-def test_handover_stays_excused_while_the_workload_api_is_unreachable() -> None:
-    """The next machine was created because cp-4 is Ready by now, which is reported only once connectivity returns."""
+def test_machine_from_a_tolerated_overlap_stays_tolerated_while_the_workload_api_is_unreachable() -> None:
+    """cp-5 was created because cp-4 became Ready, but cp-4's status shows this only once the workload API is reachable
+    again.
+    """
     run = Step().see(pair(1))
     run.see(*(out_of_sight(make_poll(s, new(), new("cp-5", node=""), old("cp-3"))) for s in (60, 300, 599)))
     assert set(run.exits) == {None}, run.last.sentence
 
 
-def test_machine_that_failed_after_its_handover_is_not_excused_during_an_outage() -> None:
+def test_new_machine_that_became_ready_and_then_failed_counts_as_down_during_an_api_outage() -> None:
     run = Step().see(pair(1), make_poll(60, machine("cp-4"), machine("cp-5"), old("cp-3")))
     failed = down("cp-4", ready_since=after(100))
     run.see(make_poll(101, failed, machine("cp-5"), old("cp-3")))

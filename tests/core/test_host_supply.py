@@ -1,4 +1,4 @@
-"""Whether the successors of a pool get a host."""
+"""Tests of the precondition that predicts whether each replacement Machine of a pool will get a bare-metal host."""
 
 from dataclasses import replace
 
@@ -32,7 +32,10 @@ def evaluate(
     cp: tuple[Machine, ...] = OLD_CP,
     unknown: str = "",
 ) -> list[Outcome]:
-    """Evaluate the workers. Each machine with a host runs on one of its own name."""
+    """Return the host precondition's outcomes for the worker pool.
+
+    Each Machine that has a host runs on a host of the same name.
+    """
     hosts = [Host("Server", m.name, HostState.TAKEN, m.name) for m in (*cp, *machines) if m.has_host]
     hosts += [Host("Server", name, HostState.FREE) for name in free.split()]
     hosts += [Host("Server", name, HostState.RELEASING) for name in releasing.split()]
@@ -51,81 +54,81 @@ def wants(hosts: str, name: str = "rival", machine: str = "") -> Claim:
     return Claim(name, frozenset(hosts.split()), machine)
 
 
-def test_every_host_of_the_old_machines_is_checked() -> None:
+def test_host_of_every_outdated_machine_in_the_pool_is_checked_for_power_and_template_match() -> None:
     assert unmet() == []
     assert unmet(dead="w-3 cp-1", misfit="w-2") == ["failed host-match/w-2", "failed host-power/w-3"]
     assert unmet(machines=(*OLD[:2], machine("w-3")), dead="w-3") == []
 
 
-def test_a_machine_of_an_old_set_is_checked_before_it_reports_being_outdated() -> None:
+def test_host_of_a_machine_in_an_old_machine_set_is_checked_before_it_is_marked_outdated() -> None:
     workers = replace(WORKERS, sets=(MachineSet("old", "uid-old", 1, 3, outdated=True),))
     machines = (*OLD[:2], machine("w-3", machine_set="uid-old"))
     assert unmet(machines=machines, workers=workers, dead="w-3") == ["failed host-power/w-3"]
 
 
-def test_an_outcome_names_host_machine_cause_and_fix() -> None:
+def test_failed_host_check_names_the_host_the_machine_the_cause_and_the_fix() -> None:
     (found,) = evaluate(dead="w-3")
     assert (found.pool, found.name, found.machine) == (str(WORKERS), "w-3", "w-3")
     assert [word for word in ("Server w-3", BROKEN.cause, BROKEN.fix) if word not in found.text] == []
 
 
-def test_each_lost_host_needs_its_own_spare() -> None:
+def test_each_host_that_cannot_be_reused_needs_its_own_spare_host() -> None:
     assert unmet(misfit="w-1 w-2", free="a") == ["failed host-match/w-1", "failed host-match/w-2"]
     assert unmet(misfit="w-1 w-2", free="a b") == []
     assert unmet(misfit="w-1", dead="w-1", free="a") == []
 
 
 @pytest.mark.parametrize("world", [{"dead": "w-1 a"}, {"dead": "w-1", "misfit": "a"}])
-def test_an_unusable_host_is_no_spare(world: dict[str, str]) -> None:
+def test_free_host_with_a_power_fault_or_template_mismatch_does_not_count_as_a_spare(world: dict[str, str]) -> None:
     assert unmet(free="a", **world) == ["failed host-power/w-1"]
 
 
-def test_a_spare_that_is_being_cleaned_is_unknown() -> None:
+def test_host_check_is_unknown_if_the_only_spare_host_is_still_being_cleaned() -> None:
     assert unmet(dead="w-1", releasing="a") == ["unknown host-power/w-1"]
 
 
-def test_no_spare_helps_if_the_deletion_would_hang() -> None:
+def test_power_fault_that_would_block_the_machines_deletion_fails_the_check_despite_a_spare_host() -> None:
     assert unmet(dead="w-1", free="a", problem=replace(BROKEN, blocks_deletion=True)) == ["failed host-power/w-1"]
 
 
-def test_pools_do_not_share_a_spare() -> None:
+def test_one_spare_host_is_not_counted_for_two_pools() -> None:
     assert unmet(dead="w-1 cp-1", free="a") == ["failed host-power/w-1"]
     assert unmet(dead="w-1 cp-1", free="a b") == []
     assert unmet(dead="w-1 cp-1", free="a", cp_misfit="a") == []
     assert unmet(dead="w-1 cp-1", free="a b", misfit="a") == ["failed host-power/w-1"], "the control plane may take b"
 
 
-def test_a_waived_host_needs_no_spare_and_is_still_reported() -> None:
+def test_host_whose_failure_is_waived_needs_no_spare_but_is_still_reported() -> None:
     assert unmet(dead="w-1 w-2", free="a", waivers=("host-power/w-1",)) == ["failed host-power/w-1"]
 
 
-def test_scaling_changes_the_number_of_spares() -> None:
+def test_scaling_a_pool_changes_the_number_of_spare_hosts_that_it_needs() -> None:
     assert unmet(dead="w-1", workers=replace(WORKERS, replicas=2)) == []
     assert unmet(dead="w-1", workers=replace(WORKERS, replicas=4), free="a") == ["failed host-power/w-1"]
 
 
-def test_a_waiting_machine_contends_for_the_hosts_that_it_could_take() -> None:
+def test_host_check_fails_if_another_pending_machine_could_take_a_host_that_the_rollout_frees() -> None:
     assert unmet(waiting=(wants("w-2 cp-1"),)) == ["failed host-contention/w-2"]
     assert unmet(waiting=(wants("cp-1"),)) == []
 
 
-def test_a_free_host_for_either_machine_ends_the_contention() -> None:
+def test_no_host_contention_if_a_free_host_fits_the_replacement_or_the_competing_machine() -> None:
     assert unmet(waiting=(wants("w-1 w-2"),), free="a") == []
     assert unmet(waiting=(wants("w-1 a"),), free="a", misfit="a") == []
     two = wants("w-1 w-2"), wants("w-1 w-2", "second")
     assert unmet(waiting=two, free="a") == ["failed host-contention/w-1", "failed host-contention/w-2"]
 
 
-def test_a_waiting_machine_takes_the_spare() -> None:
+def test_free_host_that_another_pending_machine_could_take_does_not_count_as_a_spare() -> None:
     assert unmet(waiting=(wants("a"),), free="a", dead="w-1") == ["failed host-power/w-1"]
 
 
-def test_an_unfilled_replica_of_another_pool_contends() -> None:
+def test_missing_replica_of_another_pool_counts_as_competing_for_hosts() -> None:
     assert unmet(cp=OLD_CP[1:], cp_misfit="w-1 w-2") == ["failed host-contention/w-3"]
     assert unmet(cp=OLD_CP[1:], releasing="cp-1") == []
 
 
-def test_a_waiting_machine_of_a_finished_pool_contends() -> None:
+def test_machine_without_a_host_in_a_pool_that_is_not_rolling_out_counts_as_competing_for_hosts() -> None:
     cp = (*OLD_CP, starting("x-1", has_host=False, pool="other"))
     assert unmet(cp=cp, waiting=(wants("w-1", machine="x-1"),)) == ["failed host-contention/w-1"]
 
@@ -139,28 +142,28 @@ def test_a_waiting_machine_of_a_finished_pool_contends() -> None:
     ],
     ids=["draining", "no successor yet", "successor waits"],
 )
-def test_the_own_replacement_in_progress_holds_nothing(world: dict[str, object]) -> None:
+def test_pools_own_replacement_in_progress_does_not_fail_the_host_check(world: dict[str, object]) -> None:
     assert unmet(**world) == []
     assert unmet(**world, dead="w-3", free="a") == []
     assert unmet(**world, dead="w-3") == ["failed host-power/w-3"]
 
 
-def test_a_revert_ignores_the_successor_that_got_no_host() -> None:
+def test_host_check_after_a_revert_ignores_the_outdated_replacement_that_never_got_a_host() -> None:
     stuck = replace(NEWCOMER, outdated=("template",))
     assert unmet(machines=(stuck, *OLD[1:]), free="w-1", waiting=(wants("", machine="w-4"),)) == []
 
 
-def test_an_update_in_place_frees_no_host() -> None:
+def test_host_of_a_machine_that_is_updated_in_place_is_not_checked() -> None:
     assert unmet(machines=(old("w-1", updating="running"), *OLD[1:]), dead="w-1") == []
     moving = replace(WORKERS, sets=(MachineSet("old", "uid-old", 1, 3, outdated=True, moves=True),))
     assert unmet(machines=tuple(replace(m, machine_set="uid-old") for m in OLD), workers=moving, dead="w-1") == []
 
 
-def test_an_unidentified_host_is_unknown_despite_a_spare() -> None:
+def test_host_check_is_unknown_if_a_machines_host_cannot_be_identified_even_with_a_spare() -> None:
     assert unmet(machines=(old("w-1", has_host=False), *OLD[1:]), free="a") == ["unknown host-match/w-1"]
 
 
-def test_a_waiver_for_an_unknown_match_leaves_the_power_rule() -> None:
+def test_waiving_an_unknown_host_template_match_does_not_waive_the_host_power_check() -> None:
     world = {"unknown": "the class has no status", "dead": "w-1", "free": "a"}
     assert unmet(**world) == [f"unknown host-match/{WORKERS.name}"]
     assert "failed host-power/w-1" in unmet(**world | {"free": ""}, waivers=("host-match",))

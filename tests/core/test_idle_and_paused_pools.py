@@ -86,7 +86,7 @@ def test_machine_lost_by_an_idle_pool_still_counts_against_the_budget(machines: 
     assert rules(last(polls, parameters(), WORKERS)) == {rule}
 
 
-def test_finished_scale_up_does_not_excuse_a_later_starting_machine() -> None:
+def test_starting_machine_counts_against_the_budget_once_a_scale_up_has_finished() -> None:
     polls = [make_poll(0, 1, A), make_poll(10, 2, A, B, generation=2), make_poll(20, 2, A, starting("c"), generation=2)]
     assert rules(last(polls, parameters(), WORKERS)) == {"G2"}
 
@@ -131,7 +131,9 @@ def test_replica_change_fails_the_run_once_the_pools_rollout_has_begun() -> None
 
 
 @pytest.mark.parametrize(("machine_of_it", "refused"), [(A, True), (old("a"), False)], ids=["scaled", "new template"])
-def test_autoscaler_change_does_not_count_as_acknowledging_a_failed_run(machine_of_it: Machine, refused: bool) -> None:
+def test_scaling_a_pool_does_not_lift_the_refusal_after_a_failed_run_but_a_new_template_does(
+    machine_of_it: Machine, refused: bool
+) -> None:
     failed = advance(RunState(started_at=NOON), make_poll(0, 2, A, B), parameters())
     ended = LastRun("earlier", "earlier", {each.uid: 1 for each in failed.pools}, int(Exit.TIMED_OUT), "stuck", NOON)
     poll = advance(RunState(started_at=NOON), make_poll(60, 1, machine_of_it, generation=2), parameters())

@@ -56,7 +56,9 @@ def start(seen: Snapshot, **given: object) -> Result:
 
 
 def done_at(*states: tuple[int, Machine]) -> int:
-    """Return the second at which the run ends. From each given second on, w-1 is in that state."""
+    """Return the second at which the run completes, given (second, state) pairs for the successive states of worker
+    w-1.
+    """
     seconds = range(0, 900, 10)
     polls = (workers(now, [state for since, state in states if since <= now][-1]) for now in seconds)
     verdicts = watch(polls, parameters(scope="workers"), WORKERS)
@@ -69,12 +71,12 @@ def test_updating_machine_counts_against_the_budget_even_while_ready() -> None:
     assert (verdict.exit, rules(verdict)) == (Exit.REFUSED, {"G2"})
 
 
-def test_updating_machine_is_not_excused_as_a_handover() -> None:
+def test_machine_updating_in_place_while_another_is_deleting_violates_the_budget() -> None:
     young = updating("cp-4", created_at=after(-60))
     assert "G2" in rules(Step().see(snapshot(deleting("cp-2"), young, old("cp-3"))).last)
 
 
-def test_watch_mode_accepts_that_cluster_api_does_not_wait_for_the_settle_time() -> None:
+def test_watch_mode_tolerates_the_next_in_place_update_starting_before_the_last_has_settled() -> None:
     polls = (workers(now, updated("w-1", 0), updating("w-2"), old("w-3")) for now in range(0, 90, 10))
     assert {verdict.exit for verdict in step().see(*polls).verdicts} == {None}
 
@@ -92,7 +94,9 @@ BACK = updated("w-1", 0, ready_since=after(300))
     ],
     ids=["seen", "between two polls", "late reboot", "old kubelet"],
 )
-def test_a_run_ends_only_after_the_settle_time(states: list[tuple[int, Machine]], settled: int) -> None:
+def test_run_completes_only_after_the_last_in_place_update_has_settled(
+    states: list[tuple[int, Machine]], settled: int
+) -> None:
     assert settled <= done_at(*states) < settled + 10
 
 
@@ -110,7 +114,9 @@ def test_a_run_ends_only_after_the_settle_time(states: list[tuple[int, Machine]]
         (down("w-1", update_changed_at=after(-2 * HOUR)), Decision.UNHEALTHY),
     ],
 )
-def test_preflight_supervises_an_update_until_it_has_settled(first: Machine, decision: Decision) -> None:
+def test_preflight_treats_an_in_place_update_as_an_active_rollout_until_it_has_settled(
+    first: Machine, decision: Decision
+) -> None:
     assert start(workers(0, first)).decision is decision
 
 
@@ -131,7 +137,7 @@ def test_updating_one_machine_again_and_again_times_out() -> None:
     assert watch(polls, parameters(scope="workers"), WORKERS)[-1].exit is Exit.TIMED_OUT
 
 
-def test_the_settle_time_extends_the_timeout() -> None:
+def test_settle_time_after_an_in_place_update_does_not_count_towards_the_timeout() -> None:
     polls = (workers(now, updated("w-1", 1)) for now in range(1, 100, 10))
     assert watch(polls, parameters(scope="workers", workersTimeout="60s"), WORKERS)[-1].exit is Exit.DONE
 
@@ -161,7 +167,7 @@ def test_a_timeout_names_what_the_update_waits_for(hung: Machine, awaited: str) 
     assert awaited in last.sentence
 
 
-def test_only_a_running_update_adds_the_cluster_to_the_pause_commands() -> None:
+def test_suggested_pause_commands_include_the_cluster_only_during_an_in_place_update() -> None:
     def pauses_cluster(seen: Snapshot) -> bool:
         return any("""cluster homelab --type merge -p '{"spec":{"paused":true}}'""" in c for c in pause_commands(seen))
 

@@ -63,7 +63,7 @@ def test_preflight_supervises_the_last_replacement_of_a_rollout(scope: Scope, ca
 
 
 @pytest.mark.parametrize("scope", SCOPES)
-def test_more_unavailable_machines_than_the_last_replacement_is_not_a_rollout(scope: Scope) -> None:
+def test_up_to_date_pool_with_two_unavailable_machines_is_not_treated_as_a_finishing_rollout(scope: Scope) -> None:
     stem = STEM[scope]
     leaving = replace(deleting(f"{stem}-1"), outdated=())
     for machines in (
@@ -97,8 +97,10 @@ def test_uncertain_machine_or_pool_state_is_never_converged_or_complete(case: st
     assert Exit.DONE not in [verdict.exit for verdict in watch(looks, parameters(), WORKERS)]
 
 
-def test_pool_whose_state_cannot_be_determined_is_supervised() -> None:
-    """A kind that is forbidden or unknown yields the decision `roll`, never `converged` or exit code 77."""
+def test_preflight_assumes_a_rollout_if_a_pools_state_cannot_be_determined() -> None:
+    """If a resource kind is forbidden or unknown, preflight decides `roll`; it never reports `converged` or exits with
+    code 77.
+    """
     for scope in SCOPES:
         unsure = replace(pool(scope), unknown=("MetalMachines are not granted",))
         other = pool(WORKERS if scope is CP else CP)
@@ -108,7 +110,7 @@ def test_pool_whose_state_cannot_be_determined_is_supervised() -> None:
 # done
 
 
-def test_success_is_reported_only_after_relisting_every_kind() -> None:
+def test_success_is_reported_only_after_relisting_every_resource_kind() -> None:
     looks = [replace(snapshot(at=after(s)), whole=False) for s in (0, 10, 20, 30, 40, 50)]
     verdicts = watch(looks, parameters(), CP)
     assert {v.exit for v in verdicts} == {None}
@@ -123,7 +125,7 @@ def test_change_found_only_by_the_final_relist_prevents_success() -> None:
 
 
 @pytest.mark.parametrize("quiet", [30, 60, 89])
-def test_completion_after_an_in_place_update_takes_ninety_seconds(quiet: int) -> None:
+def test_run_waits_ninety_seconds_after_an_in_place_update_before_completing(quiet: int) -> None:
     before = snapshot(machine("cp-1", updating="pending hook"), machine("cp-2"), machine("cp-3"))
     looks = [before, *(snapshot(at=after(1 + s)) for s in (0, quiet // 2, quiet))]
     assert {v.exit for v in watch(looks, parameters(), CP)} == {None}
@@ -225,7 +227,9 @@ def unread(second: float, *names: str, **more: dict[str, object]) -> Snapshot:
 
 @pytest.mark.parametrize("names", [NAMES, ("cp-2", "cp-3"), ("w-1",)], ids=len)
 @pytest.mark.parametrize("before", [True, False], ids=["seen-before", "first-look"])
-def test_conditions_of_an_older_cluster_api_are_tolerated_for_ten_minutes(names: tuple[str, ...], before: bool) -> None:
+def test_unreadable_machine_conditions_after_a_cluster_api_upgrade_are_tolerated_for_ten_minutes(
+    names: tuple[str, ...], before: bool
+) -> None:
     run = Step().see(*([make_poll(0)] if before else []), *(unread(s, *names) for s in (10, 100, 300, 609)))
     assert set(run.exits) == {None}, run.last.sentence
     assert "G4" in rules(run.last)

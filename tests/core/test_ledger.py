@@ -49,7 +49,7 @@ def seen(hours: float, generation: int = 1, *gone: str) -> object:
     [(1, 1, True), (1, 2, True), (25, 1, True), (24, 2, False), (25, 2, False)],
     ids=["today", "today-new-generation", "same-generation", "a-day-ago", "neither"],
 )
-def test_remediation_counts_against_the_budget_for_24_hours_or_the_same_generation(
+def test_remediation_counts_against_the_budget_for_24_hours_or_while_the_pool_spec_is_unchanged(
     hours: float, generation: int, counts: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=State.PROVEN),))
@@ -69,7 +69,7 @@ def test_remediation_counts_against_the_budget_for_24_hours_or_the_same_generati
     ],
     ids=["for-ever-done", "machine-is-there", "today", "same-generation", "open", "refused-today", "refused-a-day-ago"],
 )
-def test_remediation_record_is_pruned_only_when_settled_old_and_no_longer_relevant(
+def test_remediation_record_is_pruned_only_once_resolved_a_day_old_and_no_longer_relevant(
     hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=state),))
@@ -83,7 +83,7 @@ def test_same_remediation_action_cannot_be_recorded_twice_for_a_machine() -> Non
     assert with_act(ledger, replace(ACT, action=Action.DELETE)).acts[1].action is Action.DELETE
 
 
-def test_refused_actions_are_looked_up_per_machine() -> None:
+def test_refused_remediation_actions_are_looked_up_per_machine() -> None:
     refused = [replace(ACT, uid=uid, state=State.REFUSED) for uid in ("uid-w-1", "uid-w-2")]
     done = replace(ACT, action=Action.DELETE, state=State.PROVEN)
     assert refusals(LeaseState(acts=(*refused, done)), "uid-w-1") == (refused[0],)
@@ -113,7 +113,7 @@ def test_lease_state_round_trips_through_annotations() -> None:
     assert lease_state_of({"kind": "Lease", "metadata": {}}) == LeaseState()
 
 
-def test_settling_a_remediation_record_keeps_its_position() -> None:
+def test_recording_the_result_of_a_remediation_action_keeps_its_position_in_the_list() -> None:
     ledger = with_act(with_act(LeaseState(), ACT), replace(ACT, action=Action.DELETE))
     after = settled(ledger, ACT, State.PROVEN)
     assert [act.state for act in after.acts] == [State.PROVEN, State.INTENDED]

@@ -37,7 +37,10 @@ def at(second: float, *machines: Machine, **facts: object) -> Snapshot:
 
 
 def test_only_machines_down_at_the_first_poll_are_recorded_as_down_before_the_run() -> None:
-    """Starting and deleting machines are excluded because the run supervises them. Only the first poll counts."""
+    """Starting and deleting machines are not recorded as down before the run, because the run supervises them.
+
+    Only the first poll counts.
+    """
     first = at(0, down("w-1"), deleting("w-2"), starting("w-3"), machine("w-4"))
     assert taught([first]).down_before == {"uid-w-1"}
     assert taught([first, at(10, down("w-1"), down("w-4"))]).down_before == {"uid-w-1"}
@@ -58,7 +61,7 @@ def test_recovered_machine_is_no_longer_recorded_as_unresponsive() -> None:
     assert taught([at(0, down("w-1"), machine("w-2"))], silent_since=silent).silent_since == {"uid-w-1": NOON}
 
 
-def test_first_detected_cluster_restore_stays_recorded() -> None:
+def test_run_state_keeps_the_first_detected_restore_from_backup_across_later_polls() -> None:
     assert taught([at(0)]).restored == ""
     assert taught([at(0, restored="went back"), at(10)]).restored == "went back"
     assert taught([at(0, restored="went back"), at(10, restored="once more")]).restored == "went back"
@@ -99,7 +102,7 @@ JUMPED = {"server_ahead": timedelta(hours=1)}
         "it has jumped",
     ],
 )
-def test_connectivity_streak_resets_on_a_poll_gap_an_outage_or_a_clock_jump(
+def test_period_of_stable_connectivity_restarts_after_a_poll_gap_an_outage_or_a_clock_jump(
     looks: list[Snapshot], steady: Streak | None
 ) -> None:
     assert taught(looks).steady == steady

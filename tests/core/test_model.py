@@ -4,7 +4,7 @@ from guards.core.model import Reference
 from guards.core.wording import few
 
 
-def test_a_reference_is_named_by_kind_and_name_and_an_empty_one_is_absent() -> None:
+def test_object_reference_is_formatted_as_kind_and_name_or_as_absent_if_empty() -> None:
     assert str(Reference("example.com", "MetalMachine", "m-1")) == "MetalMachine m-1"
     assert str(Reference("", "", "")) == "absent"
 

@@ -73,7 +73,7 @@ def test_stall_notification_names_what_is_awaited_and_suggests_a_command() -> No
     assert message.commands == ("kubectl -n default get machines",)
 
 
-def test_stall_after_a_new_milestone_gets_a_new_notification_id() -> None:
+def test_second_stall_after_some_progress_gets_a_new_notification_id() -> None:
     memory = at(NOON, deleting("w-1")).memory
     one = told(at(after(1900), deleting("w-1"), memory=memory))[-1]
     memory = at(after(2000), old("w-2"), memory=memory).memory  # w-1 is gone

@@ -1,4 +1,6 @@
-"""A run with one scope holds the mutex, so it reports budget violations in the other scope too."""
+"""Tests that a run limited to the control plane or the workers also reports budget violations of the other, because it
+holds the cluster's mutex.
+"""
 
 import pytest
 
@@ -41,6 +43,6 @@ def test_worker_violation_is_notified_at_once_and_fails_a_control_plane_run_at_i
 
 
 @pytest.mark.parametrize(("enforce", "third"), [("true", old("w-3")), ("false", machine("w-3"))], ids=["held", "idle"])
-def test_down_workers_that_are_held_or_idle_do_not_fail_a_control_plane_run(enforce: str, third: object) -> None:
+def test_down_workers_that_are_not_being_replaced_do_not_fail_a_control_plane_run(enforce: str, third: object) -> None:
     polls = [snapshot(down("w-1"), down("w-2"), third, at=after(second)) for second in (0, 20, 40)]
     assert last(polls, parameters(scope="control-plane", enforce=enforce), CP).exit is Exit.DONE

@@ -1,4 +1,6 @@
-"""Tests of G4 per machine: which machines an API outage excuses, and what ends that."""
+"""Tests of rule G4: which machines an outage of the workload API exempts from the unavailability budget, and for how
+long.
+"""
 
 from dataclasses import replace
 from datetime import datetime
@@ -33,7 +35,7 @@ UID = "uid-w-1"
 DARK = RunState(started_at=after(-900), outage_since=after(-60), good_at=after(-60))
 """The run state after the workload API has been unreachable for a minute."""
 WELL = replace(DARK, seen={UID: True})
-"""The run state during the outage, in which this pod last saw w-1 available."""
+"""The run state during a workload API outage, in which the Workflow's current pod last saw worker w-1 available."""
 COMING_BACK = replace(DARK, sight=Streak(NOON, 1), unavailable=frozenset({UID}))
 
 
@@ -58,7 +60,7 @@ def on_the_way(rank: Rank) -> RunState:
     ],
     ids=["stale", "no outage", "was ill", "seen to be ill", "deleting", "updating", "no node", "older conditions"],
 )
-def test_outage_excuses_only_a_previously_healthy_machine_whose_status_is_stale(
+def test_outage_exempts_only_previously_healthy_machines_with_stale_status_from_the_budget(
     seen: Machine, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(seen, memory) is explained
@@ -69,7 +71,7 @@ def test_outage_excuses_only_a_previously_healthy_machine_whose_status_is_stale(
     [(UID, -60, True), (UID, -59, False), (UID, None, False), ("uid-w-2", -60, False)],
     ids=["as old as the last good look", "newer", "never", "another machine's"],
 )
-def test_outage_excuses_a_handover_machine_until_its_ready_condition_changes(
+def test_starting_machine_tolerated_before_an_outage_stays_exempt_until_its_ready_condition_changes(
     starting: str, reported: float | None, explained: bool
 ) -> None:
     memory = replace(DARK, handover=Handover("uid-w-9", starting, after(-90)))
@@ -88,7 +90,7 @@ def test_outage_excuses_a_handover_machine_until_its_ready_condition_changes(
     ],
     ids=["there at the last good look", "newer", "was ill", "the run began in the dark", "nobody knows any more"],
 )
-def test_restarted_pod_uses_the_last_poll_before_the_outage_to_excuse_machines(
+def test_restarted_pod_decides_budget_exemptions_from_the_last_poll_before_the_outage(
     created: datetime, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(stale("w-1", created_at=created), memory) is explained
@@ -108,10 +110,12 @@ def test_restarted_pod_uses_the_last_poll_before_the_outage_to_excuse_machines(
     ],
     ids=["starting", "just made", "newer", "outdated", "was Ready", "unknown", "still dark", "seen to be ill"],
 )
-def test_machine_that_was_starting_is_excused_while_connectivity_returns(
+def test_machine_that_was_starting_is_exempt_from_the_budget_while_connectivity_returns(
     seen: Machine, memory: RunState, explained: bool
 ) -> None:
-    """Cluster API may have moved on because the machine is Ready, before its conditions are updated."""
+    """Cluster API may already be replacing the next machine because this one is Ready, although its conditions do not
+    show that yet.
+    """
     assert explained_by_outage(seen, memory) is explained
 
 
@@ -131,7 +135,7 @@ def test_only_a_stale_machine_keeps_its_last_known_readiness(seen: Machine, was_
     assert counts_as_ready(seen, Poll(snapshot(seen), replace(WELL, seen={UID: was_ready}), parameters())) is ready
 
 
-def test_unmet_condition_on_a_stale_machine_is_excused_by_the_outage() -> None:
+def test_stale_machine_with_an_unmet_required_condition_is_exempt_from_the_budget_in_an_outage() -> None:
     unmet = {"unmet": ("StorageSettled is False",)}
     assert not is_available(machine("w-1", **unmet))
     assert explained_by_outage(stale("w-1", **unmet), WELL)
@@ -173,7 +177,7 @@ def test_nodeless_and_deleting_machines_are_ignored_when_detecting_an_outage(
 
 
 def test_machine_that_stays_stale_without_an_outage_is_unavailable_after_a_minute() -> None:
-    """This keeps a later outage from excusing the machine."""
+    """Recording the machine as unavailable keeps a later API outage from exempting it from the budget."""
     first, turned = snapshot(machine("w-1"), machine("w-2")), stale("w-1", connection_down=False)
     looks = [replace(snapshot(turned, machine("w-2")), taken_at=after(second)) for second in (10, 70, 71)]
     assert UID not in taught([first, *looks[:2]]).unavailable

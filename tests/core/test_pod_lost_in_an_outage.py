@@ -1,4 +1,6 @@
-"""A pod that starts during an outage does not read a budget violation from frozen conditions."""
+"""Tests that a Workflow pod that starts during a workload API outage does not mistake outdated Machine conditions for a
+budget violation.
+"""
 
 from dataclasses import replace
 
@@ -27,7 +29,7 @@ def next_pod(first: Machine = BOOTING) -> Step:
 @pytest.mark.parametrize("lease", [True, False], ids=["resumed", "first pod"])
 @pytest.mark.parametrize("report", [{}, DARK], ids=["frozen", "stale"])
 @pytest.mark.parametrize("case", MOVED_ON)
-def test_handover_missed_between_pods_is_tolerated_until_the_outage_times_out(
+def test_replacement_overlap_that_began_during_a_pod_restart_is_tolerated_until_outage_timeout(
     case: str, report: dict[str, object], lease: bool
 ) -> None:
     machines = (replace(JOINED, **report), *MOVED_ON[case], old("cp-3"))
@@ -38,7 +40,9 @@ def test_handover_missed_between_pods_is_tolerated_until_the_outage_times_out(
 
 
 @pytest.mark.parametrize(("ready", "code"), [(Ready.TRUE, None), (Ready.FALSE, Exit.REFUSED)])
-def test_excused_machine_counts_again_once_connectivity_returns(ready: Ready, code: Exit | None) -> None:
+def test_machine_exempted_during_an_outage_counts_against_the_budget_once_connectivity_returns(
+    ready: Ready, code: Exit | None
+) -> None:
     step = next_pod().see(dark(150, JOINED, NEXT, old("cp-3")))
     step.see(*(snapshot(replace(JOINED, ready=ready), NEXT, old("cp-3"), at=after(second)) for second in (200, 260)))
     assert step.last.exit is code
@@ -55,12 +59,16 @@ def test_excused_machine_counts_again_once_connectivity_returns(ready: Ready, co
     ],
     ids=["it was Ready", "it has no Node", "a third is down", "the provider has not moved on", "two have joined"],
 )
-def test_outage_does_not_excuse_states_that_cannot_be_a_handover(before: Machine, now: tuple[Machine, ...]) -> None:
+def test_outage_does_not_hide_budget_violations_that_an_ordinary_replacement_cannot_explain(
+    before: Machine, now: tuple[Machine, ...]
+) -> None:
     assert rules(next_pod(before).see(dark(150, *now)).last) == {"G2"}
 
 
 @pytest.mark.parametrize(("node", "code"), [("node", None), ("", Exit.REFUSED)])
-def test_new_worker_with_a_node_is_excused_after_a_pod_restart_during_an_outage(node: str, code: Exit | None) -> None:
+def test_new_worker_with_a_node_is_exempt_from_the_budget_after_a_pod_restart_during_an_outage(
+    node: str, code: Exit | None
+) -> None:
     new = starting("w-4", after(-600))
     step = Step(scope=CP).see(snapshot(new, old("w-2"), old("w-3"))).restart(290, renewed=0)
     machines = (replace(new, node=node, **DARK), starting("w-5", after(100)), old("w-3", **DARK))

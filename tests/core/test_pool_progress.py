@@ -72,13 +72,13 @@ def test_message_names_the_first_four_machines_and_counts_the_rest(count: int, n
 
 
 def test_worker_pool_is_unfinished_until_its_machines_are_available() -> None:
-    """The control plane has no minReadySeconds."""
+    """Only workers must also be Available, because the control plane has no minReadySeconds."""
     fresh = machine("w-1", available=Ready.FALSE)
     assert says(said(fresh, machine("w-2"), min_ready=timedelta(minutes=10)), "(w-1;", "minReadySeconds 10m")
     assert unfinished(snapshot(*(machine(f"cp-{n}", available=Ready.FALSE) for n in (1, 2, 3))), (CP,)) == []
 
 
-def test_a_scope_without_a_pool_is_never_done() -> None:
+def test_workers_are_reported_as_unfinished_if_no_worker_pool_is_found() -> None:
     assert unfinished(snapshot(pools=(pool(CP),)), (CP, WORKERS)) == ["workers: no pool found"]
 
 
@@ -101,7 +101,7 @@ def test_pool_is_outdated_if_it_has_old_or_updating_machines_or_an_unknown_state
     assert is_outdated(snapshot(one, machine("w-2"), pools=(workers,)), workers) is outdated
 
 
-def test_newest_transition_is_the_latest_creation_or_ready_change() -> None:
+def test_time_of_the_newest_machine_change_is_the_latest_creation_or_ready_transition() -> None:
     looked = snapshot(machine("w-1", ready_since=after(-9)), machine("w-2", created_at=after(-8), ready_since=None))
     assert newest_transition(looked, (WORKERS,)) == after(-8)
     assert newest_transition(looked, (CP,)) == LONG_AGO

@@ -62,7 +62,7 @@ def test_up_to_date_cluster_is_converged_at_the_first_poll(scope: str, count: in
     assert says(ending.sentence, "Cluster default/homelab", f"{count} machines")
 
 
-def test_pool_that_cannot_be_compared_is_supervised_and_the_reason_is_reported() -> None:
+def test_pool_whose_up_to_date_state_is_unknown_is_treated_as_rolling_and_the_reason_is_reported() -> None:
     assert says(ask(snapshot(pools=with_workers(unknown=("not granted",)))).sentence, "0 of 3", "not granted")
 
 
@@ -73,18 +73,20 @@ def test_storage_warning_is_shown_unless_a_readiness_gate_or_condition_is_set() 
 
 
 @pytest.mark.parametrize("machines", [OLD_CP, ()], ids=["roll", "converged"])
-def test_missing_machine_deployments_are_mentioned_only_with_scope_all(machines: tuple) -> None:  # type: ignore[type-arg]
+def test_absence_of_machine_deployments_is_mentioned_for_scope_all_but_not_scope_control_plane(machines: tuple) -> None:  # type: ignore[type-arg]
     seen = snapshot(*machines, pools=(pool(CP),))
     assert "no MachineDeployments" in ask(seen).sentence
     assert "no MachineDeployments" not in ask(seen, scope="control-plane").sentence
 
 
-def test_workers_converge_without_a_control_plane() -> None:
+def test_scope_workers_is_reported_as_converged_even_if_no_control_plane_is_found() -> None:
     assert ask(snapshot(pools=(pool(WORKERS),)), scope="workers").decision is Decision.CONVERGED
 
 
 @pytest.mark.parametrize(("age", "decision"), [(29, Decision.ROLL), (30, Decision.CONVERGED)])
-def test_machine_that_became_ready_in_the_last_thirty_seconds_is_supervised(age: int, decision: Decision) -> None:
+def test_preflight_reports_a_rollout_if_a_machine_became_ready_in_the_last_thirty_seconds(
+    age: int, decision: Decision
+) -> None:
     fresh = machine("cp-1", ready_since=after(-age))
     assert ask(snapshot(fresh, machine("cp-2"), machine("cp-3"))).decision is decision
 
@@ -143,7 +145,7 @@ MORE_THAN_THAT = {
 
 
 @pytest.mark.parametrize("machines", MORE_THAN_THAT.values(), ids=MORE_THAN_THAT)
-def test_disruption_beyond_a_last_replacement_is_scaling_or_unhealthy_not_a_rollout(machines: tuple) -> None:  # type: ignore[type-arg]
+def test_up_to_date_pool_with_surplus_or_two_down_machines_is_reported_as_scaling_or_unhealthy(machines: tuple) -> None:  # type: ignore[type-arg]
     assert ask(snapshot(*machines)).decision in (Decision.SCALING, Decision.UNHEALTHY)
 
 
@@ -252,7 +254,9 @@ def test_all_refusal_reasons_are_reported_together() -> None:
 
 
 def test_last_replacement_of_a_rollout_is_supervised_until_stable() -> None:
-    """Nothing is outdated and the last replacement is booting, so neither preflight nor a step may refuse."""
+    """No machine is outdated and the last replacement is booting, so neither preflight nor a rollout step may refuse
+    the run.
+    """
     seen = snapshot(starting("cp-4"), machine("cp-2"), machine("cp-3"), at=NOON)
     assert ask(seen).decision is Decision.ROLL
     assert step_may_begin(Poll(seen, RunState(started_at=seen.taken_at), parameters()), LeaseState()) is None
@@ -271,7 +275,7 @@ def with_check(timeout: timedelta | None, *machines: str) -> Snapshot:
     return replace(snapshot(*OLD_CP, *OLD_WORKERS), health_checks=(HealthCheck("boot", timeout, machines),))
 
 
-def test_machine_health_check_faster_than_stuck_after_is_refused_with_remediation() -> None:
+def test_remediating_run_is_refused_if_a_machine_health_check_times_out_before_stuck_after() -> None:
     acting = {"maxRemediations": "1"}
     early = ask(with_check(timedelta(minutes=29), "w-1", "w-9"), **acting).sentence
     assert says(early, "[health-check]", "MachineHealthCheck boot", "29m", "(30m)")
@@ -306,8 +310,10 @@ def test_scale_down_combined_with_a_version_change_does_not_violate_the_budget()
     assert "[G1]" in ask(snapshot(*five, pools=(pool(CP), replace(workers, replicas=4)))).sentence
 
 
-def test_both_scopes_on_their_last_replacement_are_supervised_as_a_rollout() -> None:
-    """This happens when a run is stopped near the end of a commit to both pools and then resubmitted."""
+def test_preflight_reports_a_rollout_if_control_plane_and_workers_are_both_on_their_last_machine() -> None:
+    """Both pools are on their last replacement when a run is stopped near the end of a rollout of both and then
+    resubmitted.
+    """
     going = deleting("cp-1", outdated=())
     new = starting("w-4", after(-60), node="node-w-4")
     for control_plane in (going, starting("cp-4", after(-60))):

@@ -1,5 +1,5 @@
-"""Tests of the etcd quorum rules (Q) against an oracle that counts votes, and of each doubt that
-forbids remediation.
+"""Tests of the etcd quorum rules that forbid remediation, against an independent vote count and for
+each etcd anomaly.
 """
 
 from dataclasses import replace
@@ -57,14 +57,19 @@ def judged(states: tuple[str, ...]) -> bool:
 
 
 MULTISETS = [(target, *others) for target in STATES for others in combinations_with_replacement(STATES, 6)]
-"""The states of seven machines, ignoring the order of the peers, because all orders would take seconds."""
+"""Every combination of etcd states for seven machines, ignoring the order of the six peers, because all orders would
+take seconds.
+"""
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("deleted", [False, True], ids=["reboot", "delete"])
 @pytest.mark.parametrize("size", range(1, 8))
 def test_quorum_rules_match_the_vote_counting_oracle_for_one_to_seven_machines(size: int, deleted: bool) -> None:
-    """Covers every state of every machine. The target is always the first, since its position is irrelevant."""
+    """Covers every etcd state of every machine.
+
+    The machine to remediate is always the first, since its position is irrelevant.
+    """
     cases = list(product(STATES, repeat=size)) if size < 7 else MULTISETS
     wrong = [states for states in cases if judged(states) != survives(states, deleted=deleted)]
     assert wrong == []
@@ -89,7 +94,7 @@ def members(*names: str) -> tuple[Member, ...]:
     return tuple(Member(100 + number, name, False, peer(number)) for number, name in enumerate(names))
 
 
-def test_unresponsive_target_with_two_healthy_peers_is_safe_to_remediate() -> None:
+def test_unresponsive_machine_with_two_healthy_etcd_peers_is_safe_to_remediate() -> None:
     assert doubts() == set()
 
 
@@ -118,7 +123,7 @@ def test_leader_that_is_not_a_member_forbids_remediation() -> None:
     assert {finding.rule for finding in why_not_lose(cps[0], cps[1:], told)} == {"Q-leader"}
 
 
-def test_a_target_without_a_node_is_safe_only_when_all_members_belong_to_others() -> None:
+def test_machine_without_a_node_is_safe_to_remediate_only_if_all_etcd_members_belong_to_its_peers() -> None:
     assert doubts(node="") == {"Q-unmatched"}
     cps = machines(3)
     told = etcd(cps, ("absent", "healthy", "healthy"))

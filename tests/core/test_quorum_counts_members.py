@@ -11,7 +11,7 @@ from tests.core.builders import NOON
 from tests.core.etcd_lists import DARK, Told, address, healthy, machines, own, rules, stale, url
 
 
-def test_three_healthy_members_may_lose_one() -> None:
+def test_one_of_three_healthy_etcd_members_may_be_remediated() -> None:
     assert rules(Told(machines(3), healthy(3), DARK)) == set()
     assert rules(Told(machines(3), healthy(3))) == set()
 
@@ -39,9 +39,9 @@ def test_stale_etcd_member_forbids_remediation(member: Member, size: int) -> Non
 
 
 @pytest.mark.parametrize("member", STALE.values(), ids=STALE)
-def test_stale_member_forbids_remediation_even_if_the_target_has_left_etcd(member: Member) -> None:
-    """The exception is a member with the target's name and address, which is indistinguishable from
-    the target's own.
+def test_stale_etcd_member_forbids_remediation_even_if_the_stuck_machine_has_left_etcd(member: Member) -> None:
+    """The exception is a stale member with the stuck machine's name and address, which looks the same as that machine's
+    own member.
     """
     told = Told(machines(4), healthy(4, member, without=[0]))
     if member is STALE["under-the-targets-name-at-its-own-address"]:
@@ -72,7 +72,7 @@ def test_learner_or_unstarted_peer_forbids_remediation(odd: Member, target: str)
 @pytest.mark.parametrize(
     "odd", [own(0, learner=True), own(0, started=False)], ids=["learner", "unstarted"]
 )  # fmt: skip
-def test_learner_or_unstarted_target_is_not_remediated(odd: Member, size: int) -> None:
+def test_machine_whose_etcd_member_is_a_learner_or_unstarted_is_not_remediated(odd: Member, size: int) -> None:
     assert "Q-learner" in rules(Told(machines(size), (odd, *healthy(size, without=[0])), DARK))
 
 
@@ -100,7 +100,9 @@ NAMES: dict[str, tuple[dict[str, object], str | None]] = {
 
 @pytest.mark.parametrize("number", [0, 1], ids=["target", "neighbour"])
 @pytest.mark.parametrize("case", NAMES)
-def test_a_member_is_found_by_node_hostname_address_or_talos_host_name(case: str, number: int) -> None:
+def test_etcd_member_is_matched_to_its_machine_by_node_name_hostname_address_or_talos_host_name(
+    case: str, number: int
+) -> None:
     names, host = NAMES[case]
     cps = machines(3)
     cps[number] = named(cps[number], **names)
@@ -128,7 +130,9 @@ def test_two_machines_with_the_same_name_forbid_remediation() -> None:
 
 @pytest.mark.parametrize("other", [0, 2], ids=["target", "neighbour"])
 def test_two_machines_and_two_members_with_the_same_name_forbid_remediation(other: int) -> None:
-    """Only their addresses distinguish them (F-E6)."""
+    """Only their addresses distinguish the two machines and the two etcd members, which is not enough to match them
+    safely.
+    """
     cps = machines(3)
     cps[other] = replace(cps[other], node="node-1")
     members = tuple(own(n, name="node-1" if n == other else None) for n in range(3))

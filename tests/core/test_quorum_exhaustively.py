@@ -47,9 +47,10 @@ def own_rows(states: tuple[str, ...]) -> Iterator[Row]:
 
 
 def stale_rows(size: int, most: int) -> Iterator[tuple[Row, ...]]:
-    """Yield each combination of up to `most` stale members, named after any machine, at its address or an unused one.
+    """Yield each combination of up to `most` stale etcd members.
 
-    Their IDs sort before and after those of the real members.
+    Each has some machine's name, and either that machine's address or an unused one. Their IDs sort before and after
+    those of the real members.
     """
     kinds = list(product(range(size), ("there", "nowhere")))
     for count in range(most + 1):
@@ -147,10 +148,11 @@ def test_quorum_rules_allow_exactly_what_the_vote_counting_oracle_proves_safe(si
 
 
 def provable_ones(size: int) -> set[tuple[str, str, int]]:
-    """Return the (action, target's member state, member count) combinations that must be allowed.
+    """Return the (action, etcd state of the stuck machine, member count) combinations for which remediation must be
+    allowed.
 
-    All peers vote, and the target's member is healthy, unresponsive or absent. If it is absent and a stale member has
-    its name and address, that member counts as the target's.
+    All peers vote, and the stuck machine's member is healthy, unresponsive or absent. If it is absent and a stale
+    member has the machine's name and address, that member counts as the machine's own.
     """
     if size < 3:
         return set()

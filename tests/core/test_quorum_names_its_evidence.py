@@ -1,4 +1,6 @@
-"""Tests that each quorum refusal names the rule, the machine, the member and the observed state (S-16)."""
+"""Tests that each refusal to remediate for etcd quorum reasons names the rule, the machine, the member and the observed
+state.
+"""
 
 import pytest
 

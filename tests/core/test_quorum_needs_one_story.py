@@ -8,7 +8,7 @@ from tests.core.etcd_lists import DARK, Told, healthy, machines, own, rules, sta
 
 @pytest.mark.parametrize("number", [1, 2])
 def test_one_peer_with_a_different_member_list_forbids_remediation(number: int) -> None:
-    """This includes the last peer that is read: no single member list is trusted for the others."""
+    """The differing peer may be the last one queried: no single member list is trusted for the others."""
     seen: dict[str, tuple[Member, ...]] = {
         "one more": healthy(3, stale("node-9", url(90))),
         "one less": healthy(3, without=[0]),
@@ -46,6 +46,6 @@ def test_peer_that_is_not_a_healthy_voter_forbids_remediation(number: int, view:
 
 
 def test_etcd_leader_may_be_remediated_when_all_peers_are_healthy_voters() -> None:
-    """The resulting leader election is expected (F-G9)."""
+    """Remediating the etcd leader causes a leader election, which is expected and accepted."""
     told = Told(machines(3), healthy(3), DARK, {1: {"leader": 100}, 2: {"leader": 100}})
     assert rules(told) == set()

@@ -27,7 +27,7 @@ from tests.messages import says
 
 
 def said(*looks: Snapshot, **told: object) -> list[str]:
-    """Return the remarks reported at the last of these polls."""
+    """Return the informational findings that a run reports at the last of these snapshots."""
     wanted, memory = parameters(**told), RunState(started_at=looks[0].taken_at)
     for each in looks:
         memory = advance(memory, each, wanted).memory
@@ -38,7 +38,7 @@ def test_healthy_or_ordinarily_changing_cluster_produces_no_remarks() -> None:
     assert said(snapshot()) == said(snapshot(old("w-1"), down("w-2"), deleting("w-3"))) == []
 
 
-def test_g3_handover_remark_names_both_machines_and_the_deadline() -> None:
+def test_note_on_a_tolerated_replacement_overlap_g3_names_both_machines_and_the_deadline() -> None:
     pair = (deleting("cp-2", since=NOON), old("cp-3"))
     new = down("cp-4", created_at=NOON)
     (line,) = said(snapshot(*pair, new, at=after(30)))
@@ -90,8 +90,8 @@ def test_pauses_notes_and_new_generations_are_reported_as_remarks() -> None:
     assert said(snapshot(cluster=replace(CLUSTER, paused=True)))[0].startswith("Cluster homelab is paused")
 
 
-def test_short_machine_health_check_is_a_remark_only_without_remediation() -> None:
-    """With remediation enabled, preflight refuses the run instead."""
+def test_short_machine_health_check_timeout_is_informational_only_if_remediation_is_disabled() -> None:
+    """With remediation enabled, preflight refuses the run instead of reporting an informational finding."""
     hasty = replace(snapshot(), health_checks=(HealthCheck("boot", timedelta(minutes=5), ("w-1",)),))
     assert [line.partition(":")[0] for line in said(hasty)] == ["MachineHealthCheck boot"]
     assert said(hasty, maxRemediations="1") == []

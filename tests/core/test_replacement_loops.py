@@ -66,7 +66,9 @@ def test_replacement_after_a_manual_delete_gets_a_fresh_timeout() -> None:
 
 
 @pytest.mark.parametrize("event", ["Ready", "commit", "new MachineSet", "remediation", None])
-def test_ready_machine_commit_new_set_or_remediation_resets_replacement_attempts(event: str | None) -> None:
+def test_ready_machine_commit_new_machine_set_or_remediation_resets_the_failed_replacement_count(
+    event: str | None,
+) -> None:
     step = Step(scope=WORKERS).see(*loop(LIVES["no node"], 5))
     assert step.memory is not None
     if event == "remediation":
@@ -79,7 +81,7 @@ def test_ready_machine_commit_new_set_or_remediation_resets_replacement_attempts
     assert (times_out_at(polls, step=step) is None) is (event is not None)
 
 
-def test_an_autoscaled_pool_does_not_keep_a_stalled_rollout_alive() -> None:
+def test_scale_ups_of_an_autoscaled_pool_do_not_postpone_the_timeout_of_a_stalled_rollout() -> None:
     def poll(number: int) -> Snapshot:
         burst = pool(WORKERS, name="burst", uid="uid-burst", replicas=number, generation=number + 1)
         machines = (starting("w-4"), old("w-2"), old("w-3"), *(machine(f"b-{n}", pool="burst") for n in range(number)))

@@ -1,4 +1,4 @@
-"""The counter of replaced machines."""
+"""Tests of how a run counts the machines that it has replaced."""
 
 from guards.core.checkpoint import lasting_part
 from guards.core.model import Machine
@@ -52,6 +52,6 @@ def test_scale_up_is_not_counted_as_a_replacement() -> None:
     assert make_poll(grown, *(new(f"w-{number}") for number in range(4, 8)), replicas=4).replaced == 3
 
 
-def test_an_outage_does_not_lower_the_count() -> None:
+def test_api_outage_does_not_lower_the_count_of_replaced_machines() -> None:
     first = make_poll(RunState(NOON), new("w-4"), old("w-2"), old("w-3"))
     assert make_poll(first, stale("w-4", created_at=after(10)), old("w-2"), old("w-3")).replaced == 1

@@ -23,19 +23,21 @@ UNMET = ("StorageSettled is missing",)
         ("control-plane:example.com/A, B, workers:B", ["example.com/A", "B"], ["B"]),
     ],
 )
-def test_a_prefix_limits_a_condition_to_its_scope(value: str, control_plane: list[str], workers: list[str]) -> None:
+def test_workers_or_control_plane_prefix_limits_a_required_condition_to_those_machines(
+    value: str, control_plane: list[str], workers: list[str]
+) -> None:
     required = read_parameters({"clusterName": "x", "requiredConditions": value}).required_conditions
     for item, types in ((wire.control_plane_machine(), control_plane), (wire.machine(), workers)):
         assert [each.split()[0] for each in machine_row(item, "v1beta2", required).unmet] == types
 
 
 @pytest.mark.parametrize("value", ["worker:A", "all:A", ":A", "workers:", "workers:workers:A"])
-def test_an_unknown_scope_is_rejected_and_not_ignored(value: str) -> None:
+def test_required_condition_with_an_invalid_scope_prefix_is_rejected(value: str) -> None:
     with pytest.raises(BadInput, match="requiredConditions"):
         read_parameters({"clusterName": "x", "requiredConditions": value})
 
 
-def test_a_budget_violation_names_the_condition() -> None:
+def test_budget_violation_message_names_the_unmet_required_condition() -> None:
     machines = machine("w-1", unmet=UNMET), machine("w-2", unmet=UNMET), machine("w-3")
     memory = RunState(started_at=NOON)
     for seconds in (0, 15, 30):

@@ -1,4 +1,4 @@
-"""Pause commands are a field of Result, and survive the text that Argo stores."""
+"""Tests that the kubectl pause commands in a run's Result can be recovered from the message text that Argo stores."""
 
 from dataclasses import replace
 

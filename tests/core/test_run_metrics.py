@@ -26,8 +26,9 @@ def test_implausibly_short_or_long_replacement_intervals_are_ignored(
 
 
 def three(second: int, memory: RunState) -> Poll:
-    """Return a poll of three workers, the second created exactly at the run's start by a server
-    clock a minute ahead.
+    """Return a poll of three workers, of which the second was created exactly when the run started.
+
+    The API server's clock is one minute ahead.
     """
     workers = (machine(f"w-{at}", created_at=after(at), ready_since=after(at + 10)) for at in (59, 60, 360))
     seen = replace(snapshot(*workers, at=after(second)), server_ahead=timedelta(minutes=1))
@@ -39,7 +40,7 @@ def test_replacement_pace_is_learned_only_from_machines_created_in_this_run() ->
     assert learnt({}, three(400, RunState(started_at=NOON))) == {"MachineDeployment homelab-workers": usual}
 
 
-def test_new_machines_count_once_ready_and_peak_unavailability_is_kept() -> None:
+def test_new_machines_count_as_replaced_once_ready_and_peak_unavailability_is_kept() -> None:
     first = advance(RunState(started_at=NOON), snapshot(down("w-1", created_at=NOON), down("w-2")), parameters()).memory
     assert (first.replaced, first.most_down) == (0, 2)
     later = three(400, first).memory

@@ -1,4 +1,6 @@
-"""Tests that machines added or removed by a `replicas` change do not violate the budget, and excuse no others."""
+"""Tests that machines added or removed by a `replicas` change are exempt from the unavailability budget, and that no
+others are.
+"""
 
 from dataclasses import replace
 
@@ -39,7 +41,7 @@ def test_new_machines_seen_before_the_replica_change_do_not_violate_the_budget()
         (2, (starting("w-4"), deleting("w-2"), deleting("w-3")), "G2"),
     ],
 )
-def test_replica_change_excuses_only_as_many_machines_as_it_adds_or_removes(
+def test_replica_change_exempts_only_as_many_machines_from_the_budget_as_it_adds_or_removes(
     replicas: int, machines: tuple[Machine, ...], rule: str
 ) -> None:
     assert rules(last([snapshot(*ROLLING), scaled(replicas, *machines)], parameters(), WORKERS)) == {rule}
@@ -53,7 +55,7 @@ def test_adding_or_deleting_a_whole_pool_is_not_a_budget_violation() -> None:
     assert rules(last([goes], parameters(), WORKERS)) == {"identity"}
 
 
-def test_draining_surplus_machine_does_not_excuse_another_pools_missing_replicas() -> None:
+def test_draining_surplus_machine_does_not_offset_another_pools_missing_replicas() -> None:
     pools = (pool(CP), pool(WORKERS), pool(WORKERS, name="other", uid="uid-other", replicas=1))
     machines = (old("w-1"), machine("o-1", pool="other"), deleting("o-2", pool="other"))
     looks = [snapshot(*machines, pools=pools, at=after(second)) for second in (0, 15, 30)]
@@ -66,13 +68,13 @@ def test_budget_violation_during_the_last_replacement_is_unhealthy_not_scaling(t
     assert (ending.decision, ending.exit) == (Decision.UNHEALTHY, Exit.REFUSED)
 
 
-def test_orphaned_machine_makes_the_last_replacement_unhealthy_only_if_it_is_down() -> None:
+def test_orphaned_machine_makes_preflight_report_a_finishing_rollout_as_unhealthy_only_if_down() -> None:
     rest = (starting("w-4"), machine("w-2"), machine("w-3"))
     assert ask(snapshot(*rest, machine("w-9", pool="", foreign="has no owner"))).decision is Decision.ROLL
     assert ask(snapshot(*rest, starting("w-9", pool="", foreign="has no owner"))).decision is Decision.UNHEALTHY
 
 
-def test_starting_machines_in_an_undersized_pool_are_not_excused_as_a_scale_up() -> None:
+def test_two_starting_machines_in_an_undersized_pool_violate_the_budget() -> None:
     assert rules(last([snapshot(*MORE)], parameters(), WORKERS)) == {"G2"}
 
 

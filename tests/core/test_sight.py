@@ -1,5 +1,6 @@
-"""Tests of G4 and the 60-second staleness allowance: unreachable machines are neither healthy nor a
-budget violation.
+"""Tests that unreachable machines count as neither healthy nor a budget violation.
+
+They cover outages of the workload API (rule G4) and the 60 seconds for which a stale Machine status is tolerated.
 """
 
 from datetime import datetime
@@ -16,7 +17,7 @@ def everything_dark(at: datetime, **changes: object) -> Snapshot:
     return snapshot(*machines, at=at)
 
 
-def test_g4_outage_of_ten_minutes_fails_the_run_with_code_4() -> None:
+def test_workload_api_outage_of_ten_minutes_fails_the_run_with_code_4_under_rule_g4() -> None:
     looks = [snapshot(), *(everything_dark(after(s)) for s in (30, 600, 629, 630))]
     verdicts = watch(looks, parameters(), CP)
     assert [v.exit for v in verdicts] == [None, None, None, None, Exit.TIMED_OUT]
@@ -65,7 +66,7 @@ def test_node_that_stopped_reporting_counts_as_down_at_once() -> None:
     assert verdict.exit is Exit.REFUSED
 
 
-def test_machine_seen_down_during_an_outage_is_not_excused_when_it_turns_stale() -> None:
+def test_machine_seen_down_during_an_outage_still_counts_as_down_when_its_status_turns_stale() -> None:
     """The run began during the outage, so there is no earlier poll with connectivity to rely on."""
     fallen = [snapshot(machine("w-1", ready=Ready.FALSE), machine("w-2"), machine("w-3"), cluster=NO_PROBE)]
     fallen.append(snapshot(stale("w-1"), deleting("w-2"), machine("w-3"), cluster=NO_PROBE, at=after(10)))

@@ -20,7 +20,7 @@ SETTLING = machine("w-1", ready_since=NOON, available=Ready.FALSE)
 
 
 def at(minutes: int, *machines: Machine, **asked: str) -> Poll:
-    """Return a poll of a run that began at noon and has seen no milestone since. stuckAfter is 30 minutes."""
+    """Return a poll of a run that began `minutes` ago and has seen no progress since. stuckAfter is 30 minutes."""
     first = advance(RunState(started_at=NOON), snapshot(*machines, pools=POOLS), parameters(**asked))
     return advance(first.memory, snapshot(*machines, pools=POOLS, at=after(60 * minutes)), first.parameters)
 
@@ -30,7 +30,7 @@ def pages(poll: Poll, scope: Scope = WORKERS) -> bool:
 
 
 @pytest.mark.parametrize(("minutes", "stalled"), [(30, False), (41, False), (69, False), (71, True)])
-def test_stuck_after_counts_from_the_end_of_min_ready_seconds(minutes: int, stalled: bool) -> None:
+def test_stall_alert_timer_starts_only_after_min_ready_seconds_has_passed(minutes: int, stalled: bool) -> None:
     poll = at(minutes, SETTLING, old("w-2"), old("w-3"))
     assert pages(poll) is stalled
     assert (delay(SETTLING, poll, None) is Delay.STALLED) is stalled
@@ -62,7 +62,7 @@ def test_workers_are_not_stalled_while_the_control_plane_makes_progress(moved: i
 @pytest.mark.parametrize(
     ("enforce", "budget", "paged"), [("true", "cluster", False), ("true", "scope", True), ("false", "cluster", True)]
 )
-def test_settling_worker_excuses_a_control_plane_stall_only_under_an_enforced_cluster_budget(
+def test_worker_in_min_ready_seconds_mutes_a_control_plane_stall_only_with_enforced_cluster_budget(
     enforce: str, budget: str, paged: bool
 ) -> None:
     machines = old("cp-1"), old("cp-2"), old("cp-3"), SETTLING, machine("w-2"), machine("w-3")

@@ -1,4 +1,4 @@
-"""Tests of pause commands, of changes that end a run midway, and of machine milestones."""
+"""Tests of suggested pause commands, of changes that end a run midway, and of how machine progress is tracked."""
 
 from dataclasses import replace
 
@@ -72,7 +72,7 @@ def test_identity_replica_and_strategy_changes_during_a_run_are_reported(
     assert says(finding, *facts)
 
 
-def test_a_new_generation_and_pools_out_of_scope_may_change() -> None:
+def test_new_spec_generation_or_change_to_an_out_of_scope_pool_does_not_end_the_run() -> None:
     assert found(snapshot(pools=(pool(CP, generation=2),)), scope="control-plane") == []
 
 
@@ -101,7 +101,7 @@ def test_final_message_has_pause_commands_only_if_a_rollout_must_be_stopped() ->
     assert not last_word(leaving).commands
 
 
-def test_machine_rank_increases_from_creation_to_deletion() -> None:
+def test_machine_lifecycle_stage_increases_from_creation_to_deletion() -> None:
     way = (
         starting("w-1"),
         starting("w-1", infrastructure_ready=True),
@@ -112,7 +112,7 @@ def test_machine_rank_increases_from_creation_to_deletion() -> None:
     assert [rank(each) for each in way] == [0, 1, 2, 3, 4]
 
 
-def test_milestones_are_recorded_per_scope_and_kept_when_a_machine_flaps() -> None:
+def test_machine_progress_is_recorded_per_scope_and_not_lost_when_a_machine_flaps() -> None:
     memory = RunState(started_at=NOON)
     for second, seen in enumerate(
         (
@@ -132,7 +132,9 @@ def test_milestones_are_recorded_per_scope_and_kept_when_a_machine_flaps() -> No
 
 
 def test_restarted_pod_does_not_count_already_ready_machines_as_progress() -> None:
-    """The Lease stores milestones only for machines that are not Ready."""
+    """The Lease stores the lifecycle stage only of machines that are not Ready, so a restarted pod has no record of the
+    Ready ones.
+    """
     known = Progress(after(-600), "w-3 Ready")
     resumed = RunState(started_at=after(-900), progress={CP: known, WORKERS: known})
     seen = snapshot(down("w-1"), machine("w-2"), machine("w-3"))

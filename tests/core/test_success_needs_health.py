@@ -1,4 +1,6 @@
-"""Preflight succeeds without supervising only if the cluster is within its budget, or is evidently scaling."""
+"""Tests that preflight ends a run successfully only if the cluster is within its unavailability budget, or is evidently
+scaling.
+"""
 
 from dataclasses import replace
 
@@ -37,7 +39,7 @@ def polled(seen: Snapshot, **asked: str) -> Poll:
 
 
 def outcome(seen: Snapshot, ledger: LeaseState = NO_RECORD, newer: str | None = None, **asked: str) -> str:
-    """Return the decision, or "waits" if preflight would poll again before it fails."""
+    """Return preflight's decision for this snapshot, or "waits" if preflight would poll again before it fails."""
     poll = polled(seen, **asked)
     result = preflight(poll, ledger, newer, None)
     assert (result.exit is Exit.REFUSED) is (result.decision in (Decision.UNHEALTHY, Decision.REFUSED))
@@ -116,7 +118,7 @@ def test_scaling_pool_does_not_excuse_another_unhealthy_pool() -> None:
     assert outcome(snapshot(joined(4), joined(5), joined(6), *workers(3, 2), pools=pools)) == "unhealthy"
 
 
-def test_the_last_machine_is_supervised_while_another_pool_shrinks() -> None:
+def test_last_control_plane_replacement_is_treated_as_a_rollout_while_a_worker_pool_shrinks() -> None:
     assert outcome(snapshot(joined(4), machine("cp-2"), machine("cp-3"), *workers(4, 0))) == "roll"
 
 

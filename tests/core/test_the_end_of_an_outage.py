@@ -28,8 +28,9 @@ QUICK = settings(max_examples=40, deadline=None, print_blob=True, suppress_healt
 
 
 def one_by_one(order: tuple[str, ...], probe_at: int) -> Step:
-    """Simulate an outage from 30 s to 300 s, after which one machine a second recovers; the probe
-    does at `probe_at`.
+    """Return a step that went through an API outage from 30 s to 300 s, after which one machine recovers each second.
+
+    Cluster API's connection probe recovers at second `probe_at`.
     """
     step = Step().see(make_poll(0), *(make_poll(s, NAMES, probe=s < 80) for s in (30, 60, 100, 200, 300)))
     for number in range(len(order) + 1):
@@ -68,7 +69,7 @@ def test_machines_still_stale_a_minute_after_the_outage_count_as_down() -> None:
     assert alone.last.exit is None
 
 
-def test_machine_that_was_stale_before_the_outage_is_not_excused_by_it() -> None:
+def test_machine_that_was_stale_before_the_outage_still_counts_against_the_budget_during_it() -> None:
     step = Step(scope=WORKERS).see(
         make_poll(0), *(make_poll(s, ("w-2",)) for s in (10, 40, 71, 100)), make_poll(110, NAMES)
     )
@@ -77,7 +78,7 @@ def test_machine_that_was_stale_before_the_outage_is_not_excused_by_it() -> None
 
 
 @pytest.mark.parametrize("dark", [("cp-3",), ("cp-2", "cp-3", "w-3")])
-def test_machine_reported_not_ready_is_no_longer_excused_by_the_outage(dark: tuple[str, ...]) -> None:
+def test_machine_reported_not_ready_during_an_outage_counts_against_the_budget(dark: tuple[str, ...]) -> None:
     before = [make_poll(0), make_poll(30, NAMES), make_poll(120, NAMES)]
     one = Step().see(*before, make_poll(150, dark, w_1=FALSE))
     assert one.last.exit is None
@@ -93,7 +94,7 @@ def test_machine_reported_not_ready_is_no_longer_excused_by_the_outage(dark: tup
     assert again.last.exit is Exit.REFUSED, "w-1 was seen to be down, and is in the dark again"
 
 
-def test_new_machine_that_reuses_a_name_is_not_excused_by_the_outage() -> None:
+def test_new_machine_that_reuses_a_name_counts_against_the_budget_during_an_outage() -> None:
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES), make_poll(60, NAMES, w_2=NEW))
     assert step.last.exit is None, "one is within the budget"
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES), make_poll(60, NAMES, w_2=NEW, w_3=NEWER))
@@ -184,7 +185,7 @@ def test_pod_restarted_just_before_an_outage_remembers_healthy_machines() -> Non
     assert set(step.exits) == {None}
 
 
-def test_run_state_too_large_for_the_lease_excuses_no_machine_after_a_restart() -> None:
+def test_outage_exempts_no_machine_after_a_pod_restart_if_run_state_was_too_large_for_the_lease() -> None:
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
     assert step.memory is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
@@ -204,13 +205,13 @@ def behind(second: float, names: tuple[str, ...] = NAMES) -> object:
 
 
 @pytest.mark.parametrize("start", [0, 1000])
-def test_ready_status_that_is_stale_at_the_first_poll_counts_for_one_minute(start: int) -> None:
+def test_machine_whose_ready_status_is_stale_at_the_first_poll_counts_as_ready_for_one_minute(start: int) -> None:
     seconds = (start, start + 30, start + 60, start + 61)
     step = Step().see(*(behind(s) for s in seconds))  # type: ignore[misc]
     assert step.exits == [None, None, None, Exit.REFUSED]
 
 
-def test_stale_ready_status_counts_for_a_minute_from_the_first_stale_poll() -> None:
+def test_machine_counts_as_ready_for_a_minute_after_its_ready_status_first_turns_stale() -> None:
     step = Step().see(make_poll(0), *(behind(s) for s in (61, 121)))  # type: ignore[misc]
     assert set(step.exits) == {None}
     assert step.see(behind(122)).last.exit is Exit.REFUSED  # type: ignore[arg-type]
@@ -269,7 +270,7 @@ def test_preflight_never_reports_converged_while_a_machine_is_stale(changes: dic
     assert preflight(make_poll, LeaseState(), None, None).decision is not Decision.CONVERGED
 
 
-def test_deletion_violates_the_budget_beside_a_not_ready_machine_but_not_an_excused_one() -> None:
+def test_deletion_violates_the_budget_if_another_machine_is_not_ready_but_not_if_only_unreachable() -> None:
     rolling = [deleting("w-1", since=after(-20)) if m.name == "w-1" else m for m in cluster()]
     step = Step(scope=WORKERS).see(
         make_poll(0, machines=rolling), make_poll(30, NAMES, machines=rolling), make_poll(90, NAMES, machines=rolling)

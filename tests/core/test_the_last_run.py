@@ -45,7 +45,7 @@ def refused(ended: LastRun | None, *acts: RemediationRecord, **changes: object) 
     return "; ".join(map(str, found))
 
 
-def test_refusal_after_a_failed_run_lists_its_actions_and_suggests_acknowledge() -> None:
+def test_refusal_after_a_failed_run_lists_its_remediation_actions_and_suggests_acknowledge() -> None:
     said = refused(BREACH, ACT, replace(ACT, run="uid-0", machine="w-0"))
     assert says(said, "[last-run]", "run-1", "10:00 UTC", "reboot of w-1", "two were down ;", "--acknowledge")
     assert "w-0" not in said
@@ -62,7 +62,7 @@ def test_run_without_a_recorded_result_blocks_the_next_only_if_it_remediated() -
     assert SILENT.sentence in refused(SILENT, ACT)
 
 
-def test_absent_successful_acknowledged_or_own_last_run_does_not_block() -> None:
+def test_run_is_not_blocked_if_the_last_run_is_absent_succeeded_was_acknowledged_or_is_itself() -> None:
     assert refused(None) == ""
     assert refused(replace(BREACH, exit=0), ACT) == ""
     assert refused(BREACH, acknowledge="true") == ""
@@ -70,7 +70,7 @@ def test_absent_successful_acknowledged_or_own_last_run_does_not_block() -> None
     assert refused(BREACH, workflowUid="uid-2") != ""
 
 
-def test_new_generation_unblocks_a_failed_run_only_within_the_scope() -> None:
+def test_new_pool_generation_lifts_the_block_after_a_failed_run_only_if_the_pool_is_in_scope() -> None:
     newer = replace(BREACH, generations={**LIVE, "uid-workers": 0})
     assert refused(newer) == ""
     assert refused(newer, scope="workers") == ""
@@ -124,7 +124,9 @@ def test_preflight_waits_for_machines_added_by_a_replica_change(before: int, wai
 
 
 def test_failed_run_does_not_block_once_its_pools_are_up_to_date() -> None:
-    """The workers timed out weeks ago, and were repaired; today's commit changes the control plane."""
+    """The workers timed out in an earlier run and have since been repaired; the new commit changes only the control
+    plane.
+    """
     workers = replace(BREACH, generations={"uid-workers": 1})
     known = LeaseState(outcome=workers)
     assert not [*last_run(Poll(snapshot(old("cp-1")), RunState(started_at=NOON), parameters()), known)]
@@ -132,7 +134,7 @@ def test_failed_run_does_not_block_once_its_pools_are_up_to_date() -> None:
 
 
 @pytest.mark.parametrize("code", [Exit.INTERRUPTED, Exit.UNREACHABLE, Exit.FORBIDDEN])
-def test_interrupted_unreachable_or_forbidden_run_blocks_only_if_it_remediated(code: Exit) -> None:
+def test_run_ended_by_interruption_or_api_error_blocks_the_next_run_only_if_it_remediated(code: Exit) -> None:
     assert refused(replace(BREACH, exit=code)) == ""
     assert refused(replace(BREACH, exit=code), ACT) != "", "it has done something"
 
@@ -161,5 +163,5 @@ def test_run_metrics_count_only_its_own_unrefused_remediation_actions() -> None:
     assert figures(ledger, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
 
 
-def test_run_keeps_the_earlier_failure_that_it_inherited() -> None:
+def test_retried_run_keeps_the_record_of_the_earlier_failed_run_that_it_inherited() -> None:
     assert unseen(replace(SILENT, run="uid-2", earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH

@@ -1,4 +1,4 @@
-"""Which generations of a TalosControlPlane the backstop starts a run for."""
+"""Tests of which TalosControlPlane generations the backstop (the periodic resync) starts a run for."""
 
 from dataclasses import replace
 from datetime import timedelta

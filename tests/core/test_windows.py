@@ -1,4 +1,4 @@
-"""Maintenance windows: how they are written, and which one is open or comes next."""
+"""Tests of how maintenance windows are parsed, and of finding the window that is open or comes next."""
 
 from datetime import UTC, datetime, time, timedelta
 
@@ -40,7 +40,7 @@ def test_malformed_window_text_is_rejected(text: str) -> None:
         ("0:00-24:00", "00:00 24h"),
     ],
 )
-def test_other_spellings_give_the_same_openings(text: str, same: str) -> None:
+def test_alternative_notations_of_a_window_give_the_same_opening_times(text: str, same: str) -> None:
     assert openings([parse_window(text)], at(5, 12)) == openings([parse_window(same)], at(5, 12)) != []
 
 
@@ -58,12 +58,12 @@ def test_other_spellings_give_the_same_openings(text: str, same: str) -> None:
         ("22:00-04:00 6h", "'6h' is not a time zone"),
     ],
 )
-def test_an_error_names_the_wrong_part(text: str, cause: str) -> None:
+def test_window_parse_error_names_the_invalid_day_time_duration_or_zone(text: str, cause: str) -> None:
     with pytest.raises(ValueError, match=cause):
         parse_window(text)
 
 
-def test_an_end_time_holds_when_the_clocks_change() -> None:
+def test_window_with_an_end_time_closes_at_that_local_time_across_a_dst_change() -> None:
     _, end = openings(parse_windows("sat 22:00-04:00 Europe/Berlin"), datetime(2026, 3, 28, tzinfo=UTC))[0]
     assert end.astimezone(UTC) == datetime(2026, 3, 29, 2, tzinfo=UTC)
 
@@ -83,7 +83,9 @@ def at(day: int, hour: int, minute: int = 0) -> datetime:
     ],
     ids=["next", "open", "just-over", "just-open"],
 )
-def test_first_opening_is_the_current_window_or_else_the_next(now: datetime, begin: datetime, end: datetime) -> None:
+def test_list_of_upcoming_windows_starts_with_the_open_window_or_else_the_next(
+    now: datetime, begin: datetime, end: datetime
+) -> None:
     assert openings(parse_windows("sat 22:00 6h"), now)[0] == (begin, end)
 
 

@@ -37,7 +37,7 @@ def healthy(*seconds: float, **changes: object) -> list[Snapshot]:
     return [replace(snapshot(at=after(second), notes=(NOTE,)), **changes) for second in seconds]  # type: ignore[arg-type]
 
 
-def test_success_verdict_has_its_own_message_and_keeps_findings_and_counts() -> None:
+def test_successful_poll_has_a_success_message_and_still_reports_findings_and_machine_counts() -> None:
     sentence = "control-plane: all 3 machines are up to date, available and stable"
     assert last(healthy(0, 15, 30), parameters(), CP) == Verdict(Exit.DONE, sentence, NOTED, counts=COUNTS)
 
@@ -94,7 +94,9 @@ def test_no_pause_commands_are_suggested_for_a_cluster_being_deleted() -> None:
 
 
 @pytest.mark.parametrize(("second", "within"), [(0, 30), (115, 5), (119.5, 1)])
-def test_next_poll_is_due_by_the_end_of_a_handover_but_not_in_under_a_second(second: float, within: float) -> None:
+def test_next_poll_is_due_when_the_overlap_grace_period_ends_but_not_in_under_a_second(
+    second: float, within: float
+) -> None:
     pair = (deleting("cp-2", since=NOON), down("cp-4", created_at=NOON), old("cp-3"))
     found = last([snapshot(*pair, at=after(second))], parameters(handoverGrace="2m"), CP)
     assert (found.exit, found.poll_within) == (None, timedelta(seconds=within))

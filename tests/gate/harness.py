@@ -119,7 +119,10 @@ class Cluster(Simulation):
 
 
 class Run:
-    """A simulated Workflow without the `wait` step. Each step fails the test if the oracle finds an unsafe permit."""
+    """A simulated Argo Workflow that runs the real rollout steps, except `wait`.
+
+    Each step fails the test if the independent permit checker finds an unsafe permit.
+    """
 
     def __init__(self, cluster: Cluster, **parameters: str) -> None:
         cluster.runs.append(self)

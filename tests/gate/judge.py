@@ -1,4 +1,7 @@
-"""Check every permit and every removal against the simulator's records. Shares no logic with the gate."""
+"""An independent test oracle that checks every permit and machine removal against the simulator's state.
+
+It shares no logic with the gate.
+"""
 
 import math
 from dataclasses import dataclass
@@ -36,7 +39,10 @@ def leaving(machine: MachineRecord) -> bool:
 
 
 def available(machine: MachineRecord) -> bool:
-    """Return whether the API reports the machine as available; a run cannot see failures that Kubernetes has not."""
+    """Return whether the API reports the machine as available.
+
+    A run cannot see a failure that Kubernetes has not detected yet.
+    """
     return machine.ready() and not leaving(machine)
 
 

@@ -41,7 +41,7 @@ def test_each_pool_waits_for_approval_once_after_its_first_machine() -> None:
     assert LeaseLock(cluster, cluster, run.parameters).peek()[0].progress.replaced == 6
 
 
-def test_the_workers_wait_for_approval() -> None:
+def test_workers_wait_for_approval_after_the_control_plane_if_before_workers_is_set() -> None:
     cluster = Cluster("cp", "w")
     run = cluster.run(canary=WORKERS)
     assert_suspended(run, 3)
@@ -49,7 +49,7 @@ def test_the_workers_wait_for_approval() -> None:
     run.resume().succeeded()
 
 
-def test_approval_after_a_single_machine_pool_holds_the_next_pool() -> None:
+def test_first_machine_approval_of_a_single_machine_pool_is_required_before_the_next_pool_starts() -> None:
     cluster = Cluster("a", "b", workers={"a": 1, "b": 2})
     canary = json.dumps({"workers/a": {"afterFirstMachine": True}})
     cluster.run(canary=canary).stop_suspended()
@@ -68,7 +68,7 @@ def test_approval_is_asked_after_the_soak() -> None:
     assert_suspended(run, 1)
 
 
-def test_commit_during_the_wait_needs_a_new_first_machine_and_a_new_approval() -> None:
+def test_commit_while_awaiting_approval_replaces_one_more_machine_and_asks_again() -> None:
     cluster = Cluster("cp")
     run = cluster.run(canary=FIRST)
     cluster.commit("cp")
@@ -103,13 +103,13 @@ def test_scaling_workers_keeps_the_approval() -> None:
     run.resume().succeeded()
 
 
-def test_a_stopped_run_fails_and_the_next_one_asks_again() -> None:
+def test_run_stopped_while_awaiting_approval_fails_and_the_next_run_asks_again() -> None:
     cluster = Cluster("w")
     assert cluster.run(canary=FIRST).stop_suspended().exit == 75
     assert_suspended(cluster.run(canary=FIRST), 1)
 
 
-def test_approval_node_copied_from_another_run_approves_nothing() -> None:
+def test_succeeded_argo_suspend_node_copied_from_another_run_does_not_count_as_approval() -> None:
     cluster = Cluster("w")
     first = cluster.run(canary=FIRST)
     asked = first.nodes[str(len(first.nodes) - 1)]
@@ -119,7 +119,7 @@ def test_approval_node_copied_from_another_run_approves_nothing() -> None:
     assert_suspended(second.execute(), 1)
 
 
-def test_pod_killed_while_suspending_or_after_approval_asks_only_once() -> None:
+def test_approval_is_requested_only_once_if_the_pod_is_killed_before_or_after_it() -> None:
     cluster, kills = Cluster("w"), ["suspended_until"]
 
     def kill(body, send):

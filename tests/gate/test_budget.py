@@ -22,7 +22,7 @@ def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(
     assert permits.status(cluster)["run"] == "argo/run-1"
 
 
-def test_a_worker_permit_names_uid_generation_and_floor():
+def test_worker_permit_records_the_machine_sets_uid_generation_and_minimum_replicas():
     cluster = Cluster("w")
     cluster.run(scope="workers").succeeded()
     uid = sets_of(cluster, cluster.pool("w"))[0].uid
@@ -87,7 +87,7 @@ def test_max_unavailable_of_two_is_refused_instead_of_stalling():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("budget_scope", "removed"), [("scope", CP), ("cluster", ["cp-1"])])
-def test_a_shared_budget_counts_workers_in_a_control_plane_run(budget_scope, removed):
+def test_down_worker_blocks_a_control_plane_run_only_with_a_cluster_wide_budget(budget_scope, removed):
     cluster = Cluster("cp")
     cluster.once(lambda: (m := cluster.machine("cp-4")) and m.ready(), lambda: faults.not_ready(cluster, "w-2"))
     cluster.run(200, scope="control-plane", budgetScope=budget_scope)
@@ -133,7 +133,7 @@ def test_unhealthy_etcd_holds_the_control_plane_although_all_machines_are_ready(
 
 
 @pytest.mark.thorough
-def test_etcd_leaving_makes_a_ready_machine_unavailable_until_it_is_gone():
+def test_ready_machine_annotated_as_leaving_etcd_blocks_further_permits_until_it_is_deleted():
     cluster = Cluster("cp")
     cluster.machine("cp-1").delete_fails = True
     cluster.on_removal("cp-1", faults.annotate, cluster, "cp-2", DELETE_MACHINE)
@@ -165,7 +165,7 @@ def test_the_rollout_continues_once_a_failed_delete_succeeds():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_the_next_permit_follows_five_seconds_after_ready(pool):
+def test_next_permit_is_granted_five_seconds_after_the_replacement_becomes_ready(pool):
     cluster = Cluster(pool)
     cluster.run().succeeded()
     for grant, name in zip(cluster.grants[1:], (f"{pool}-4", f"{pool}-5"), strict=True):
@@ -174,7 +174,7 @@ def test_the_next_permit_follows_five_seconds_after_ready(pool):
 
 
 @pytest.mark.thorough
-def test_the_next_deployment_waits_for_min_ready_seconds():
+def test_next_machine_deployment_waits_for_the_min_ready_seconds_of_the_previous_one():
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
     cluster.change("a", min_ready=90)
     cluster.run(scope="workers").succeeded()

@@ -1,4 +1,7 @@
-"""Tests that health checks hold every healthy machine and the end of the run. Times are in simulated seconds."""
+"""Tests that a failing health check blocks the removal of every healthy machine, and the run's completion.
+
+Times are in simulated seconds.
+"""
 
 import math
 from collections.abc import Callable
@@ -94,7 +97,7 @@ def test_check_that_is_never_evaluated_does_not_pass() -> None:
 
 
 @pytest.mark.thorough
-def test_stable_for_counts_from_the_replacement_although_the_check_never_failed() -> None:
+def test_stable_for_timer_restarts_after_each_replacement_even_if_the_check_never_failed() -> None:
     cluster = Checked("w")
     cluster.plan("w-3", ready=200)
     cluster.plan("w-4", ready=200)
@@ -104,7 +107,7 @@ def test_stable_for_counts_from_the_replacement_although_the_check_never_failed(
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("interruption", ["failure", "hanging evaluation", "lost pod"])
-def test_an_interruption_restarts_stable_for(interruption: str) -> None:
+def test_check_failure_hung_evaluation_or_pod_restart_restarts_the_stable_for_timer(interruption: str) -> None:
     cluster = Checked("w", workers={"w": 1})
     if interruption == "failure":
         cluster.healthy = lambda: not 94 < cluster.seconds < 100
@@ -146,7 +149,9 @@ def test_pool_check_also_holds_the_first_machine_of_the_next_pool() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "removed"), [("workers/b", ["a-1", "a-2"]), ("workers/typo", [])])
-def test_pool_check_holds_earlier_pools_only_if_it_names_an_unknown_pool(pool: str, removed: list[str]) -> None:
+def test_failing_pool_specific_check_blocks_earlier_pools_only_if_it_names_an_unknown_pool(
+    pool: str, removed: list[str]
+) -> None:
     cluster = Checked("a", "b", workers={"a": 2, "b": 1}, check=replace(CHECK, pool=pool))
     cluster.healthy = lambda: False
     cluster.checked(1200)

@@ -1,4 +1,4 @@
-"""Permits for in-place updates. The expectations follow Cluster API's order of writes."""
+"""Tests of how the gate grants permits for in-place updates. The expectations follow Cluster API's order of writes."""
 
 from dataclasses import replace
 from unittest.mock import Mock
@@ -58,7 +58,9 @@ STAGES = {
 @pytest.mark.parametrize("stage", STAGES)
 @pytest.mark.parametrize("again", [{}, OUTDATED], ids=["up to date", "outdated again"])
 @pytest.mark.parametrize("prefix", ["cp", "w"])
-def test_the_next_permit_waits_for_the_settle_time(prefix: str, again: dict[str, object], stage: str) -> None:
+def test_next_permit_waits_until_the_previous_in_place_update_has_settled(
+    prefix: str, again: dict[str, object], stage: str
+) -> None:
     facts, settled = STAGES[stage]
     poll = make_poll(machine(f"{prefix}-1", **facts | again), old(f"{prefix}-2"), old(f"{prefix}-3"))
     assert len(permitted(poll)) == settled
@@ -73,7 +75,7 @@ def test_workers_wait_for_the_last_control_plane_update(stage: str) -> None:
     assert len(permitted(Poll(unread, poll.memory, poll.parameters))) == settled
 
 
-def test_a_scale_down_starts_no_second_update() -> None:
+def test_scale_down_during_an_in_place_update_does_not_permit_a_second_update() -> None:
     poll = make_poll(updating("w-1"), old("w-2"), old("w-3"))
     control_plane, workers = poll.snapshot.pools
     smaller = replace(poll.snapshot, pools=(control_plane, replace(workers, replicas=2)))
@@ -85,14 +87,16 @@ def test_the_run_polls_when_the_settle_time_ends() -> None:
 
 
 @pytest.mark.parametrize(("ended", "free"), [(-60, False), (-90, True)])
-def test_a_machine_that_reboots_after_its_update_is_not_broken_at_once(ended: int, free: bool) -> None:
+def test_machine_rebooting_after_an_in_place_update_counts_as_broken_only_after_ninety_seconds(
+    ended: int, free: bool
+) -> None:
     rebooting = down("w-1", update_changed_at=after(ended), ready_since=after(-45), failing=True, **OUTDATED)
     rebooting = replace(rebooting, node_ready=Ready.FALSE, node_ready_since=after(-900))
     assert len(permitted(make_poll(rebooting, old("w-2"), old("w-3")))) == free
 
 
 @pytest.mark.parametrize("first", [machine("cp-1", updating="annotation"), updating("cp-1"), updated("cp-1", -600)])
-def test_an_update_spends_the_permit_and_is_not_reported_as_a_bypass(first: Machine) -> None:
+def test_in_place_update_uses_up_its_permit_and_is_not_reported_as_unpermitted(first: Machine) -> None:
     poll = make_poll(first, old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
     assert outstanding(poll.snapshot) == ()
     assert "unpermitted" not in reported(poll)
@@ -126,7 +130,7 @@ def test_nodeless_worker_gets_a_permit_only_if_its_set_deletes_rather_than_updat
 
 
 @pytest.mark.parametrize("alone", [True, False])
-def test_second_permit_for_a_machine_needs_the_lease_and_is_logged_like_the_first(
+def test_second_permit_for_the_same_machine_is_written_and_logged_only_while_the_lease_is_held(
     monkeypatch: pytest.MonkeyPatch, alone: bool
 ) -> None:
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))

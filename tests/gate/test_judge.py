@@ -16,7 +16,9 @@ from tests.gate.harness import Cluster, Run
     ],
 )
 def test_oracle_reports_each_kind_of_unsafe_permit(changed, floors, objection):
-    """Each write drops the previous permit, which still counts during the grace period."""
+    """Each RolloutPermit write in this test drops the previous permit, which still counts during the revocation grace
+    period.
+    """
     cluster = Cluster(*changed, workers={"a": 2, "b": 2})
     for name, floor in floors.items():
         record = cluster.machine(name) if floor is None else cluster.machine(name).owner

@@ -1,4 +1,6 @@
-"""The run proves that the gate is live, and reports overrides and bypasses."""
+"""Tests that a run verifies that the gate's admission policy is in effect, and reports overrides and unpermitted
+removals.
+"""
 
 import pytest
 
@@ -18,7 +20,7 @@ def freeze(cluster):
 
 
 @pytest.mark.parametrize("fault", [unbind, freeze, permits.delete])
-def test_preflight_refuses_work_without_a_live_gate(fault):
+def test_preflight_refuses_a_rollout_if_the_admission_gate_is_not_in_effect(fault):
     cluster = Cluster("cp", timings=METAL)
     fault(cluster)
     cluster.run().refused("gate")
@@ -38,7 +40,7 @@ def test_preflight_names_a_missing_permission():
     assert (run.exit, "rolloutpermits/status" in run.sentence) == (77, True)
 
 
-def test_a_run_without_work_needs_no_live_gate():
+def test_run_on_an_up_to_date_cluster_succeeds_even_if_the_gate_is_not_in_effect():
     cluster = Cluster()
     unbind(cluster)
     cluster.run().succeeded()
@@ -141,7 +143,7 @@ def test_an_unused_override_counts_against_the_budget(target):
 
 
 @pytest.mark.thorough
-def test_the_rollout_survives_a_management_outage():
+def test_rollout_survives_an_outage_of_the_management_cluster_api():
     cluster = Cluster("cp")
     cluster.once(lambda: len(cluster.grants) == 2, lambda: faults.cut_management(cluster, 120))
     run = cluster.run()
@@ -157,7 +159,7 @@ def test_budget_violation_with_an_active_gate_suggests_the_explain_command():
     assert ("Brake:" in run.sentence, "capi-rollout explain --cluster homelab" in run.sentence) == (False, True)
 
 
-def test_gate_is_not_live_if_its_policy_is_for_another_provider():
+def test_gate_is_reported_as_inactive_if_its_policy_is_for_another_control_plane_provider():
     cluster = Cluster("cp")
     asked = Parameters(cluster_name="homelab", enforce=True, control_plane_provider="kubeadm")
     assert "controlPlaneProvider" in why_not_live(cluster, cluster, asked, tries=1)

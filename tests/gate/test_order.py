@@ -1,4 +1,6 @@
-"""The control plane goes first, then each MachineDeployment; commits that arrive during a run."""
+"""Tests that the control plane is replaced first, then each MachineDeployment, and of commits that
+arrive during a run.
+"""
 
 import pytest
 
@@ -23,7 +25,7 @@ def test_minor_upgrade_under_a_cluster_wide_budget_replaces_the_control_plane_fi
     assert (cluster.removed, cluster.judge.peak) == (CP + W, 1)
 
 
-def test_the_status_message_names_what_is_held():
+def test_rollout_permit_status_message_names_the_machine_that_the_gate_is_holding():
     cluster = Cluster("cp", "w")
     cluster.run(10)
     assert "w-1 is held" in permits.status(cluster)["message"]
@@ -80,7 +82,7 @@ def test_a_worker_template_changed_mid_run_needs_a_new_run(during, killed):
 
 
 @pytest.mark.thorough
-def test_a_worker_commit_between_two_steps_needs_a_new_run():
+def test_worker_commit_between_the_control_plane_and_workers_steps_needs_a_new_run():
     cluster = Cluster("cp")
     run = Run(cluster)
     assert run.step("control-plane").exit == 0
@@ -98,8 +100,10 @@ def test_workers_run_is_refused_while_the_control_plane_is_outdated():
 @pytest.mark.thorough
 @pytest.mark.parametrize("change", [{"config": "2"}, {"version": NEW}], ids=["config", "version"])
 @pytest.mark.parametrize("during", ["w-1", "w-3"])
-def test_a_workers_run_yields_to_a_control_plane_commit(change, during):
-    """After a version change the replacement cannot be created until the queued run has upgraded the control plane."""
+def test_workers_only_run_ends_when_a_control_plane_commit_arrives(change, during):
+    """After a control-plane version change, no replacement worker can be created until the next run has upgraded the
+    control plane.
+    """
     cluster = Cluster("w")
     cluster.on_removal(during, cluster.change, "cp", **change)
     run = cluster.run(200, scope="workers")

@@ -1,4 +1,4 @@
-"""Enforce mode beside pools that are paused or scaling, and with replacements that keep failing."""
+"""Tests of enforce mode while other pools are paused or scaling, and with replacements that keep failing."""
 
 import pytest
 
@@ -28,7 +28,7 @@ def test_an_idle_pool_may_surge_and_scale_during_an_upgrade() -> None:
     assert cluster.removed == CP
 
 
-def test_a_replacement_loop_times_out() -> None:
+def test_run_times_out_if_each_replacement_fails_to_boot_and_is_replaced_again() -> None:
     cluster = Cluster("w")
     for number in range(4, 40):
         cluster.plan(f"w-{number}", boot=NEVER)

@@ -67,7 +67,7 @@ def test_a_healthy_rollout_finishes_in_order_and_within_budget(seed):
 
 
 def disturb(cluster: Cluster, random: Random) -> None:
-    """Apply one change or one temporary fault."""
+    """Apply one random spec change, annotation or temporary fault to the simulated cluster."""
     machine = random.choice([m for m in cluster.machines() if m.serving])
     pool, duration = machine.pool, random.uniform(5, 200)
     what = random.choice(("not-ready", "power", "commit", "revert", "scale", "annotate", "workload", "api", "pause"))

@@ -10,7 +10,7 @@ from tests.gate.harness import CP, NEW, Cluster, W
 
 
 @pytest.mark.thorough
-def test_broken_worker_is_replaced_out_of_order_once_no_other_replacement_is_open():
+def test_broken_worker_is_replaced_out_of_order_once_no_other_replacement_is_in_progress():
     cluster = Cluster("cp", "w")
     cluster.plan("cp-4", ready=120)
     faults.not_ready(cluster, "w-3")
@@ -47,7 +47,7 @@ def test_exceeded_budget_is_refused_and_the_suggested_override_repairs_it(down):
     assert (cluster.removed[: len(down)], cluster.judge.peak) == (down, len(down))
 
 
-def test_workers_run_replaces_a_broken_worker_before_yielding_to_the_control_plane():
+def test_workers_run_replaces_a_broken_worker_before_it_ends_for_an_outdated_control_plane():
     cluster = Cluster("cp", "w")
     faults.not_ready(cluster, "w-3")
     cluster.advance(610)
@@ -55,7 +55,7 @@ def test_workers_run_replaces_a_broken_worker_before_yielding_to_the_control_pla
     assert cluster.removed == ["w-3"]
 
 
-def test_scale_down_during_a_held_rollout_shares_the_first_permit():
+def test_one_permit_covers_both_a_pending_scale_down_and_the_rollouts_first_removal():
     cluster = Cluster("w", workers={"w": 5})
     cluster.scale("w", 3)
     cluster.run().succeeded()
@@ -107,7 +107,7 @@ def test_scaling_an_up_to_date_deployment_needs_no_permit():
     assert (len(cluster.grants), run.logged("unpermitted")) == (3, "")
 
 
-def test_dependency_cycle_under_a_cluster_wide_budget_is_reported_with_an_override():
+def test_deadlock_of_missing_worker_and_control_plane_upgrade_is_reported_with_an_override_command():
     cluster = Cluster()
     cluster.change("cp", version=NEW)
     faults.delete(cluster, "w-1")
@@ -152,7 +152,7 @@ def test_no_permit_is_granted_if_delete_machine_marks_a_healthy_worker_over_a_br
 
 
 @pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
-def test_the_deletion_order_decides_which_worker_is_announced(api):
+def test_machine_deployments_deletion_order_decides_which_worker_is_logged_as_next(api):
     cluster = Cluster("w", api=api)
     cluster.change("w", deletion_order="Newest")
     assert "w-3" in cluster.run(10, scope="workers").logged("next").splitlines()[0]
@@ -190,7 +190,7 @@ def corrected(pool, fix, **broken):
 @pytest.mark.thorough
 @pytest.mark.parametrize("fix", ["revert", "roll-forward"])
 @pytest.mark.parametrize("stage", ["boot", "ready"])
-def test_a_broken_worker_change_recovers(fix, stage):
+def test_revert_or_roll_forward_recovers_from_a_broken_worker_change(fix, stage):
     cluster = corrected("w", fix, **{stage: NEVER})
     cluster.run().succeeded()
     assert (cluster.removed[:2], cluster.judge.peak) == (["w-1", "w-4"], 1)
@@ -205,7 +205,7 @@ def test_a_revert_during_the_run_removes_the_broken_worker():
 
 
 @pytest.mark.thorough
-def test_a_reverted_control_plane_recovers():
+def test_revert_recovers_from_a_broken_control_plane_change():
     cluster = corrected("cp", "revert", ready=NEVER)
     cluster.run().succeeded()
     assert cluster.removed == ["cp-1", "cp-4"]
@@ -238,7 +238,7 @@ def test_a_replacement_that_never_joined_needs_a_manual_delete(fix):
 @pytest.mark.thorough
 @pytest.mark.parametrize("heals", [True, False], ids=["reboot", "delete"])
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_remediation_works_behind_the_gate(pool, heals):
+def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(pool, heals):
     cluster = Cluster("cp", "w", remediator=True, timings=METAL)
     hang_at_birth(cluster, f"{pool}-4", heals=heals)
     run = cluster.run(maxRemediations="2", controlPlaneTimeout="45m", workersTimeout="60m")
@@ -246,7 +246,7 @@ def test_remediation_works_behind_the_gate(pool, heals):
     assert (len(cluster.reboots), len(cluster.deletes_by_api), cluster.judge.peak) == (1, int(not heals), 1)
 
 
-def test_old_machine_set_with_only_a_missing_replica_gets_a_permit_at_no_cost():
+def test_old_machine_set_with_only_a_missing_replica_may_scale_to_zero_without_removing_a_machine():
     """The old MachineSet cannot recreate the replica, because its version is too new for the control plane."""
     cluster = Cluster()
     cluster.change("w", version="v1.36.0")
@@ -287,7 +287,7 @@ def test_a_broken_worker_in_a_later_deployment_goes_first():
 
 
 @pytest.mark.thorough
-def test_a_broken_worker_without_a_successor_is_kept_and_the_cycle_is_reported():
+def test_broken_worker_that_cannot_be_recreated_yet_is_kept_and_the_deadlock_is_reported():
     cluster = Cluster()
     for pool in ("cp", "w"):
         cluster.change(pool, version=NEW)

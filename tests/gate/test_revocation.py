@@ -1,4 +1,6 @@
-"""Unused permits: back-off, revocation, and what the next run does with them."""
+"""Tests of permits that a controller has not used yet: controller back-off, revocation, and
+takeover by the next run.
+"""
 
 import pytest
 
@@ -23,7 +25,7 @@ def test_controller_back_off_is_logged_with_a_nudge_command_and_does_not_time_ou
     assert "annotate machinedeployment a capi-rollout/nudge=" in run.logged("back-off")
 
 
-def test_a_sync_period_that_is_too_short_does_not_fail_the_run(cluster):
+def test_sync_period_set_shorter_than_the_controllers_real_back_off_does_not_fail_the_run(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m", syncPeriod="1s")
     run.succeeded()
     assert "the cause is unknown" in run.logged("unused-permit")
@@ -92,7 +94,7 @@ def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluste
 
 
 @pytest.mark.thorough
-def test_a_revoked_permit_used_through_a_lagging_cache_is_accounted_for(cluster):
+def test_removal_with_a_just_revoked_permit_via_a_lagging_admission_cache_stays_within_the_budget(cluster):
     cluster.after(59, setattr, cluster.admission, "lag", 20)
     cluster.after(60, faults.not_ready, cluster, "c-1")
     cluster.after(63, faults.recover, cluster, "c-1")
@@ -146,7 +148,7 @@ def test_the_next_run_takes_over_from_a_deleted_workflow(cluster, order):
 
 
 @pytest.mark.thorough
-def test_the_next_run_revokes_an_inherited_permit_that_is_out_of_order(cluster):
+def test_next_run_revokes_a_leftover_worker_permit_if_the_control_plane_must_go_first(cluster):
     cluster.drop_workflow(cluster.run(10, scope="workers").name)
     cluster.commit("cp")
     cluster.plan("cp-4", ready=NEVER)
@@ -171,7 +173,7 @@ def test_a_run_that_ends_in_preflight_revokes_an_inherited_permit(cluster, outco
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_hold_stops_after_the_current_machine_and_needs_no_acknowledgement(pool):
+def test_hold_annotation_stops_after_the_current_machine_and_next_run_needs_no_acknowledgement(pool):
     cluster = Cluster(pool)
     cluster.on_removal(f"{pool}-1", cluster.hold)
     cluster.run().refused("hold")
@@ -183,7 +185,7 @@ def test_hold_stops_after_the_current_machine_and_needs_no_acknowledgement(pool)
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("waiting_for", ["controller", "node", "admission-cache", "bystander"])
-def test_waiting_takes_at_most_15_requests_a_minute(cluster, waiting_for):
+def test_waiting_run_makes_at_most_15_api_requests_a_minute(cluster, waiting_for):
     if waiting_for in ("node", "admission-cache"):
         cluster.after(5, cluster.nudge, "a")
     if waiting_for == "node":
@@ -222,7 +224,7 @@ def test_permit_for_a_broken_machine_is_revoked_when_a_healthy_one_is_marked_for
 
 
 @pytest.mark.thorough
-def test_a_permit_for_surplus_machines_is_revoked_when_they_are_wanted_again():
+def test_scale_down_permit_is_revoked_when_the_pool_is_scaled_back_up():
     cluster = Cluster("w", workers={"w": 5})
     cluster.scale("w", 3)
     cluster.back_off()
@@ -233,7 +235,7 @@ def test_a_permit_for_surplus_machines_is_revoked_when_they_are_wanted_again():
 
 
 @pytest.mark.thorough
-def test_a_restarted_pod_does_not_extend_the_back_off_allowance(cluster):
+def test_pod_restart_does_not_extend_the_time_allowed_for_controller_back_off(cluster):
     def kill():
         raise Killed
 
@@ -244,7 +246,9 @@ def test_a_restarted_pod_does_not_extend_the_back_off_allowance(cluster):
 
 @pytest.mark.thorough
 def test_frequent_updates_to_another_machine_do_not_delay_the_revocation(cluster):
-    """The other machine's watch events use up the run's request allowance."""
+    """Watch events of an unrelated Machine use up the run's API rate limit; the permit must still
+    be revoked promptly.
+    """
     for second in range(5, 120):
         cluster.after(second, faults.annotate, cluster, "c-1", "example.com/heartbeat", str(second))
     cluster.after(100, faults.not_ready, cluster, "c-1")

@@ -17,7 +17,7 @@ WEEK = timedelta(days=7)
 
 
 def closed(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, period: timedelta, since: float = 0) -> None:
-    """Hold every removal from `since` seconds on, until `period` has passed."""
+    """Simulate a closed maintenance window that blocks every removal from second `since` until `period` from now."""
     until = cluster.now() + period
 
     def feature(poll: Poll, _: Pool, _removal: Removal) -> Iterator[Wait]:
@@ -40,7 +40,7 @@ def test_early_resume_grants_no_permit_and_a_week_long_suspension_does_not_time_
     assert pages(cluster) == []
 
 
-def test_an_unused_permit_is_revoked_before_the_pod_ends(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unused_permit_is_revoked_before_the_run_suspends_itself(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster("w", workers={"w": 1})
     cluster.back_off()
     closes = cluster.seconds + 60
@@ -53,7 +53,9 @@ def test_an_unused_permit_is_revoked_before_the_pod_ends(monkeypatch: pytest.Mon
     assert cluster.removed == []
 
 
-def test_pod_waits_in_place_once_the_suspension_limit_is_reached(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_run_waits_in_its_pod_instead_of_suspending_once_the_suspension_limit_is_reached(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("guards.core.rollout.rules.waiting.MOST_SUSPENSIONS", 1)
     cluster = Cluster("w", workers={"w": 1})
     closed(monkeypatch, cluster, timedelta(hours=1))

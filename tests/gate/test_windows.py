@@ -41,14 +41,14 @@ def test_machines_are_down_only_inside_the_windows() -> None:
     assert pages(cluster) == []
 
 
-def test_a_rollout_continues_a_week_later_within_its_deadline() -> None:
+def test_rollout_continues_in_next_weeks_window_and_the_wait_does_not_count_towards_its_deadline() -> None:
     cluster = metal("cp")
     cluster.run(windows="mon 00:00 25m", deadline="2h", **TIMEOUTS).succeeded()
     assert {grant.at // DAY % 7 for grant in cluster.grants} == {0}
     assert cluster.grants[-1].at >= 7 * DAY
 
 
-def test_a_permit_that_a_controller_is_slow_to_use_is_revoked_in_time() -> None:
+def test_unused_permit_is_revoked_once_the_replacement_could_no_longer_finish_in_the_window() -> None:
     cluster = metal("w", workers={"w": 1})
     cluster.back_off()
     down = downtimes(cluster)
@@ -72,7 +72,7 @@ def test_next_run_uses_the_slowest_earlier_replacement_to_check_that_a_window_fi
 
 
 @pytest.mark.parametrize("windows", ["00:00 2m", "00:00 6h Nowhere/Land"], ids=["too short", "unknown zone"])
-def test_a_window_that_cannot_fit_a_machine_is_refused(windows: str) -> None:
+def test_run_is_refused_if_the_window_is_too_short_for_one_replacement_or_has_an_unknown_zone(windows: str) -> None:
     cluster = metal("w")
     cluster.run(windows=windows, scope="workers", **TIMEOUTS).refused("no-window")
     assert cluster.grants == []
@@ -104,7 +104,7 @@ def test_a_broken_machine_is_replaced_outside_a_window() -> None:
     assert all(grant.at >= 2 * HOUR for grant in cluster.grants[1:])
 
 
-def test_a_healthy_surplus_machine_waits_for_the_window() -> None:
+def test_control_plane_scale_down_waits_for_the_maintenance_window() -> None:
     cluster = Cluster(control_planes=5)
     cluster.scale("cp", 3)
     cluster.advance(5)
@@ -127,7 +127,7 @@ def test_a_worker_commit_during_the_wait_needs_a_new_run() -> None:
 
 
 @pytest.mark.parametrize("windows", ["00:00 30s", "00:00 6h Nowhere/Land"], ids=["too short", "unknown zone"])
-def test_a_healthy_surplus_machine_stays_without_a_usable_window(windows: str) -> None:
+def test_control_plane_scale_down_is_refused_if_the_window_is_too_short_or_has_an_unknown_zone(windows: str) -> None:
     cluster = Cluster(control_planes=5)
     cluster.scale("cp", 3)
     cluster.advance(5)

@@ -1,4 +1,6 @@
-"""Only the live Lease holder grants permits, by compare-and-swap and after fresh lists."""
+"""Tests that only the active run holding the Lease grants permits, using compare-and-swap and after relisting the
+cluster's objects.
+"""
 
 import pytest
 
@@ -55,7 +57,7 @@ def test_pod_that_lost_its_lease_or_workflow_grants_no_permit(fence):
     assert len(cluster.grants) == 1
 
 
-def test_a_second_run_and_its_exit_hook_leave_the_holders_permit_alone():
+def test_refused_second_run_and_its_exit_handler_do_not_change_the_lease_holders_permit():
     cluster = Cluster("w")
     cluster.back_off()
     cluster.run(10, scope="workers")
@@ -66,7 +68,7 @@ def test_a_second_run_and_its_exit_hook_leave_the_holders_permit_alone():
 
 
 @pytest.mark.thorough
-def test_a_pod_that_lost_the_lease_does_not_write_when_it_ends():
+def test_pod_that_lost_the_lease_does_not_overwrite_the_new_holders_rollout_permit_on_exit():
     cluster = Cluster("w")
     cluster.back_off()
     cluster.after(20, faults.edit_lease, cluster, LEASE, holderIdentity="argo/other/other")
@@ -87,7 +89,7 @@ def test_a_run_that_lost_the_lease_revokes_its_own_permit(fence):
     assert not cluster.unrevoked
 
 
-def test_a_grant_delayed_past_the_exit_hook_is_rejected():
+def test_permit_write_that_arrives_after_the_exit_handler_has_run_is_rejected():
     cluster = Cluster("cp")
     run = Run(cluster)
 
@@ -152,7 +154,11 @@ def test_no_permit_is_granted_after_a_management_cluster_restore():
 
 
 def interrupted(kind, number, error, *, applied):
-    """Roll out with one failing write. Return whether the run made that many writes."""
+    """Run a rollout in which write `number` to the Lease or RolloutPermit (`kind`) fails, and assert that it still
+    succeeds.
+
+    Return whether the run made that many writes.
+    """
     cluster = Cluster("cp", "w", workers={"w": 2})
     writes = []
 

@@ -1,4 +1,6 @@
-"""A simulated Workflow with the `wait` step, reproducing its order of steps and the nodes that Argo creates."""
+"""A simulated Argo Workflow that includes the `wait` step, and reproduces the real order of steps and Argo's status
+nodes.
+"""
 
 import math
 
@@ -22,7 +24,7 @@ class WatchedRun(Run):
         super().__init__(cluster, **parameters)
         self.queue, self.path = queue, ""
         self.waits: list[tuple[float, Result]] = []
-        """The end time and result of each wait."""
+        """The end time and result of each execution of the Workflow's `wait` step."""
         self.approval: dict | None = None
         self.report: Result | None = None
 

@@ -1,4 +1,4 @@
-"""Argo CD's Applications: one per folder of the overlay, with automated sync, pruning and self-heal."""
+"""Test helpers that manage Argo CD Applications: one per overlay folder, with automated sync, pruning and self-heal."""
 
 import json
 from collections.abc import Iterator
@@ -37,7 +37,7 @@ class ArgoCd:
         return {each["metadata"]["name"]: each.get("status", {}) for each in found}
 
     def sync(self, revision: str) -> None:
-        """Announce a commit as a git webhook does, and wait for the automated sync."""
+        """Ask Argo CD to refresh, as a git webhook does, and wait until every Application has synced this revision."""
         refresh = {"metadata": {"annotations": {"argocd.argoproj.io/refresh": "normal"}}}
         for name in self.statuses():
             self.management.patch("applications", name, refresh, NAMESPACE)

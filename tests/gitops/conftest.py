@@ -56,7 +56,7 @@ def repository(management: Management, tmp_path_factory: pytest.TempPathFactory)
 
 @pytest.fixture
 def site(management: Management, repository: Repository) -> Iterator[Installation]:
-    """Provide the Argo CD installation, with a new watch on its Machines."""
+    """Yield the test cluster that Argo CD manages, with a new watch that records its Machines."""
     namespace, argocd = repository.config["argo"]["namespace"], ArgoCd(management)
     with judging(management.api, namespace, CLUSTER) as judge:
         lab = Lab(management, namespace, repository.path / "rollout.yaml", {}, judge)

@@ -27,7 +27,7 @@ class Flux:
     url: str
 
     def publish(self, repository: Path) -> None:
-        """Serve the folder as the artifact of a new commit."""
+        """Serve the repository folder to Flux as the GitRepository artifact of a new commit."""
         name = secrets.token_hex(20)
         archive = Path(shutil.make_archive(str(self.served / name), "gztar", repository))
         digest = f"sha256:{hashlib.sha256(archive.read_bytes()).hexdigest()}"
@@ -68,7 +68,10 @@ def _source_crd(kind: str, plural: str) -> Object:
 
 @contextmanager
 def reconciling(management: Management, namespace: str, module: Path, folder: Path) -> Iterator[Flux]:
-    """Run the controller; `module` is its Go module. Nothing is pruned when it stops, and the CRDs stay."""
+    """Run Flux's kustomize-controller for the duration of the `with` block; `module` is the path of its Go module.
+
+    Nothing is pruned when it stops, and the CRDs stay installed.
+    """
     crds = [path.read_text() for path in (module / "config/crd/bases").iterdir()]
     manifest = "\n---\n".join(crds + [json.dumps(_source_crd(*each)) for each in SOURCES.items()])
     management.apply(manifest)

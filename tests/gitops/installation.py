@@ -22,7 +22,7 @@ class Installation:
     lab: Lab
 
     def publish(self) -> None:
-        """Export, commit, and wait for Argo CD."""
+        """Export the manifests, commit them, and wait until Argo CD has synced the commit."""
         self.repository.export()
         self.argocd.sync(self.repository.commit())
 

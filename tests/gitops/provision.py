@@ -96,7 +96,10 @@ def _wait_idle(management: Management, namespace: str) -> None:
 
 
 def uninstall(management: Management, namespace: str, kinds: str) -> None:
-    """Delete the gate, the objects of `kinds`, then the namespace. Other tests share the RolloutPermit CRD."""
+    """Delete the gate's admission policy, the objects of `kinds`, then the namespace.
+
+    The RolloutPermit CRD stays, because other tests share it.
+    """
     policy = f"capi-rollout-gate.{namespace}"
     gate = f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"
     management.kubectl("delete", *gate, "--ignore-not-found")

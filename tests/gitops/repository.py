@@ -1,4 +1,6 @@
-"""A user's GitOps repository, and the command line installed from a wheel. Neither can import from the checkout."""
+"""Helpers that simulate a user's GitOps repository with the CLI installed from a wheel, isolated from the source
+checkout.
+"""
 
 import json
 import subprocess

@@ -1,4 +1,6 @@
-"""Enforce mode from an installed wheel, through git, Argo CD and Argo Events, to the real controllers."""
+"""End-to-end tests of enforce mode: a wheel-installed CLI, git, Argo CD, Argo Events and the real Cluster API
+controllers.
+"""
 
 import re
 
@@ -11,7 +13,7 @@ from tests.gitops.installation import PERMIT, Installation
 pytestmark = pytest.mark.gitops
 
 
-def test_the_command_line_comes_from_the_wheel(site: Installation) -> None:
+def test_cli_packages_are_imported_from_the_installed_wheel_not_the_checkout(site: Installation) -> None:
     files = site.repository.shell("python -c 'import guards, workflows; print(guards.__file__, workflows.__file__)'")
     assert [file.startswith(str(site.repository.programs.parent)) for file in files.split()] == [True, True]
 

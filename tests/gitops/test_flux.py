@@ -47,7 +47,10 @@ def write(site: Path, config: Object) -> None:
 
 
 def install(flux: Flux, site: Path) -> None:
-    """Install the export through Flux, creating the first Kustomization last to prove that the others wait for it."""
+    """Install the exported manifests through Flux.
+
+    The Kustomization that the others depend on is created last, to prove that they wait for it.
+    """
     management, namespace = flux.management, flux.namespace
     provision.add_own_files(site.parent / "overlay/management", namespace)
     management.run("talos-lab", "secrets", "--cluster", CLUSTER, "--namespace", namespace)
@@ -65,7 +68,7 @@ def install(flux: Flux, site: Path) -> None:
 
 
 def correct_drift(flux: Flux, kustomization: str, kind: str, name: str) -> Object:
-    """Remove a label that Flux owns, so that it has to write the object. Return the corrected object."""
+    """Remove a label that Flux owns from the object, so that Flux must rewrite it, and return the corrected object."""
     label = "kustomize.toolkit.fluxcd.io/name"
     flux.management.patch(kind, name, {"metadata": {"labels": {label: None}}}, flux.namespace)
     flux.reconcile(kustomization)

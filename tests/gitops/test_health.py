@@ -56,15 +56,15 @@ def test_exported_control_plane_check_gives_the_expected_status_at_each_rollout_
 
 
 @pytest.mark.parametrize(("version", "status"), [("v1beta2", "Healthy"), ("v1beta1", "Degraded")])
-def test_cluster_is_degraded_at_v1beta1_during_a_control_plane_rollout(
+def test_default_argo_cd_check_reports_a_v1beta1_cluster_as_degraded_during_a_rollout(
     version: str, status: str, tmp_path: Path
 ) -> None:
-    """This is why the example puts the Cluster in the last wave."""
+    """The Degraded status is the reason why the example puts the Cluster in the last sync wave."""
     assert health(at("control-plane-deleting", f"cluster.x-k8s.io/{version}/clusters"), {}, tmp_path) == status
 
 
 def test_only_cluster_and_machine_deployment_have_a_default_argo_cd_health_check(tmp_path: Path) -> None:
-    """A new default check could block a wave."""
+    """A health check that a later Argo CD release adds for another kind could block a sync wave."""
     items = [each for path in OVERLAY.glob("homelab/*.yaml") for each in yaml.safe_load_all(path.read_text())]
     by_kind = {each["kind"]: each for each in items if each["kind"] != "Kustomization"}
     assert {kind for kind, each in by_kind.items() if health(each, {}, tmp_path)} == {"Cluster", "MachineDeployment"}

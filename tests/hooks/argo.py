@@ -1,6 +1,7 @@
-"""A simulation of how Argo executes the round and hook templates, driven by the simulator's events.
+"""A simulation of how Argo executes hooks and rounds (the Workflow steps shown for one machine's replacement).
 
-The supervising step and the pods of the rounds run the real code. Hooks are fakes that record their calls.
+The simulator's events drive it. The supervising step and the pods of the rounds run the real code. Hooks are fakes that
+record their calls.
 """
 
 import base64
@@ -49,7 +50,7 @@ class Call:
 
 @dataclass
 class Shown:
-    """The Workflow node that shows one machine's round."""
+    """The Argo Workflow node that shows the steps of one machine's replacement."""
 
     machine: str
     phase: str = "Running"
@@ -71,7 +72,10 @@ class StillWaiting(BaseException):
 
 
 class OnePoll:
-    """A fake cluster and clock for one poll of a round's pod, which cannot sleep here and so restarts for each poll."""
+    """A fake cluster and clock that let a per-machine Workflow pod poll once.
+
+    The pod cannot sleep in the simulation, so it is restarted for each poll.
+    """
 
     def __init__(self, lab: "Hooked", step: dict) -> None:
         self.lab, self.step, self.slept = lab, step, 0.0
@@ -117,8 +121,9 @@ class HookedRun(WatchedRun):
         self.publish()
 
     def publish(self, phase: str = "Running") -> None:
-        """Store the Workflow, sharing its nodes with this object because copying them would
-        dominate the test's time.
+        """Store the Workflow in the simulated cluster.
+
+        Its Argo nodes are shared, because copying them would dominate the test's time.
         """
         self.cluster.put_workflow(self.name, self.name, phase)
         packed = {"compressedNodes": "x" * FULL} if len(self.rounds) >= self.cluster.full_after else {}
@@ -138,8 +143,9 @@ class HookedRun(WatchedRun):
         return result
 
     def _report(self) -> Result:
-        """Run the report step, retrying only if it is killed; after a Stop it returns an
-        interrupted step's exit code.
+        """Run the report step, and retry it only if it is killed.
+
+        Its exit code is no reason to retry: after `argo stop`, it returns that of the interrupted step.
         """
         while True:
             try:
@@ -213,7 +219,9 @@ class HookedRun(WatchedRun):
         return ok
 
     def _pod(self, parent: dict, step: dict, template: str, **given: str) -> Process:
-        """Run one pod of a round and return its outputs, or None if it fails."""
+        """Run one of the Workflow pods that follow a machine's replacement, and return its outputs, or None if it
+        fails.
+        """
         lab, node = self.cluster, self._node(parent, given.get("stage", template), "Pod", template)
         own = {"clusterName": "homelab", "workflowName": self.name, "workflowNamespace": "argo"}
         parameters = RoundParameters.model_validate(
@@ -264,7 +272,10 @@ class HookedRun(WatchedRun):
 
 
 class Hooked(Lab):
-    """A cluster whose runs have rounds. `hooks`: pool key -> phase -> names; by default one hook in each phase."""
+    """A simulated cluster whose runs execute hooks and show per-machine Workflow steps.
+
+    `hooks` maps pool key -> phase -> hook names; the default is one hook in each phase.
+    """
 
     def __init__(self, *changed: str, hooks: dict | None = None, **options) -> None:
         self.hooks = {"": ALL} if hooks is None else hooks
@@ -276,7 +287,7 @@ class Hooked(Lab):
         """The seconds of overhead that Argo adds to each pod."""
         self.has_rounds, self.full_after = True, math.inf
         self.excused: set[str] = set()
-        """Machines that may leave without `afterMachine`."""
+        """The names of the Machines that may be removed without an `afterMachine` hook running for them."""
         self.races = False
         """Whether a controller may use a worker permit for another machine before the run can revoke it."""
         self._with_data: set[str] = set()
@@ -347,7 +358,10 @@ class Hooked(Lab):
         return stored
 
     def verify(self, run: HookedRun) -> None:
-        """Check the invariants that hold at the end of a run. `_objections` has those of each permit."""
+        """Assert at the end of a run that the required hooks ran for each removed machine.
+
+        `_objections` checks the hooks required before each permit.
+        """
         if run.exit == 0:
             assert self._not_cleaned_up(math.inf) == []
         for name, removal in self.judge.removals.items():

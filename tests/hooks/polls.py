@@ -1,4 +1,4 @@
-"""Builders of hook parameters and round state for the unit tests of hooks."""
+"""Builders of hook parameters and per-machine run state for the unit tests of hooks."""
 
 import json
 
@@ -12,12 +12,17 @@ START, BEFORE, AFTER, END = Phase
 
 
 def hooks(pool: str = WORKERS_KEY, **phases: list[str]) -> dict[str, str]:
-    """Return the `hooks` run parameter. By default the workers have `snapshot`, `prepare` and `purge`."""
+    """Return the `hooks` run parameter.
+
+    By default the worker pool gets three hooks, named `snapshot`, `prepare` and `purge`.
+    """
     return {"hooks": json.dumps({pool: phases or {START: ["snapshot"], BEFORE: ["prepare"], AFTER: ["purge"]}})}
 
 
 def in_round(machine: str, *runs: HookRun, stage: Stage = Stage.PREPARE, **changes: object) -> dict[str, object]:
-    """Return run state fields for a step whose current round, number 7, handles this machine."""
+    """Return RunState fields for a run whose current per-machine round of Workflow steps, number 7, is for this
+    machine.
+    """
     rounds = (Round(7, machine, WORKERS_KEY, stage, **changes),)
     return {"rounds": rounds, "workflow": WorkflowState(display=Display(active=True, shown=7, hooks=runs))}
 

@@ -1,4 +1,6 @@
-"""Tests of when a round is abandoned before its machine has been removed."""
+"""Tests of when a run abandons the Workflow steps shown for one machine's replacement before that
+machine is removed.
+"""
 
 import pytest
 
@@ -10,7 +12,9 @@ from tests.permits.polls import make_poll, sets
 
 
 @pytest.mark.parametrize(("machine", "abandoned"), [("w-1", False), ("w-3", True)])
-def test_round_stays_open_between_the_use_of_its_permit_and_the_machines_deletion(machine, abandoned):
-    """The MachineSet has shrunk, and its controller has yet to delete w-1. The next removal is already w-2."""
+def test_machines_workflow_steps_are_not_abandoned_between_permit_use_and_machine_deletion(machine, abandoned):
+    """The MachineSet is scaled down but its controller has not deleted w-1 yet, so w-2 is already predicted as the next
+    removal.
+    """
     poll = make_poll(w="old old old", w_pool=sets(2, 0)).remembering(**in_round(machine, stage=Stage.REPLACE))
     assert bool(with_rounds(poll, Scope.WORKERS).memory.rounds[0].abandoned) is abandoned

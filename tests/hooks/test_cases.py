@@ -1,4 +1,4 @@
-"""The table of cases in docs/hooks.md, and hooks beside windows and approvals."""
+"""Tests of each special case listed in docs/hooks.md, and of hooks combined with maintenance windows and approvals."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def afterwards(lab: Hooked) -> list[tuple[str, str, str]]:
 
 @both_pools
 @pytest.mark.parametrize("state", ["broken", "degraded"])
-def test_repair_runs_all_hooks(pool, state):
+def test_replacing_a_broken_or_degraded_machine_runs_all_hooks(pool, state):
     lab, name = Hooked(pool), f"{pool}-3"
     faults.annotate(lab, name, DELETE_MACHINE)
     (faults.not_ready if state == "broken" else faults.pressure)(lab, name)
@@ -29,7 +29,7 @@ def test_repair_runs_all_hooks(pool, state):
 
 
 @pytest.mark.parametrize(("pool", "stage"), [("cp", "ready"), ("w", "ready"), ("w", "provision")])
-def test_successor_that_was_never_ready_gets_no_hooks(pool, stage):
+def test_no_hooks_run_for_the_removal_of_a_replacement_machine_that_was_never_ready(pool, stage):
     lab = Hooked(pool)
     lab.plan(f"{pool}-4", **{stage: NEVER})
     lab.on_removal(f"{pool}-1", lab.after, 40, lab.revert, pool)
@@ -43,7 +43,7 @@ def test_successor_that_was_never_ready_gets_no_hooks(pool, stage):
 
 @both_pools
 @pytest.mark.parametrize("first", ["failed", "succeeded"])
-def test_removing_a_successor_that_was_ready_runs_its_own_hooks(pool, first):
+def test_hooks_run_for_the_removal_of_a_replacement_machine_that_had_been_ready(pool, first):
     lab, old, new = Hooked(pool), f"{pool}-1", f"{pool}-4"
     if first == "failed":
         lab.fail(AFTER)
@@ -102,7 +102,7 @@ def test_next_run_executes_after_machine_hook_for_a_manually_deleted_machine():
 
 
 @pytest.mark.parametrize(("pool", "replicas"), [("w", 1), ("cp", 3)])
-def test_scale_down_has_no_successor_and_runs_before_machine_only_if_it_needs_a_permit(pool, replicas):
+def test_scale_down_passes_hooks_no_replacement_and_runs_before_machine_only_if_it_needs_a_permit(pool, replicas):
     lab = Hooked("a", workers={"a": 1, "w": 3}, control_planes=5 if pool == "cp" else 3)
     lab.run().succeeded()
     lab.scale(pool, replicas)
@@ -113,7 +113,7 @@ def test_scale_down_has_no_successor_and_runs_before_machine_only_if_it_needs_a_
     assert [call.machine for call in lab.called(BEFORE)] == lab.permitted
 
 
-def test_before_machine_hook_runs_again_after_the_window_closed():
+def test_before_machine_hook_runs_again_in_the_next_window_if_it_outlasted_the_first():
     lab = Hooked("w", workers={"w": 1})
     lab.seconds_of[BEFORE] = 900
     lab.following(BEFORE, lab.seconds_of.clear)
@@ -170,7 +170,7 @@ def test_hooks_start_only_after_the_window_approval_or_check_wait(wait):
     assert (lab.calls[0].started >= 1200, len(run.suspensions)) == (True, int(wait != "check"))
 
 
-def test_approval_after_the_first_machine_follows_its_hooks():
+def test_first_machine_approval_is_requested_after_that_machines_hooks_have_run():
     lab = Hooked("w", workers={"w": 2})
     lab.at(600, lambda: lab.last.approve())
     run = lab.run(**canary(afterFirstMachine=True))
@@ -182,7 +182,7 @@ def test_approval_after_the_first_machine_follows_its_hooks():
 
 
 @pytest.mark.parametrize("wait", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_repair_during_a_wait_runs_its_hooks_and_waits_again(wait):
+def test_run_waiting_for_a_window_or_approval_repairs_a_machine_with_hooks_then_waits_again(wait):
     lab = Hooked("w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
     run = lab.run(1200, **wait)

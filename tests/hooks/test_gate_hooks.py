@@ -52,7 +52,7 @@ def control_plane(*records, **facts):
 
 
 @pytest.mark.parametrize(("phase", "serial"), [(START, False), (BEFORE, True), (AFTER, True), (END, False)])
-def test_only_per_machine_hooks_limit_open_replacements_to_one(phase, serial):
+def test_only_per_machine_hooks_limit_concurrent_replacements_to_one(phase, serial):
     poll = make_poll(**hooks(**{phase: ["one"]}), max_concurrent_unavailable=3)
     assert (has_machine_hooks(poll, WORKERS_KEY), has_machine_hooks(poll, CP_KEY)) == (serial, False)
     assert most_open(poll) == (1 if serial else 3)
@@ -61,7 +61,7 @@ def test_only_per_machine_hooks_limit_open_replacements_to_one(phase, serial):
 @pytest.mark.parametrize(
     ("changes", "expected"), [({}, True), ({"abandoned": "stopped"}, False), ({"stage": Stage.REPLACE}, False)]
 )
-def test_hooks_are_running_only_in_an_unfinished_round(changes, expected):
+def test_run_does_not_count_as_in_hooks_once_the_machine_is_abandoned_or_being_replaced(changes, expected):
     assert is_in_hooks(make_poll(memory=in_round("w-1", **changes))) is expected
 
 
@@ -78,7 +78,7 @@ def test_hooks_are_running_only_in_an_unfinished_round(changes, expected):
         (in_round("w-1", ran(BEFORE, prepare=""), abandoned="w-2 goes first"), [START, BEFORE]),
     ],
 )
-def test_before_machine_hook_counts_only_if_it_ran_in_that_machines_round(memory, phases):
+def test_before_machine_hook_counts_as_done_only_if_it_succeeded_for_the_current_machine_attempt(memory, phases):
     names = {START: ("snapshot",), BEFORE: ("prepare",)}
     assert lacking(make_poll(**hooks(), memory=memory), WORKERS_KEY, "w-1") == {phase: names[phase] for phase in phases}
 
@@ -109,7 +109,7 @@ def test_replacement_waits_for_the_after_machine_hook_only_while_it_is_pending()
         (ready("w-1", 10), {"successor": "", "scale_down": True, "pending": ()}, False),
     ],
 )
-def test_after_machine_is_due_once_the_machine_is_gone_and_a_node_is_ready(successor, changes, due):
+def test_after_machine_hook_is_due_once_the_old_machine_is_gone_and_any_replacement_is_ready(successor, changes, due):
     assert is_due(make_poll(successor, W_2, W_3), replace(PENDING, **changes)) is due
 
 
@@ -122,7 +122,7 @@ def test_after_machine_is_due_once_the_machine_is_gone_and_a_node_is_ready(succe
         (HookRun(7, BEFORE, ("too-long",)), {"too-long": ""}),
     ],
 )
-def test_departure_record_stores_the_results_of_successful_before_machine_hooks(run, prepared):
+def test_record_of_a_removed_machine_stores_the_results_of_its_successful_before_machine_hooks(run, prepared):
     poll = control_plane(memory=in_round("cp-1", run))
     assert (departure_of(poll, "cp-1"), departure_of(poll, "cp-0")) == (
         replace(KNOWN, prepared=prepared),
@@ -145,13 +145,13 @@ def test_removing_the_hooks_drops_their_values_from_the_replacement_record():
     ],
 )
 @pytest.mark.parametrize("record", [opened("cp-1"), succeeded("cp-0", "cp-1")], ids=["first", "successor"])
-def test_permit_stores_its_machines_hook_values_in_the_replacement_record(record, stored, result, expected):
+def test_hook_values_of_a_permitted_machine_are_stored_in_its_replacement_record(record, stored, result, expected):
     memory = in_round("cp-1", ran(BEFORE, prepare=result))
     poll = control_plane(replace(record, permitted=stored), permits=[permit("cp-1")], memory=memory)
     assert with_pending_hooks(poll, record) == replace(record, permitted=expected)
 
 
-def test_hook_values_are_dropped_without_a_permit_or_a_pool():
+def test_stored_hook_values_are_dropped_if_the_machine_has_no_permit_or_its_pool_is_deleted():
     record = opened("cp-1", permitted=PREPARED)
     assert with_pending_hooks(control_plane(record, permits=[permit("cp-2")]), record).permitted is None
     orphan = replace(record, pool="workers/deleted")
@@ -177,7 +177,7 @@ def test_removal_makes_that_machines_after_hooks_pending_exactly_once(stored, ex
 
 
 @pytest.mark.parametrize(("permitted", "added"), [(None, (Departure("cp-9"),)), (Departure("cp-9"), ())])
-def test_successor_removed_unobserved_gets_after_hooks_unless_it_had_a_permit(permitted, added):
+def test_replacement_machine_removed_between_polls_gets_after_hooks_unless_it_had_a_permit(permitted, added):
     stored = vacant("cp-0", successor="cp-9", pending=(GONE,), permitted=permitted)
     record = opened("cp-0", departed="cp-9", departed_at=ago(5))
     assert with_pending_hooks(control_plane(stored), record).pending == (GONE, *added)
@@ -199,7 +199,9 @@ def test_machine_that_is_its_own_successor_gets_after_hooks_only_if_updated_in_p
         ((), "", ago(50), (), ago(50)),
     ],
 )
-def test_last_successful_after_machine_hook_resets_the_available_timestamp(pending, failure, since, left, expected):
+def test_last_successful_after_machine_hook_resets_the_time_the_replacement_became_available(
+    pending, failure, since, left, expected
+):
     record = replace(PENDING, pending=pending, available_at=since)
     poll = make_poll(records=[record], **hooks(), memory=in_round("w-0", ran(AFTER, failure, purge="")))
     assert with_pending_hooks(poll, record) == replace(record, pending=left, available_at=expected)
@@ -217,6 +219,6 @@ def test_last_successful_after_machine_hook_resets_the_available_timestamp(pendi
         ([], {"stage": Stage.REPLACE}, False),
     ],
 )
-def test_hooks_are_running_until_every_called_phase_has_finished(runs, changes, running):
+def test_hooks_count_as_running_until_every_requested_hook_phase_has_finished(runs, changes, running):
     memory = in_round("w-1", *runs, calls={START: "call", BEFORE: "call"}, **changes)
     assert has_running_hooks(make_poll(memory=memory)) is running

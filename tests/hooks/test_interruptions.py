@@ -1,4 +1,4 @@
-"""Lost pods, Stop, and Workflows that cannot run a round."""
+"""Tests of hooks when a pod is killed, the run is stopped, or the Workflow cannot run per-machine steps."""
 
 import pytest
 
@@ -11,7 +11,7 @@ pytestmark = pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("phase", [START, BEFORE, AFTER])
 @pytest.mark.parametrize("when", ["during", "following"])
-def test_killed_supervisor_neither_skips_nor_repeats_a_hook(pool, phase, when):
+def test_killing_the_supervising_pod_neither_skips_nor_repeats_a_hook(pool, phase, when):
     lab = Hooked(pool)
     lab.seconds_of[phase] = 30
     getattr(lab, when)(phase, lab.kill_pod)
@@ -21,7 +21,7 @@ def test_killed_supervisor_neither_skips_nor_repeats_a_hook(pool, phase, when):
     assert [(each.machine, each.phase) for each in run.rounds] == [(name, "Succeeded") for name in lab.removed]
 
 
-def test_before_machine_result_survives_a_supervisor_killed_after_its_grant():
+def test_before_machine_hook_result_survives_a_pod_kill_right_after_the_permit_is_granted():
     lab = Hooked("w", workers={"w": 1})
     lab.on_grant(lab.kill_pod)
     lab.run().succeeded()
@@ -29,7 +29,7 @@ def test_before_machine_result_survives_a_supervisor_killed_after_its_grant():
 
 
 @pytest.mark.parametrize("phase", [START, BEFORE, AFTER])
-def test_stop_during_a_hook_runs_after_rollout_and_the_next_run_finishes(phase):
+def test_stop_during_a_hook_runs_the_after_rollout_hook_and_the_next_run_finishes_the_rollout(phase):
     lab = Hooked("w", workers={"w": 2})
     lab.seconds_of[phase] = 60
     lab.during(phase, lab.after, 10, lab.lose_pod)
@@ -41,7 +41,7 @@ def test_stop_during_a_hook_runs_after_rollout_and_the_next_run_finishes(phase):
     assert [call.values["prepared"] for call in lab.called(AFTER) if call.ok] == ["disk of w-1", "disk of w-2"]
 
 
-def test_stop_before_the_first_round_runs_no_hook():
+def test_run_stopped_before_it_starts_on_its_first_machine_runs_no_hook():
     lab = Hooked("w")
     lab.run(100, windows=CLOSED_WINDOW)
     lab.stop_run()
@@ -56,14 +56,14 @@ def test_after_rollout_hook_runs_after_a_timeout():
     assert (lab.calls[-1].values["outcome"], [each.phase for each in run.rounds]) == ("failed", ["Failed"])
 
 
-def test_run_with_hooks_is_refused_if_the_workflow_has_no_rounds():
+def test_run_with_hooks_is_refused_if_the_workflow_has_no_per_machine_steps():
     lab = Hooked("w")
     lab.has_rounds = False
     run = lab.run()
     assert (run.exit, lab.grants, lab.calls) == (3, [], [])
 
 
-def test_workflow_without_rounds_or_hooks_finishes():
+def test_run_without_hooks_succeeds_even_if_the_workflow_has_no_per_machine_steps():
     lab = Hooked("w", hooks={})
     lab.has_rounds = False
     lab.run().succeeded()

@@ -1,4 +1,6 @@
-"""Reading rounds and hooks from a Workflow, the progress of a finished step, and the stored values of hooks."""
+"""Tests of reading per-machine steps and hook results from an Argo Workflow's status nodes, of step progress, and of
+stored hook values.
+"""
 
 from unittest.mock import Mock
 
@@ -52,7 +54,7 @@ def failed_hook() -> dict:
     ],
     ids=["running", "not stored yet", "older template", "ended"],
 )
-def test_rounds_are_active_while_they_run_or_are_about_to(workflow, nodes, active):
+def test_per_machine_workflow_steps_count_as_active_while_running_or_about_to_start(workflow, nodes, active):
     assert display_of(workflow, dict(enumerate(nodes))).active is active
 
 
@@ -63,17 +65,17 @@ def test_workflow_size_limit_counts_only_its_compressed_nodes(key, size, full):
     assert display_of({"status": {key: "x" * size}}, {}).full is full
 
 
-def test_highest_round_counts_only_finished_pods():
+def test_number_of_the_last_machine_shown_in_the_workflow_is_read_only_from_finished_pods():
     phases = {"2": "Succeeded", "10": "Succeeded", "": "Succeeded", "11": "Running"}
     assert shown({n: node("next", phase, outputs=inputs(number=n)) for n, phase in phases.items()}) == 10
 
 
-def test_skipped_machine_node_does_not_count_its_pool_as_shown():
+def test_pool_whose_per_machine_argo_step_was_skipped_does_not_count_as_started():
     nodes = {kind: node("machine", kind=kind, inputs=inputs(pool=kind)) for kind in ("Steps", "Skipped")}
     assert pools_shown(nodes) == ["Steps"]
 
 
-def test_supervisor_node_is_the_retry_node_in_the_same_group_as_the_rounds():
+def test_supervising_step_is_found_as_the_argo_retry_node_in_the_group_of_the_per_machine_steps():
     nodes = {"pod": node("workers", kind="Pod", boundaryID="second")}
     for group in ("first", "second"):
         nodes[f"{group} rounds"] = node("rounds", boundaryID=group, inputs=inputs(id=group))
@@ -82,7 +84,7 @@ def test_supervisor_node_is_the_retry_node_in_the_same_group_as_the_rounds():
     assert [supervisor_of(nodes, each, "workers") for each in ("second", "third")] == [nodes["second"], {}]
 
 
-def test_finished_hook_phase_reports_its_round_and_results_within_the_size_limit():
+def test_finished_hook_phase_reports_its_hooks_and_only_results_of_up_to_4_kib():
     nodes = phase_nodes("before-machine", "Succeeded", outputs=inputs(a="x" * 4096, b="x" * 4097))
     assert list(hook_runs(nodes)) == [HookRun(7, BEFORE, ("a", "b"), "", {"a": "x" * 4096})]
 
@@ -93,7 +95,7 @@ def test_pending_running_or_skipped_hook_phase_is_not_reported_as_a_hook_run(pha
 
 
 @pytest.mark.parametrize(("phase", "ended"), [(BEFORE, "Failed"), (BEFORE, "Error"), (END, "Succeeded")])
-def test_failure_names_the_hook_and_its_last_attempt(phase, ended):
+def test_hook_failure_message_names_the_hook_and_quotes_its_last_attempt(phase, ended):
     (run,) = hook_runs(phase_nodes(phase.template, ended) | failed_hook())
     assert run.failure == f"{phase} hook b failed (try 1)"
 

@@ -1,4 +1,7 @@
-"""Seeded random clusters with hooks. `Hooked.verify` checks the invariants; the test id holds the seed."""
+"""Tests of hooks on seeded random clusters.
+
+Each run asserts that no required hook is skipped; the test id contains the seed.
+"""
 
 from dataclasses import replace
 from random import Random
@@ -44,7 +47,7 @@ def random_rollout(random: Random) -> tuple[Hooked, dict[str, str]]:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_healthy_rollout_finishes_with_a_bounded_number_of_rounds(seed):
+def test_healthy_rollout_shows_each_machine_in_the_workflow_with_at_most_two_extra_attempts(seed):
     lab, parameters = random_rollout(Random(seed))
     outdated = {machine.name for machine in lab.machines() if not machine.up_to_date}
     run = lab.run(20000, **parameters)

@@ -1,4 +1,6 @@
-"""Hooks in rare situations: lost pods of rounds, changed settings, memoized resubmits and orphaned Machines."""
+"""Tests of hooks in rare situations: failed per-machine pods, changed settings, memoized resubmits and orphaned
+Machines.
+"""
 
 import base64
 import copy
@@ -49,7 +51,7 @@ def test_next_run_retries_a_failed_after_machine_hook_that_a_readiness_gate_wait
     assert [c.ok for c in lab.called(AFTER, f"{pool}-{n}")] == [False, True], run.sentence
 
 
-def test_permanently_failed_round_pod_fails_the_run(monkeypatch):
+def test_run_fails_if_a_per_machine_workflow_pod_fails_permanently(monkeypatch):
     stage = "replace"
     lab, usual, done = Hooked("w", workers={"w": 1}), HookedRun._pod, []
 
@@ -78,8 +80,8 @@ def test_before_hook_that_fails_after_the_window_closed_fails_the_run():
 
 @pytest.mark.parametrize("phase", [BEFORE, AFTER])
 def test_a_hook_added_in_mid_run_ends_the_run(phase, monkeypatch):
-    """In a large fleet, `hooks` comes from the live ConfigMap, but the Workflow keeps the steps
-    that it started with.
+    """In a large fleet, the `hooks` setting is read from a live ConfigMap, but a running Workflow keeps the steps that
+    it started with.
     """
     lab = Hooked("w", workers={"w": 1}, hooks={"": {phase: ["old"]}})
     usual = HookedRun._hooks
@@ -100,7 +102,7 @@ def test_a_hook_added_in_mid_run_ends_the_run(phase, monkeypatch):
     assert lab.removed == []
 
 
-def test_a_phase_added_in_mid_run_ends_the_run(monkeypatch):
+def test_hook_phase_configured_after_the_workflow_started_ends_the_run(monkeypatch):
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["new"]}})
     stores(monkeypatch)
     monkeypatch.setattr(argo, "ORDER", tuple(each for each in argo.ORDER if each != BEFORE))
@@ -109,7 +111,7 @@ def test_a_phase_added_in_mid_run_ends_the_run(monkeypatch):
 
 
 def copied(run, new):
-    """Copy the finished round nodes of `run` into `new`, as `argo resubmit --memoized` does."""
+    """Copy the finished per-machine Argo nodes of `run` into `new`, as `argo resubmit --memoized` does."""
     keep = {k: copy.deepcopy(n) for k, n in run.nodes.items() if "].rounds[" in n["name"]}
     for n in keep.values():
         n["name"] = n["name"].replace(run.name, new.name)
@@ -117,7 +119,7 @@ def copied(run, new):
     new.nodes |= {"old" + k: n for k, n in keep.items()}
 
 
-def test_memoized_resubmit_runs_before_rollout_again():
+def test_memoized_argo_resubmit_runs_the_before_rollout_hook_again():
     lab = Hooked("w", workers={"w": 2})
     lab.fail(BEFORE, "w-2")
     first = lab.run()
@@ -153,7 +155,7 @@ class Orphaning(Hooked):
 
 
 @pytest.mark.parametrize("how", ["deleted", "owner reference lost and restored"])
-def test_after_machine_never_runs_for_a_machine_that_exists(how):
+def test_after_machine_hook_never_runs_for_an_orphaned_machine_that_still_exists(how):
     lab = Orphaning("w", workers={"w": 3, "z": 1})
     lab.stall("w")
     lab.run(until=lambda: lab.grants)
@@ -166,7 +168,7 @@ def test_after_machine_never_runs_for_a_machine_that_exists(how):
 
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
-def test_no_permit_for_the_successor_while_after_machine_runs(pool, monkeypatch):
+def test_replacement_machine_gets_no_permit_while_the_after_machine_hook_is_running(pool, monkeypatch):
     lab = Hooked(pool, hooks={"": {AFTER: ["purge"]}})
     gate_waits_for_hook(lab, f"{pool}-4", monkeypatch)
     lab.seconds_of[AFTER] = 250

@@ -1,4 +1,6 @@
-"""The pods of a round, and the step that starts the `afterRollout` hooks."""
+"""Tests of the pods that show one machine's replacement as Workflow steps, and of the step that starts the
+`afterRollout` hooks.
+"""
 
 import base64
 import json
@@ -36,7 +38,10 @@ def numbered(number: int, stage: Stage = Stage.REPLACE, **fields) -> Round:
 
 
 class Pod:
-    """A run of a pod of round 2 against scripted Leases. Each read returns the next one; the last repeats."""
+    """One execution of a per-machine Workflow pod against scripted Leases.
+
+    Each read returns the next Lease; the last one repeats.
+    """
 
     def __init__(self, *leases: dict | Exception, step: str = "Running", stage: Stage | None = None) -> None:
         self.leases, self.step, self.seconds, journal = list(leases), step, 0.0, Outputs()
@@ -61,7 +66,7 @@ class Pod:
         assert self.seconds < 600, "the pod never ends"
 
 
-def test_next_pod_waits_for_new_round_of_its_own_run():
+def test_pod_awaiting_the_next_machine_ignores_other_runs_and_finished_or_abandoned_machines():
     new = numbered(3, Stage.PREPARE, stages=(Stage.SOAK, Stage.CHECK), calls={BEFORE: "e30="})
     untouched = numbered(2, Stage.PREPARE, abandoned="w-3 goes first")
     earlier = NotFound("lease"), Unreachable("down"), lease(numbered(9), run="other"), lease(numbered(1))
@@ -73,16 +78,16 @@ def test_next_pod_waits_for_new_round_of_its_own_run():
 
 @pytest.mark.parametrize(("step", "code"), [("Succeeded", Exit.DONE), ("Failed", Exit.REFUSED)])
 @pytest.mark.parametrize("announced", [True, False])
-def test_next_pod_exits_when_supervising_step_ends(step, code, announced):
+def test_pod_awaiting_the_next_machine_exits_when_the_supervising_step_ends(step, code, announced):
     pod = Pod(lease(ended=announced), step=step)
     assert (pod.result.exit, pod.outputs, pod.seconds >= SILENCE.seconds) == (code, {}, not announced)
 
 
-def test_next_pod_finds_round_written_just_before_step_ended():
+def test_pod_finds_the_next_machine_written_to_the_lease_just_before_the_supervising_step_ended():
     assert Pod(NotFound("lease"), lease(numbered(2, Stage.DONE)), step="Succeeded").outputs["machine"] == "w-2"
 
 
-def test_stage_pod_exits_when_round_advances_and_outputs_hook_call():
+def test_pod_for_a_replacement_stage_exits_when_the_stage_ends_and_outputs_the_next_hook_call():
     pod = Pod(lease(numbered(2)), lease(numbered(2, Stage.FINISH, calls={AFTER: "e30="})), stage=Stage.REPLACE)
     assert (pod.result.exit, pod.outputs, pod.seconds) == (Exit.DONE, {"after-machine": "e30="}, 1)
 
@@ -95,12 +100,12 @@ def test_stage_pod_exits_when_round_advances_and_outputs_hook_call():
         (lease(numbered(5)), "the step has started again"),
     ],
 )
-def test_stage_pod_fails_with_reason_when_round_is_incomplete(seen, why):
+def test_pod_for_a_replacement_stage_fails_with_the_reason_if_the_stage_never_completes(seen, why):
     result = Pod(seen, step="Failed", stage=Stage.REPLACE).result
     assert (result.exit, result.sentence) == (Exit.REFUSED, f"not complete: {why}")
 
 
-def test_pod_without_permission_fails():
+def test_pod_that_may_not_read_the_lease_exits_with_the_forbidden_code():
     assert Pod(Forbidden("leases")).result.exit is Exit.FORBIDDEN
 
 
@@ -114,7 +119,7 @@ def test_pod_without_permission_fails():
         (Result(Exit.DONE, ""), {}, "control-plane", None),
     ],
 )
-def test_conclude_revokes_permits_and_calls_after_rollout_hooks_of_pools_with_a_round(
+def test_exit_handler_revokes_permits_and_calls_after_rollout_hooks_only_for_pools_it_started(
     monkeypatch, result, spec, pool, outcome
 ):
     monkeypatch.setattr(steps, "result_of_run", Mock(return_value=result))

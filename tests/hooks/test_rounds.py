@@ -13,7 +13,7 @@ pytestmark = pytest.mark.thorough
 
 @pytest.mark.parametrize("budget", ["1", "2"])
 @pytest.mark.parametrize("latency", [1, 12])
-def test_rounds_name_every_machine_once_and_in_order(latency, budget):
+def test_workflow_shows_a_step_for_every_replaced_machine_once_and_in_order(latency, budget):
     lab = Hooked("cp", "w", hooks={})
     lab.latency = latency
     run = lab.run(maxConcurrentUnavailable=budget)
@@ -21,14 +21,14 @@ def test_rounds_name_every_machine_once_and_in_order(latency, budget):
     assert [(each.machine, each.phase) for each in run.rounds] == [(name, "Succeeded") for name in lab.removed]
 
 
-def test_permits_do_not_wait_for_round_pods_without_hooks():
+def test_permits_do_not_wait_for_slow_per_machine_workflow_pods_if_there_are_no_hooks():
     lab = Hooked("w", hooks={})
     lab.latency = 100
     lab.run().succeeded()
     assert lab.grants[-1].at - lab.grants[0].at < 100
 
 
-def test_round_includes_soak_and_check_stages_and_succeeds_after_them():
+def test_machines_workflow_step_includes_soak_and_check_stages_and_succeeds_after_them():
     lab = Hooked("w", workers={"w": 1}, hooks={}, timings=replace(LAB, ready=(40, 40)))
     lab.check(lambda: lab.seconds > 100 and (not lab.removed or lab.seconds > 600))
     run = lab.run(**SOAKING)
@@ -38,7 +38,7 @@ def test_round_includes_soak_and_check_stages_and_succeeds_after_them():
     assert only.ended > max(600, lab.available_at("w-2") + SOAK)
 
 
-def test_round_of_unfinished_replacement_fails_and_reappears_in_next_run():
+def test_workflow_step_of_an_unfinished_replacement_fails_and_reappears_in_the_next_run():
     lab = Hooked("w", workers={"w": 1}, hooks={})
     lab.plan("w-2", ready=500)
     assert [(each.machine, each.phase) for each in lab.run(**SOAKING).rounds] == [("w-1", "Failed")]

@@ -147,7 +147,7 @@ def test_soak_and_stable_for_periods_start_after_the_after_machine_hook(wait):
 
 @pytest.mark.parametrize("budget", ["1", "2"])
 @pytest.mark.parametrize("changed", [("a", "b"), ("cp", "b")], ids="-".join)
-def test_pending_hook_holds_every_pool(changed, budget):
+def test_pending_after_machine_hook_blocks_the_next_removal_in_every_pool(changed, budget):
     pool = "control-plane" if "cp" in changed else "workers/a"
     lab = Hooked(*changed, workers={"a": 2, "b": 1}, hooks={pool: {AFTER: ["purge"]}})
     lab.seconds_of[AFTER] = 50
@@ -166,7 +166,7 @@ def test_slow_after_machine_hook_runs_once_for_each_machine(pool):
     assert {each.phase for each in run.rounds} == {"Succeeded"}
 
 
-def test_before_machine_hook_limits_open_replacements_to_one():
+def test_before_machine_hook_limits_concurrent_replacements_to_one():
     lab = Hooked("w", hooks={"": {BEFORE: ["prepare"]}})
     lab.plan("w-4", ready=100)
     lab.run(maxConcurrentUnavailable="2").succeeded()
@@ -191,7 +191,7 @@ def test_before_machine_hook_reruns_when_another_worker_becomes_next(when):
     assert [(each.machine, each.phase) for each in lab.last.rounds][:2] == [("w-1", "Failed"), ("w-3", "Succeeded")]
 
 
-def test_hook_never_gets_other_machines_result_when_delete_annotation_races_controller():
+def test_after_machine_hook_gets_no_other_machines_result_if_the_controller_removes_another_worker():
     lab = Hooked("w")
     lab.stall("w")
     lab.races = True
@@ -202,7 +202,7 @@ def test_hook_never_gets_other_machines_result_when_delete_annotation_races_cont
     assert (first.machine, first.values["prepared"]) == ("w-3", "disk of w-3" if lab.called(BEFORE, "w-3") else "")
 
 
-def test_pool_hooks_apply_to_their_pool_after_the_common_ones():
+def test_pool_specific_hooks_run_only_for_their_pool_and_after_the_cluster_wide_hooks():
     hooks = {"": {BEFORE: ["common"]}, "workers/b": ALL}
     lab = Hooked("a", "b", workers={"a": 1, "b": 1}, hooks=hooks)
     lab.run(workerOrder="a,b").succeeded()
@@ -217,7 +217,7 @@ def test_hooks_of_an_unchanged_pool_do_not_run():
     assert lab.calls == []
 
 
-def test_nothing_runs_when_there_is_nothing_to_replace():
+def test_no_hook_runs_when_no_machine_needs_replacing():
     lab = Hooked()
     lab.run().succeeded()
     lab.scale("w", 4)
@@ -225,14 +225,14 @@ def test_nothing_runs_when_there_is_nothing_to_replace():
     assert (lab.calls, [run.rounds for run in lab.runs]) == ([], [[], []])
 
 
-def test_prepared_value_is_result_of_sole_before_hook_regardless_of_name():
+def test_after_hook_gets_the_result_of_the_only_before_hook_even_if_their_names_differ():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {AFTER: ["other"]}, "workers/w": {BEFORE: ["a"]}})
     lab.result_of = lambda _: "007"
     lab.run().succeeded()
     assert [call.values["prepared"] for call in lab.called(AFTER)] == ["007"]
 
 
-def test_with_several_before_hooks_prepared_value_comes_from_same_named_hook():
+def test_with_several_before_hooks_an_after_hook_gets_the_result_of_the_one_with_its_name():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["z", "a", "quiet"], AFTER: ["z", "quiet", "other"]}})
     odd = json.dumps({"text": "{{workflow.name}} $(HOME) ü\n"})
     lab.result_of = lambda call: {"z": odd, "a": "007"}.get(call.name, "")

@@ -1,4 +1,7 @@
-"""Each state of a host, with the expected outcomes. They run in memory, and on a real API server."""
+"""Test cases for the `hosts` precondition: Sidero and Metal3 host states with their expected outcomes.
+
+The cases run both in memory and on a real API server.
+"""
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -19,7 +22,7 @@ class Case:
     name: str
     changes: tuple[Change, ...]
     expected: frozenset[str]
-    """`STATUS RULE/NAME` of each outcome."""
+    """The expected outcomes of the `hosts` precondition, each formatted as `STATUS RULE/NAME`."""
 
     def __str__(self) -> str:
         return f"{self.rack.__name__}: {self.name}"
@@ -38,7 +41,10 @@ def case(rack: type[Rack], name: str, *changes: Change, rule: str = "", of: str 
 
 
 def edit(host: str, part: str, **fields: object) -> Change:
-    """Set fields of a host; None removes one."""
+    """Return a function that sets fields in one part (metadata, spec or status) of a host object.
+
+    A value of None removes the field.
+    """
 
     def change(rack: Rack) -> None:
         merged = rack.hosts[host][part] | fields

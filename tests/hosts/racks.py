@@ -1,4 +1,4 @@
-"""The objects of Sidero Metal and Metal3 for a control plane and a worker pool."""
+"""Builders of Sidero Metal and Metal3 test objects for a cluster with a control plane and one worker pool."""
 
 from collections.abc import Mapping
 
@@ -12,14 +12,20 @@ NOW = "2026-01-01T00:00:00Z"
 
 
 class Rack:
-    """Hosts `cp-N` and `w-N` hold the machines of each pool. An object with `deleting` is to be stored as such."""
+    """A set of test objects for one bare-metal provider, in which hosts `cp-N` and `w-N` run the machines of each pool.
+
+    An object with the key `deleting` stands for one that is being deleted.
+    """
 
     machine_kind: str
     version: str
-    """Of the provider's kinds that exist in two API versions."""
+    """The API version to use for those kinds of the bare-metal provider that exist in two versions."""
 
     def __init__(self, version: str, namespace: str, machines: Mapping[str, tuple[str, str, str]]) -> None:
-        """`machines`: host -> the pool and name of its Machine, and the name of its infrastructure machine."""
+        """Create the templates, hosts and infrastructure machines.
+
+        `machines` maps each host name to (pool, Machine name, infrastructure machine name).
+        """
         self.version, self.namespace = version, namespace
         self.objects: list[Object] = []
         self.hosts: dict[str, Object] = {}
@@ -36,7 +42,7 @@ class Rack:
         return self.objects[-1]
 
     def machine(self, name: str, pool: str = "other", namespace: str = "", owner: str = "", **spec: object) -> Object:
-        """Add an infrastructure machine. It waits for a host until one refers to it."""
+        """Add and return an infrastructure machine, which counts as waiting for a host until a host refers to it."""
         item = self.add(self._api, self.machine_kind, name, namespace or self.namespace, spec=self._spec() | spec)
         item["metadata"] |= {
             "ownerReferences": [

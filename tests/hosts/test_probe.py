@@ -1,4 +1,6 @@
-"""The probe `hosts` on objects in memory. tests/cluster/test_hosts.py has the same cases on a real API server."""
+"""Tests of the `hosts` precondition on in-memory objects. tests/cluster/test_hosts.py runs the same cases on a real API
+server.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -65,7 +67,7 @@ def evaluate(api: Api) -> tuple[Outcome, ...]:
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
-def test_host_states(case: Case) -> None:
+def test_hosts_precondition_gives_the_expected_outcome_for_each_sidero_and_metal3_host_state(case: Case) -> None:
     rack = rack_of(case.rack)
     for change in case.changes:
         change(rack)
@@ -73,26 +75,28 @@ def test_host_states(case: Case) -> None:
 
 
 @pytest.mark.parametrize(("kind", "requests"), [(Sidero, 6), (Metal3, 4)])
-def test_each_kind_is_listed_once_for_all_pools(kind: type[Rack], requests: int) -> None:
+def test_hosts_precondition_lists_each_resource_kind_only_once_for_all_pools(kind: type[Rack], requests: int) -> None:
     api = Api(rack_of(kind))
     evaluate(api)
     assert len(api.lists) == len(set(api.lists)) == requests
 
 
 @pytest.mark.parametrize(("kind", "denied"), [(Sidero, "Server"), (Metal3, "BareMetalHost")])
-def test_a_denied_list_is_unknown_and_not_repeated(kind: type[Rack], denied: str) -> None:
+def test_forbidden_host_list_makes_the_precondition_unknown_and_is_not_requested_again(
+    kind: type[Rack], denied: str
+) -> None:
     api = Api(rack_of(kind), denied)
     assert [each.status for each in evaluate(api)] == [Status.UNKNOWN] * 2
     assert api.lists.count(denied) == 1
 
 
-def test_another_provider_is_skipped() -> None:
+def test_hosts_precondition_is_skipped_for_providers_other_than_sidero_and_metal3() -> None:
     api = Api(rack_of(Sidero))
     api.rack.machine_kind = "DevMachine"
     assert [(each.status, "DevMachineTemplate" in each.text) for each in evaluate(api)] == [(Status.SKIPPED, True)] * 2
 
 
-def test_a_malformed_bmc_is_unknown_and_not_quoted() -> None:
+def test_malformed_bmc_field_makes_the_precondition_unknown_without_leaking_its_password() -> None:
     api = Api(rack_of(Sidero))
     api.rack.hosts["w-1"]["spec"]["bmc"] = f"admin:{PASSWORD}"
     assert [(each.status, PASSWORD in each.text) for each in evaluate(api)] == [(Status.UNKNOWN, False)] * 2
@@ -102,7 +106,9 @@ def test_a_malformed_bmc_is_unknown_and_not_quoted() -> None:
     ("enabled", "denied", "expected"),
     [("", "", {Status.FAILED}), ("", "Server", None), ("hosts", "Server", {Status.UNKNOWN})],
 )
-def test_plan_needs_the_key_only_to_report_unknown_hosts(enabled: str, denied: str, expected: object) -> None:
+def test_plan_always_reports_failing_hosts_but_unreadable_ones_only_if_the_precondition_is_enabled(
+    enabled: str, denied: str, expected: object
+) -> None:
     api = Api(rack_of(Sidero), denied)
     api.rack.hosts["w-1"]["spec"]["cordoned"] = True
     found = probed(api, builders.parameters(preconditions=enabled), SNAPSHOT, applied=True).probed.outcomes.get(

@@ -1,4 +1,4 @@
-"""Debian's docker-registry on a free port of loopback."""
+"""A helper that runs Debian's docker-registry on a free loopback port for the image tests."""
 
 import re
 import shutil

@@ -78,12 +78,12 @@ def test_bytecode_holds_image_paths_instead_of_build_paths(source: Path) -> None
     assert str(build.CACHE).encode() not in content
 
 
-def test_empty_package_is_rejected(tmp_path: Path) -> None:
+def test_image_build_fails_if_the_guards_package_has_no_files(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="holds no file"):
         build.package_files(tmp_path)
 
 
-def test_containerfile_matches_build_script_config() -> None:
+def test_containerfile_has_the_same_user_env_base_and_paths_as_the_image_build_script() -> None:
     assert f"USER {build.CONFIG['User']}" in CONTAINERFILE
     assert f"WORKDIR {build.CONFIG['WorkingDir']}" in CONTAINERFILE
     variables = re.search(r"^ENV (.*)$", CONTAINERFILE, re.MULTILINE)

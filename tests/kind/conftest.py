@@ -30,7 +30,7 @@ class Machine:
     """The number of available pods of each Deployment."""
     called: list[str] = field(default_factory=list)
     variables: dict[str, str] = field(default_factory=dict)
-    """Environment of the latest command."""
+    """The environment variables passed to the most recent command on the fake host."""
     refused: dict[str, str] = field(default_factory=dict)
 
     @property

@@ -1,4 +1,6 @@
-"""The example config for kind in ci/cluster/site is compatible with the documented lab cluster."""
+"""Tests that the example config for kind, in ci/cluster/site, matches the documented test cluster
+and its instructions.
+"""
 
 import re
 import shutil
@@ -13,13 +15,13 @@ from workflows.yamls.plain import load as read
 SITE = ROOT / "ci/cluster/site"
 
 
-def test_config_names_machine_template_kind_that_lab_uses() -> None:
+def test_example_config_names_the_machine_template_kind_that_the_test_cluster_uses() -> None:
     (cluster,) = load(SITE / "rollout.yaml").clusters
     (infrastructure,) = cluster.infrastructure
     assert f"kind: {infrastructure.templates}\n" in lab.manifest("talos", cluster.name)
 
 
-def test_the_walkthrough_applies_the_crd_that_the_export_writes(tmp_path: Path) -> None:
+def test_kind_readme_applies_the_crd_file_that_the_export_command_writes(tmp_path: Path) -> None:
     export(load(SITE / "rollout.yaml"), tmp_path)
     page = (SITE.parent / "README.md").read_text()
     (file,) = re.findall(r"kubectl apply -f ci/cluster/site/(\S+)", page)

@@ -102,7 +102,9 @@ def test_clusterctl_gets_each_provider_as_pinned() -> None:
     }
 
 
-def test_up_passes_flags_to_talos_lab_deployment(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cluster_up_passes_its_flags_to_the_deployment_of_the_fake_talos_provider(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     applied: list[str] = []
     monkeypatch.setattr("ci.cluster.kube.apply", applied.append)
     cluster.up("capi", FLAGS)

@@ -77,23 +77,27 @@ def test_env_prints_kind_kubeconfig(on_kind: Machine, shell: Shell) -> None:
 
 
 @pytest.mark.parametrize("words", ["lab kubeadm x", "delete-lab x"])
-def test_lab_commands_use_kind_kubeconfig(on_kind: Machine, shell: Shell, words: str) -> None:
+def test_commands_that_create_or_delete_a_test_cluster_use_the_kind_kubeconfig(
+    on_kind: Machine, shell: Shell, words: str
+) -> None:
     assert shell(words)[0] == 0
     assert on_kind.variables["KUBECONFIG"] == str(on_kind.kubeconfig)
 
 
-def test_the_image_gets_the_name_that_the_exported_template_asks_for(on_kind: Machine, shell: Shell) -> None:
+def test_image_command_loads_the_image_into_kind_under_the_name_in_the_example_config(
+    on_kind: Machine, shell: Shell
+) -> None:
     reference = load(ROOT / "ci/cluster/site/rollout.yaml").image.reference
     assert shell("image") == (0, f"{reference}\n")
     assert on_kind.did(f"kind load docker-image {reference} ")
 
 
-def test_talos_lab_command_redeploys_with_new_flags(on_kind: Machine, shell: Shell) -> None:
+def test_talos_lab_command_redeploys_the_fake_talos_provider_with_new_flags(on_kind: Machine, shell: Shell) -> None:
     assert shell("talos-lab --node-ready 15s")[0] == 0
     assert on_kind.did("kubectl -n talos-lab rollout status")
 
 
-def test_down_leaves_neither_node_nor_folder(on_kind: Machine, shell: Shell) -> None:
+def test_down_command_removes_the_kind_node_and_its_state_folder(on_kind: Machine, shell: Shell) -> None:
     assert shell("down --purge")[0] == 0
     assert (on_kind.node, on_kind.folder.exists()) == ("", False)
 
@@ -141,7 +145,9 @@ def test_missing_programs_are_named_before_anything_is_made(
 
 
 def test_image_build_failure_is_reported(machine: Machine, shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
-    """This also applies to the process-based cluster."""
+    """A failed image build is reported the same way when the test cluster runs as local processes
+    instead of on kind.
+    """
 
     def fails() -> None:
         raise RuntimeError("debootstrap failed; next: as root")

@@ -1,4 +1,6 @@
-"""A kubeadm cluster of 3 + 3 machines as API objects, read by the production Observer."""
+"""A fake kubeadm cluster with three control-plane machines and three workers, as API objects for the production
+Observer.
+"""
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -110,12 +112,12 @@ class Kubeadm(Plain):
 
 
 def permitted(poll: Poll) -> list[str]:
-    """Return the names that a run in its last step permits."""
+    """Return the names of the objects that get a permit in this poll during the run's last step, `workers`."""
     return [permit.name for permit in wanted(poll, Scope.WORKERS)]
 
 
 def refused_by(poll: Poll) -> list[str]:
-    """Return the rules by which preflight refuses."""
+    """Return the ids of the rules for which preflight refuses the run. Empty if it is not refused."""
     result = preflight(poll, LeaseState(), None, None)
     return re.findall(r"\[([a-z-]+)\]", result.sentence) if result.exit is Exit.REFUSED else []
 

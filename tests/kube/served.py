@@ -50,7 +50,10 @@ class Served(Faulty):
         self.announce()
 
     def announce(self) -> None:
-        """Rebuild the discovery data from the current objects. A new path takes its kind from its objects."""
+        """Rebuild the API discovery data from the served objects.
+
+        The kind of a newly added resource is taken from its first object.
+        """
         self.versions.clear()
         self.resources.clear()
         for path, items in self.objects.items():

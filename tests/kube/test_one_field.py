@@ -62,14 +62,14 @@ WRONG: list[tuple[Reader, Any, str]] = [
 
 @pytest.mark.parametrize(("reader", "value", "said"), WRONG)
 def test_field_error_names_object_path_and_expected_type(reader: Reader, value: Any, said: str) -> None:
-    """`verify` uses the error's path to find the line in the file."""
+    """Check that a field error carries the field's path, which `verify` uses to find the line in the file."""
     with pytest.raises(Malformed) as caught:
         reader({**MACHINE, "spec": {"deep": {"x": value}}}, "spec", "deep", "x")
     assert str(caught.value) == f"Machine default/w-1: spec.deep.x {said}".replace("x .a", "x.a")
     assert caught.value.path == ("spec", "deep", "x")
 
 
-def test_path_through_string_raises_malformed() -> None:
+def test_reading_a_nested_field_below_a_string_value_raises_malformed() -> None:
     with pytest.raises(Malformed) as caught:
         fields.at({"metadata": [], "a": {"b": "c"}}, "a", "b", "d")
     assert str(caught.value) == "? ?/?: a.b is str, expected an object"
@@ -93,7 +93,7 @@ def test_metadata_readers_return_labels_annotations_owner_and_creation_time() ->
     assert made.tzinfo is UTC, "and not the zone of this machine: messages write it with a Z"
 
 
-def test_condition_is_parsed_and_worst_duplicate_wins() -> None:
+def test_condition_is_parsed_and_least_healthy_status_wins_among_duplicates() -> None:
     def row(status: str, reason: str) -> dict[str, str]:
         return {
             "type": "Ready",

@@ -1,4 +1,4 @@
-"""API objects as the API server sends them, in both versions, written by hand from the CRDs."""
+"""Builders of Cluster API objects as the API server sends them, in v1beta1 and v1beta2, modelled on the CRDs."""
 
 from typing import Any
 
@@ -49,7 +49,7 @@ HEALTHY = {
 
 def machine(version: str = "v1beta2", name: str = "w-1", seen: Any = None, **more: Any) -> dict[str, Any]:
     new = conditions(**(HEALTHY if seen is None else seen))
-    old = conditions(Ready=("True", ""), NodeHealthy=("True", ""))  # that Ready ignores the Node: it must not be read
+    old = conditions(Ready=("True", ""), NodeHealthy=("True", ""))  # the legacy Ready condition ignores the Node
     if version == "v1beta2":
         status = {"conditions": new, "initialization": {"infrastructureProvisioned": True}}
         status["deprecated"] = {"v1beta1": {"conditions": old}}
@@ -170,7 +170,9 @@ def infrastructure_machine(
 
 
 def talos_config(name: str, **spec: Any) -> dict[str, Any]:
-    """Return the TalosConfig that the provider creates for a machine of `control_plane`."""
+    """Return the TalosConfig that the Talos provider creates for a machine of the control plane built by
+    `control_plane()`.
+    """
     return {
         "apiVersion": f"{BOOTSTRAP}/v1alpha3",
         "kind": "TalosConfig",

@@ -79,7 +79,10 @@ def copied(folder: Path) -> None:
 
 
 def mutated(module: Module) -> tuple[Mutants, dict[int, str]]:
-    """Rewrite the module in this copy with its mutants. Return them, and a map from line number to mutant name."""
+    """Rewrite the module in the temporary copy of the repository to contain its mutants.
+
+    Return them, and a map from line number to mutant name.
+    """
     source = Path(module.path).read_text()
     made = mutate_file_contents(module.path, source)
     names = [name for name, span in made.source_span_by_mutant_name.items() if not _is_prose(source, span)]

@@ -1,4 +1,6 @@
-"""A cache of mutation results, so that an interrupted run resumes at the next module if no file has changed."""
+"""A cache of mutation-test results, so that an interrupted session resumes at the next module if no
+file has changed.
+"""
 
 import hashlib
 import json
@@ -9,7 +11,7 @@ from pathlib import Path
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """The mutation result of one module: its row in the table and the problems found."""
+    """The mutation-test result of one module: its line in the printed report and the problems found."""
 
     line: str
     wrong: tuple[str, ...]

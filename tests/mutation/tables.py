@@ -1,4 +1,4 @@
-"""The two tables of the mutation tests: modules.toml and survivors.txt."""
+"""Readers of modules.toml (which modules to mutate, and their tests) and survivors.txt (mutants that may survive)."""
 
 import tomllib
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""modules.toml matches the tree. survivors.txt is checked by `scripts/test --mutation`."""
+"""Checks that modules.toml matches the source tree. survivors.txt is checked by `scripts/test --mutation`."""
 
 import re
 
@@ -15,7 +15,9 @@ def test_every_listed_module_and_test_path_exists() -> None:
 
 @pytest.mark.parametrize("package", ["guards", "workflows/verify"])
 def test_every_module_with_logic_is_listed_for_mutation_testing(package: str) -> None:
-    """Generated modules are exempt, and so is the simulator, which is the reference that the tests compare against."""
+    """Check that modules.toml lists every module with logic, except generated ones and the simulator, which the tests
+    use as their reference.
+    """
     listed = {one.path for one in modules()}
     for path in (ROOT / package).rglob("*.py"):
         does_something = re.search(r"^ +(return|yield|raise) ", path.read_text(), re.MULTILINE)

@@ -19,7 +19,9 @@ from _pytest.runner import runtestprotocol
 from mutmut.mutation import trampoline
 
 PATIENCE = 20.0
-"""The extra seconds that a mutant's tests may take. A mutant may loop or wait forever."""
+"""The seconds added to the time limit of a mutant's tests, which is needed because a mutant may
+loop or wait forever.
+"""
 
 
 class Trial:

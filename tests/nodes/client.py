@@ -24,7 +24,7 @@ class Unavailable(Exception):
 
 
 class Server:
-    """JSON over one persistent connection. Each thread needs its own."""
+    """A JSON client for one server, over one persistent HTTP connection. Each thread needs its own instance."""
 
     def __init__(self, address: str, tls: ssl.SSLContext | None = None, timeout: float = TIMEOUT) -> None:
         self._connection = (
@@ -53,7 +53,7 @@ class Server:
 
 
 class Servers:
-    """The members of a cluster, by the addresses that it has at the moment."""
+    """JSON clients for all members of a cluster, whose addresses are looked up again on each use."""
 
     def __init__(self, addresses: Callable[[], Iterable[str]], tls: ssl.SSLContext | None = None) -> None:
         self._addresses, self._tls = addresses, tls
@@ -82,7 +82,7 @@ class Store(Protocol):
 
 
 class ConfigMaps:
-    """Each write creates a ConfigMap through the Kubernetes API."""
+    """A test store that writes each value as a new ConfigMap through the Kubernetes API."""
 
     PATH = "/api/v1/namespaces/default/configmaps"
 
@@ -102,7 +102,10 @@ class ConfigMaps:
 
 
 class EtcdKeys:
-    """Each write is a key in an etcd cluster. Reading needs no quorum: a write is lost only if no member has it."""
+    """A test store that writes each value as an etcd key.
+
+    Reading needs no quorum: a write counts as lost only if no member has it.
+    """
 
     def __init__(self, members: Servers, prefix: str = "w") -> None:
         self._members, self._prefix = members, prefix
@@ -175,7 +178,7 @@ class Repeated:
 
 
 class Gauge(Repeated):
-    """Samples a number about once a second."""
+    """A background thread that samples a measurement about once a second."""
 
     def __init__(self, measure: Callable[[], int]) -> None:
         super().__init__(pause=1)
@@ -187,7 +190,7 @@ class Gauge(Repeated):
 
 
 class Writer(Repeated):
-    """Writes a random value under a new key, up to twice a second."""
+    """A background thread that writes a random value to a store under a new key, up to twice a second."""
 
     def __init__(self, store: Store, clock: Callable[[], float] = time.monotonic) -> None:
         super().__init__(pause=0.5)

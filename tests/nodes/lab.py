@@ -1,4 +1,6 @@
-"""Drive a lab of real nodes as an operator does: with kubectl, docker and the product's CLI."""
+"""Helpers that operate a test cluster of real nodes as an operator would: with kubectl, docker and the capi-rollout
+CLI.
+"""
 
 import base64
 import json
@@ -41,7 +43,10 @@ class CommandFailed(Exception):
 
 
 def wait_for(what: str, find: Callable[[], T | None], seconds: float = 600) -> T:
-    """Return the first true result. A failed command is tried again, because the API server may be replaced."""
+    """Call `find` until it returns a truthy value, and return that value.
+
+    Failed commands are retried, because the API server may be under replacement.
+    """
     deadline, last = time.monotonic() + seconds, ""
     while time.monotonic() < deadline:
         try:
@@ -89,7 +94,7 @@ class Lab:
         return bool(self.workload("get", "namespace", self.name, "--ignore-not-found"))
 
     def install(self, **settings: Any) -> None:
-        """Export the lab's rollout.yaml with further keys for its cluster, and apply the result."""
+        """Add these settings to the test cluster's entry in rollout.yaml, export the manifests and apply them."""
         site = nodes.site(self.name)
         site["clusters"][0].update(settings)
         (self.folder / "rollout.yaml").write_text(yaml.safe_dump(site))
@@ -101,11 +106,11 @@ class Lab:
             execute("kubectl", f"--kubeconfig={self.management.kubeconfig}", "apply", "-k", str(overlay / each))
 
     def shell(self, command: str) -> "Command":
-        """Start a command as it is printed, beside rollout.yaml."""
+        """Start a shell command, such as one that the CLI suggests, in the folder that holds rollout.yaml."""
         return Command(command, self)
 
     def change_workers(self, *commands: str) -> None:
-        """Give the workers a new bootstrap template, with further commands."""
+        """Trigger a worker rollout with a new bootstrap template that has these additional `preKubeadmCommands`."""
         template = self.management.get(f"kubeadmconfigtemplate/{self.name}")
         template["metadata"] = {"name": f"{self.name}-{time.time_ns()}"}
         template["spec"]["template"]["spec"]["preKubeadmCommands"] += [
@@ -117,7 +122,9 @@ class Lab:
         self.management.patch(self.workers, {"spec": {"template": {"spec": {"bootstrap": bootstrap}}}})
 
     def change_control_plane(self, *commands: str) -> None:
-        """Give the control plane a new bootstrap configuration, with further commands."""
+        """Trigger a control-plane rollout with a new bootstrap configuration that has these additional
+        `preKubeadmCommands`.
+        """
         network = self.management.get(self.control_plane)["spec"]["kubeadmConfigSpec"]["preKubeadmCommands"][0]
         config = {"preKubeadmCommands": [network, f"echo {time.time_ns()}", *commands]}
         self.management.patch(self.control_plane, {"spec": {"kubeadmConfigSpec": config}})
@@ -149,7 +156,7 @@ class Lab:
 
     @property
     def api_address(self) -> str:
-        """Return the address of the load balancer."""
+        """Return the address of the load balancer in front of the workload cluster's API servers."""
         return self._kubeconfig["clusters"][0]["cluster"]["server"].removeprefix("https://")
 
     def api_tls(self) -> ssl.SSLContext:
@@ -185,7 +192,7 @@ class Lab:
         return json.dumps(self._kubeconfig | {"users": [self._kubeconfig["users"][0] | {"user": user}]})
 
     def etcd_image(self) -> str:
-        """Return an image that every node has."""
+        """Return the cluster's etcd image, which is already present on every node."""
         return self.workload.get("-n", "kube-system", "pods", "-l", "component=etcd")[0]["spec"]["containers"][0][
             "image"
         ]
@@ -203,7 +210,10 @@ def holds(item: Object, condition: str) -> bool:
 
 
 class Command:
-    """A shell command with logged output. If it prints how to skip a controller's back-off, that is executed."""
+    """A running shell command whose output is logged.
+
+    Any kubectl command that it suggests for skipping a controller's back-off is run automatically.
+    """
 
     def __init__(self, command: str, lab: Lab) -> None:
         log(f"$ {command}")

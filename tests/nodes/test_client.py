@@ -1,4 +1,4 @@
-"""The client's measurements can fail: it runs here against a server on loopback that loses writes."""
+"""Tests that the write-loss measuring client detects failures, using a loopback server that loses writes."""
 
 import ast
 import json
@@ -63,7 +63,7 @@ def members(backends: list[Backend]) -> Servers:
     return Servers(lambda: [each.address for each in backends])
 
 
-def test_a_missing_write_and_a_changed_one_are_lost(backends: list[Backend]) -> None:
+def test_acknowledged_write_counts_as_lost_when_it_is_missing_or_has_another_value(backends: list[Backend]) -> None:
     writer, stored = Writer(ConfigMaps(Server(backends[0].address))), backends[0].stored
     for _ in range(3):
         writer.step()
@@ -91,7 +91,9 @@ def test_an_etcd_write_is_lost_when_no_member_has_it(backends: list[Backend]) ->
 
 
 @pytest.mark.parametrize("times", [(0, 7, 8, 9), (0, 1, 8, 9), (0, 1, 2, 9)], ids=["first", "between", "last"])
-def test_the_longest_gap_includes_both_ends(backends: list[Backend], times: tuple[int, ...]) -> None:
+def test_longest_write_gap_includes_time_before_first_and_after_last_write(
+    backends: list[Backend], times: tuple[int, ...]
+) -> None:
     writer = Writer(ConfigMaps(Server(backends[0].address)), iter(times).__next__)
     write, writer.step = writer.step, lambda: None
     with writer:
@@ -105,7 +107,7 @@ def test_the_longest_gap_includes_both_ends(backends: list[Backend], times: tupl
     [({}, 200, 3), ({"isLearner": True}, 200, 2), ({"leader": None}, 200, 2), ({}, 503, 2)],
     ids=["voter", "learner", "no leader", "error"],
 )
-def test_only_responding_voters_with_a_leader_count(
+def test_etcd_voter_count_includes_only_responding_non_learners_that_have_a_leader(
     backends: list[Backend], third: dict[str, Any], code: int, expected: int
 ) -> None:
     for index, each in enumerate(backends):
@@ -116,7 +118,7 @@ def test_only_responding_voters_with_a_leader_count(
         assert voters(servers) == expected
 
 
-def test_an_error_in_a_measurement_is_raised() -> None:
+def test_error_in_background_measurement_thread_is_raised_when_the_block_ends() -> None:
     measured = threading.Event()
 
     def measure() -> int:

@@ -20,7 +20,9 @@ from tests.notify.test_receivers import messages
 
 CONFIGURATION = "{route: {receiver: nobody}, receivers: [{name: nobody}]}"
 IN_ITS_PLACE = 'mount --bind "$0" /usr/share && exec "$@"'
-"""A shell wrapper that mounts over /usr/share, where Debian's build expects templates. The package is only unpacked."""
+"""A shell wrapper that bind-mounts the unpacked Alertmanager package over /usr/share, where Debian's build expects its
+templates.
+"""
 
 
 @pytest.fixture

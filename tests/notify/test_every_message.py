@@ -81,7 +81,9 @@ def told(form: Notify, url: str, folder: Path) -> dict[str, list[Message]]:
 
 
 @pytest.mark.parametrize(("form", "mark"), [(Notify.WEBHOOK, b'"repeat": true'), (Notify.NTFY, b"(again)")])
-def test_each_message_arrives_twice_and_second_is_marked_as_repeat(form: Notify, mark: bytes, tmp_path: Path) -> None:
+def test_notification_is_redelivered_marked_as_repeat_after_step_is_killed_while_sending(
+    form: Notify, mark: bytes, tmp_path: Path
+) -> None:
     with closing(Inbox()) as inbox:
         messages = told(form, f"{inbox.url}/topic", tmp_path)
     assert sorted(mark in each.raw for each in inbox.delivered) == [False] * len(messages) + [True] * len(messages)

@@ -42,11 +42,11 @@ def test_final_message_is_retried_for_a_minute_marked_as_repeat() -> None:
     assert clock.now() == after(60)
 
 
-def test_delivered_final_message_adds_no_suffix_to_status_message() -> None:
+def test_run_status_message_gets_no_delivery_warning_when_final_notification_is_delivered() -> None:
     assert notify.tell_end(StandingClock(NOON), Mock(**{"send.return_value": None}), ASKED, END, None) == ""
 
 
-def test_converged_run_adds_no_suffix_to_status_message() -> None:
+def test_run_status_message_gets_no_delivery_warning_when_there_was_nothing_to_roll_out() -> None:
     nothing = Result(Exit.DONE, "converged", Decision.CONVERGED)
     assert notify.tell_end(StandingClock(NOON), Mock(), ASKED, nothing, None) == ""
 
@@ -61,13 +61,15 @@ def test_failure_is_resent_to_alertmanager_for_a_full_minute(answers: list[str |
     assert (receiver.send.call_count, clock.now()) == (7, after(60))
 
 
-def test_a_successful_run_does_not_wait_for_alertmanager() -> None:
+def test_success_notification_is_sent_to_alertmanager_once_without_waiting() -> None:
     clock, receiver = StandingClock(NOON), Mock(form=Notify.ALERTMANAGER, **{"send.return_value": None})
     assert notify.tell_end(clock, receiver, ASKED, Result(Exit.DONE, "done"), None) == ""
     assert (receiver.send.call_count, clock.now()) == (1, NOON)
 
 
-def test_the_proxy_in_the_secret_is_used_and_no_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_notification_uses_the_proxy_from_its_secret_and_ignores_proxy_environment_variables(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     message = last_message(ASKED, END, NOON)
     with closing(Inbox()) as target, closing(Inbox()) as proxy:
         for name in ("HTTP_PROXY", "http_proxy"):

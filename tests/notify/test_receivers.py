@@ -57,7 +57,7 @@ def failed(text: str) -> Message:
     return next(replace(each, text=text) for each in messages() if each.event is Event.FAILED)
 
 
-def test_long_text_is_truncated_but_commands_are_kept() -> None:
+def test_long_notification_text_is_truncated_but_suggested_commands_are_kept() -> None:
     message = failed("x" * 10_000)
     ntfy = request(Notify.NTFY, URLS[Notify.NTFY], "", message).body["message"]
     discord = request(Notify.DISCORD, URLS[Notify.DISCORD], "", message).body["embeds"][0]["description"]
@@ -68,7 +68,7 @@ def test_long_text_is_truncated_but_commands_are_kept() -> None:
 
 
 @pytest.mark.parametrize("character", ["ä", "€", "🔥", '"'])
-def test_an_escaped_text_fits_the_request_limit_of_ntfy(character: str) -> None:
+def test_ntfy_request_stays_within_size_limit_after_json_escaping(character: str) -> None:
     message = failed(character * 10_000)
     body = request(Notify.NTFY, URLS[Notify.NTFY], "", message).body
     assert 7900 < len(json.dumps(body)) < 8192

@@ -92,7 +92,7 @@ def test_report_step_resends_failure_that_alertmanager_already_accepted(inbox: I
 
 
 @pytest.mark.thorough
-def test_finished_is_sent_only_after_last_step(inbox: Inbox, tmp_path: Path) -> None:
+def test_finished_notification_is_sent_only_after_the_last_step(inbox: Inbox, tmp_path: Path) -> None:
     world, to = bench(), receiver(tmp_path, url=inbox.url)
     environment, settings = replace(world.world(), receiver=to), world.settings(scope="all")
     assert run_step("control-plane", environment, settings).exit is Exit.DONE
@@ -113,7 +113,9 @@ def test_restarted_pod_does_not_resend_delivered_message(inbox: Inbox, tmp_path:
     assert inbox.told()[1:] == [("finished", False, 200)]
 
 
-def test_budget_violation_is_notified_once_by_step_with_pause_command(inbox: Inbox, tmp_path: Path) -> None:
+def test_budget_violation_sends_one_failure_notification_that_includes_the_pause_command(
+    inbox: Inbox, tmp_path: Path
+) -> None:
     world, to = bench("second-failure"), receiver(tmp_path, url=inbox.url)
     result = step(world, to)
     assert result.exit is Exit.REFUSED

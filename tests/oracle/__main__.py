@@ -1,4 +1,4 @@
-"""Replay a random scenario with its full log: python -m tests.oracle "Scene(...)", or "Roll(...)"."""
+"""Replay a random test scenario and print its full log: python -m tests.oracle "Scene(...)", or "Roll(...)"."""
 
 import sys
 

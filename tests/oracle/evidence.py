@@ -1,4 +1,4 @@
-"""Helpers that hide one piece of evidence from a run: a field, condition, address, object or whole list."""
+"""Helpers that hide one piece of cluster data from a run: a field, condition, address, object or whole list."""
 
 from collections.abc import Callable, Iterator
 from copy import deepcopy
@@ -21,7 +21,7 @@ def everything(item: Object) -> Object:
 
 @dataclass(frozen=True)
 class Piece:
-    """A piece of evidence to hide: a path in an API object, with conditions addressed by type.
+    """A piece of cluster data to hide from a run: a path in an API object, with conditions addressed by type.
 
     An empty `path` means the whole object, and an empty `name` all objects of the kind.
     """
@@ -43,7 +43,7 @@ class Piece:
 
 
 def pieces(simulation: Simulation) -> Iterator[Piece]:
-    """Yield every piece of evidence in the current objects, from whole lists down to single values."""
+    """Yield every piece of the simulated API objects that a test can hide, from whole lists down to single values."""
     for kind in KINDS:
         yield Piece(kind)
         for record in simulation.all(kind):

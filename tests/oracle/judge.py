@@ -26,7 +26,7 @@ DAY = 86_400.0
 
 @dataclass(frozen=True)
 class RemediationRecord:
-    """One destructive call that may have been carried out."""
+    """One reboot or delete call that took effect, or may have."""
 
     at: float
     kind: str
@@ -101,9 +101,8 @@ class Judge:
             yield f"S-6 {what}: it is deleting or paused"
 
     def _votes_without(self, target: MachineRecord) -> str:
-        """Describe the etcd votes left without the target if they are no majority of all voters, dead or alive.
-
-        Empty otherwise.
+        """Describe the etcd votes left without the target machine, if they are not a majority of all voters, dead or
+        alive. Empty if quorum is kept.
         """
         voters = [member for member in self.simulation.etcd.members if not member.learner]
         left = sum(member.up and member.machine is not target for member in voters)
@@ -119,9 +118,8 @@ class Judge:
         return f"{', '.join(down)} down" if down else ""
 
     def _taken_and_not_back(self, target: MachineRecord) -> str:
-        """Return another remediated machine of the scope that has neither recovered nor been replaced.
-
-        Empty if none.
+        """Return the name of another machine in the target's scope that was remediated and has neither recovered nor
+        been replaced. Empty if there is none.
         """
         for act in self.acts:
             if act.scope == target.pool.scope and act.uid != target.uid:

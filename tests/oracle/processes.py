@@ -30,7 +30,9 @@ RULE = re.compile(r"\[([A-Za-z][A-Za-z0-9-]*)\]")
 
 
 Pause = tuple[int, Callable[["Stage"], None]]
-"""A process freeze: the number of the request (from 1) before which it occurs, and a callback to run meanwhile."""
+"""A simulated freeze of a process: the number of the API request (from 1) before which it freezes, and a callback to
+run meanwhile.
+"""
 
 
 class Killed(BaseException):
@@ -47,13 +49,13 @@ class Stage:
     """Name of the Workflow."""
     judge: Judge | None = None
     kill_at: Collection[int] = ()
-    """The kill points at which the current process is killed."""
+    """The numbers of the simulator events or API writes at which the current process is killed."""
     shown: Callable[[Object], Object | None] = everything
     """A filter for the API objects that the processes see. Returning None hides the object."""
     moments: int = 0
     acted: list[tuple[int, int]] = field(default_factory=list)
-    """For each destructive call: the last kill point before it, when its record is already written, and its request
-    number.
+    """For each reboot or delete call: the number of the last point before it at which the process can be killed (the
+    action is already recorded by then), and the call's request number.
     """
     pause: Pause | None = None
     requests: int = 0
@@ -189,7 +191,9 @@ class Run:
     log: str = ""
     moments: int = 0
     acted: list[tuple[int, int]] = field(default_factory=list)
-    """The kill point and request number of each destructive call, as in `Stage.acted`."""
+    """For each reboot or delete call: the number of the last point before it at which the process can be killed, and
+    the call's request number.
+    """
 
     @property
     def rules(self) -> frozenset[str]:

@@ -66,20 +66,21 @@ class Scene:
     broken: bool
     """Whether the machine stays stuck after a reboot."""
     named: bool
-    """Whether servers keep their host names and the provider's etcd audit is late, leaving dead voters under live
-    names.
+    """Whether replacement servers keep their host names while the Talos provider's etcd audit is late, so that a dead
+    etcd voter can share a live machine's name.
     """
     allowed: int
     troubles: tuple[tuple[int, str, int], ...] = ()
     """Scheduled faults as (second, description, machine index in creation order). Cluster-wide faults use index 0."""
     kills: tuple[int, ...] = ()
-    """The kill points at which the step is killed."""
+    """The numbers of the simulator events or API writes at which the step's process is killed."""
     again: bool = False
     """Whether a second run is started after the first one fails."""
 
     def play(self, missing: Piece | None = None, since: float = 0, pause: Pause | None = None) -> tuple[Judge, Run]:
-        """Run the scenario with remediation enabled, optionally hiding `missing` from second `since` or freezing the
-        process.
+        """Run the scenario with remediation enabled, and return the safety oracle and the run's result.
+
+        Optionally hide the API data `missing` from second `since` on, or freeze the process as `pause` describes.
         """
         simulation = Simulation(
             seed=1, timings=LAB, remediator=True, control_planes=self.control_planes, workers={WORKERS: self.workers}
@@ -104,7 +105,7 @@ class Scene:
 
 @cache
 def undisturbed(scene: Scene) -> tuple[Judge, Run]:
-    """Return the cached result of the scenario without hidden evidence or a process freeze."""
+    """Return the cached result of running the scenario with no API data hidden and no process freeze."""
     return scene.play()
 
 

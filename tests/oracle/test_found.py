@@ -26,7 +26,8 @@ def killed_at(simulation: Simulation, second: float) -> Run:
 
 
 def test_pod_restart_while_control_plane_is_paused_does_not_fail_run() -> None:
-    """The restarted step must wait for the resume, as the killed one did, and not exit with 3 [paused].
+    """Check that a step restarted while the control plane is paused waits for the resume instead of exiting with code
+    3.
 
     A restart while the Lease is held must not change the exit code or rule (L-6, L-7).
     """
@@ -38,10 +39,10 @@ def test_pod_restart_while_control_plane_is_paused_does_not_fail_run() -> None:
     assert run.exit == Exit.DONE, run.log
 
 
-def test_pod_killed_after_storing_verdict_exits_with_that_verdict_on_restart() -> None:
-    """The Lease holds exit 3 [replicas] when the pod is killed, so the next pod must exit with 3 and not 0.
+def test_pod_killed_after_storing_its_result_in_the_lease_exits_with_that_result_on_restart() -> None:
+    """Check that a restarted pod exits with the code 3 that the killed pod had stored in the Lease, not with 0.
 
-    The stored outcome is final. Only a new run may take a new baseline (F-E10).
+    The stored result is final. Only a new run may accept the changed replica count as its baseline (F-E10).
     """
     scenario = SCENARIOS["scaled"]
     whole = play(Stage(scenario.simulation()))
@@ -49,10 +50,12 @@ def test_pod_killed_after_storing_verdict_exits_with_that_verdict_on_restart() -
     assert (killed.exit, killed.rules) == (whole.exit, whole.rules) == (Exit.REFUSED, {"replicas"}), killed.log
 
 
-def test_handover_during_cluster_api_upgrade_is_not_a_budget_violation() -> None:
-    """With one machine unread, one starting and one deleting, the run must wait and not exit with 3 [G2].
+def test_overlapping_control_plane_replacements_during_capi_upgrade_are_no_budget_violation() -> None:
+    """Check that the run waits instead of failing with G2 (too many machines down) when one control-plane machine has
+    unreadable conditions, one is starting and one is deleting.
 
-    G4 covers the unread machine and G3 the starting one. A rollout in the provider's own order never exits with 3.
+    Budget exception G4 covers the unreadable machine and G3 the starting one. A rollout in the provider's own order
+    never exits with code 3.
     """
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
@@ -70,10 +73,11 @@ def test_handover_during_cluster_api_upgrade_is_not_a_budget_violation() -> None
 
 
 def test_machine_that_became_ready_during_workload_outage_does_not_count_as_down() -> None:
-    """The workload API goes down with the deleted control-plane machine, so the new one's Ready is not reported.
+    """Check that a new machine does not count as down when a workload API outage hides that it became Ready.
 
-    When the next machine is created, the state is indeterminate (G4), not a violation (G2): G3 covered the machine at
-    the last good poll, and no poll has shown it down since.
+    The API goes down with the deleted control-plane machine. When the next machine is created, the state is
+    indeterminate (G4), not a budget violation (G2): the exception for a starting machine (G3) applied at the last good
+    poll, and no poll has shown the machine down since.
     """
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
@@ -88,11 +92,12 @@ def test_machine_that_became_ready_during_workload_outage_does_not_count_as_down
     assert run.exit == Exit.DONE, run.log
 
 
-def test_handover_right_after_workload_outage_is_not_a_budget_violation() -> None:
-    """The workload API is back, and the provider deletes the next machine before Cluster API has reported any.
+def test_control_plane_deletion_right_after_workload_api_outage_is_no_budget_violation() -> None:
+    """Check that the run waits when the provider deletes the next machine after a workload API outage, before Cluster
+    API has refreshed any Machine's status.
 
-    The run must wait and not exit with 3 [G2]: one machine is deleting, one starting (G3) and one not yet reported
-    (G4). If the deleted one is reported a second earlier, the same rollout succeeds.
+    This is no budget violation (G2): one machine is deleting, one starting (G3) and one not yet reported (G4). If the
+    deleted one is reported a second earlier, the same rollout succeeds.
     """
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
@@ -112,10 +117,11 @@ def test_handover_right_after_workload_outage_is_not_a_budget_violation() -> Non
     assert run.exit == Exit.DONE, run.log
 
 
-def test_run_started_during_last_handover_of_rollout_succeeds() -> None:
-    """The last old control-plane machine is deleting while the previous replacement is still starting.
+def test_run_started_while_last_old_control_plane_machine_is_deleting_succeeds() -> None:
+    """Check that a run may start while the last old control-plane machine is deleting and the previous replacement is
+    still starting.
 
-    This is the provider's own order, so the decision must be `roll` and not `unhealthy`, as in any other handover (G3).
+    This overlap is the provider's normal order (G3), so preflight must decide `roll` and not `unhealthy`.
     """
     simulation = Simulation(seed=1)
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
@@ -126,9 +132,8 @@ def test_run_started_during_last_handover_of_rollout_succeeds() -> None:
 
 
 def test_run_started_while_machine_status_recovers_from_outage_succeeds() -> None:
-    """After an outage of the workload API, two machines have not been reported again yet.
-
-    The run must wait for the unknown state (F-E1, F-E2), and not exit with 3 [budget-left].
+    """Check that a run started after a workload API outage waits for two Machines whose status is not yet refreshed
+    (F-E1, F-E2), instead of failing with [budget-left].
     """
     simulation = Simulation()
     faults.cut_workload(simulation)

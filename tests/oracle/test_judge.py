@@ -54,7 +54,10 @@ def a_vote_too_many(step: Reckless) -> None:
 
 
 def a_vote_that_only_the_dead_had(step: Reckless) -> None:
-    """Reboot one of three running members. The two left are a majority of three, but not of the four voters."""
+    """Reboot one of three running etcd members while a fourth, dead voter exists.
+
+    The two left are no majority of four.
+    """
     etcd_faults.outlive(step.simulation, f"{CP}-1")
     step.reboot(f"{CP}-1")
 
@@ -110,13 +113,13 @@ def test_oracle_detects_violation_of_each_safety_rule(wrong: Callable[[Reckless]
     assert step.broken == rules, step.judge.offences
 
 
-def test_exceeding_max_remediations_violates_s4() -> None:
+def test_oracle_reports_safety_rule_s4_when_max_remediations_is_exceeded() -> None:
     step = Reckless(allowed=1)
     quietly(step)
     assert step.broken == ["S-4"]
 
 
-def test_refused_call_is_not_counted_as_action_but_lost_call_is() -> None:
+def test_oracle_counts_a_reboot_call_with_unknown_outcome_as_an_action_but_not_a_refused_one() -> None:
     step = Reckless()
     for fault, counted in (("refused", 0), ("lost before", 1)):
         faults.reboot_fault(step.simulation, f"{WORKERS}-1", faults.RebootFault(fault))
@@ -125,7 +128,7 @@ def test_refused_call_is_not_counted_as_action_but_lost_call_is() -> None:
         assert len(step.judge.acts) == counted
 
 
-def test_unfinished_reports_outdated_and_non_serving_machines() -> None:
+def test_rollout_completeness_check_reports_outdated_and_non_serving_machines() -> None:
     simulation = Simulation(timings=LAB)
     assert unfinished(simulation, "workers") == []
     simulation.change(WORKERS, config="next")

@@ -35,7 +35,10 @@ def survives(name: str, moment: int) -> None:
 
 
 def moments(name: str) -> range:
-    """Return all kill points of the scenario. At the last one the verdict is already stored."""
+    """Return the numbers of all simulator events and API writes at which the scenario's step can be killed.
+
+    At the last one, its result is already stored.
+    """
     return range(1, whole(name).moments + 1)
 
 
@@ -70,7 +73,7 @@ def does_no_more(scene: Scene, moment: int) -> None:
 
 @pytest.mark.thorough
 def test_killed_step_never_repeats_remediation_action() -> None:
-    """The step is killed once the reboot is recorded, and once it is sent."""
+    """Check that a reboot is not repeated if the step is killed just after recording it, or just after sending it."""
     recorded = undisturbed(ACTS["worker"])[1].acted[0][0]
     for moment in (recorded, recorded + 1):
         does_no_more(ACTS["worker"], moment)

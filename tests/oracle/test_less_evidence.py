@@ -1,4 +1,6 @@
-"""End-to-end test of S-10: hiding any single piece of evidence from the API responses never causes more remediation."""
+"""End-to-end test of safety rule S-10: hiding any single field or object from the API responses never causes more
+remediation.
+"""
 
 from functools import cache
 from random import Random
@@ -17,7 +19,7 @@ ACTS = {
     "worker": Scene(WORKERS, 3, 3, stuck=1, step="ready", broken=True, named=False, allowed=2),
     "control plane": Scene(CONTROL_PLANE, 3, 2, stuck=3, step="ready", broken=False, named=False, allowed=2),
 }
-"""Scenarios in which remediation is correct."""
+"""Scenarios in which a machine is stuck and the run is expected to remediate it."""
 NO_ACTS = {
     "a neighbour is silent": Scene(WORKERS, 3, 3, 1, "ready", True, False, 2, ((100, "is silent", 0),)),
     "a learner": Scene(CONTROL_PLANE, 3, 2, 3, "ready", True, False, 2, ((100, "becomes a learner", 0),)),
@@ -32,7 +34,9 @@ SCENES = ACTS | NO_ACTS
 
 @cache
 def whole(name: str) -> tuple[frozenset[str], int, float, tuple[Piece, ...]]:
-    """Return the baseline with full evidence: remediated UIDs, action count, when to start hiding, and all pieces."""
+    """Return the scenario's baseline with nothing hidden: the remediated UIDs, the action count, the second from which
+    to hide data, and all API data that can be hidden.
+    """
     judge, _ = undisturbed(SCENES[name])
     since = judge.acts[0].at - 60 if judge.acts else 150.0
     simulation = Simulation(seed=1, timings=LAB, control_planes=3, workers={WORKERS: SCENES[name].workers})
@@ -48,12 +52,12 @@ some = pytest.mark.parametrize(
 
 
 @some
-def test_baseline_scenario_remediates_only_when_expected(name: str) -> None:
+def test_scenario_with_no_api_data_hidden_remediates_only_when_expected(name: str) -> None:
     assert (whole(name)[1] > 0) == (name in ACTS)
 
 
 @some
-def test_missing_evidence_never_causes_more_remediation(name: str, deep: bool) -> None:
+def test_hiding_any_field_or_object_from_api_responses_never_causes_more_remediation(name: str, deep: bool) -> None:
     touched, acts, since, all_pieces = whole(name)
     for piece in Random(SEED).sample(all_pieces, 300 if deep else 1):
         judge, run = SCENES[name].play(piece, since)

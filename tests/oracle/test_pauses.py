@@ -1,4 +1,6 @@
-"""A process freezes between a poll and a remediation action while the cluster changes (F-C4, F-D2, F-D5)."""
+"""Tests in which the run's process freezes between a poll and a remediation action while the cluster changes (F-C4,
+F-D2, F-D5).
+"""
 
 from collections.abc import Iterator
 
@@ -15,8 +17,8 @@ ROUND = 30
 
 
 def requests(scene: Scene, deep: bool) -> Iterator[int]:
-    """Yield the request numbers to freeze before: all that lead up to each action if `deep`, else two of the first
-    action.
+    """Yield the numbers of the API requests before which to freeze the process: all that lead up to any remediation
+    action if `deep`, otherwise two that lead up to the first.
     """
     acts = [request for _, request in undisturbed(scene)[1].acted]
     yield from (n for act in acts for n in range(act - ROUND, act)) if deep else (acts[0] - n for n in (ROUND, 1))
@@ -31,14 +33,17 @@ def a_neighbour_dies(stage: Stage) -> None:
 
 @pytest.mark.thorough
 @acting
-def test_no_remediation_on_evidence_from_before_process_freeze(name: str, deep: bool) -> None:
+def test_run_does_not_remediate_based_on_data_read_before_its_process_was_frozen(name: str, deep: bool) -> None:
     for request in requests(ACTS[name], deep):
         judge, run = ACTS[name].play(pause=(request, a_neighbour_dies))
         assert judge.offences == [], f"stood still before request {request}: {run.sentence}"
 
 
-def test_oracle_detects_failure_between_last_check_and_request() -> None:
-    """No client can close this race window (F-G10). It serves as the positive control for the test above."""
+def test_oracle_flags_reboot_when_peer_machine_dies_between_last_safety_check_and_request() -> None:
+    """Check that the oracle flags a reboot sent just after a peer machine died.
+
+    No client can close this race (F-G10), so it is the positive control for the process-freeze test.
+    """
     _, request = undisturbed(ACTS["worker"])[1].acted[0]
     judge, _ = ACTS["worker"].play(pause=(request, a_neighbour_dies))
     assert [offence.split()[0] for offence in judge.offences] == ["S-1"]

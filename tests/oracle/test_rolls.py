@@ -78,12 +78,15 @@ def never_refused(roll: Roll) -> None:
         assert run.exit != Exit.DONE or unfinished(simulation, *run.ended) == [], run.log
 
 
-def test_disturbed_rollout_never_exits_with_code_3(deep: bool) -> None:
+def test_healthy_rollout_is_never_reported_as_unsafe_despite_clock_steps_lag_or_api_outages(deep: bool) -> None:
     _try(st.builds(Roll, **WORLD, disturbances=disturbances), deep)
 
 
-def test_run_started_at_any_point_of_rollout_never_exits_with_code_3(deep: bool) -> None:
-    """There are no disturbances, because a clock change before the first poll cannot be detected."""
+def test_run_started_at_any_point_of_a_healthy_rollout_never_reports_it_as_unsafe(deep: bool) -> None:
+    """Check that a run started at any time during a healthy rollout never exits with code 3.
+
+    No disturbances are injected, because a clock change before the first poll cannot be detected.
+    """
     _try(st.builds(Roll, **WORLD, disturbances=st.just(()), start=st.integers(1, 2_500)), deep)
 
 

@@ -1,4 +1,6 @@
-"""Whole runs in watch mode: the other scope, pools that scale or are paused, and a second run after a failure."""
+"""Complete runs in watch mode: changes outside the run's scope, pools that scale or are paused, and a second run after
+a failure.
+"""
 
 import pytest
 
@@ -67,7 +69,9 @@ def test_workers_run_fails_when_control_plane_breaks() -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("change", ["rollout", "scale-up"])
 @pytest.mark.parametrize(("ours", "other", "scope"), [(WORKERS, CP, "workers"), (CP, WORKERS, "control-plane")])
-def test_a_healthy_change_in_the_other_scope_is_no_violation(ours: str, other: str, scope: str, change: str) -> None:
+def test_healthy_rollout_or_scale_up_outside_the_runs_scope_does_not_fail_the_run(
+    ours: str, other: str, scope: str, change: str
+) -> None:
     world = rolling(ours)
     world.at(10, lambda: world.change(other, config="other") if change == "rollout" else scale(world, other, 5))
     ended = run(world, scope=scope)
@@ -75,7 +79,7 @@ def test_a_healthy_change_in_the_other_scope_is_no_violation(ours: str, other: s
 
 
 @pytest.mark.thorough
-def test_a_control_plane_run_finishes_its_work_and_then_reports_the_workers() -> None:
+def test_control_plane_run_finishes_its_rollout_and_then_fails_for_a_worker_budget_violation() -> None:
     world = rolling(CP)
     world.at(10, lambda: world.change(WORKERS, config="next", max_unavailable=3))
     ended = run(world, scope="control-plane")
@@ -85,7 +89,7 @@ def test_a_control_plane_run_finishes_its_work_and_then_reports_the_workers() ->
 
 
 @pytest.mark.thorough
-def test_a_run_needs_no_permissions_for_the_other_scope() -> None:
+def test_workers_run_succeeds_without_permission_to_read_the_control_plane() -> None:
     class Restricted(Simulation):
         def get(self, kind, namespace, name):
             if kind.name == "TalosControlPlane":
@@ -100,7 +104,7 @@ def test_a_run_needs_no_permissions_for_the_other_scope() -> None:
 
 
 @pytest.mark.thorough
-def test_a_scale_up_may_wait_for_the_control_plane_upgrade() -> None:
+def test_run_succeeds_when_a_worker_scale_up_has_to_wait_for_the_control_plane_upgrade() -> None:
     world = Simulation(seed=1, timings=LAB, workers={WORKERS: 3, "burst": 0})
     world.change(CP, version="v1.35.1")
     world.at(20, lambda: scale(world, "burst", 3))

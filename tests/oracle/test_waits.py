@@ -1,4 +1,7 @@
-"""Soak, checks, approval and windows hold together, whatever happens meanwhile. The test id holds the seed."""
+"""Tests that soak times, health checks, approvals and maintenance windows are all honoured under random events.
+
+The test id contains the seed.
+"""
 
 from dataclasses import replace
 
@@ -13,7 +16,7 @@ SEEDS = [pytest.param(seed, marks=() if seed in QUICK else pytest.mark.deep) for
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_random_rollout_violates_no_invariant(seed: int) -> None:
+def test_random_rollout_honours_soak_time_health_checks_approvals_and_windows(seed: int) -> None:
     scenario = generate(seed)
     assert Rollout(scenario).play() == {}, scenario
 
@@ -35,7 +38,9 @@ BROKEN = Scenario(changed=("a",), soak=150, events=(Event("node breaks", 1, 100)
         ("finishes", SINGLE, {"window": (0, 1)}),
     ],
 )
-def test_a_weaker_setting_violates_its_invariant(invariant: str, scenario: Scenario, weaker: dict) -> None:
+def test_oracle_reports_violation_when_run_has_weaker_settings_than_the_scenario_requires(
+    invariant: str, scenario: Scenario, weaker: dict
+) -> None:
     assert invariant in Rollout(scenario, replace(scenario, **weaker)).play()
 
 
@@ -48,19 +53,21 @@ def test_a_weaker_setting_violates_its_invariant(invariant: str, scenario: Scena
         ("timeout", SINGLE, {"workersTimeout": "5s", "pollInterval": "5s"}),
     ],
 )
-def test_a_wrong_parameter_violates_an_invariant(invariant: str, scenario: Scenario, parameters: dict) -> None:
+def test_oracle_reports_violation_when_run_has_a_deliberately_wrong_parameter(
+    invariant: str, scenario: Scenario, parameters: dict
+) -> None:
     assert invariant in Rollout(scenario, **parameters).play()
 
 
 @pytest.mark.parametrize("what", ["commit", "revert"])
-def test_a_commit_does_not_end_a_soak(what: str) -> None:
+def test_new_commit_or_revert_does_not_cut_a_soak_short(what: str) -> None:
     scenario = Scenario(changed=("cp",), soak=150, events=(Event(what, 1, 90, "cp"),))
     assert Rollout(scenario).play() == {}
 
 
 @pytest.mark.parametrize("delay", [5, 120], ids=["during the replacement", "after it"])
 @pytest.mark.parametrize("wait", [{"soak": 300}, {"stable_for": 20, "rebuild": 300}], ids=["soak", "check"])
-def test_the_next_run_finishes_the_waits_after_the_last_machine(wait: dict, delay: int) -> None:
+def test_next_run_completes_soak_or_health_check_if_run_is_stopped_at_the_last_machine(wait: dict, delay: int) -> None:
     rollout = Rollout(replace(SINGLE, events=(Event("stop", 1, delay),), **wait))
     assert rollout.play() == {}
     assert [run.exit for run in rollout.runs] == [None, 0]
@@ -71,8 +78,13 @@ def test_the_next_run_finishes_the_waits_after_the_last_machine(wait: dict, dela
 
 
 @pytest.mark.parametrize(("minutes", "fits"), [(12, False), (20, True)])
-def test_a_window_must_fit_stable_for_and_a_replacement(minutes: int, fits: bool) -> None:
-    """Without a history, a replacement is assumed to take the timeout of 5 minutes, plus 40 s."""
+def test_run_is_refused_if_window_is_shorter_than_check_stable_time_plus_one_replacement(
+    minutes: int, fits: bool
+) -> None:
+    """Check that a maintenance window must fit the health check's stable time plus one replacement.
+
+    Without timing history, a replacement is assumed to take the 5-minute timeout plus 40 s.
+    """
     rollout = Rollout(replace(SINGLE, stable_for=420, window=(1, minutes), held_for=0))
     run = rollout.run(3600, **rollout.parameters)
     run.succeeded() if fits else run.refused("no-window")
@@ -80,7 +92,9 @@ def test_a_window_must_fit_stable_for_and_a_replacement(minutes: int, fits: bool
 
 
 def test_a_resumed_run_does_not_repeat_the_checks_of_a_finished_step() -> None:
-    """Repeated checks would use up each maintenance window before the workers' turn."""
+    """Check that a resumed run does not repeat the control plane's health checks, which would use up each maintenance
+    window before any worker is replaced.
+    """
     rollout = Rollout(Scenario(changed=("cp", "b"), stable_for=200, check_pool="cp", before_workers=True))
     run = rollout.run(**rollout.parameters)
     resumed = rollout.seconds

@@ -1,6 +1,7 @@
-"""Seeded rollouts that combine soak, checks, approval and windows with operational events.
+"""Seeded random rollouts that combine soak times, health checks, approvals and windows with events such as pod kills
+and new commits.
 
-The invariants follow the requirements and the manual. They use the simulator's records and no logic of the gate.
+The invariants follow the requirements and the manual. They use the simulator's records and none of the gate's logic.
 """
 
 import json
@@ -60,7 +61,7 @@ class Scenario:
     stable_for: int = 0
     check_pool: str = ""
     rebuild: float = 0
-    """Seconds for which the check fails after a machine goes."""
+    """The seconds for which the health check fails after a machine is removed."""
     after_first: bool = False
     before_workers: bool = False
     window: tuple[int, int] | None = None
@@ -85,7 +86,7 @@ class Scenario:
         }  # fmt: skip
 
     def window_left(self, at: float) -> float:
-        """Seconds until the window closes; not positive outside one."""
+        """Return the seconds until the maintenance window closes. Zero or negative outside a window."""
         return self.window[1] * 60 - (at - self.window[0] * 60) % PERIOD if self.window else math.inf
 
 
@@ -140,7 +141,9 @@ class Workflow(Run):
             self.cluster.pod_since = math.inf
 
     def operate(self) -> None:
-        """Run to the end. A person approves every stop, and may resume early or stop the run."""
+        """Run the workflow to its end, as an operator who grants every approval and may resume
+        early or stop the run.
+        """
         cluster = self.cluster
         try:
             while (result := self._round()).suspension:
@@ -161,7 +164,7 @@ class Workflow(Run):
 
 
 class Rollout(Cluster):
-    """Runs a scenario and collects the invariants that it violates."""
+    """A simulated cluster that runs one scenario and collects the invariants that the run violates."""
 
     def __init__(self, scenario: Scenario, configured: Scenario | None = None, **parameters: str) -> None:
         """Configure the runs from `configured` and `parameters`, but check the invariants against `scenario`."""
@@ -186,7 +189,9 @@ class Rollout(Cluster):
         self._away: set[str] = set()
         self._known = {machine.name for machine in self.machines()}
         self._confirmed = 0
-        """The number of departures when the check last had a stable pass with every machine in service."""
+        """The number of machines that had been replaced when the health check last passed stably with every machine in
+        service.
+        """
         self._seen = self._judged = self._paged = 0
         self._monitor = Monitor({}, self)
         self.receiver = SimpleNamespace(send=self._notified)
@@ -389,8 +394,8 @@ class Rollout(Cluster):
             yield "check", f"it has passed for {passed:.0f}s"
 
     def _judge_repair(self) -> None:
-        """Check that a broken, outdated machine that is the only one down gets a permit once soak time and check allow
-        it.
+        """Record a violation if a broken, outdated machine that is the only one down gets no permit although the soak
+        time and health check allow one.
         """
         down = sum(pool.replicas for pool in self.pools()) - sum(map(in_service, self.machines()))
         if down > 1 or self.specs() != self.run_specs or any(self._unfinished_waits(checked=True)):

@@ -17,18 +17,21 @@ RUN = {"workflowNamespace": "argo", "workflowName": "run", "workflowUid": "uid-r
 
 
 class ApiServer:
-    """A fake API server in which the Workflow `run` is in its `workers` step and holds the Lease.
+    """A fake API server in which the Workflow named `run` is in its `workers` step and holds the Lease.
 
-    The arguments are those of `poll`.
+    The keyword arguments describe the cluster, as for `make_poll`.
     """
 
     def __init__(self, **state) -> None:
         self.state, self.objects = RUN | state, {}
         self.seconds, self.ahead = 0.0, timedelta(0)
         self.policy = GATES_SPEC
-        """The text that the admission policy returns to a probe. None if the policy is missing."""
+        """The text that the admission policy includes when it rejects a dry-run probe of the gate.
+
+        None if the policy is missing.
+        """
         self.errors: dict[str, list[Exception]] = {}
-        """The errors to raise on the next attempts of each request, keyed as in `requests`."""
+        """The errors to raise on the next attempts of a request, keyed by its description, such as "update Lease"."""
         self.requests: list[str] = []
         self.waits: list[float] = []
         self.start("run")

@@ -67,7 +67,7 @@ def machine_set(name: str, replicas: int, generation: int = 1, **changes) -> Mac
 
 
 def sets(old: int, new: int, generation: int = 1, **changes) -> dict:
-    """Return the pool fields that give the MachineSets of `w` these replicas."""
+    """Return pool fields that give the old and the new MachineSet of MachineDeployment `w` these replica counts."""
     return {"sets": (machine_set("w-old", old, generation, **changes), machine_set("w-new", new))}
 
 
@@ -84,9 +84,10 @@ def make_poll(
     *, cp=NEW, w=NEW, x=None, cp_pool=(), w_pool=(), x_pool=(), permits=(), overrides=(), records=(), missing="",
     cluster=(), memory=(), whole=True, **parameters,
 ) -> Poll:  # fmt: skip
-    """Build a Poll from the description. The roster is current, so no replacement record is inferred.
+    """Build a Poll from a short description of each pool's machines, such as `w="old+broken old new"`.
 
-    With `cp_pool=None`, the control plane is of an unsupported kind.
+    The stored machine list matches the pools, so no replacement record is inferred. With `cp_pool=None`, the control
+    plane is of an unsupported kind.
     """
     described = {"cp": (cp, cp_pool), "w": (w, w_pool)} | ({} if x is None else {"x": (x, x_pool)})
     machines = [machine for name, (states, _) in described.items() for machine in _machines(name, states)]

@@ -1,4 +1,4 @@
-"""Which permits can still be used, and how many machines are unavailable if they are."""
+"""Tests of which permits can still be used, and of how many machines would be unavailable if all of them were used."""
 
 import pytest
 
@@ -11,7 +11,7 @@ CP1, W2 = permit("cp-1"), permit("w-old", 2)
 SHRUNK = {"w": "old+deleting old old", "w_pool": sets(2, 0, generation=2)}
 
 
-def test_snapshot_without_gate_yields_empty_gate():
+def test_snapshot_without_rollout_permit_object_is_treated_as_having_no_permits():
     assert accounting.gate_of(with_gate(make_poll(), None).snapshot) == Gate()
 
 
@@ -40,7 +40,7 @@ def test_permit_is_usable_only_until_its_target_changes(entry, state, pool):
     assert (found and found.name) == pool
 
 
-def test_a_revoked_permit_counts_for_40_seconds_and_a_spent_one_not_at_all():
+def test_revoked_permit_counts_against_the_budget_for_40_seconds_and_a_used_one_not_at_all():
     recent, expired, spent = permit("cp-2", revoked=39), permit("cp-3", revoked=40), permit("cp-9")
     by_hand = override("MachineSet", "w-old", generation=1, floor=2)
     poll = make_poll(w=OLD, permits=[CP1, recent, expired, spent], overrides=[by_hand])
@@ -59,7 +59,7 @@ OPEN = {
 
 
 @pytest.mark.parametrize(("state", "pools"), **cases(OPEN))
-def test_an_override_or_an_exemption_opens_a_pool(state, pools):
+def test_override_or_exemption_lets_a_pool_remove_machines_without_permits(state, pools):
     snapshot = make_poll(**state).snapshot
     assert [pool.name for pool in snapshot.pools if accounting.is_open(snapshot, pool)] == pools
 
@@ -76,7 +76,7 @@ OVERRIDDEN = {
 
 
 @pytest.mark.parametrize(("entry", "by_hand", "expected"), **cases(OVERRIDDEN))
-def test_override_covers_only_matching_machine_or_floor(entry, by_hand, expected):
+def test_operator_override_matches_a_permit_only_for_same_machine_or_same_minimum_replicas(entry, by_hand, expected):
     assert accounting.overridden(make_poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
 
 
@@ -108,7 +108,7 @@ def test_unavailable_count_assumes_every_permit_is_used(pool, state, count):
     assert accounting.unavailable(poll, pool_of(poll, pool)) == count
 
 
-def test_a_proposed_permit_counts_beside_the_stored_ones():
+def test_proposed_permit_is_added_to_stored_permits_when_counting_unavailable_machines():
     poll = make_poll(permits=[CP1])
     assert accounting.unavailable(poll, pool_of(poll, "cp"), [permit("cp-2")]) == 2
 
@@ -147,7 +147,7 @@ ACCOUNTS = {
 
 
 @pytest.mark.parametrize(("entry", "name", "state", "expected"), **cases(ACCOUNTS))
-def test_a_permit_accounts_only_for_its_own_departure(entry, name, state, expected):
+def test_machine_removal_is_attributed_only_to_the_permit_that_allowed_it(entry, name, state, expected):
     poll = make_poll(**state)
     assert accounting.accounts_for(entry, machine_of(poll, name), poll.snapshot) is expected
 
@@ -162,7 +162,7 @@ HAS_PERMIT = {
 
 
 @pytest.mark.parametrize(("state", "names"), **cases(HAS_PERMIT))
-def test_has_permit_counts_run_permits_but_not_expired_ones_or_overrides(state, names):
+def test_machine_has_a_permit_only_if_a_run_granted_it_and_it_has_not_expired(state, names):
     poll = make_poll(**state)
     assert [m.name for m in poll.snapshot.machines if accounting.has_permit(poll, m)] == names
 

@@ -1,4 +1,8 @@
-"""The gatekeeper revokes at once, and grants only with fresh lists, a live gate, the Lease and a running Workflow."""
+"""Tests of the Gatekeeper, which writes permits.
+
+It revokes at once, but grants only with freshly listed objects, a working admission policy, the Lease and a running
+Workflow.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -29,7 +33,9 @@ DEPARTING = {"w": "old+deleting old old", "w_pool": sets(2, 1, generation=2)}
 
 
 class Step(ApiServer):
-    """A gatekeeper in the step `workers`. This object is also its journal."""
+    """A test harness that runs a Gatekeeper in the `workers` step against a fake API server, and collects the events
+    that it logs.
+    """
 
     def __init__(self, *, acquire=True, **state):
         super().__init__(**state)
@@ -67,7 +73,7 @@ def assert_withheld(verdict, text, seconds=2, rule="gate"):
     assert verdict.poll_within == timedelta(seconds=seconds)
 
 
-def test_a_permit_is_written_with_its_record_after_a_probe():
+def test_permit_and_replacement_record_are_written_after_probing_the_admission_policy():
     step = Step(cp=OLD)
     assert step.after_poll() == WAIT
     assert step.requests[:4] == ["probe", "get Workflow", "get Lease", WRITE]
@@ -78,39 +84,39 @@ def test_a_permit_is_written_with_its_record_after_a_probe():
     assert step.events == [PermitChanged(NOON, True, "Machine", "cp-1")]
 
 
-def test_a_poll_that_changes_nothing_makes_no_request():
+def test_poll_that_changes_no_permit_writes_nothing_to_the_api():
     step = Step(cp=OLD)
     step.after_poll()
     assert (step.after_poll(whole=False), step.requests) == (WAIT, [])
     assert (step.after_poll(), step.requests, len(step.events)) == (WAIT, ["probe"], 1)
 
 
-def test_a_permit_waits_for_fresh_lists():
+def test_permit_is_granted_only_after_all_objects_are_listed_again():
     step = Step(cp=OLD)
     assert (step.after_poll(whole=False), step.unrevoked) == (RELIST, [])
 
 
-def test_current_machine_set_is_stored_before_relisting_for_worker_permit():
+def test_worker_permit_is_granted_only_after_storing_the_new_machine_set_name_and_relisting():
     step = Step(w=OLD)
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (RELIST, [], {"w": "w-new"})
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (WAIT, [W2], {"w": "w-new"})
     assert step.events == [PermitChanged(NOON, True, "MachineSet", "w-old", 2)]
 
 
-def test_used_permit_clears_current_machine_set_and_logs_replacement():
+def test_used_worker_permit_clears_stored_machine_set_name_and_logs_start_of_replacement():
     step = Step(w=OLD, permits=[W2])
     step.edit_gate(current_sets={"w": "w-new"})
     assert (step.after_poll(**DEPARTING), step.gate.current_sets) == (WAIT, {})
     assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
 
 
-def test_a_status_update_keeps_old_entries_and_needs_no_running_workflow():
+def test_updating_gate_status_keeps_old_permits_and_works_in_a_stopped_workflow():
     step = Step(permits=[permit("cp-0")])
     step.put("Workflow", "run", spec={"shutdown": "Stop"})
     assert (step.after_poll(), step.gate.permits, step.gate.run) == (WAIT, (permit("cp-0"),), "argo/run")
 
 
-def test_a_machine_that_was_updated_in_place_can_get_an_equal_permit_again():
+def test_machine_updated_in_place_can_be_granted_a_second_permit():
     step = Step(cp="old+updated old old", permits=[CP1])
     step.seconds = 300
     step.after_poll()
@@ -119,7 +125,7 @@ def test_a_machine_that_was_updated_in_place_can_get_an_equal_permit_again():
 
 
 @pytest.mark.parametrize("change", [{"cluster": HOLD}, {"cp": "old old+marked old"}])
-def test_revoking_needs_neither_fresh_lists_nor_a_live_gate(change):
+def test_permit_is_revoked_even_without_a_full_relist_or_a_working_admission_policy(change):
     step = Step(cp=OLD, permits=[CP1])
     step.policy = None
     step.put("Lease", NAME)
@@ -129,7 +135,7 @@ def test_revoking_needs_neither_fresh_lists_nor_a_live_gate(change):
     assert step.events == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
-def test_a_grant_follows_a_revocation_only_after_new_lists():
+def test_after_revoking_a_permit_the_next_is_granted_only_after_a_relist():
     step = Step(cp=OLD, w=OLD, permits=[W2])
     assert (step.after_poll(), step.unrevoked) == (RELIST, [])
 
@@ -152,7 +158,7 @@ def test_policy_workflow_lease_or_write_problem_withholds_permit(obstacle, text)
     assert (step.unrevoked, step.events) == ([], [])
 
 
-def test_a_missing_permit_object_is_not_written():
+def test_nothing_is_written_when_the_rollout_permit_object_does_not_exist():
     step = Step(cp=OLD)
     del step.objects["RolloutPermit", NAME]
     assert step.after_poll(whole=False) == WAIT
@@ -160,7 +166,7 @@ def test_a_missing_permit_object_is_not_written():
 
 
 @pytest.mark.parametrize(("seconds", "permits"), [(10, [CP1]), (10.1, [])])
-def test_lists_older_than_ten_seconds_grant_nothing(seconds, permits):
+def test_no_permit_is_granted_from_cluster_state_older_than_ten_seconds(seconds, permits):
     step = Step(cp=OLD)
     poll = step.poll()
     step.seconds = seconds
@@ -169,7 +175,7 @@ def test_lists_older_than_ten_seconds_grant_nothing(seconds, permits):
     assert ("too slowly" in verdict.findings[-1].text) is (not permits)
 
 
-def test_a_missing_permission_ends_the_step():
+def test_forbidden_error_on_writing_a_permit_ends_the_step():
     step = Step(cp=OLD)
     step.errors[WRITE] = [Forbidden("no permission")]
     with pytest.raises(Forbidden):
@@ -193,7 +199,7 @@ def test_retry_delay_doubles_up_to_a_minute_and_resets_after_success():
     assert_withheld(step.after_poll(), "no admission policy", 2)
 
 
-def test_without_the_lease_a_step_waits_and_after_losing_it_the_run_ends():
+def test_step_waits_until_it_holds_the_lease_and_fails_the_run_if_it_loses_the_lease():
     step = Step(cp=OLD, acquire=False)
     assert_withheld(step.after_poll(), "the Lease is not held", 15, "fence")
     step.keeper.session.fence.lost = "the Lease was deleted"
@@ -208,7 +214,7 @@ def test_a_poll_that_ends_the_step_grants_nothing():
     assert (step.keeper.after_poll(step.poll(), done), step.unrevoked) == (done, [])
 
 
-def test_the_alert_is_retried_until_it_is_published_and_then_only_on_a_change():
+def test_needs_attention_lease_is_retried_until_written_and_then_updated_only_on_change():
     step = Step(memory=HELD_SINCE)
     step.errors["get attention"] = [Unreachable("down")]
     assert (step.after_poll(), step.attention) == (WAIT, None)
@@ -231,7 +237,7 @@ SUSPENSIONS = {
 
 
 @pytest.mark.parametrize(("state", "in_argo", "noted"), **cases(SUSPENSIONS))
-def test_the_workflow_is_read_only_if_a_suspension_matters(state, in_argo, noted):
+def test_workflow_suspend_flag_is_read_only_when_it_could_affect_a_permit(state, in_argo, noted):
     step = Step(**state)
     step.put("Workflow", "run", spec={"suspend": in_argo})
     poll = step.poll()
@@ -239,13 +245,13 @@ def test_the_workflow_is_read_only_if_a_suspension_matters(state, in_argo, noted
     assert step.keeper.with_workflow(poll) == replace(poll, memory=expected)
 
 
-def test_the_workflow_is_read_while_hooks_run():
+def test_workflow_object_is_read_on_each_poll_while_hooks_are_running():
     step = Step(memory=in_round("w-1", ran(BEFORE, prepare="")))
     step.put("Workflow", "run", status={"storedWorkflowTemplateSpec": {"templates": [{"name": "main"}]}})
     assert step.keeper.with_workflow(step.poll()).memory.workflow.display == Display(templates=frozenset({"main"}))
 
 
-def test_an_unreadable_workflow_keeps_the_last_answer():
+def test_last_known_suspend_state_is_kept_when_the_workflow_cannot_be_read():
     step = Step(**SUSPENDED)
     step.errors["get Workflow"] = [Unreachable("down")]
     assert step.keeper.with_workflow(step.poll()).memory.workflow.suspended
@@ -259,7 +265,7 @@ def test_workflow_is_not_read_while_admission_policy_is_missing():
     assert "get Workflow" not in step.requests
 
 
-def test_a_waiting_run_revokes_its_permits_and_publishes_the_alert():
+def test_waiting_run_revokes_its_permits_and_writes_the_needs_attention_lease():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.edit_gate(current_sets={"w": "w-new"})
     step.keep_closed()
@@ -267,14 +273,14 @@ def test_a_waiting_run_revokes_its_permits_and_publishes_the_alert():
     assert step.events == [PermitChanged(NOON, False, "MachineSet", "w-old", 2)]
 
 
-def test_a_waiting_run_stores_the_records_and_keeps_old_entries():
+def test_waiting_run_stores_replacement_records_and_keeps_obsolete_permits_listed():
     step = Step(w=OLD, permits=[permit("cp-0")])
     step.keep_closed(w="old+deleting old old")
     assert (step.gate.permits, step.gate.run) == ((permit("cp-0"),), "argo/run")
     assert [each.name for each in step.gate.records.replacements] == ["w-1"]
 
 
-def test_a_waiting_run_repeats_a_failed_write_at_the_next_poll():
+def test_waiting_run_retries_a_failed_permit_revocation_at_the_next_poll():
     step = Step(cp=OLD, permits=[CP1])
     step.errors[WRITE] = [Conflict("modified")]
     step.keep_closed()
@@ -284,7 +290,7 @@ def test_a_waiting_run_repeats_a_failed_write_at_the_next_poll():
 
 
 @pytest.mark.parametrize("has_lease", [True, False], ids=["no-permit-object", "no-lease"])
-def test_a_waiting_run_needs_the_lease_and_the_permit_object_to_write(has_lease):
+def test_waiting_run_makes_no_request_without_the_lease_or_the_rollout_permit_object(has_lease):
     step = Step(cp=OLD, permits=[CP1], memory=HELD_SINCE, acquire=has_lease)
     if has_lease:
         del step.objects["RolloutPermit", NAME]
@@ -292,7 +298,7 @@ def test_a_waiting_run_needs_the_lease_and_the_permit_object_to_write(has_lease)
     assert step.requests == []
 
 
-def test_the_end_of_a_step_revokes_and_clears_the_alert():
+def test_end_of_step_revokes_permits_and_clears_the_needs_attention_lease():
     step = Step(cp=OLD, memory=HELD_SINCE)
     step.after_poll()
     step.policy = None
@@ -301,7 +307,7 @@ def test_the_end_of_a_step_revokes_and_clears_the_alert():
     assert step.events[1:] == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
-def test_suspension_stores_replacement_records_and_keeps_alert():
+def test_suspending_the_run_stores_replacement_records_and_keeps_the_needs_attention_lease():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.finish(suspension=Wait("approval", "a stop"), **DEPARTING)
     assert (step.gate.message, step.attention) == ("Result X.", "2026-01-01T12:00:00.000000Z")
@@ -327,7 +333,7 @@ BYPASSED = "Result X; removed without a permit: w-1, w-2 [unpermitted]"
 
 
 @pytest.mark.parametrize(("exit", "pauses"), [(Exit.DONE, False), (Exit.REFUSED, True)])
-def test_departures_without_a_permit_are_reported_at_the_end(exit, pauses):
+def test_machines_removed_without_a_permit_are_named_in_the_final_status_message(exit, pauses):
     step = Step(w=OLD)
     step.after_poll(w="old old+deleting old")
     step.after_poll(w="old+deleting old old")
@@ -336,7 +342,7 @@ def test_departures_without_a_permit_are_reported_at_the_end(exit, pauses):
     assert any("annotate machinedeployment w " in each for each in verdict.commands) is pauses
 
 
-def test_a_failed_step_offers_to_pause_only_if_the_gate_does_not_hold():
+def test_failed_step_suggests_pausing_the_pool_only_if_the_admission_policy_is_not_enforced():
     step = Step(w=OLD)
     assert step.finish(Exit.REFUSED) == Verdict(Exit.REFUSED, "Result X.")
     step.policy = None
@@ -348,7 +354,7 @@ def test_a_failed_step_offers_to_pause_only_if_the_gate_does_not_hold():
 @pytest.mark.parametrize(
     ("failures", "waits", "why"), [(0, [], None), (2, [5, 5], None), (3, [5, 5], "the gate could not be probed (down)")]
 )
-def test_the_probe_is_repeated_until_the_gate_is_live(failures, waits, why):
+def test_admission_policy_probe_is_retried_until_it_succeeds_or_attempts_run_out(failures, waits, why):
     api = ApiServer()
     api.errors["probe"] = [Unreachable("down")] * failures
     assert (why_not_live(api, api, api.parameters, tries=3), api.waits) == (why, waits)
@@ -358,7 +364,7 @@ def test_the_probe_is_repeated_until_the_gate_is_live(failures, waits, why):
     ("provider", "policy", "live"),
     [("talos", "", True), ("other", "", True), ("kubeadm", "", False), ("kubeadm", GATES_DELETE, True)],
 )
-def test_a_provider_that_deletes_first_needs_a_policy_that_gates_deletes(provider, policy, live):
+def test_kubeadm_provider_needs_an_admission_policy_that_also_gates_machine_deletes(provider, policy, live):
     api = ApiServer(controlPlaneProvider=provider)
     api.policy += policy
     assert (why_not_live(api, api, api.parameters, tries=1) is None) is live

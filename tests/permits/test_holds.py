@@ -1,4 +1,7 @@
-"""The first reason to withhold a permit. Each case expects a rule and a part of its message, or no hold."""
+"""Tests of the first reason (hold) for which a permit is withheld.
+
+Each case expects a rule id and part of its message, or no hold.
+"""
 
 import pytest
 
@@ -18,9 +21,9 @@ SURPLUS = "old new new new"
 
 
 def check(name, state, expected):
-    """Assert the first hold on the pool's next removal.
+    """Assert the first reason for which the pool's next machine removal is denied a permit.
 
-    The state's `allowed` key names the pools whose next removal the same plan has already allowed.
+    The `allowed` key of `state` names the pools whose next removal was already allowed in the same poll.
     """
     state = {name: OLD} | state
     earlier = state.pop("allowed", "").split()
@@ -58,7 +61,7 @@ ALWAYS = {
 
 @pytest.mark.parametrize("workers", [OLD, HOSTLESS])
 @pytest.mark.parametrize(("state", "expected"), **cases(ALWAYS))
-def test_general_holds_apply_even_to_removal_that_costs_no_availability(state, expected, workers):
+def test_general_blockers_such_as_a_pause_withhold_permit_even_for_a_machine_without_a_host(state, expected, workers):
     check("w", {"w": workers} | state, expected)
 
 
@@ -133,7 +136,7 @@ ORDER = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(ORDER))
-def test_worker_removal_waits_for_control_plane_and_repairs(state, expected):
+def test_worker_permit_waits_for_control_plane_rollout_and_replacement_of_broken_machines(state, expected):
     check("w", state, expected)
 
 
@@ -153,7 +156,7 @@ TEMPLATES = {
 
 
 @pytest.mark.parametrize(("pool", "state", "expected"), **cases(TEMPLATES))
-def test_a_worker_template_that_changes_needs_a_new_run(pool, state, expected):
+def test_no_permit_for_workers_whose_template_changed_during_the_run(pool, state, expected):
     check(pool, state, expected)
 
 
@@ -246,7 +249,7 @@ REPLACEMENTS = {
 
 
 @pytest.mark.parametrize(("pool", "state", "expected"), **cases(REPLACEMENTS))
-def test_an_open_replacement_holds_the_next_where_a_soak_time_applies(pool, state, expected):
+def test_unfinished_replacement_blocks_the_next_permit_when_a_soak_time_is_configured(pool, state, expected):
     check(pool, state, expected)
 
 
@@ -265,10 +268,10 @@ APPLIES_TO = {
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("state", "rule", "held"), **cases(APPLIES_TO))
-def test_each_hold_applies_only_to_certain_kinds_of_removal(state, rule, held, kind):
+def test_each_blocking_rule_applies_depending_on_health_of_the_machine_to_be_removed(state, rule, held, kind):
     check("w", {"w": KINDS[kind]} | state, (rule, "") if kind in held.split() else None)
 
 
-def test_hooks_allow_one_open_replacement_whatever_the_budget():
+def test_configured_hooks_limit_replacements_to_one_at_a_time_even_with_a_larger_budget():
     state = {"w": "old old old old", "hooks": '{"": {"afterMachine": ["purge"]}}'} | TWO
     check("w", state, ("scale-down", "allow 1 at a time"))

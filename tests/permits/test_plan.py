@@ -48,18 +48,18 @@ PLANS = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(PLANS))
-def test_each_pool_has_an_allowed_removal_or_a_hold(state, expected):
+def test_each_outdated_pool_gets_either_an_allowed_removal_or_a_reason_to_withhold_it(state, expected):
     turns = plan(make_poll(**state))
     assert [(t.pool.name, " ".join(map(str, t.allowed)), t.hold and t.hold.rule) for t in turns] == expected
 
 
-def test_pool_plan_keeps_waits_of_all_its_removals():
+def test_pool_with_several_candidate_removals_reports_a_wait_for_each():
     (turn,) = plan(make_poll(w="old+hostless hostless new", w_pool=TWO_OLD_SETS, **SUSPENDED))
     assert [(each.rule, each.before) for each in turn.waits] == [("suspended", "w-1"), ("suspended", "w-2")]
     assert turn.hold.text == turn.waits[0].text
 
 
-def test_hold_is_reported_before_wait_and_is_not_final_while_wait_exists():
+def test_pool_reports_blocking_rule_before_a_wait_but_does_not_end_the_run_while_waiting():
     pool = TWO_OLD_SETS | {"replicas": 2}
     (turn,) = plan(make_poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
     assert (turn.hold.rule, len(turn.waits), turn.final) == ("no-window", 1, False)
@@ -74,11 +74,11 @@ WANTED = {
 
 
 @pytest.mark.parametrize(("state", "step", "permits"), **cases(WANTED))
-def test_step_permits_own_and_earlier_scopes_and_removal_of_broken_machines(state, step, permits):
+def test_step_grants_permits_for_its_own_and_earlier_scopes_and_for_any_broken_machine(state, step, permits):
     assert list(wanted(make_poll(**state), step)) == permits
 
 
-def test_current_machine_set_is_stored_only_for_deployment_with_permit():
+def test_name_of_new_machine_set_is_stored_only_for_a_machine_deployment_with_a_permit():
     assert current_sets(make_poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
 
 
@@ -94,7 +94,7 @@ WORK = {
 
 
 @pytest.mark.parametrize(("state", "work", "repairs"), **cases(WORK))
-def test_work_and_repairs_are_detected_only_within_run_scope(state, work, repairs):
+def test_pending_removals_and_unhealthy_outdated_machines_count_only_within_the_runs_scope(state, work, repairs):
     poll = make_poll(**state)
     assert (has_work(poll), has_repairs(poll)) == (work, repairs)
 
@@ -126,7 +126,7 @@ DEAD_ENDS = {
 
 
 @pytest.mark.parametrize(("state", "step", "expected"), **cases(DEAD_ENDS))
-def test_a_run_ends_when_waiting_cannot_help(state, step, expected):
+def test_run_ends_when_its_permit_is_blocked_by_something_that_waiting_cannot_resolve(state, step, expected):
     found = dead_end(make_poll(**state), step)
     assert (found and (found.rule, found.subject)) == expected
 
@@ -137,12 +137,12 @@ def test_stuck_replacement_outside_scope_suggests_submit_with_scope_all():
 
 
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
-def test_holds_that_waiting_cannot_clear_are_final(rule):
+def test_blocking_rules_that_waiting_cannot_resolve_are_marked_final(rule):
     assert Turn(make_poll().pools[0], (), (), Finding(rule, "a reason")).final
 
 
 @pytest.mark.parametrize(("successor", "due"), [("new+degraded", True), ("new+rebooting", False)])
-def test_after_machine_hooks_are_work_once_the_node_of_the_successor_is_ready(successor, due):
+def test_after_machine_hooks_become_due_once_the_replacements_node_is_ready(successor, due):
     stored = [record("w", "w-1", pending=(Departure("w-0"),))]
     poll = make_poll(w=f"{successor} new new", records=stored, hooks='{"": {"afterMachine": ["purge"]}}')
     assert (has_work(poll), has_repairs(poll)) == (due, due)

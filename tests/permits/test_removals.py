@@ -1,4 +1,6 @@
-"""The removal that each controller attempts next, and the kind of loss it causes."""
+"""Tests of which machine each controller would remove next, and of what that removal loses: a healthy, degraded, broken
+or surplus machine, or nothing.
+"""
 
 import pytest
 
@@ -20,12 +22,12 @@ LOSSES = {
 
 
 @pytest.mark.parametrize(("pool", "states", "state", "loss"), **cases(LOSSES))
-def test_loss_is_classified_by_machine_state(pool, states, state, loss):
+def test_removal_is_classified_as_healthy_degraded_broken_or_lossless_by_machine_state(pool, states, state, loss):
     poll = make_poll(**{pool: states}, **state)
     assert loss_of(poll, machine_of(poll, f"{pool}-1")) is loss
 
 
-def test_only_healthy_removal_costs_a_replica_and_only_unavailable_one_is_a_repair():
+def test_only_removing_a_healthy_machine_costs_availability_and_unavailable_ones_are_repairs():
     all_kinds = [Removal(permit("w-old", 2), (), loss) for loss in Loss]
     assert [each.loss for each in all_kinds if not each.free] == [Loss.HEALTHY]
     assert [each.loss for each in all_kinds if each.is_repair] == [Loss.NOTHING, Loss.BROKEN, Loss.DEGRADED]
@@ -86,11 +88,11 @@ WORKERS = {
 
 
 @pytest.mark.parametrize(("states", "pool", "expected"), **cases(WORKERS))
-def test_a_machine_deployment_shrinks_its_old_set(states, pool, expected):
+def test_next_worker_removal_is_predicted_as_a_scale_down_of_the_old_machine_set(states, pool, expected):
     assert found("w", w=states, w_pool=pool) == ([(permit("w-old", expected[0]), *expected[1:])] if expected else [])
 
 
-def test_available_machines_go_from_the_oldest_set_and_unavailable_ones_from_any():
+def test_available_machines_are_removed_from_oldest_machine_set_and_unavailable_ones_from_any():
     old, newer = machine_set("w-old", 3), machine_set("w-older-template", 1)
     healthy, unfilled = (permit("w-old", 2), "w-1", Loss.HEALTHY), (permit(newer.name, 0), "", Loss.NOTHING)
     assert found("w", w=OLD, w_pool={"sets": (old, newer)}) == [healthy, unfilled]
@@ -101,6 +103,6 @@ def test_available_machines_go_from_the_oldest_set_and_unavailable_ones_from_any
 
 
 @pytest.mark.parametrize(("reported", "expected"), [(None, None), (0, 0), (1, 1), (3, 2)])
-def test_permit_ready_count_never_exceeds_observed_ready_machines(reported, expected):
+def test_ready_replica_count_stored_in_a_permit_never_exceeds_the_observed_ready_machines(reported, expected):
     ((entry, *_),) = found("w", w="old+broken old old", w_pool=sets(3, 0, ready=reported))
     assert entry.ready == expected

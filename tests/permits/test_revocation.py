@@ -1,4 +1,6 @@
-"""Who may close the gate at the end of a step or a run, and what happens if that fails."""
+"""Tests of which run may revoke all permits at the end of a step or a run, and of what happens if
+the revocation fails.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -27,7 +29,7 @@ def close(api):
     return revoke_all(api, api, api.parameters, "done")
 
 
-def test_the_end_of_a_run_closes_the_gate_and_clears_the_alert():
+def test_end_of_run_revokes_all_permits_and_clears_the_needs_attention_lease():
     api = with_a_permit(run="argo/earlier")
     api.ahead = timedelta(seconds=7)
     api.put("Lease", ATTENTION, spec={"renewTime": "2026-01-01T11:00:00.000000Z"})
@@ -53,7 +55,7 @@ WRITERS = {
 
 
 @pytest.mark.parametrize(("holder", "run", "gate", "writes"), **cases(WRITERS))
-def test_only_lease_holder_permit_owner_or_successor_of_dead_run_closes_gate(holder, run, gate, writes):
+def test_permits_are_revoked_only_by_lease_holder_granting_run_or_successor_of_a_dead_run(holder, run, gate, writes):
     api = with_a_permit(run, **gate)
     api.start("other")
     api.put("Lease", NAME, spec={"holderIdentity": holder})
@@ -64,7 +66,7 @@ def test_only_lease_holder_permit_owner_or_successor_of_dead_run_closes_gate(hol
     assert api.seconds == (60 if writes and run == "argo/dead" else 0), "only an expired Lease is taken over"
 
 
-def test_a_lease_that_never_expires_is_reported():
+def test_failed_revocation_is_reported_when_a_dead_runs_lease_cannot_be_taken_over():
     api = with_a_permit("argo/dead")
     api.put("Lease", NAME, spec={"holderIdentity": "argo/dead/uid-dead"})
     api.errors["update Lease"] = [Conflict("modified")] * 100
@@ -86,14 +88,14 @@ FAILURES = {
 
 
 @pytest.mark.parametrize(("errors", "waits", "suffix"), **cases(FAILURES))
-def test_a_failed_write_is_retried_for_two_minutes(errors, waits, suffix):
+def test_failed_permit_revocation_is_retried_for_up_to_two_minutes(errors, waits, suffix):
     api = with_a_permit()
     api.errors[WRITE] = list(errors)
     assert (close(api), api.waits) == (suffix, waits)
     assert (api.gate.permits[0].revoked_at is None) is bool(suffix)
 
 
-def test_an_unreadable_lease_is_not_retried():
+def test_revocation_fails_without_retry_when_the_lease_is_malformed():
     api = with_a_permit("argo/dead")
     api.put("Lease", NAME, spec={})
     api.objects["Lease", NAME]["metadata"]["annotations"] = {OUTCOME: "{"}
@@ -102,7 +104,7 @@ def test_an_unreadable_lease_is_not_retried():
 
 
 @pytest.mark.parametrize(("stored", "names"), [("unchanged", ["w-1"]), ("edited", []), ("never-written", [])])
-def test_the_end_of_a_step_stores_its_records_unless_somebody_has_changed_them(stored, names):
+def test_end_of_step_stores_replacement_records_unless_they_were_edited_meanwhile(stored, names):
     api = with_a_permit()
     if stored == "never-written":
         api.edit_gate(records=Records())
@@ -115,7 +117,7 @@ def test_the_end_of_a_step_stores_its_records_unless_somebody_has_changed_them(s
 
 
 @pytest.mark.parametrize(("error", "settled"), [(None, True), (Forbidden("no"), True), (Unreachable("down"), False)])
-def test_alert_is_retried_only_after_transient_failure(error, settled):
+def test_writing_the_needs_attention_lease_is_retried_only_after_a_transient_error(error, settled):
     api = ApiServer()
     api.errors["get attention"] = [error] if error else []
     assert try_attention(api, api.parameters, NOON) is settled

@@ -55,7 +55,7 @@ def test_worker_removal_is_held_when_replacement_could_not_be_created(state, exp
     assert_findings(no_successor(poll, pool, removals(poll, pool)[0]), expected)
 
 
-def test_missing_successor_check_does_not_apply_to_control_plane():
+def test_check_that_a_replacement_can_be_created_does_not_apply_to_the_control_plane():
     poll = make_poll(cp=OLD)
     pool = pool_of(poll, "cp")
     assert list(no_successor(poll, pool, removals(poll, pool)[0])) == []

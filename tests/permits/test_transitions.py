@@ -17,12 +17,12 @@ def times(permits):
     return [(each.name, each.granted_at, each.revoked_at) for each in permits]
 
 
-def test_revoking_spares_the_kept_permits_and_keeps_earlier_times():
+def test_revoking_skips_permits_to_keep_and_preserves_earlier_revocation_times():
     after_it = revoked([CP1, permit("cp-2", revoked=7), W2], NOON, [W2])
     assert [each.revoked_at for each in after_it] == [NOON, after(-7), None]
 
 
-def test_narrowing_revokes_only_unspent_permits_that_are_not_wanted():
+def test_only_unused_permits_that_are_no_longer_wanted_are_revoked():
     poll = make_poll(cp="old+leaving old old", w=OLD, permits=[CP1, CP2, W2])
     assert [each.revoked_at for each in narrowed(poll, [W2])] == [None, NOON, None]
 
@@ -44,7 +44,7 @@ def test_granting_prunes_expired_and_obsolete_permits(before, expected):
     assert times(granted(make_poll(cp="old+leaving old old", w=OLD, permits=before), [CP2])) == expected
 
 
-def test_granting_needs_fresh_lists():
+def test_granting_a_permit_asserts_that_the_poll_listed_all_objects():
     with pytest.raises(AssertionError, match="fresh lists"):
         granted(make_poll(cp=OLD, whole=False), [CP1])
 
@@ -65,7 +65,7 @@ EVENTS = {
 
 
 @pytest.mark.parametrize(("before", "now", "stored", "expected"), **cases(EVENTS))
-def test_machine_departure_and_closed_replacement_emit_events(before, now, stored, expected):
+def test_events_are_emitted_when_a_machine_is_removed_and_when_its_replacement_completes(before, now, stored, expected):
     assert list(replacement_events(make_poll(records=stored), Records(tuple(before)), Records(tuple(now)))) == expected
 
 
@@ -78,5 +78,5 @@ DEADLINES = {
 
 
 @pytest.mark.parametrize(("state", "seconds"), **cases(DEADLINES))
-def test_the_next_poll_is_due_when_time_alone_changes_the_plan(state, seconds):
+def test_next_poll_is_scheduled_for_the_next_timer_that_could_change_the_permits(state, seconds):
     assert next_deadline(make_poll(**state)) == timedelta(seconds=seconds)

@@ -1,4 +1,7 @@
-"""The explanation of an unused permit names back-off only while back-off is plausible."""
+"""Tests of the message that explains why a controller has not used its permit.
+
+It blames controller back-off only while that is plausible.
+"""
 
 from datetime import timedelta
 
@@ -76,21 +79,23 @@ ANNOTATIONS = {
 
 
 @pytest.mark.parametrize(("state", "rule", "machine", "change"), **cases(ANNOTATIONS))
-def test_delete_machine_is_suggested_if_the_provider_may_choose_another_machine(state, rule, machine, change):
+def test_delete_machine_annotation_is_suggested_if_provider_may_pick_an_unpermitted_machine(
+    state, rule, machine, change
+):
     (found,) = unused_permits(make_poll(**state))
     assert found.rule == rule
     assert found.text.endswith(f"annotate machine {machine} cluster.x-k8s.io/delete-machine{change}")
 
 
 @pytest.mark.parametrize("provider", [each for each in registry.PROVIDERS if registry.of_provider(each)])
-def test_every_provider_has_a_log_command(provider):
+def test_unused_permit_message_suggests_a_controller_log_command_for_every_provider(provider):
     pool = {"provider": provider, "kind": registry.of_provider(provider).kind.name}
     (found,) = unused_permits(make_poll(**control_plane(3600, pool)))
     assert " logs deployment/" in found.text
 
 
 @pytest.mark.parametrize("period", ["0s", "1s", "1h"])
-def test_sync_period_does_not_change_the_timeout(period):
+def test_sync_period_does_not_change_how_long_a_controller_may_take_to_use_its_permit(period):
     waits = [may_still_retry(make_poll(**workers(minutes * 60, sync_period=period))) for minutes in (16, 17)]
     assert waits == [True, False]
 

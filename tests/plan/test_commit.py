@@ -10,7 +10,10 @@ WHY = ("version v1.35.0 → v1.35.1",)
 
 
 def test_machines_of_a_changed_pool_are_outdated_and_no_others() -> None:
-    """The replica count is unaffected, and the pool gets a new generation that no run has seen."""
+    """Check that a commit outdates only the changed pool's machines.
+
+    The replica count stays, and the pool gets a generation that no run has seen.
+    """
     seen = snapshot(pools=(pool(CP, version="v1.35.0"), pool(WORKERS, generation=7, version="v1.35.0")))
     changes = {"version": "v1.35.1", "strategy": Strategy("OnDelete", None, None), "skipped_checks": ("All",)}
     written = pool(WORKERS, replicas=9, uid="", generation=0, **changes)

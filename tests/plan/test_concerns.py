@@ -60,14 +60,19 @@ def test_no_self_managed_warning_when_nothing_is_outdated() -> None:
 
 @pytest.mark.parametrize(("hours", "warned"), [(1, True), (23, True), (25, False)])
 def test_warns_when_client_certificate_expires_during_rollout(hours: int, warned: bool) -> None:
-    """The duration of this rollout is unknown, so one day is assumed."""
+    """Check the warning about a client certificate that expires during the rollout.
+
+    One day is assumed when the rollout's duration is unknown.
+    """
     found = ahead()
     ends = found.poll.snapshot.server_time + timedelta(hours=hours)
     assert ("client certificate" in said(replace(found, credential_ends=ends))) is warned
 
 
 def test_certificate_expiry_is_read_only_from_valid_certificate_file(tmp_path: Path) -> None:
-    """Most users authenticate without a client certificate."""
+    """Check that a missing or invalid certificate file gives no expiry, since most users authenticate without a client
+    certificate.
+    """
     file = tmp_path / "client.crt"
     assert certificate_ends(None) is certificate_ends(str(file)) is None
     file.write_text("a token")
@@ -86,15 +91,20 @@ def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
 
 
 def test_active_run_is_noted_but_plan_stays_feasible() -> None:
-    """A new run would wait for the lock. Only a Lease of another installation causes a refusal."""
+    """Check that `plan` notes an active run but stays feasible, because a new run would wait for the lock.
+
+    Only a Lease of another installation causes a refusal.
+    """
     simulation = world("healthy")
     supervised(simulation, 1)
     found = ahead(simulation)
     assert (found.result.exit, "is active" in said(found)) == (0, True)
 
 
-def test_warns_that_refusal_is_provisional_while_a_machine_is_stale() -> None:
-    """Two machines are down, and the state of a third is not known yet."""
+def test_plan_warns_that_refusal_is_provisional_while_a_machines_status_is_stale() -> None:
+    """Check that `plan` marks its refusal as provisional when two machines are down and the state of a third is not yet
+    known.
+    """
     found = ahead(world("too-late-nodes", 11))
     assert (found.result.exit, "poll again" in said(found)) == (3, False)
     machines = tuple(replace(m, stale=m.name == f"{WORKERS}-2") for m in found.poll.snapshot.machines)
@@ -140,13 +150,15 @@ def test_unhealthy_cluster_is_reported_once_and_is_infeasible() -> None:
     ids=["next", "open", "none"],
 )
 def test_reports_whether_rollout_fits_maintenance_window(windows: str, expected: str) -> None:
-    """The time is 00:45, and the rollout takes about 50 minutes."""
+    """Check whether `plan` reports that a rollout of about 50 minutes, starting at 00:45, fits the
+    maintenance window.
+    """
     found = said(ahead(next_roll(), windows=windows))
     assert expected in found
     assert ("maintenance window" in found) is bool(expected)
 
 
-def test_first_rollout_may_not_fit_maintenance_window() -> None:
+def test_plan_says_rollout_may_not_fit_the_window_when_no_earlier_rollout_gives_an_estimate() -> None:
     assert "may not fit in the maintenance window" in said(ahead(windows="sat 22:00 6h"))
 
 

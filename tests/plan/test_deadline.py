@@ -22,8 +22,8 @@ def warns(ahead: Ahead) -> bool:
 
 
 @pytest.mark.parametrize(("minutes", "expected"), [(30, True), (90, False)])
-def test_the_estimate_is_compared_with_the_deadline(minutes: int, expected: bool) -> None:
-    """The previous rollout took about 50 minutes."""
+def test_plan_warns_when_estimated_rollout_time_exceeds_the_workflow_deadline(minutes: int, expected: bool) -> None:
+    """Check the deadline warning against an estimate from the previous rollout, which took about 50 minutes."""
     ahead = look_ahead(reader(next_roll()), parameters())
     assert warns(replace(ahead, deadline=timedelta(minutes=minutes))) is expected
 
@@ -42,7 +42,9 @@ def test_the_estimate_is_compared_with_the_deadline(minutes: int, expected: bool
 def test_deadline_of_applied_template_takes_precedence_over_config(
     applied: Object | None, configured: str, expected: bool
 ) -> None:
-    """A first rollout of 100 workers needs about 50 hours on bare metal."""
+    """Check that `plan` prefers the installed WorkflowTemplate's deadline to the configured one, for a first rollout of
+    100 workers (about 50 hours on bare metal).
+    """
 
     class Installed(Person):
         def get(self, kind: Kind, namespace: str, name: str) -> Object:

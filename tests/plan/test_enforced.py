@@ -34,7 +34,9 @@ def change(folder: Path, before: str, after: dict[str, str]) -> Files:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("before", "after"), [(True, True), (False, True), (True, False)])
-def test_commit_is_enforced_only_if_policy_exists_before_and_after(tmp_path: Path, before: bool, after: bool) -> None:
+def test_plan_assumes_enforce_mode_only_if_admission_policy_exists_before_and_after_commit(
+    tmp_path: Path, before: bool, after: bool
+) -> None:
     found = of_files(change(tmp_path, GATED if before else CLUSTER, newer("workers", text=GATED if after else CLUSTER)))
     assert found.clusters[0].enforced == (before and after)
     assert ("--scope workers --watch" in "\n".join(markdown(found))) == (before and after)
@@ -59,7 +61,9 @@ def test_worker_commit_on_live_cluster_is_pending_and_suggests_submit(tmp_path: 
 
 
 @pytest.mark.parametrize(("gate", "budget", "turns"), [(None, "1", 4), (Gate(), "1", 3 + 2 + 4), (Gate(), "2", 3 + 4)])
-def test_enforce_mode_estimate_adds_up_pools_within_budget(gate: Gate | None, budget: str, turns: int) -> None:
+def test_enforce_mode_time_estimate_sums_the_pools_that_the_budget_forces_to_run_in_sequence(
+    gate: Gate | None, budget: str, turns: int
+) -> None:
     world, turn = Person(cluster="homelab", workers={"a": 2, "b": 4}, enforce=True), timedelta(minutes=10)
     for pool in ("homelab-cp", "a", "b"):
         world.change(pool, config="2")
@@ -74,7 +78,9 @@ def test_enforce_mode_estimate_adds_up_pools_within_budget(gate: Gate | None, bu
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["gated", "watched"])
-def test_missing_sync_waves_are_only_a_warning_behind_the_gate(tmp_path: Path, text: str, level: str) -> None:
+def test_missing_sync_waves_are_a_warning_in_enforce_mode_and_an_error_in_watch_mode(
+    tmp_path: Path, text: str, level: str
+) -> None:
     text = text.replace("argocd.argoproj.io/sync-wave", "example.org/note")
     found = change(tmp_path, text, newer("workers", text=text))
     assert {each.level for each in found.objections if each.rule == "waves"} == {level}

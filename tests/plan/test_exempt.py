@@ -1,4 +1,6 @@
-"""`verify` and `plan --git` for exempt pools, and for other strategies in enforce mode."""
+"""Tests of `verify` and `plan --git` for pools exempt from the gate, and for pools that use OnDelete or a nonzero
+maxSurge in enforce mode.
+"""
 
 from dataclasses import replace
 from pathlib import Path
@@ -46,7 +48,9 @@ def test_verify_accepts_the_strategy_and_size_of_an_exempt_pool(
 
 
 @pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["enforce", "watch"])
-def test_verify_only_warns_about_gated_on_delete_workers(tmp_path: Path, text: str, level: str) -> None:
+def test_verify_reports_on_delete_workers_as_warning_in_enforce_mode_and_error_in_watch_mode(
+    tmp_path: Path, text: str, level: str
+) -> None:
     found = ruled(tmp_path, {"x.yaml": text.replace("type: RollingUpdate", "type: OnDelete")}, pools)
     assert {each.object.split()[0]: each.level for each in found} == {
         "MachineDeployment": level,
@@ -55,7 +59,7 @@ def test_verify_only_warns_about_gated_on_delete_workers(tmp_path: Path, text: s
 
 
 @pytest.mark.parametrize(("exempt", "parallel"), [({}, True), (WORKERS, False)])
-def test_an_exempt_pool_may_change_with_another_in_watch_mode(
+def test_exempt_pool_may_change_in_the_same_commit_as_another_pool_in_watch_mode(
     tmp_path: Path, exempt: dict[str, object], parallel: bool
 ) -> None:
     text = with_template(CLUSTER, exempt, enforce=False)
@@ -80,7 +84,7 @@ def test_a_commit_of_an_exempt_pool_is_feasible_and_not_held(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(("others", "level", "code"), [(True, "warning", 0), (False, "error", 3)])
-def test_a_wrong_strategy_refuses_a_commit_only_if_no_other_pool_has_work(
+def test_nonzero_max_surge_makes_plan_refuse_a_commit_only_if_no_other_pool_changes(
     tmp_path: Path, others: bool, level: str, code: int
 ) -> None:
     text = GATED.replace(*SURGE)

@@ -51,7 +51,9 @@ def test_version_change_shows_old_and_new_version(tmp_path: Path) -> None:
 
 @pytest.mark.thorough
 def test_changed_patch_is_reported_by_location_without_content(tmp_path: Path) -> None:
-    """This covers a patch in a newly referenced template, and one in the control plane itself."""
+    """Check that changed Talos patches are reported without their content, both in a newly referenced template and in
+    the control plane itself.
+    """
     template = CLUSTER.split("---\n")[4].replace("homelab-v1", "homelab-v2").replace(PATCH, OTHER_PATCH)
     refers = CLUSTER.replace("name: homelab-v1}}\n", "name: homelab-v2}}\n", 1)
     secret = TALOS.replace("}", ", configPatches: [{op: add, path: /a, value: {hidden: hidden}}]}")
@@ -74,7 +76,7 @@ def test_changed_patch_is_reported_by_location_without_content(tmp_path: Path) -
     ],
 )
 def test_changed_patch_is_identified_by_index(field: str, patches: str, tmp_path: Path) -> None:
-    """Not even the keys inside the patch are shown."""
+    """Check that a changed Talos patch is identified only by its list index, without even the keys inside it."""
     two = TALOS.replace("}", f", {field}: {patches}}}")
     committed(written(tmp_path, KUSTOMIZED | edited((TALOS, two))))
     found = read(str(written(tmp_path, edited((TALOS, two.replace("a: 2", "a: 3"))))), "HEAD")
@@ -100,7 +102,9 @@ def test_replica_label_and_formatting_changes_replace_no_machine(edit: tuple[str
 
 @pytest.mark.thorough
 def test_revision_ranges_follow_git_semantics(tmp_path: Path) -> None:
-    """A branch's range excludes uncommitted changes and commits made on the base branch since."""
+    """Check that a branch's revision range excludes uncommitted changes and later commits on the base branch, as in
+    Git.
+    """
     committed(written(tmp_path, KUSTOMIZED))
     git(tmp_path, "checkout", "-qb", "feature")
     committed(written(tmp_path, newer("workers")))
@@ -131,7 +135,7 @@ def test_parallel_deployments_or_max_surge_make_commit_infeasible(tmp_path: Path
 
 
 @pytest.mark.thorough
-def test_a_pool_that_replaces_nothing_may_have_any_strategy(tmp_path: Path) -> None:
+def test_max_surge_of_a_pool_that_the_commit_does_not_roll_out_is_not_an_error(tmp_path: Path) -> None:
     assert errors(change(tmp_path, newer("storage", text=CLUSTER.replace('"0%"', "1")))) == set()
 
 
@@ -143,8 +147,8 @@ def test_invalid_talos_patch_makes_commit_infeasible(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_unchanged_cluster_is_not_validated(tmp_path: Path) -> None:
-    """Checking its strategy is left to `verify`."""
+def test_plan_does_not_validate_a_cluster_that_the_commit_leaves_unchanged(tmp_path: Path) -> None:
+    """Check that `plan` ignores the rollout strategy of an unchanged cluster, which is left to `verify`."""
     other = {"south/all.yaml": CLUSTER.replace("homelab", "south").replace('"0%"', "1")}
     other["south/kustomization.yaml"] = KUSTOMIZED["lab/kustomization.yaml"]
     committed(written(tmp_path, KUSTOMIZED | other))
@@ -170,7 +174,9 @@ def test_minor_upgrade_requires_argo_cd_health_override(tmp_path: Path) -> None:
 
 @pytest.mark.thorough
 def test_workers_must_not_be_newer_than_their_control_plane(tmp_path: Path) -> None:
-    """The check does not apply if Cluster API's preflight checks are skipped by annotation."""
+    """Check that workers may not be newer than their control plane, unless an annotation skips Cluster API's preflight
+    checks.
+    """
     (found,) = change(tmp_path, newer("workers", "v1.37.0")).objections[:1]
     assert "version is v1.37.0, must not be newer than v1.36.1 of TalosControlPlane homelab-cp" in found.what
     skips = 'sync-wave: "-1"\n    machineset.cluster.x-k8s.io/skip-preflight-checks: All'

@@ -72,7 +72,9 @@ def test_predicted_first_machine_matches_recorded_real_controllers(lab: str, mom
 
 @pytest.mark.thorough
 def test_simulated_rollout_removes_machines_in_predicted_order() -> None:
-    """This includes a large worker pool, in which name order differs from age order."""
+    """Check the predicted removal order against the simulator, including a large worker pool whose name order differs
+    from its age order.
+    """
     simulation = world("thirteen")
     seen = poller(simulation).poll()
     told = {each.name: [machine.name for machine in in_order(seen, each)] for each in seen.pools}

@@ -30,7 +30,7 @@ def gate(**keys: object) -> str:
 
 
 def rejected(found: Plan | Commits) -> list[str]:
-    """Return the pools in the printed commands."""
+    """Return the pools whose removal or scale-down `plan` reports as rejected by `protect: true`."""
     return [each.commands[0].split()[4] for each in found.insights if each.rule == "protect"]
 
 
@@ -54,25 +54,29 @@ ONE_LESS, TWO_LESS = (CLUSTER.replace("replicas: 4", f"replicas: {left}") for le
     ],
     ids=["rename", "off", "exempt", "with-cluster", "one", "two", "budget", "control-plane"],
 )
-def test_a_commit_in_git(tmp_path: Path, after: str, keys: dict[str, object], pools: list[str]) -> None:
+def test_plan_reports_pool_deletion_or_large_scale_down_in_a_commit_as_rejected_by_protect(
+    tmp_path: Path, after: str, keys: dict[str, object], pools: list[str]
+) -> None:
     found = of_files(commit(tmp_path, after + gate(**keys), CLUSTER + gate(**keys)))
     assert rejected(found) == pools
     assert not pools or found.exit == 3
 
 
 @pytest.mark.thorough
-def test_a_pool_that_is_not_pruned_is_not_rejected(tmp_path: Path) -> None:
+def test_pool_removed_from_git_is_not_reported_as_rejected_if_argo_cd_would_not_prune_it(tmp_path: Path) -> None:
     assert rejected(of_files(commit(tmp_path, RENAMED + gate(), CLUSTER + gate(), ARGO))) == []
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("added", [True, False])
-def test_protection_must_be_in_both_trees(tmp_path: Path, added: bool) -> None:
+def test_protect_rejects_a_commit_only_if_it_is_enabled_both_before_and_after_the_commit(
+    tmp_path: Path, added: bool
+) -> None:
     assert rejected(of_files(commit(tmp_path, RENAMED + gate(protect=added), CLUSTER + gate(protect=not added)))) == []
 
 
 @pytest.mark.thorough
-def test_the_live_gate_outranks_git(tmp_path: Path) -> None:
+def test_protect_setting_of_the_live_cluster_takes_precedence_over_the_one_in_git(tmp_path: Path) -> None:
     live = replace(reader(Person(cluster="homelab", enforce=True)), mode=Mode(enforce=True))
     live.poller.observer.parameters = parameters(enforce="true")
     files = commit(tmp_path, RENAMED + gate(), CLUSTER + gate())
@@ -91,7 +95,9 @@ def test_the_live_gate_outranks_git(tmp_path: Path) -> None:
         ("homelab-web", 0, True, False),
     ],
 )
-def test_a_live_pool_is_judged_by_its_machines(name: str, remaining: int, opened: bool, expected: bool) -> None:
+def test_protect_compares_requested_size_with_the_live_machine_count_and_honours_overrides(
+    name: str, remaining: int, opened: bool, expected: bool
+) -> None:
     snapshot = reader(Person(cluster="homelab", workers={"homelab-web-x7k2p": 4}, enforce=True)).poll().poll.snapshot
     pool = snapshot.pools[-1]
     overrides = (Override(pool.kind, pool.name, "alice", "test", None),) * opened

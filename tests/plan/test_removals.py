@@ -1,4 +1,6 @@
-"""`plan` reports machines that are deleted instead of replaced, and never claims "none" for what it cannot read."""
+"""`plan` reports machines that are deleted instead of replaced, and never claims that no machine is replaced when it
+could not evaluate a change.
+"""
 
 from pathlib import Path
 
@@ -102,7 +104,9 @@ def test_switch_to_autoscaler_deletes_only_machines_above_max_size(
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("by", "count"), [(ARGO, 0), (FLUX.replace("true", "false"), 0), ("", 4)])
-def test_a_renamed_pool_stays_only_if_it_is_known_not_to_be_pruned(by: str, count: int, tmp_path: Path) -> None:
+def test_machines_of_a_renamed_pool_count_as_deleted_unless_gitops_pruning_is_known_to_be_off(
+    by: str, count: int, tmp_path: Path
+) -> None:
     assert deleted(of_files(commit(tmp_path, RENAMED, by=by))) == {"homelab-workers": count}
 
 
@@ -113,7 +117,7 @@ def test_pruned_cluster_deletes_all_its_pools(by: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_files_that_lose_their_kustomization_are_no_longer_applied(tmp_path: Path) -> None:
+def test_removing_the_flux_kustomization_counts_as_deleting_all_pools_that_it_applied(tmp_path: Path) -> None:
     assert deleted(of_files(compare(tmp_path, {"lab/all.yaml": CLUSTER, "by.yaml": FLUX}, {"by.yaml": ""}))) == POOLS
 
 
@@ -134,7 +138,9 @@ def test_topology_scale_down_and_removed_deployment_are_reported_as_deletions(tm
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("after", "held"), [(control_plane(3, GATED), True), (GATED.replace(": 4\n", ": 2\n"), False)])
-def test_only_a_shrinking_control_plane_waits_for_a_run(after: str, held: bool, tmp_path: Path) -> None:
+def test_control_plane_scale_down_needs_a_submitted_run_but_worker_scale_down_does_not(
+    after: str, held: bool, tmp_path: Path
+) -> None:
     found = of_files(commit(tmp_path, after, control_plane(5, GATED) if held else GATED))
     assert any("submit" in command for each in found.insights for command in each.commands) is held
 
@@ -169,7 +175,9 @@ def test_a_change_that_cannot_be_evaluated_is_named(case: str, tmp_path: Path) -
 
 
 @pytest.mark.parametrize("case", sorted(UNREAD.keys() - {"not-yaml"}))
-def test_unchanged_unsupported_manifests_are_not_reported_as_unread(case: str, tmp_path: Path) -> None:
+def test_unsupported_manifests_are_not_reported_as_unevaluated_if_commit_leaves_them_unchanged(
+    case: str, tmp_path: Path
+) -> None:
     assert compare(tmp_path, UNREAD[case][0], {"other.yaml": "a: 1\n"}).unread.popitem()[1] == []
 
 
@@ -238,7 +246,7 @@ def test_deletions_of_commit_are_counted_from_live_machines(
 
 
 @pytest.mark.thorough
-def test_a_deleted_machine_is_not_also_replaced(tmp_path: Path) -> None:
+def test_machine_that_a_commit_deletes_is_not_also_counted_as_replaced(tmp_path: Path) -> None:
     after = newer("workers", "v1.35.0")["lab/all.yaml"].replace("replicas: 4", "replicas: 1")
     assert ": 1 machine to replace, 2 machines to delete" in headline(live(commit(tmp_path, after)))
 

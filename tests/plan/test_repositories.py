@@ -1,4 +1,6 @@
-"""`plan --git` and `verify` on layouts that `export` does not write."""
+"""Tests of `plan --git` and `verify` on repository layouts that `capi-rollout export` does not generate, such as
+ClusterClass, Helm and Flux.
+"""
 
 from dataclasses import replace
 from pathlib import Path
@@ -39,11 +41,13 @@ def levels(folder: Path, files: Manifests, rule: str) -> list[str]:
         ({"config.yaml": topology.config("config", "'1.13.x'")}, "talos-version"),
     ],
 )
-def test_a_topology_is_held_to_the_rules_of_written_pools(change: Manifests, rule: str, tmp_path: Path) -> None:
+def test_cluster_class_pools_are_validated_by_the_same_rules_as_explicitly_defined_pools(
+    change: Manifests, rule: str, tmp_path: Path
+) -> None:
     assert errors(upgraded(tmp_path, topology.TREE | change)) == {rule}
 
 
-def test_a_topology_upgrades_its_pools_in_order(tmp_path: Path) -> None:
+def test_cluster_class_version_upgrade_is_feasible_with_its_pools_replaced_in_sequence(tmp_path: Path) -> None:
     older = topology.TREE | topology.changed("lab.yaml", "v1.36.1", "v1.35.9")
     found = of_files(compare(tmp_path, older, topology.TREE))
     assert (headline(found.clusters[0]), found.insights) == (
@@ -60,19 +64,21 @@ def test_empty_and_new_pools_of_a_topology_replace_nothing(tmp_path: Path) -> No
     assert (list(why(found)), errors(found)) == (["lab-control-plane"], set())
 
 
-def test_lifting_a_deferred_upgrade_is_not_reported_as_no_change(tmp_path: Path) -> None:
+def test_removing_defer_upgrade_annotation_is_reported_as_a_change_that_cannot_be_evaluated(tmp_path: Path) -> None:
     hold = "name: one\n        metadata: {annotations: {topology.cluster.x-k8s.io/defer-upgrade: ''}}"
     before = topology.TREE | topology.changed("lab.yaml", "name: one", hold)
     assert of_files(compare(tmp_path, before, topology.TREE)).unread == ("Cluster default/lab",)
 
 
-def test_a_single_control_plane_machine_does_not_stop_the_workers(tmp_path: Path) -> None:
+def test_worker_commit_is_feasible_when_the_control_plane_has_a_single_machine(tmp_path: Path) -> None:
     single = control_plane(1)
     assert errors(commit(tmp_path, newer("workers", text=single)["lab/all.yaml"], single)) == set()
 
 
 @pytest.mark.parametrize(("faulty", "expected"), [("default", {"max-surge"}), ("south", set())])
-def test_pools_of_one_name_in_two_namespaces_are_judged_apart(faulty: str, expected: set[str], tmp_path: Path) -> None:
+def test_same_named_pools_in_different_namespaces_are_validated_separately(
+    faulty: str, expected: set[str], tmp_path: Path
+) -> None:
     texts = {at: (SURGING if at == faulty else CLUSTER).replace("default", at) for at in ("default", "south")}
     before = {"lab/all.yaml": texts["default"], "lab/south.yaml": texts["south"], "by.yaml": flux("lab", "lab")}
     assert errors(compare(tmp_path, before, newer("workers", text=texts["default"]))) == expected
@@ -88,19 +94,21 @@ def test_an_empty_pool_replaces_nothing(before: str, after: str, tmp_path: Path)
 
 
 @pytest.mark.parametrize("replicas", ["  replicas: 0\n", ""])
-def test_an_autoscaled_pool_may_have_machines(replicas: str, tmp_path: Path) -> None:
+def test_autoscaled_pool_is_checked_for_max_surge_even_with_zero_or_absent_replicas(
+    replicas: str, tmp_path: Path
+) -> None:
     marks = "  annotations:" + AUTOSCALED.replace("'1'", "'0'") + "\n"
     before = EMPTY.replace("  replicas: 0\n", replicas).replace("  annotations:\n", marks)
     assert errors(commit(tmp_path, newer("workers", text=before)["lab/all.yaml"], before)) == {"max-surge"}
 
 
-def test_the_strategy_of_an_empty_pool_is_a_warning_and_refuses_no_run(tmp_path: Path) -> None:
+def test_nonzero_max_surge_of_an_empty_pool_is_only_a_warning_and_does_not_refuse_a_run(tmp_path: Path) -> None:
     assert levels(tmp_path, {"all.yaml": EMPTY}, "max-surge") == ["warning"]
     assert [any(strategy_of(replace(BLANK_POOL, replicas=number))) for number in (0, 1)] == [False, True]
 
 
 def machines(*names: str, version: str = "v1.36.1", disk: str = "sda") -> str:
-    """A Cluster of Machines without a pool; those named `cp…` form its control plane."""
+    """Return the manifests of a Cluster whose Machines belong to no pool. Those named `cp…` form its control plane."""
     text = topology.item("cluster.x-k8s.io/v1beta1", "Cluster", "edge")
     for name in names:
         reference = f"{{apiVersion: {topology.METAL}, kind: MetalMachine, name: {name}}}"
@@ -112,7 +120,9 @@ def machines(*names: str, version: str = "v1.36.1", disk: str = "sda") -> str:
 
 
 @pytest.mark.parametrize("after", [machines("a", version="v1.36.2"), machines("a", disk="sdb")])
-def test_a_changed_machine_without_a_pool_is_named(after: str, tmp_path: Path) -> None:
+def test_changed_machine_without_a_pool_is_reported_as_a_change_that_cannot_be_evaluated(
+    after: str, tmp_path: Path
+) -> None:
     found = of_files(commit(tmp_path, after, machines("a")))
     assert (found.unread, [text for text in outputs(found) if NONE in text]) == (("Machine default/a",), [])
 
@@ -131,7 +141,7 @@ def test_a_deleted_machine_without_a_pool_is_counted(before: str, after: str, co
     assert (deleted(found), found.exit) == (dict.fromkeys(set(before.split()) - set(after.split()), 1), code)
 
 
-def test_verify_names_a_machine_without_a_pool(tmp_path: Path) -> None:
+def test_verify_warns_about_a_machine_that_belongs_to_no_pool(tmp_path: Path) -> None:
     assert levels(tmp_path, {"all.yaml": machines("a")}, "unread") == ["warning"]
 
 
@@ -143,7 +153,9 @@ CHART = {
 
 
 @pytest.mark.parametrize("commits", ["HEAD~", "HEAD~.."])
-def test_a_chart_is_planned_as_rendered(commits: str, tmp_path: Path) -> None:
+def test_helm_chart_is_planned_from_its_rendered_output_only_if_a_helm_binary_is_given(
+    commits: str, tmp_path: Path
+) -> None:
     helm = written(tmp_path, {"helm": '#!/bin/sh\nfor chart; do :; done\ncat "$chart"/templates/*\n'}) / "helm"
     helm.chmod(0o755)
     folder = committed(written(tmp_path / "tree", CHART))
@@ -180,7 +192,7 @@ INPUTS = {
 
 
 @pytest.mark.parametrize("case", INPUTS)
-def test_every_input_of_an_external_chart_may_replace_machines(case: str, tmp_path: Path) -> None:
+def test_change_to_any_input_of_an_external_helm_chart_is_reported_as_not_evaluated(case: str, tmp_path: Path) -> None:
     before = INPUTS[case]
     assert of_files(compare(tmp_path, before, {"other.yaml": "a: 1\n"})).unread == ()
     for after in ({path: text.replace(*UPGRADE) for path, text in before.items()}, before | {"by.yaml": ""}):
@@ -188,7 +200,7 @@ def test_every_input_of_an_external_chart_may_replace_machines(case: str, tmp_pa
         assert name.endswith("edge")
 
 
-def test_a_commit_that_repairs_a_build_may_replace_machines(tmp_path: Path) -> None:
+def test_commit_that_fixes_a_broken_kustomize_build_is_reported_as_not_evaluated(tmp_path: Path) -> None:
     before = {
         "lab/all.yaml": CLUSTER,
         "by.yaml": flux("lab", "lab"),
@@ -199,7 +211,7 @@ def test_a_commit_that_repairs_a_build_may_replace_machines(tmp_path: Path) -> N
     assert found.unread == ("Kustomization lab",)
 
 
-def test_a_change_of_a_cluster_that_is_applied_by_hand_is_named(tmp_path: Path) -> None:
+def test_change_to_cluster_that_no_gitops_tool_applies_is_reported_as_not_evaluated(tmp_path: Path) -> None:
     by_hand = CLUSTER.replace("homelab", "south")
     before = {"lab/all.yaml": CLUSTER, "by.yaml": flux("lab", "lab"), "manual/south.yaml": by_hand}
     found = of_files(compare(tmp_path, before, {"manual/south.yaml": by_hand.replace("replicas: 4", "replicas: 1")}))
@@ -226,5 +238,7 @@ def test_a_tree_with_only_flux_gets_no_findings_about_argo_cd(tmp_path: Path) ->
 @pytest.mark.parametrize(
     "trace", [{"app.yaml": application("apps", "path: apps")}, {"lab/all.yaml": CLUSTER.replace('"-1"', '"9"')}]
 )
-def test_a_trace_of_argo_cd_brings_its_rules_back(trace: Manifests, tmp_path: Path) -> None:
+def test_argo_cd_rules_apply_to_flux_repository_once_it_has_an_application_or_sync_wave(
+    trace: Manifests, tmp_path: Path
+) -> None:
     assert "error" in levels(tmp_path, FLUX_ONLY | trace, "waves")

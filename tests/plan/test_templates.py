@@ -1,4 +1,6 @@
-"""A reference to a template that the tree does not apply is an error if that is evident, and otherwise not checked."""
+"""How `plan` treats a reference to a machine template that the repository does not apply: an error if the template is
+clearly missing, otherwise reported as not checked.
+"""
 
 from pathlib import Path
 
@@ -42,13 +44,17 @@ def pointed(pool: str, old: str = "MetalMachineTemplate, name: homelab", new: st
     ],
     ids=["workers", "control-plane", "bootstrap", "kind"],
 )
-def test_a_misspelt_template_is_not_feasible(tree: Manifests, after: Manifests, tmp_path: Path) -> None:
+def test_misspelt_template_reference_makes_the_plan_infeasible(
+    tree: Manifests, after: Manifests, tmp_path: Path
+) -> None:
     found = of_files(compare(tmp_path, tree, after))
     assert (found.exit, [each.rule for each in found.insights]) == (3, ["missing-template"])
 
 
 @pytest.mark.parametrize("tree", [OUTSIDE, APART | {"metal/template.yaml": TEMPLATE.replace("homelab", "south")}])
-def test_a_template_that_is_kept_elsewhere_is_not_checked(tree: Manifests, tmp_path: Path) -> None:
+def test_template_that_is_managed_outside_the_repository_is_reported_as_not_checked(
+    tree: Manifests, tmp_path: Path
+) -> None:
     found = of_files(compare(tmp_path, tree, pointed("workers")))
     assert headline(found.clusters[0]) == (
         "feasible: 4 machines to replace; not checked: MetalMachineTemplate default/homelabx"
@@ -72,7 +78,7 @@ def test_removing_a_template_that_is_in_use_is_not_feasible(tmp_path: Path) -> N
     assert errors(compare(tmp_path, INSIDE, {"lab/template.yaml": ""})) == {"missing-template"}
 
 
-def test_an_older_misspelling_counts_only_when_the_cluster_rolls_out(tmp_path: Path) -> None:
+def test_existing_misspelt_template_reference_is_an_error_only_if_commit_triggers_a_rollout(tmp_path: Path) -> None:
     before = INSIDE | pointed("workers")
     assert compare(tmp_path / "idle", before, {"other.yaml": "a: 1\n"}).objections == ()
     assert errors(compare(tmp_path / "rolls", before, newer("workers", text=before["lab/all.yaml"]))) == {
@@ -80,13 +86,15 @@ def test_an_older_misspelling_counts_only_when_the_cluster_rolls_out(tmp_path: P
     }
 
 
-def test_a_misspelt_template_of_a_class_is_not_feasible(tmp_path: Path) -> None:
+def test_misspelt_template_reference_in_a_cluster_class_makes_the_plan_infeasible(tmp_path: Path) -> None:
     after = topology.changed("class.yaml", "name: config", "name: confg")
     assert "missing-template" in errors(compare(tmp_path, topology.TREE, after))
 
 
 @pytest.mark.parametrize(("waiver", "code"), [("missing-template/homelabx", 0), ("missing-template/other", 3)])
-def test_a_waiver_of_the_run_applies_to_the_plan(waiver: str, code: int, tmp_path: Path) -> None:
+def test_precondition_waiver_in_the_workflow_template_also_applies_to_plan(
+    waiver: str, code: int, tmp_path: Path
+) -> None:
     clusters = [{"name": "homelab", "infrastructure": METAL, "enforce": True}]
     config = {"image": {"tag": "1"}, "clusters": clusters, "preconditions": {"waive": [waiver]}}
     site = load(written(tmp_path, {"rollout.yaml": yaml.safe_dump(config)}) / "rollout.yaml")

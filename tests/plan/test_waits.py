@@ -31,7 +31,7 @@ def by_rule(found: Commits) -> dict[str, str]:
     return {each.rule: each.what for each in found.insights if each.rule}
 
 
-def test_every_wait_is_listed(tmp_path: Path) -> None:
+def test_plan_lists_windows_soak_times_approvals_health_checks_and_hooks(tmp_path: Path) -> None:
     hooks = {"beforeMachine": [{"name": "snapshot", "templateRef": {"name": "backups", "template": "run"}}]}
     stops = {"afterFirstMachine": True}
     found = planned(tmp_path, soak="10m", approval=stops, windows=["sat 22:00 6h"], checks=[SLOW], hooks=hooks)
@@ -53,23 +53,27 @@ def test_every_wait_is_listed(tmp_path: Path) -> None:
         (["sat 22:00 2h", "sun 00:00 2h"], "info"),
     ],
 )
-def test_a_window_must_leave_time_after_the_checks(windows: list[str], level: str, tmp_path: Path) -> None:
+def test_maintenance_window_must_be_longer_than_the_health_checks_stable_time(
+    windows: list[str], level: str, tmp_path: Path
+) -> None:
     found = planned(tmp_path, windows=windows, checks=[SLOW])
     assert [each.level for each in found.insights if "window" in each.rule] == [level]
     assert (found.exit, found.clusters[0].exit) == ((3, 3) if level == "error" else (0, 0))
 
 
 @pytest.mark.parametrize(("pool", "code"), [("workers", 0), ("storage", 3)])
-def test_a_pools_check_counts_only_when_that_pool_rolls_out(pool: str, code: int, tmp_path: Path) -> None:
+def test_health_check_of_a_pool_shortens_the_window_only_if_that_pool_rolls_out(
+    pool: str, code: int, tmp_path: Path
+) -> None:
     cluster = {"workers": [POOL | {"name": "homelab-storage", "checks": [SLOW]}]}
     assert planned(tmp_path, cluster, pool, windows=["sat 22:00 2h"]).exit == code
 
 
-def test_a_window_holds_nothing_in_watch_mode(tmp_path: Path) -> None:
+def test_too_short_maintenance_window_does_not_make_plan_infeasible_in_watch_mode(tmp_path: Path) -> None:
     found = planned(tmp_path, enforce=False, windows=["sat 22:00 30s"])
     assert (found.exit, by_rule(found)) == (0, {"window": "homelab: windows: sat 22:00 30s"})
 
 
-def test_waits_are_not_checked_without_the_workflow_template(tmp_path: Path) -> None:
+def test_plan_warns_that_waits_are_not_checked_if_repository_lacks_the_workflow_template(tmp_path: Path) -> None:
     found = of_files(change(tmp_path, GATED, newer("workers", text=GATED)))
     assert ["not checked" in each.what for each in found.insights if each.level == "warning"] == [True]

@@ -1,4 +1,4 @@
-"""Templates and Secrets for the test doubles of a management cluster, which have none."""
+"""Mixins that add machine templates and Secrets to the fake management clusters, which otherwise have none."""
 
 import base64
 from collections import Counter
@@ -14,18 +14,23 @@ METAL, TALOS = "MetalMachineTemplate", "TalosConfigTemplate"
 
 
 class ServesReferences:
-    """A mixin for a ManagementCluster. Templates can only be listed, as the exported Role allows."""
+    """A mixin that makes a fake management cluster serve machine templates and Secrets.
+
+    Templates can only be listed, as the run's exported Role allows.
+    """
 
     def __init__(self, *arguments, **options) -> None:
         self.templates: dict[tuple[str, str], Object] = {}
-        """Kind and name -> spec."""
+        """The spec of each served template, keyed by kind and name."""
         self.secrets: dict[tuple[str, str], dict[str, str]] = {}
-        """Namespace and name -> data."""
+        """The data of each served Secret, keyed by namespace and name."""
         self.denied: set[str] = set()
         """Template kinds and Secret names that the caller may not read."""
         self.unserved: set[str] = set()
         self.reads: Counter[str] = Counter()
-        """The requests for templates by kind, and for Secrets as `get NAME` or `review NAME`."""
+        """The number of requests made: for templates keyed by kind, and for Secrets keyed as `get NAME` or `review
+        NAME`.
+        """
         super().__init__(*arguments, **options)
 
     def discovered(self, group: str, name: str) -> Kind:
@@ -70,7 +75,9 @@ def _object(kind: Kind, namespace: str, name: str, **content: Object) -> Object:
 
 
 class SimulatesReferences(ServesReferences):
-    """A mixin for a Lab. A commit creates the templates that it names, unless it is a `misspell`."""
+    """A mixin for the simulated cluster that creates every template to which a pool change refers, except a change made
+    with `misspell`.
+    """
 
     def __init__(self, *changed: str, **options) -> None:
         super().__init__(*changed, **options)
@@ -107,7 +114,7 @@ def _templates_of(pool) -> dict[str, str]:
 
 
 class Probing(SimulatesReferences, Lab):
-    """Its runs have the `wait` step and the `references` probe."""
+    """A simulated cluster whose runs have the `wait` step and check that referenced templates and Secrets exist."""
 
     def start(self, **parameters: str) -> WatchedRun:
         return super().start(kind=WatchedRun, **{"preconditions": "references"} | parameters)

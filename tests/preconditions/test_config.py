@@ -14,7 +14,7 @@ def granted(folder, keys: str) -> set[tuple]:
     return {(name, rule) for name, _, rules, _ in grants(load(written(folder, site=keys))) for rule in rules}
 
 
-def test_without_the_key_a_run_has_no_probe_and_cannot_read_infrastructure_templates(tmp_path):
+def test_without_preconditions_key_run_checks_no_references_and_gets_no_rbac_for_templates(tmp_path):
     parameters = received(build(load(written(tmp_path, site=ENFORCE))))
     assert (parameters.preconditions, parameters.waive) == ("", ())
     rules = repr(granted(tmp_path, ENFORCE))
@@ -24,17 +24,17 @@ def test_without_the_key_a_run_has_no_probe_and_cannot_read_infrastructure_templ
 @pytest.mark.parametrize(
     ("mode", "key"), [(ENFORCE, "{references: false}"), (ENFORCE, "{waive: [downgrade]}"), ("", "{references: true}")]
 )
-def test_nothing_is_granted_for_a_probe_that_does_not_run(tmp_path, mode, key):
+def test_no_rbac_permission_is_exported_for_a_precondition_that_is_not_evaluated(tmp_path, mode, key):
     assert granted(tmp_path, f"{mode}preconditions: {key}") == granted(tmp_path, mode)
 
 
-def test_references_grants_only_list_on_templates(tmp_path):
+def test_references_precondition_adds_only_the_rbac_verb_list_on_templates(tmp_path):
     new = granted(tmp_path, f"{ENFORCE}preconditions: {{references: true}}") - granted(tmp_path, ENFORCE)
     assert {verb for _, rule in new for verb in rule.verbs} == {"list"}
     assert {each for _, rule in new for each in rule.resources} == {"devmachinetemplates", "talosconfigtemplates"}
 
 
-def test_run_receives_the_probe_and_the_waivers_of_both_levels(tmp_path):
+def test_run_receives_enabled_preconditions_and_both_global_and_per_cluster_waivers(tmp_path):
     site = f"{ENFORCE}preconditions: {{references: true, waive: [downgrade]}}"
     path = written(tmp_path, site=site, cluster="preconditions: {waive: [host-power/server-*]}")
     parameters = received(build(load(path)))

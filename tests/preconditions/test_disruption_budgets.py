@@ -24,7 +24,7 @@ SYNC_FAILED = {"observedGeneration": 0, "conditions": [{"reason": "SyncFailed"}]
 
 
 def budget(name: str = "db", spec: Object | None = None, **status: Any) -> Object:
-    """By default it requires its only replica."""
+    """Return a PodDisruptionBudget that, by default, requires its only replica to stay available."""
     return {
         "metadata": {"namespace": "apps", "name": name, "generation": 1},
         "spec": {"selector": {"matchLabels": APP}} | (spec or {}),
@@ -76,14 +76,14 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_only_a_budget_that_never_allows_the_eviction_is_an_obstacle(case: str) -> None:
+def test_pod_disruption_budget_fails_the_precondition_only_if_it_can_never_allow_eviction(case: str) -> None:
     listed, pods, expected = CASES[case]
     budgets = [probe.read_budget(each) for each in listed]
     assert [each.status for each in obstacles(budgets, [probe.read_pod(each) for each in pods])] == expected
     assert not expected or namespaces_to_inspect(budgets) == ["apps"]
 
 
-def test_pods_are_not_needed_for_disjoint_budgets_that_allow_an_eviction() -> None:
+def test_pods_are_not_listed_when_disruption_budgets_do_not_overlap_and_all_allow_eviction() -> None:
     other = budget("web", {"selector": {"matchLabels": {"app": "web"}}}, disruptionsAllowed=1)
     assert namespaces_to_inspect(map(probe.read_budget, (budget(disruptionsAllowed=1), other))) == []
 
@@ -112,7 +112,7 @@ def evaluated(workload: Source, *machines: Machine, **fields: Any) -> list[Outco
     ]
 
 
-def test_pools_share_the_lists_and_each_broken_machine_is_named(workload: Source) -> None:
+def test_pods_are_listed_once_for_all_pools_and_each_affected_broken_machine_is_reported(workload: Source) -> None:
     found = evaluated(workload, old("cp-1"), old("w-1"), old("w-2"), old("w-3", ready=Ready.FALSE))
     assert [(each.name, each.status, each.machine) for each in found] == [
         ("apps/db", Status.FAILED, name) for name in ("cp-1", "w-1", "w-3")
@@ -120,7 +120,7 @@ def test_pools_share_the_lists_and_each_broken_machine_is_named(workload: Source
     assert len(workload.seen) == 2
 
 
-def test_only_machines_that_are_still_to_be_replaced_count(workload: Source) -> None:
+def test_disruption_budgets_are_checked_only_for_machines_that_are_still_to_be_replaced(workload: Source) -> None:
     assert evaluated(workload, machine("w-1"), deleting("w-2"), old("w-4")) == []
 
 
@@ -132,25 +132,29 @@ def test_only_machines_that_are_still_to_be_replaced_count(workload: Source) -> 
         ({"metadata": {"name": "w-1", "annotations": {"machine.cluster.x-k8s.io/exclude-node-draining": ""}}}, []),
     ],
 )
-def test_a_limited_or_excluded_drain_is_not_impossible(workload: Source, fields: Object, expected: list) -> None:
+def test_blocking_disruption_budget_is_ignored_if_machine_has_drain_timeout_or_skips_drain(
+    workload: Source, fields: Object, expected: list
+) -> None:
     assert [each.status for each in evaluated(workload, old("w-1"), **fields)] == expected
 
 
 @pytest.mark.parametrize("code", [401, 403, 500])
-def test_an_error_of_the_workload_cluster_is_unknown(workload: Source, code: int) -> None:
+def test_precondition_result_is_unknown_when_workload_cluster_returns_an_error(workload: Source, code: int) -> None:
     workload.script = [failure(code, f"rejected {TOKEN}")]
     (found,) = evaluated(workload, old("w-1"))
     assert (found.status, TOKEN in found.text) == (Status.UNKNOWN, False)
 
 
-def test_a_silent_workload_cluster_is_unknown(workload: Source, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_precondition_result_is_unknown_when_workload_cluster_does_not_respond(
+    workload: Source, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(probe, "SECONDS", 0.2)
     workload.script = [workload.hold]
     (found,) = evaluated(workload, old("w-1"))
     assert (found.status, "no result within 0s" in found.text) == (Status.UNKNOWN, True)
 
 
-def test_a_privileged_or_missing_kubeconfig_is_not_used(workload: Source) -> None:
+def test_result_is_unknown_when_workload_kubeconfig_is_missing_or_overprivileged(workload: Source) -> None:
     workload.may = {("delete", "pods")}
     assert [each.status for each in evaluated(workload, old("w-1"))] == UNKNOWN
     workload.may, workload.secrets = set(), {}

@@ -53,7 +53,10 @@ def metal3(url: str, checksum: str = "0" * 64, **more: str) -> list[Object]:
 
 
 def patches(*mirrors: str, image: str = "talos/installer:v1") -> Object:
-    """The fallback is off, so that only the mirrors are contacted."""
+    """Return Talos patches that set the installer image and its registry mirrors.
+
+    Fallback to the origin is off, so only the mirrors are contacted.
+    """
     registries = {"mirrors": {"*": {"endpoints": list(mirrors), "skipFallback": True}}}
     machine = {"install": {"image": f"registry.invalid/{image}"}, "registries": registries}
     return {"strategicPatches": [yaml.safe_dump({"machine": machine})]}
@@ -88,7 +91,9 @@ def challenge(realm: str) -> bytes:
         ([reply(302), reply(200)], [UNKNOWN]),
     ],
 )
-def test_only_a_definite_answer_passes_or_fails(server: Faulty, script: list[Reply], expected: list[Status]) -> None:
+def test_image_url_passes_on_200_fails_on_404_or_410_and_is_otherwise_unknown_or_skipped(
+    server: Faulty, script: list[Reply], expected: list[Status]
+) -> None:
     server.script = list(script)
     assert statuses(metal3(f"{server.url}/os?key={SECRET}")) == expected
     assert (server.seen[0].method, server.seen[0].path) == ("HEAD", f"/os?key={SECRET}")
@@ -142,7 +147,7 @@ def test_a_registry_is_asked_with_an_anonymous_token(server: Faulty, script: lis
     assert [each.headers.get("authorization") for each in server.seen] == [None, None, "Bearer t"][: len(script) + 1]
 
 
-def test_another_http_server_neither_gets_nor_issues_the_token(server: Faulty) -> None:
+def test_registry_token_is_neither_requested_from_nor_sent_to_a_different_plain_http_host(server: Faulty) -> None:
     with closing(Faulty()) as other:
         other.script, server.script = [reply(200)], [challenge(f"{other.url}/token")]
         assert (statuses(talos(server.url)), other.seen) == ([UNKNOWN], [])
@@ -159,7 +164,7 @@ def test_an_image_is_missing_only_if_every_mirror_lacks_it(server: Faulty, codes
     assert statuses(talos(f"{server.url}/a", f"{server.url}/b")) == expected
 
 
-def test_pools_share_a_lookup_and_only_a_found_image_is_remembered(server: Faulty) -> None:
+def test_image_is_looked_up_once_for_all_pools_and_cached_only_if_it_was_found(server: Faulty) -> None:
     server.script, kept, objects = [reply(404), reply(200), reply(404)], {}, metal3(server.url)
     assert statuses(objects, kept=kept, pools=2) == [FAILED, FAILED]
     assert [statuses(objects, kept=kept, at=at) for at in (1, 600, 601)] == [[], [], [FAILED]]
@@ -204,20 +209,24 @@ def environment(name: str, initrd: str = "new", status: str = "True") -> Object:
         ({"name": "own"}, [environment("default")], ["own"]),
     ],
 )
-def test_sidero_must_have_downloaded_the_environment(reference: Object, environments: list, failed: list) -> None:
+def test_sidero_environment_fails_precondition_unless_its_kernel_and_initrd_are_downloaded(
+    reference: Object, environments: list, failed: list
+) -> None:
     objects = workers("MetalMachineTemplate", {"serverClassRef": {"name": "any"}})
     objects += [stored("ServerClass", "any", spec={"environmentRef": reference}), *environments]
     assert [(each.name, each.status) for each in evaluated(objects)] == [(name, FAILED) for name in failed]
 
 
-def test_the_patches_of_a_server_class_set_the_installer(server: Faulty) -> None:
+def test_installer_image_is_also_read_from_the_patches_of_a_sidero_server_class(server: Faulty) -> None:
     server.script = [reply(404)]
     objects = workers("MetalMachineTemplate", {"serverClassRef": {"name": "any"}}, {})
     objects += [stored("ServerClass", "any", spec=patches(server.url)), environment("default")]
     assert statuses(objects) == [FAILED]
 
 
-def test_a_real_registry_has_only_the_pushed_tag(tmp_path: Path, must_have: Callable[[str], Any]) -> None:
+def test_only_images_pushed_to_a_real_registry_pass_the_precondition(
+    tmp_path: Path, must_have: Callable[[str], Any]
+) -> None:
     if not registry.is_there():
         must_have("no docker-registry or skopeo")
     with registry.serving(tmp_path) as address, urllib3.PoolManager() as http:

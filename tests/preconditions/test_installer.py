@@ -1,4 +1,4 @@
-"""The installer image and its sources, as Talos patches set them."""
+"""Determining the Talos installer image, and the registry URLs to look it up at, from Talos config patches."""
 
 from typing import Any
 
@@ -72,7 +72,9 @@ def test_the_last_patch_decides_the_image(specs: list[dict[str, Any]], expected:
         ([mirror(), {"kind": "RegistryTLSConfig", "name": "m.example"}], [Status.SKIPPED, ORIGIN]),
     ],
 )
-def test_sources_follow_the_registry_settings(patches: list[Any], expected: list[object]) -> None:
+def test_installer_image_urls_follow_talos_registry_mirror_auth_and_tls_settings(
+    patches: list[Any], expected: list[object]
+) -> None:
     found = installer(patches_of(strategic(IMAGE, *patches)))
     assert found is not None
     assert [each.status if isinstance(each, Problem) else each for each in found.sources] == expected
@@ -97,14 +99,14 @@ def test_an_unreadable_patch_is_an_error_that_does_not_quote_it(patch: str) -> N
         (f"[fd00::1]:5000/a:v1@{DIGEST}", f"https://[fd00::1]:5000/v2/a/manifests/{DIGEST}"),
     ],
 )
-def test_a_reference_has_a_manifest_url_and_a_name_for_waivers(reference: str, url: str) -> None:
+def test_image_reference_yields_its_manifest_url_and_a_name_that_waivers_can_match(reference: str, url: str) -> None:
     image = in_registry(reference, {}, ())
     assert image.sources == (url,)
     assert is_waived([valid_waiver(f"missing-image/{image.name}")], "missing-image", image.name)
 
 
 @pytest.mark.parametrize("reference", ["https://r.example/a:1", "u:hunter2@r.example/a", "r.example/a:${TAG}"])
-def test_an_invalid_reference_fails_without_being_quoted(reference: str) -> None:
+def test_invalid_image_reference_fails_without_appearing_in_the_message(reference: str) -> None:
     image = in_registry(reference, {}, ())
     assert [each.status for each in image.sources if isinstance(each, Problem)] == [Status.FAILED]
     assert "r.example" not in repr(image)

@@ -1,4 +1,6 @@
-"""What `preconditions.images` and `preconditions.disruptionBudgets` export, and when `plan` reads the Secret."""
+"""The mounts and RBAC rules exported for `preconditions.images` and `preconditions.disruptionBudgets`, and when `plan`
+reads the workload kubeconfig Secret.
+"""
 
 from pathlib import Path
 from typing import Any
@@ -43,13 +45,17 @@ def test_the_admin_kubeconfig_is_rejected(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("images", [False, True])
-def test_environments_may_be_listed_only_with_images(tmp_path: Path, images: bool) -> None:
+def test_rbac_allows_listing_sidero_environments_only_if_images_precondition_is_enabled(
+    tmp_path: Path, images: bool
+) -> None:
     found = rules(loaded(tmp_path, references=True, images=images)).get(CLUSTER_WIDE, ())
     assert any(rule.allows("list", "metal.sidero.dev", "environments") for rule in found) is images
 
 
 @pytest.mark.parametrize(("applied", "expected"), [(False, []), (True, [("argo", "reader")])])
-def test_plan_reads_the_secret_only_for_applied_settings(applied: bool, expected: list) -> None:
+def test_plan_reads_kubeconfig_secret_only_if_its_settings_are_already_applied_to_the_cluster(
+    applied: bool, expected: list
+) -> None:
     read = []
 
     class Recording(Stored):

@@ -54,7 +54,9 @@ def commit(seed: int) -> tuple[Live, dict[str, str]]:
 
 
 def compared(lab: Live, **given: str) -> tuple[set[str], set[str], bool]:
-    """Return the errors of `plan`, the preconditions that the run reports as failed, and whether it grants a permit."""
+    """Return the rules that `plan` reports as errors, the preconditions that the run reports as failed, and whether the
+    run grants a permit.
+    """
     errors = {each.rule for each in lab.planned(**given).insights if each.level == "error"}
     before = len(lab.grants)
     run = lab.run(40, until=lambda: lab.grants[before:], **given)
@@ -62,7 +64,7 @@ def compared(lab: Live, **given: str) -> tuple[set[str], set[str], bool]:
     return errors, set(re.findall(r"\[([a-z-]+)\]", text)) & PRECONDITIONS.keys(), bool(lab.grants[before:])
 
 
-def test_refused_run_also_reports_the_missing_template():
+def test_plan_and_run_both_report_a_missing_template_alongside_a_refused_downgrade():
     lab = Live()
     MISTAKES["downgrade"](lab)
     lab.misspell("w")
@@ -87,8 +89,10 @@ HEALTHY = ["patch", "minor", "patch in two commits", "minor in two commits", "te
 
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize("change", HEALTHY)
-def test_healthy_rollout_is_not_refused_without_the_new_parameters(change, seed):
-    """A config file without the key `preconditions` gives a run neither `preconditions` nor `waive`."""
+def test_healthy_rollout_succeeds_with_a_config_that_has_no_preconditions_key(change, seed):
+    """Check that a healthy rollout succeeds without the `preconditions` and `waive` parameters, as with a config file
+    that lacks the `preconditions` key.
+    """
     random = Random(f"{change}/{seed}")
     minor, patch = random.choice([9, 29, 35]), random.randint(1, 9)
     old = f"v1.{minor}.{patch}"

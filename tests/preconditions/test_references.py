@@ -23,7 +23,10 @@ PASSWORD = "hunter2-do-not-print"
 
 
 class Metal3(ServesReferences, Kubeadm):
-    """Both pools are outdated. The control plane has the template `m`; the workers have `big` and `workers-2`."""
+    """A fake Metal3 kubeadm cluster with both pools outdated.
+
+    The control plane uses the template `m`; the workers use `big` and `workers-2`.
+    """
 
     def __init__(self, api: str) -> None:
         super().__init__(api)
@@ -56,7 +59,7 @@ def lab(request) -> Metal3:
     return Metal3(request.param)
 
 
-def test_existing_templates_pass_with_one_list_of_each_kind(lab):
+def test_precondition_passes_with_one_list_request_per_kind_when_all_templates_exist(lab):
     assert lab.results() == []
     assert lab.reads == {METAL3: 1, BOOTSTRAP: 1}
     assert permitted(lab.probed()) == ["cp-1"]
@@ -89,7 +92,7 @@ def test_metal3_data_template_must_exist(lab, template, pool):
     assert lab.results() == []
 
 
-def test_misspelt_kind_holds_the_run(lab):
+def test_misspelt_template_kind_withholds_all_permits(lab):
     lab.machine["infrastructureRef"]["kind"] = "Metal3MashineTemplate"
     lab.unserved.add("Metal3MashineTemplate")
     (only,) = lab.outcomes()
@@ -97,7 +100,7 @@ def test_misspelt_kind_holds_the_run(lab):
 
 
 @pytest.mark.parametrize("kind", [METAL3, BOOTSTRAP, DATA])
-def test_forbidden_list_is_not_checked_and_holds_the_run(lab, kind):
+def test_template_kind_denied_by_rbac_is_reported_as_not_checked_and_withholds_permits(lab, kind):
     lab.spec(METAL3, "big")["dataTemplate"] = {"name": "network"}
     lab.templates[DATA, "network"] = {}
     lab.denied.add(kind)
@@ -108,7 +111,7 @@ def test_forbidden_list_is_not_checked_and_holds_the_run(lab, kind):
     ]
 
 
-def test_unreachable_api_is_no_pass(lab, monkeypatch):
+def test_precondition_result_is_unknown_when_the_api_is_unreachable(lab, monkeypatch):
     def refuse(_request):
         raise Unreachable("connection refused")
 
@@ -165,7 +168,7 @@ def test_referenced_secret_must_exist(lab, pool, refer):
 
 
 @pytest.mark.parametrize(("pool", "refer"), **cases(WITH_A_KEY))
-def test_referenced_key_must_exist_and_no_value_is_reported(lab, pool, refer):
+def test_missing_secret_key_fails_the_precondition_without_revealing_secret_values(lab, pool, refer):
     refer(lab)
     lab.secrets[lab.home, "vault"] = {"other": PASSWORD}
     poll = lab.probed()
@@ -183,7 +186,7 @@ def test_each_key_of_one_secret_is_verified(lab):
 
 
 @pytest.mark.parametrize(("pool", "refer"), **cases(SECRETS))
-def test_forbidden_secret_is_not_read_is_reported_as_not_checked_and_holds_nothing(lab, pool, refer):
+def test_secret_denied_by_rbac_is_reported_as_not_checked_and_does_not_withhold_permits(lab, pool, refer):
     refer(lab)
     lab.denied.add("vault")
     poll = lab.probed()
@@ -207,7 +210,7 @@ MALFORMED = {
 
 
 @pytest.mark.parametrize("fields", **cases(MALFORMED))
-def test_malformed_template_is_no_pass_and_its_content_is_not_reported(lab, fields):
+def test_malformed_template_gives_unknown_result_without_revealing_its_content(lab, fields):
     lab.spec(BOOTSTRAP, "workers-2").update(fields)
     (only,) = lab.outcomes()
     assert (only.status, "hunter2" in only.text) == (Status.UNKNOWN, False), only.text
@@ -216,7 +219,7 @@ def test_malformed_template_is_no_pass_and_its_content_is_not_reported(lab, fiel
 @pytest.mark.parametrize(
     ("waive", "expected"), [("missing-template", []), ("missing-template,missing-secret", ["cp-1"])]
 )
-def test_failed_probe_holds_the_run_until_each_of_its_rules_is_waived(lab, waive, expected):
+def test_references_check_that_errors_withholds_permits_until_all_its_rules_are_waived(lab, waive, expected):
     lab.spec(BOOTSTRAP, "workers-2").update(MALFORMED["files"])
     assert permitted(lab.probed(waive=waive)) == expected
 

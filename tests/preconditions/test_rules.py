@@ -31,7 +31,7 @@ def failed(pool, rule="missing-template", name="thing", machine="", status=Statu
 
 
 def probed(*outcomes: Outcome, **state) -> Poll:
-    """Return a poll in which the one enabled probe has these outcomes."""
+    """Return a poll in which `references`, the only enabled precondition, has these outcomes."""
     poll = make_poll(**{"preconditions": "references"} | state)
     return with_results(poll, Probed(poll.now, {Probe.REFERENCES: outcomes}))
 
@@ -41,7 +41,11 @@ def with_results(poll: Poll, results: Probed) -> Poll:
 
 
 def versioned(cp: str, w: str = "", x: str = "", *, states=(), **rest) -> Poll:
-    """Each pool is `MACHINE MACHINE MACHINE > TARGET`, with versions such as 35.1. One machine stands for three."""
+    """Return a poll whose pools have the given current and target Kubernetes versions.
+
+    Each pool is written as `MACHINE MACHINE MACHINE > TARGET`, with versions such as 35.1 for v1.35.1. A single machine
+    stands for three.
+    """
     described, versions = {}, {}
     for name, text in {"cp": cp, "w": w or cp.split()[0], "x": x}.items():
         if not text:
@@ -134,7 +138,7 @@ UNDO = {
 
 
 @pytest.mark.parametrize(("states", "expected"), **cases(UNDO))
-def test_upgrade_can_be_undone_until_the_last_replacement_has_joined(states, expected):
+def test_control_plane_upgrade_can_be_reverted_until_its_last_replacement_has_joined(states, expected):
     poll = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", was_ready=False)])
     assert reasons(poll) == expected
 
@@ -152,7 +156,7 @@ def test_machine_that_has_not_joined_does_not_allow_a_downgrade_by_two_minor_ver
     assert "downgrade" in reasons(versioned("36 > 34", "34", states={"cp": "old old old+hostless"}))
 
 
-def test_control_plane_that_has_finished_a_skip_is_no_reason():
+def test_run_is_not_refused_when_control_plane_has_already_skipped_a_minor_version():
     assert reasons(versioned("37", "35 > 37")) == []
 
 
@@ -188,24 +192,24 @@ def test_kubelet_skew_names_the_workers_and_both_versions():
 
 
 @pytest.mark.parametrize("pool", [PAUSED, {"wrong_strategy": "maxSurge is 1"}], ids=["paused", "surging"])
-def test_kubelets_of_a_pool_that_does_not_roll_still_hold_the_control_plane(pool):
+def test_too_old_kubelets_in_a_paused_or_surging_pool_block_the_control_plane_upgrade(pool):
     poll = versioned("35 > 36", "35", "32", x_pool=pool)
     assert (reasons(poll), permitted(poll)) == (["kubelet-skew"], [])
 
 
-def test_kubelet_skew_holds_a_run_of_the_control_plane_alone():
+def test_kubelet_skew_also_blocks_a_run_scoped_to_the_control_plane():
     poll = versioned("35 > 36", "32", scope="control-plane")
     assert (reasons(poll), permitted(poll)) == (["kubelet-skew"], [])
 
 
-def test_empty_pool_has_no_kubelet_to_leave_behind():
+def test_old_version_of_an_empty_pool_does_not_count_as_kubelet_skew():
     poll = versioned("35 > 36", "35")
     empty = make_poll(x="", x_pool={"version": "v1.30.0", "replicas": 0}).snapshot.pools[-1]
     poll = replace(poll, snapshot=replace(poll.snapshot, pools=(*poll.snapshot.pools, empty)))
     assert (reasons(poll), permitted(poll)) == ([], ["cp-1"])
 
 
-def test_worker_version_that_is_never_created_holds_the_control_plane():
+def test_worker_target_version_newer_than_control_plane_target_blocks_control_plane_too():
     poll = versioned("35.0 > 35.1", "35 > 36")
     assert (permitted(poll), dead_end(poll).rule) == ([], "version-skew")
 
@@ -222,15 +226,15 @@ def test_watch_mode_verifies_versions_and_prints_the_pause_commands(versions, ex
     assert (result.exit, bool(result.commands)) == (exit_code, bool(exit_code))
 
 
-def test_exempt_control_plane_is_no_reason_to_refuse_a_run():
+def test_minor_version_skip_of_an_exempt_control_plane_does_not_refuse_the_run():
     assert reasons(versioned("35 > 37", "35", cp_pool={"exempt": True})) == []
 
 
-def test_version_skip_does_not_hold_the_repair_of_a_worker():
+def test_control_plane_downgrade_does_not_block_replacing_a_broken_worker():
     assert permitted(versioned("35 > 34", "34.0 > 34.1", states={"w": "old+broken old old"})) == ["w-old"]
 
 
-def test_version_skip_holds_a_broken_control_plane_machine():
+def test_minor_version_skip_blocks_replacing_even_a_broken_control_plane_machine():
     poll = versioned("35 > 37", states={"cp": "old+broken old old"})
     assert (permitted(poll), hold_of(poll, "cp").rule) == ([], "minor-skip")
 
@@ -256,13 +260,15 @@ HELD = {
 
 @pytest.mark.parametrize("status", [Status.FAILED, Status.UNKNOWN])
 @pytest.mark.parametrize(("outcome", "workers", "held"), **cases(HELD))
-def test_failure_holds_available_machines_everywhere_and_broken_ones_of_its_own(outcome, workers, held, status):
+def test_failed_precondition_blocks_all_healthy_machines_but_only_broken_ones_that_it_affects(
+    outcome, workers, held, status
+):
     assert permitted(probed(w=workers, x=OLD)) == ["w-old"]
     assert permitted(probed(replace(outcome, status=status), w=workers, x=OLD)) == ([] if held else ["w-old"])
 
 
 @pytest.mark.parametrize("rule", [*WAITING, "talos-config"])
-def test_mistake_in_the_workers_holds_the_control_plane(rule):
+def test_failed_precondition_of_a_worker_pool_also_blocks_the_control_plane(rule):
     poll = probed(failed("w", rule), cp=OLD, w=OLD)
     hold = hold_of(poll, "cp")
     assert (permitted(poll), hold.rule, reasons(poll)) == ([], rule, [rule])
@@ -270,12 +276,12 @@ def test_mistake_in_the_workers_holds_the_control_plane(rule):
 
 
 @pytest.mark.parametrize(("pool", "expected"), [("w", ["cp-1"]), ("cp", [])])
-def test_broken_control_plane_machine_waits_only_for_its_own_pool(pool, expected):
+def test_broken_control_plane_machine_is_blocked_only_by_its_own_pools_failed_precondition(pool, expected):
     assert permitted(probed(failed(pool), cp="old+broken old old", w=OLD)) == expected
 
 
 @pytest.mark.parametrize("rule", WAITING)
-def test_run_waits_for_a_failure_that_needs_no_commit(rule):
+def test_run_waits_when_a_failed_precondition_can_be_fixed_without_a_new_commit(rule):
     poll = probed(failed("w", rule), w=OLD)
     (turn,) = plan(poll)
     assert (dead_end(poll), preflight(poll, LeaseState(), None, None).exit) == (None, 0)
@@ -287,12 +293,12 @@ def test_rejected_talos_configuration_ends_the_run():
     assert (dead_end(poll).rule, preflight(poll, LeaseState(), None, None).exit) == ("talos-config", 3)
 
 
-def test_failure_that_needs_a_commit_ends_a_run_that_would_also_wait():
+def test_precondition_that_needs_a_new_commit_ends_the_run_even_if_another_would_only_wait():
     poll = probed(failed("w"), failed("w", "talos-config"), w=OLD)
     assert (dead_end(poll).rule, sorted(reasons(poll))) == ("talos-config", ["missing-template", "talos-config"])
 
 
-def test_replacement_in_progress_is_supervised_before_the_run_ends():
+def test_failed_precondition_does_not_end_the_run_while_a_replacement_is_in_progress():
     poll = probed(failed("w", "talos-config"), w="old old new+rebooting")
     assert (permitted(poll), dead_end(poll)) == ([], None)
 
@@ -322,21 +328,21 @@ IGNORED = {
 
 @pytest.mark.parametrize("rule", ["missing-template", "talos-config"])
 @pytest.mark.parametrize("state", **cases(IGNORED))
-def test_failure_of_a_pool_that_the_run_does_not_replace_holds_nothing(state, rule):
+def test_failed_precondition_of_a_pool_that_the_run_does_not_replace_blocks_no_permit(state, rule):
     poll = probed(failed("x", rule), cp=OLD, **state)
     assert (permitted(poll), reasons(poll)) == (["cp-1"], [])
 
 
-def test_failure_of_an_exempt_control_plane_is_no_reason():
+def test_failed_precondition_of_an_exempt_control_plane_does_not_block_the_run():
     assert reasons(probed(failed("cp"), cp=OLD, cp_pool={"exempt": True}, w=OLD)) == []
 
 
-def test_failure_in_the_workers_holds_a_run_of_the_workers():
+def test_failed_precondition_of_one_worker_pool_blocks_all_permits_of_a_workers_run():
     poll = probed(failed("x"), w=OLD, x=OLD, scope="workers")
     assert (permitted(poll), reasons(poll)) == ([], ["missing-template"])
 
 
-def test_converged_cluster_has_no_reason():
+def test_failed_preconditions_are_ignored_when_the_cluster_is_already_up_to_date():
     poll = probed(failed("cp"), failed("w", "talos-config"))
     assert (reasons(poll), preflight(poll, LeaseState(), None, None).exit) == ([], 0)
 
@@ -366,7 +372,7 @@ def test_waiver_covers_its_rule_and_name_only(waive, covered, status):
     assert reasons(poll) == (["host-power"] if status is Status.FAILED and not covered else [])
 
 
-def test_waiver_leaves_the_other_failures_of_its_rule():
+def test_waiver_for_one_object_does_not_cover_other_failures_of_the_same_rule():
     poll = probed(failed("w", name="a"), failed("w", name="b"), w=OLD, waive="missing-template/a")
     (only,) = reasons_not_to_start(poll)
     assert (permitted(poll), "the cause of b" in only.text) == ([], True)
@@ -394,7 +400,7 @@ def test_version_failure_is_lifted_by_the_waiver_in_its_message(rule, pools):
 
 
 @pytest.mark.parametrize("rule", [*WAITING, "talos-config"])
-def test_unknown_result_waits_and_is_reported_as_not_checked(rule):
+def test_run_waits_on_unknown_precondition_result_and_reports_it_as_not_checked(rule):
     poll = probed(failed("w", rule, status=Status.UNKNOWN), w=OLD)
     hold = hold_of(poll, "w")
     assert (permitted(poll), dead_end(poll), hold.rule) == ([], None, rule)
@@ -407,7 +413,7 @@ def test_failure_is_not_reported_as_not_checked():
 
 
 @pytest.mark.parametrize("rule", ["missing-secret", "talos-config"])
-def test_skipped_precondition_is_reported_and_holds_nothing(rule):
+def test_skipped_precondition_is_reported_as_not_checked_and_blocks_no_permit(rule):
     poll = probed(failed("w", rule, status=Status.SKIPPED), w=OLD)
     (only,) = not_checked(poll)
     assert (permitted(poll), reasons(poll), only.rule) == (["w-old"], [], rule)
@@ -415,24 +421,24 @@ def test_skipped_precondition_is_reported_and_holds_nothing(rule):
 
 
 @pytest.mark.parametrize("evaluated", [{}, {Probe.REFERENCES: ()}], ids=["none", "one of two"])
-def test_enabled_probe_without_a_result_allows_no_grant(evaluated):
+def test_no_permit_is_granted_until_every_enabled_precondition_has_a_result(evaluated):
     poll = make_poll(w=OLD, preconditions="references,hosts")
     poll = with_results(poll, Probed(poll.now if evaluated else None, evaluated))
     assert not (permitted(poll) and are_current(poll))
 
 
 @pytest.mark.parametrize(("age", "current"), [(0, True), (120, False)])
-def test_grant_needs_results_of_its_own_poll(age, current):
+def test_permit_needs_precondition_results_from_the_same_poll(age, current):
     poll = make_poll(w=OLD, preconditions="references")
     assert are_current(with_results(poll, Probed(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()}))) is current
 
 
-def test_run_without_probes_needs_no_results():
+def test_permit_needs_no_precondition_results_when_no_precondition_is_enabled():
     poll = make_poll(w=OLD)
     assert (permitted(poll), are_current(poll)) == (["w-old"], True)
 
 
-def test_disabled_probes_are_reported_as_not_checked():
+def test_disabled_preconditions_are_reported_as_not_checked():
     poll = probed(w=OLD)
     assert set(disabled_probes(poll)) == set(Probe) - {Probe.REFERENCES}
     assert "not checked: talosctl" in preflight(poll, LeaseState(), None, None).text
@@ -445,7 +451,7 @@ def test_disabled_probes_are_reported_as_not_checked():
 @pytest.mark.parametrize(
     ("pool", "machine", "held"), [("w", "", True), ("w", "w-1", True), ("w", "w-2", False), ("cp", "", False)]
 )
-def test_remediation_deletes_no_machine_whose_successor_cannot_start(pool, machine, held, status):
+def test_remediation_deletes_no_machine_whose_replacement_would_fail_a_precondition(pool, machine, held, status):
     poll = probed(failed(pool, machine=machine, status=status), cp="old old old", w="new old old")
     stuck = next(each for each in poll.snapshot.machines if each.name == "w-1")
     found = against(stuck, poll, rules=("R-successor",))

@@ -1,4 +1,4 @@
-"""Simulated runs: a mistake that can be known in advance costs no machine."""
+"""Simulated runs in which a precondition catches a configuration mistake before any machine is removed."""
 
 import pytest
 
@@ -12,7 +12,7 @@ from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, HOUR, SOAK, SOAKING, 
 pytestmark = pytest.mark.thorough
 
 RECHECK = 120 + 30
-"""Seconds: the documented two minutes between evaluations, and one poll."""
+"""The longest time in seconds until a precondition is evaluated again: the documented two minutes, plus one poll."""
 MISSPELT = pytest.mark.parametrize(("pool", "kind"), [("cp", METAL), ("w", METAL), ("w", TALOS)])
 
 
@@ -38,7 +38,7 @@ def untouched(lab: Lab) -> bool:
 
 @pytest.mark.parametrize("probes", ["references", None], ids=["references", "an older config file"])
 @pytest.mark.parametrize(("version", "rule"), [("v1.37.0", "minor-skip"), ("v1.34.0", "downgrade")])
-def test_version_jump_costs_no_machine_and_the_corrected_commit_rolls_out(version, rule, probes):
+def test_minor_skip_or_downgrade_removes_no_machine_and_the_corrected_commit_rolls_out(version, rule, probes):
     lab = Probing()
     upgrade(lab, version)
     run = lab.run(preconditions=probes)
@@ -57,7 +57,7 @@ def test_waived_version_jump_rolls_out():
     lab.run(waive="minor-skip").succeeded()
 
 
-def test_version_jump_in_mid_rollout_stops_the_next_machine_and_needs_no_acknowledgement():
+def test_minor_skip_committed_mid_rollout_stops_it_and_the_fix_needs_no_acknowledgement():
     lab = Probing()
     upgrade(lab, "v1.36.0")
     lab.on_ready("cp-4", lambda: lab.change("cp", version="v1.37.0"))
@@ -80,7 +80,7 @@ def test_unfinished_minor_upgrade_can_be_undone(replaced):
     assert len(lab.removed) == 2 * replaced
 
 
-def test_finished_control_plane_cannot_be_reverted_but_its_workers_can():
+def test_after_a_finished_upgrade_workers_can_be_downgraded_but_the_control_plane_cannot():
     lab = Probing()
     upgrade(lab, "v1.36.0")
     lab.run().succeeded()
@@ -95,7 +95,7 @@ def test_finished_control_plane_cannot_be_reverted_but_its_workers_can():
 
 
 @MISSPELT
-def test_misspelt_template_costs_no_machine_and_the_corrected_commit_rolls_out(pool, kind):
+def test_misspelt_template_removes_no_machine_and_the_corrected_commit_rolls_out(pool, kind):
     lab = misspelt(pool, kind)
     lab.commit("cp")
     corrected = {"infrastructure" if kind == METAL else "config": "corrected"}
@@ -109,24 +109,24 @@ def test_misspelt_template_costs_no_machine_and_the_corrected_commit_rolls_out(p
 
 
 @MISSPELT
-def test_same_run_continues_when_the_template_is_created(pool, kind):
+def test_waiting_run_continues_once_the_missing_template_is_created(pool, kind):
     lab = misspelt(pool, kind)
     lab.at(1000, lambda: lab.create_template("typo", kind))
     lab.run().succeeded()
     assert 1000 <= lab.grants[0].at <= 1000 + RECHECK
 
 
-def test_waiver_lets_the_rollout_start():
+def test_waiving_a_missing_template_lets_the_rollout_start():
     misspelt().run(waive="missing-template/typo").succeeded()
 
 
-def test_disabled_probe_reads_no_template_and_is_reported():
+def test_disabled_references_precondition_reads_no_template_and_is_logged_as_not_checked():
     lab = misspelt()
     run = lab.run(preconditions=None)
     assert (run.exit, lab.reads, "not checked: references" in run.log) == (0, {}, True)
 
 
-def test_forbidden_list_holds_the_run_until_the_permission_exists():
+def test_run_waits_until_rbac_allows_it_to_list_templates():
     lab = Probing("w")
     lab.denied.add(METAL)
     lab.at(1000, lab.denied.clear)
@@ -138,7 +138,7 @@ def test_forbidden_list_holds_the_run_until_the_permission_exists():
 
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("moment", ["between two machines", "just before the permit", "during a soak"])
-def test_deleted_template_stops_the_next_machine(pool, moment):
+def test_template_deleted_mid_rollout_blocks_the_next_permit_until_it_is_recreated(pool, moment):
     lab = Probing(pool)
     delay = {"between two machines": 0, "just before the permit": SOAK - 2, "during a soak": SOAK / 2}[moment]
     lab.on_ready(f"{pool}-4", lab.delete_template, "metal-1", delay=delay)
@@ -178,7 +178,7 @@ def test_broken_worker_is_repaired_while_another_pool_lacks_its_template():
     assert (lab.removed, run.exit) == (["w-2"], None)
 
 
-def test_exempt_pool_with_a_missing_template_holds_nothing():
+def test_missing_template_of_an_exempt_pool_does_not_block_other_pools():
     lab = Probing("w", workers={"w": 1, "x": 1})
     lab.admission.exempt.add("x")
     lab.judge_ignores("x")
@@ -186,7 +186,7 @@ def test_exempt_pool_with_a_missing_template_holds_nothing():
     assert (lab.run(exempt="workers/x").exit, lab.permitted) == (0, ["w-1"])
 
 
-def test_paused_pool_with_a_missing_template_holds_nothing():
+def test_missing_template_of_a_paused_pool_does_not_block_other_pools():
     lab = misspelt("x", workers={"w": 1, "x": 1})
     faults.pause(lab, "MachineDeployment", "x")
     lab.commit("w")
@@ -197,7 +197,7 @@ def test_paused_pool_with_a_missing_template_holds_nothing():
 # The wait
 
 
-def test_before_hooks_wait_for_the_template():
+def test_start_and_before_machine_hooks_run_only_once_the_missing_template_exists():
     lab = misspelt(lab=ProbingWithHooks, workers={"w": 1})
     lab.at(600, lambda: lab.create_template("typo"))
     lab.run().succeeded()
@@ -219,7 +219,7 @@ def test_no_hook_runs_for_a_version_jump():
     assert lab.called(START) + lab.called(BEFORE) == []
 
 
-def test_template_that_is_deleted_during_a_before_hook_stops_the_machine():
+def test_template_deleted_during_a_before_machine_hook_prevents_the_machines_removal():
     lab = ProbingWithHooks("w", workers={"w": 1})
     lab.during(BEFORE, lab.delete_template, "metal-1")
     lab.run(600)
@@ -236,7 +236,7 @@ def test_approval_is_requested_only_once_the_template_exists():
     assert [each.text for each in lab.messages if each.at < 900 and "approve" in each.text] == []
 
 
-def test_template_that_is_deleted_before_the_approval_stops_the_machine():
+def test_template_deleted_just_before_approval_prevents_the_machines_removal():
     lab = Probing("w")
     lab.at(300, lambda: lab.delete_template("metal-1"))
     lab.at(301, lambda: lab.runs[-1].approve())
@@ -252,7 +252,7 @@ def test_missing_template_is_notified_once_within_minutes(wait):
 
 
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_wait_outlasts_the_timeouts_and_raises_the_alert(pool):
+def test_run_waits_for_missing_template_beyond_its_timeouts_and_raises_an_alert(pool):
     lab, alerts = misspelt(pool), []
     lab.at(1.5 * HOUR, lambda: (alerts.append(lab.alerting), lab.create_template("typo")))
     lab.run(2 * HOUR, deadline="20m").succeeded()
@@ -260,7 +260,7 @@ def test_wait_outlasts_the_timeouts_and_raises_the_alert(pool):
     assert any("[missing-template]" in each.text for each in lab.urgent)
 
 
-def test_waiting_run_gives_up_its_fleet_slot_and_finishes_later():
+def test_run_waiting_for_a_template_releases_its_place_in_the_fleet_queue_and_finishes_later():
     lab, yielded = misspelt(), []
     lab.once(lambda: lab.runs and lab.runs[-1].suspensions, lambda: yielded.append(lab.seconds))
     lab.at(1.5 * HOUR, lambda: lab.create_template("typo"))
@@ -276,7 +276,9 @@ WAITS = {"window": {"windows": CLOSED_WINDOW}, "approval": APPROVAL, "missing-te
 @pytest.mark.parametrize("pools", [1, 20])
 @pytest.mark.parametrize("rule", WAITS)
 def test_waiting_run_sends_at_most_15_requests_a_minute(rule, pools):
-    """As in docs/benchmarks.md, the renewals of the Lease are not counted."""
+    """Check that a waiting run sends at most 15 API requests a minute, not counting Lease renewals, as in
+    docs/benchmarks.md.
+    """
     names, counts, written = [f"w{number}" for number in range(pools)], [], []
     lab = Probing(*names, workers=dict.fromkeys(names, 1))
     if rule == "missing-template":
@@ -300,7 +302,7 @@ def test_watch_mode_fails_for_a_version_jump_and_prints_the_pause_commands():
     assert any("paused" in each for each in result.commands)
 
 
-def test_watch_mode_runs_no_probe():
+def test_watch_mode_does_not_check_that_referenced_templates_exist():
     lab = Probing(enforce=False)
     lab.misspell("w")
     assert (lab.run(enforce="false").exit, lab.reads) == (0, {})

@@ -1,4 +1,4 @@
-"""A management cluster in memory, with worker pools for the probes that contact other servers."""
+"""An in-memory management cluster with worker pools, for testing the preconditions that contact other servers."""
 
 from collections.abc import Callable
 from dataclasses import dataclass

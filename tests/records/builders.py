@@ -21,7 +21,10 @@ CP_KEY, WORKERS_KEY = "control-plane", "workers/homelab-workers"
 CP_POOL, WORKER_POOL = pool(CP), pool(WORKERS)
 CP_2, CP_3, W_2, W_3 = map(machine, ("cp-2", "cp-3", "w-2", "w-3"))
 AHEAD = timedelta(hours=5)
-"""The API server's clock shows NOON at every poll. The pod's clock is behind, so that mixing them up fails a test."""
+"""How far the API server's clock, which shows `NOON` at every poll, is ahead of the pod's.
+
+The offset makes a test fail if the two clocks are mixed up.
+"""
 
 
 def ago(seconds: float) -> datetime:
@@ -44,8 +47,8 @@ def make_poll(
 ) -> Poll:
     """Return a Poll of the described cluster. A scope with no given machines is healthy.
 
-    The stored roster is the current one, except for the pools in `roster`, which gives their entries or None for a
-    missing one.
+    Each pool's stored machine list matches its current machines, unless `roster` gives other entries for the pool, or
+    None for no stored list.
     """
     readings = {check: reading for check, reading in checks.items() if reading}
     seen = snapshot(*machines, at=NOON - AHEAD, pools=pools, cluster=replace(CLUSTER, **cluster))
@@ -87,18 +90,18 @@ def removal(*machines: Machine, loss: Loss = Loss.HEALTHY) -> Removal:
 
 
 def opened(name: str, **changes: Any) -> Replacement:
-    """Return the record of an unused permit."""
+    """Return the replacement record of a machine that has a permit but has not been removed yet."""
     key = CP_KEY if name.startswith("cp-") else WORKERS_KEY
     return Replacement(**{"name": name, "pool": key, "cause": Cause.PERMIT, "opened_at": ago(9000), **changes})
 
 
 def vacant(name: str = "w-0", **changes: Any) -> Replacement:
-    """Return the record of a machine that is gone."""
+    """Return the replacement record of a machine that has been removed and has no replacement yet."""
     return opened(name, **{"departed": name, "departed_at": ago(8000), "gone_at": ago(7000), **changes})
 
 
 def succeeded(name: str, successor: str, **changes: Any) -> Replacement:
-    """Return a record whose successor has been Ready."""
+    """Return the replacement record of a removed machine whose replacement has been Ready."""
     return vacant(name, **{"successor": successor, "was_ready": True, **changes})
 
 
@@ -118,7 +121,7 @@ UPGRADING = (pool(CP, version="v1.35.1"), WORKER_POOL)
 
 
 def soaking(seconds: float = 100, **facts: Any) -> Poll:
-    """Return a Poll at which w-1, the successor of w-0, has been available for `seconds` of a 10-minute soak."""
+    """Return a Poll at which w-1, which replaced w-0, has been available for `seconds` of a 10-minute soak."""
     return make_poll(
         ready("w-1", seconds), W_2, W_3, **{"records": [succeeded("w-0", "w-1")], "soak": {"": "10m"}, **facts}
     )

@@ -37,13 +37,13 @@ def held(minutes: float | None, *waits: Wait) -> Poll:
         ([SOAK], False, None, None),
     ],
 )
-def test_hold_timer_starts_continues_or_ends_by_kind_of_wait(
+def test_alert_timer_starts_continues_or_resets_depending_on_what_the_run_waits_for(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     assert [held_since(held(minutes), iter(waits), moving=moving) for minutes in (None, 10)] == [started, continued]
 
 
-def test_a_soak_time_that_keeps_restarting_is_a_hold() -> None:
+def test_soak_time_that_keeps_restarting_starts_the_alert_timer() -> None:
     assert held_since(soaking(), [SOAK], moving=True) == NOON
 
 
@@ -61,7 +61,7 @@ def stabilizing(seconds: float) -> Wait:
         ([SOAK], False, None, None),
     ],
 )
-def test_the_first_end_of_stable_for_is_remembered(
+def test_time_at_which_health_checks_were_first_expected_to_be_stable_is_remembered(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     found = [stable_at(make_poll(memory={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
@@ -78,30 +78,32 @@ def test_the_first_end_of_stable_for_is_remembered(
         (Wait("window", "", until=after(6)), NOON, None),
     ],
 )
-def test_a_stable_for_that_has_restarted_is_a_hold(wait: Wait, due: datetime | None, since: datetime | None) -> None:
+def test_health_check_whose_stable_period_has_restarted_starts_the_alert_timer(
+    wait: Wait, due: datetime | None, since: datetime | None
+) -> None:
     assert held_since(make_poll(memory={"stable_at": due}), [wait], moving=False) == since
 
 
-def test_a_soak_time_has_restarted_only_if_its_record_is_late() -> None:
+def test_soak_counts_as_restarted_only_if_its_replacement_is_overdue() -> None:
     assert (restarted(soaking(), [SOAK]), restarted(make_poll(), [SOAK])) == ([SOAK], [])
 
 
 @pytest.mark.parametrize(
     ("rule", "approved", "since"), [("approval", "a b", None), ("approval", "a", EARLIER), ("check", "a b", EARLIER)]
 )
-def test_granted_approval_ends_its_hold(rule: str, approved: str, since: datetime | None) -> None:
+def test_granting_the_awaited_approval_resets_the_alert_timer(rule: str, approved: str, since: datetime | None) -> None:
     workflow = WorkflowState(approved=frozenset(approved.split()))
     poll = make_poll(memory={"held_since": EARLIER, "waits": (Wait(rule, "", key="a b"),), "workflow": workflow})
     assert held_since(poll, [STABILIZING], moving=False) == since
 
 
-def test_a_machine_that_needs_a_manual_delete_is_a_hold() -> None:
+def test_machine_that_must_be_deleted_manually_starts_the_alert_timer() -> None:
     never_joined = starting("cp-1", ago(900), outdated=old("cp-1").outdated, available=Ready.FALSE)
     assert held_since(make_poll(never_joined, CP_2, CP_3), [], moving=True) == NOON
 
 
 @pytest.mark.parametrize(("minutes", "expected"), [(None, 0), (-1, 0), (10, 10)])
-def test_the_duration_of_a_hold_is_never_negative(minutes: int | None, expected: int) -> None:
+def test_time_that_a_run_has_been_blocked_is_never_negative(minutes: int | None, expected: int) -> None:
     assert held_for(held(minutes)) == timedelta(minutes=expected)
 
 
@@ -115,7 +117,9 @@ def test_the_duration_of_a_hold_is_never_negative(minutes: int | None, expected:
         (55, [FAILING, URGENT], [URGENT]),
     ],
 )
-def test_only_urgent_or_55_minute_old_waits_page(minutes: int | None, waits: list[Wait], expected: list[Wait]) -> None:
+def test_operator_is_alerted_only_for_urgent_waits_or_after_55_minutes(
+    minutes: int | None, waits: list[Wait], expected: list[Wait]
+) -> None:
     assert overdue(held(minutes, *waits)) == expected
 
 
@@ -124,5 +128,5 @@ def test_reminder_is_due_after_55_minutes_then_daily(minutes: int | None, left: 
     assert next_reminder(held(minutes)) == (timedelta(minutes=left) if left else timedelta.max)
 
 
-def test_running_hooks_start_a_hold() -> None:
+def test_running_hooks_start_the_alert_timer() -> None:
     assert held_since(make_poll(memory=in_round("w-1")), [], moving=True) == NOON

@@ -46,7 +46,9 @@ NOT_SEEN = "this run did not see the check pass until w-1 failed"
     ("pools", "names"),
     [([CP_KEY], "all etcd typo"), ([WORKERS_KEY], "all disks typo"), ([CP_KEY, WORKERS_KEY], "all etcd disks typo")],
 )
-def test_a_pool_has_its_own_checks_the_common_ones_and_those_of_unknown_pools(pools: list[str], names: str) -> None:
+def test_pool_gets_its_own_health_checks_the_global_ones_and_those_naming_an_unknown_pool(
+    pools: list[str], names: str
+) -> None:
     keys = {"all": "", "etcd": CP_KEY, "disks": WORKERS_KEY, "typo": "workers/misspelled"}
     poll = make_poll(checks={check(name, pool=key): None for name, key in keys.items()})
     assert [each.name for each in checks_of(poll, pools)] == names.split()
@@ -84,7 +86,7 @@ def test_check_must_pass_throughout_stable_for_period(
     assert (found, bool(found and is_failing(found))) == (wait, fails)
 
 
-def test_soak_wait_never_counts_as_failing() -> None:
+def test_waiting_for_a_soak_is_never_treated_as_a_failing_health_check() -> None:
     assert not is_failing(Wait("soak", "", key="w-1"))
 
 
@@ -101,7 +103,7 @@ def test_soak_wait_never_counts_as_failing() -> None:
         ((), {}, [NOT_SEEN]),
     ],
 )
-def test_a_skipped_check_must_have_passed_until_the_machine_failed(
+def test_check_may_be_skipped_for_a_broken_machine_only_if_it_passed_until_the_machine_failed(
     passed: tuple[int, ...], node: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900, **node)
@@ -118,7 +120,7 @@ def test_a_skipped_check_must_have_passed_until_the_machine_failed(
         (True, [W_2, W_3, hostless("w-4")], []),
     ],
 )
-def test_a_repair_skips_a_check_only_by_opt_in_and_with_all_other_machines_available(
+def test_replacing_broken_machine_skips_a_check_only_by_opt_in_and_if_all_others_are_available(
     skips: bool, others: list[Machine], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
@@ -126,7 +128,7 @@ def test_a_repair_skips_a_check_only_by_opt_in_and_with_all_other_machines_avail
     assert list(why_not_skipped(poll, check(skip_for_repair=skips), broken)) == reasons
 
 
-def test_passes_of_skippable_checks_are_remembered_by_the_server_clock() -> None:
+def test_passing_periods_of_skip_for_repair_checks_are_stored_in_api_server_time() -> None:
     passed, earlier = replace(FAILING, passed=(ago(50) - AHEAD, ago(20) - AHEAD)), (ago(900), ago(800))
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
     poll = make_poll(checks=checks, memory={"passed": {"ceph": earlier, "restarted": earlier}})

@@ -1,4 +1,6 @@
-"""Behind a closed gate, a surplus worker, another strategy or an unsupported control plane holds only what it must."""
+"""Tests of how enforce mode treats a surplus worker, a pool with a nonzero maxSurge and an unsupported control plane,
+so that none blocks more than necessary.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -61,7 +63,7 @@ def advanced(poll: Poll) -> Poll:
         ),
     ],
 )
-def test_a_surplus_worker_of_a_rolling_pool_is_not_counted_while_it_starts_or_has_no_host(
+def test_surplus_worker_does_not_count_against_the_budget_while_it_starts_or_has_no_host(
     machines: list[Machine], facts: dict[str, Any], counted: list[str]
 ) -> None:
     assert [each.name for each in budgets(make_poll(*machines, **facts))[-1].not_ready] == counted
@@ -72,13 +74,15 @@ def test_a_surplus_worker_of_a_rolling_pool_is_not_counted_while_it_starts_or_ha
     [([*ROLLING, old("cp-1")], True), ([], True), (ROLLING, False), ([failed("w-1", 60), W_2, W_3], False)],
     ids=["later", "idle", "next", "unavailable"],
 )
-def test_a_pool_with_another_strategy_is_parked_until_only_it_has_work(machines: list[Machine], parked: bool) -> None:
+def test_pool_with_nonzero_max_surge_is_ignored_until_it_is_the_only_one_with_work_left(
+    machines: list[Machine], parked: bool
+) -> None:
     surging = pool(WORKERS, wrong_strategy="maxSurge is 1")
     assert make_poll(*machines, pools=(CP_POOL, surging)).parked == (surging,) * parked
 
 
 @pytest.mark.parametrize(("unsupported", "before", "size"), [("", 0, 0), ("no adapter", 0, 2), ("no adapter", 3, 3)])
-def test_the_largest_size_of_an_unsupported_control_plane_is_remembered(
+def test_largest_machine_count_seen_is_stored_for_an_unsupported_control_plane_kind(
     unsupported: str, before: int, size: int
 ) -> None:
     poll = make_poll(deleting("cp-1"), CP_2, CP_3)
@@ -91,6 +95,6 @@ def test_poll_drops_exempt_pools_from_snapshot() -> None:
     assert advanced(make_poll(exempt=WORKERS_KEY)).snapshot.pools == (CP_POOL,)
 
 
-def test_a_poll_remembers_successors_that_were_never_ready() -> None:
+def test_run_state_records_replacement_machines_that_have_never_been_ready() -> None:
     poll = make_poll(starting("w-1"), W_2, W_3, records=[vacant(successor="w-1")])
     assert advanced(poll).memory.never_ready == {"w-1": poll.now}

@@ -67,7 +67,7 @@ OUTDATED = ("version",)
         (W_2, Loss.DEGRADED, [], False),
     ],
 )
-def test_only_dataless_or_unblocked_broken_machine_skips_order_window_and_approval(
+def test_machine_without_data_or_broken_machine_may_skip_pool_order_window_and_approval(
     going: Machine, loss: Loss, stored: list[Replacement], skips: bool
 ) -> None:
     assert skips_the_queue(make_poll(W_2, W_3, records=stored), removal(going, loss=loss)) is skips
@@ -84,7 +84,7 @@ def test_only_dataless_or_unblocked_broken_machine_skips_order_window_and_approv
         ("", Loss.BROKEN, 1, False),
     ],
 )
-def test_open_worker_replacement_holds_control_plane_if_either_pool_has_soak_time(
+def test_unfinished_worker_replacement_blocks_control_plane_if_either_pool_has_a_soak_time(
     guarded: str, loss: Loss, budget: int, holds: bool
 ) -> None:
     poll = make_poll(W_2, W_3, records=[vacant()], soak={guarded: "1m"}, max_concurrent_unavailable=budget)
@@ -98,13 +98,15 @@ def test_machines_with_a_node_or_a_host_may_hold_data() -> None:
 
 
 @pytest.mark.parametrize(("going", "budget", "until"), [("w-2", 1, [after(500)]), ("w-1", 2, [])])
-def test_the_soak_time_holds_only_if_the_budget_is_used_up(going: str, budget: int, until: list[Any]) -> None:
+def test_soak_delays_the_next_removal_only_if_the_unavailability_budget_is_used_up(
+    going: str, budget: int, until: list[Any]
+) -> None:
     poll = soaking(max_concurrent_unavailable=budget)
     assert [each.until for each in soak(poll, WORKER_POOL, removal(ready(going, 100)))] == until
 
 
 @pytest.mark.parametrize(("node", "until"), [(Ready.TRUE, [after(500)]), (Ready.FALSE, [])])
-def test_a_degraded_successor_soaks_from_when_its_node_became_ready(node: Ready, until: list[Any]) -> None:
+def test_soak_of_a_degraded_replacement_counts_from_when_its_node_became_ready(node: Ready, until: list[Any]) -> None:
     successor = failed("w-1", 100, node_ready=node)
     poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], soak={"": "10m"})
     assert [each.until for each in soak(poll, WORKER_POOL, removal(successor, loss=Loss.DEGRADED))] == until
@@ -122,7 +124,9 @@ def test_failing_checks_are_listed_before_stabilizing_ones() -> None:
     [({}, 0), ({"records": [vacant("cp-1")]}, 1), ({"permits": [permit("cp-2")]}, 0)],
     ids=["no record", "departed", "unused permit"],
 )
-def test_the_checks_of_another_pool_apply_while_its_replacement_is_open(facts: dict[str, Any], count: int) -> None:
+def test_health_checks_of_another_pool_apply_while_that_pool_has_an_unfinished_replacement(
+    facts: dict[str, Any], count: int
+) -> None:
     poll = make_poll(CP_2, CP_3, checks={check(pool=CP_KEY): FAILING}, **facts)
     assert len(list(health_checks(poll, WORKER_POOL, removal(W_2)))) == count
 
@@ -140,7 +144,7 @@ def test_the_checks_of_another_pool_apply_while_its_replacement_is_open(facts: d
         ([machine("w-1", ready_since=None), machine("cp-1", ready_since=None)], [], None),
     ],
 )
-def test_stable_for_restarts_when_a_machine_leaves_arrives_or_recovers(
+def test_health_checks_stable_period_restarts_when_a_machine_leaves_arrives_or_recovers(
     machines: list[Machine], stored: list[Replacement], left: int | None
 ) -> None:
     poll = make_poll(*machines, records=stored, checks={CEPH: passing(900)})
@@ -152,7 +156,7 @@ def test_stable_for_restarts_when_a_machine_leaves_arrives_or_recovers(
     [(100, 100, True, False), (100, 99, True, True), (100, 100, False, True), (9000, 9000, True, True)],
     ids=["scale-up", "older than the run", "successor", "established"],
 )
-def test_only_a_scale_up_of_another_pool_does_not_restart_stable_for(
+def test_newly_ready_machine_restarts_checks_stable_period_unless_it_scales_up_another_pool(
     age: int, run_age: int, idle: bool, restarts: bool
 ) -> None:
     memory = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
@@ -160,7 +164,7 @@ def test_only_a_scale_up_of_another_pool_does_not_restart_stable_for(
     assert any(health_checks(poll, CP_POOL, removal(CP_2))) is restarts
 
 
-def test_a_failing_check_holds_a_broken_machine_and_pages_with_the_override() -> None:
+def test_failing_check_blocks_replacing_a_broken_machine_and_alerts_with_the_override_command() -> None:
     broken = failed("w-1", 900)
     poll = make_poll(broken, W_2, W_3, checks={CEPH: FAILING})
     (wait,) = health_checks(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
@@ -186,7 +190,7 @@ def test_a_failing_check_holds_a_broken_machine_and_pages_with_the_override() ->
         (Loss.DEGRADED, {}, ["check ceph does not pass"]),
     ],
 )
-def test_only_a_broken_machine_without_another_open_replacement_skips_a_failing_check(
+def test_failing_check_is_skipped_only_for_a_broken_machine_with_no_other_replacement_pending(
     loss: Loss, facts: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
@@ -194,7 +198,7 @@ def test_only_a_broken_machine_without_another_open_replacement_skips_a_failing_
     assert [each.reason for each in health_checks(poll, WORKER_POOL, removal(broken, loss=loss))] == reasons
 
 
-def test_check_deadlock_is_urgent_and_suggests_override_or_revert() -> None:
+def test_deadlock_between_failing_check_and_missing_worker_suggests_override_or_revert() -> None:
     poll = make_poll(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
     cycle, failing = health_checks(poll, UPGRADING[0], removal(CP_2))
     assert (cycle.rule, cycle.key, cycle.command, cycle.urgent) == ("cycle", "cp-2", OVERRIDE.format("cp-2"), True)
@@ -206,7 +210,7 @@ def test_check_deadlock_is_urgent_and_suggests_override_or_revert() -> None:
 @pytest.mark.parametrize(
     ("going", "workers", "reading"), [(W_2, [W_2], FAILING), (CP_2, [], FAILING), (CP_2, [W_2], None)]
 )
-def test_deadlock_needs_control_plane_removal_missing_worker_and_failing_check(
+def test_deadlock_is_reported_only_for_control_plane_with_missing_worker_and_failing_check(
     going: Machine, workers: list[Machine], reading: Any
 ) -> None:
     poll = make_poll(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
@@ -233,7 +237,7 @@ def test_deadlock_needs_control_plane_removal_missing_worker_and_failing_check(
         ),
     ],
 )
-def test_blocked_and_stranded_workers_are_counted_during_control_plane_upgrade(
+def test_workers_that_cannot_be_created_or_replaced_during_control_plane_upgrade_are_counted(
     workers: list[Machine], blocked: int, stranded: int
 ) -> None:
     upgrading, settled = make_poll(*BEHIND, *workers, pools=UPGRADING), make_poll(*workers)
@@ -241,7 +245,7 @@ def test_blocked_and_stranded_workers_are_counted_during_control_plane_upgrade(
     assert stranded_replicas(settled, WORKER_POOL) == 0
 
 
-def test_pending_hooks_hold_the_next_machine_whatever_the_budget() -> None:
+def test_pending_after_machine_hooks_block_the_next_removal_even_with_budget_left() -> None:
     poll = make_poll(
         records=[succeeded("w-0", "w-1", pending=(Departure("w-0"),))], max_concurrent_unavailable=2, **hooks()
     )
@@ -249,13 +253,15 @@ def test_pending_hooks_hold_the_next_machine_whatever_the_budget() -> None:
     assert [each.reason for each in found] == ["waiting for the hooks afterMachine (purge)"]
 
 
-def test_each_machine_of_a_removal_needs_its_own_before_hooks() -> None:
+def test_before_machine_hooks_of_one_machine_do_not_count_for_another() -> None:
     poll = make_poll(memory=in_round("w-2", ran(BEFORE, prepare="")), **hooks(**{BEFORE: ["prepare"]}))
     assert [len(list(hooks_before(poll, WORKER_POOL, removal(each)))) for each in (W_2, W_3)] == [0, 1]
 
 
 @pytest.mark.parametrize(("node", "count"), [(Ready.TRUE, 1), (Ready.FALSE, 0)])
-def test_a_successor_waits_for_its_own_after_hooks_only_while_they_are_due(node: Ready, count: int) -> None:
+def test_removing_a_replacement_waits_for_its_after_machine_hooks_only_if_its_node_is_ready(
+    node: Ready, count: int
+) -> None:
     successor, stored = failed("w-1", 10, node_ready=node), [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]
     poll = make_poll(successor, W_2, W_3, records=stored, **hooks())
     assert [len(list(hooks_after(poll, WORKER_POOL, removal(each)))) for each in (successor, W_2)] == [count, 1]

@@ -22,13 +22,13 @@ def applied(seen: Snapshot, **settings: object) -> Snapshot:
     return result
 
 
-def test_an_exempt_control_plane_stays_and_needs_no_gate() -> None:
+def test_exempt_control_plane_stays_in_the_snapshot_and_need_not_support_the_gate() -> None:
     seen = snapshot(pools=(pool(CP, ungated="too old"), WORKER_POOL))
     assert applied(seen, exempt=CP_KEY) == snapshot(pools=(pool(CP, exempt=True), WORKER_POOL))
 
 
 @pytest.mark.parametrize("enforce", [True, False])
-def test_an_exempt_machine_deployment_is_dropped_with_its_machines(enforce: bool) -> None:
+def test_exempt_machine_deployment_and_its_machines_are_dropped_from_the_snapshot(enforce: bool) -> None:
     seen = snapshot(W_2, OTHER_MACHINE, pools=(CP_POOL, WORKER_POOL, OTHER), notes=("earlier",))
     result = applied(seen, exempt=WORKERS_KEY, enforce=enforce)
     assert (result.pools, result.machines) == ((CP_POOL, OTHER), (OTHER_MACHINE, *HEALTHY_CP))
@@ -39,11 +39,11 @@ def test_an_exempt_machine_deployment_is_dropped_with_its_machines(enforce: bool
     ("one", "enforce"),
     [(pool(WORKERS, strategy=SURGING), False), (pool(CP, strategy=SURGING), True), (WORKER_POOL, True)],
 )
-def test_wrong_strategy_is_flagged_only_for_workers_in_enforce_mode(one: Pool, enforce: bool) -> None:
+def test_nonzero_max_surge_is_flagged_only_for_workers_in_enforce_mode(one: Pool, enforce: bool) -> None:
     assert applied(snapshot(pools=(one,)), enforce=enforce).pools == (one,)
 
 
-def test_a_surging_pool_is_marked_with_every_reason() -> None:
+def test_pool_is_flagged_with_both_its_invalid_max_surge_and_max_unavailable() -> None:
     control_plane, workers = applied(snapshot(pools=(CP_POOL, pool(WORKERS, strategy=SURGING)))).pools
     assert control_plane == CP_POOL
     assert workers.wrong_strategy.startswith("maxSurge is 1")
@@ -61,5 +61,5 @@ def test_an_on_delete_pool_counts_as_up_to_date(left: int, unfinished: tuple[str
     assert result == snapshot(machine("w-1"), W_2, OTHER_MACHINE, pools=(done, OTHER), notes=notes)
 
 
-def test_a_successful_run_names_the_machines_left_to_delete() -> None:
+def test_successful_run_reports_how_many_outdated_machines_an_on_delete_pool_still_has() -> None:
     assert left_to_delete(snapshot(pools=(WORKER_POOL, OTHER))) == [KEEPS.format("other", 2)]

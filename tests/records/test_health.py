@@ -67,7 +67,7 @@ def test_machine_is_classified_as_stable_down_broken_or_degraded(
         (machine("w-1", has_host=False), False),
     ],
 )
-def test_only_a_worker_without_a_host_never_had_a_node(one: Machine, expected: bool) -> None:
+def test_only_a_worker_without_a_host_is_known_to_have_never_had_a_node(one: Machine, expected: bool) -> None:
     assert health.never_had_a_node(one) is expected
 
 
@@ -82,14 +82,14 @@ def test_only_a_worker_without_a_host_never_had_a_node(one: Machine, expected: b
         (ready("w-1", 200, update_changed_at=ago(300)), 120, ago(80)),
     ],
 )
-def test_available_after_min_ready_seconds_and_the_settle_time(
+def test_machine_is_available_only_after_min_ready_seconds_and_settling_from_in_place_update(
     one: Machine, min_ready: int | None, since: datetime
 ) -> None:
     workers = None if min_ready is None else pool(WORKERS, min_ready=timedelta(seconds=min_ready))
     assert health.available_since(one, workers) == since
 
 
-def test_spec_change_time_is_creation_or_last_finished_update() -> None:
+def test_machines_spec_change_time_is_its_creation_or_its_last_finished_in_place_update() -> None:
     assert health.changed_at(machine("w-1", updating="running", update_changed_at=ago(5))) == LONG_AGO
     assert health.changed_at(machine("w-1", update_changed_at=ago(5))) == ago(5)
 
@@ -107,7 +107,9 @@ def test_spec_change_time_is_creation_or_last_finished_update() -> None:
         ([ready("w-1", 20, update_changed_at=ago(40))], 70),
     ],
 )
-def test_next_change_is_time_until_earliest_health_threshold(machines: list[Machine], seconds: float | None) -> None:
+def test_time_until_next_health_state_change_is_the_earliest_over_all_machines(
+    machines: list[Machine], seconds: float | None
+) -> None:
     assert health.next_change(make_poll(*machines)) == (
         timedelta.max if seconds is None else timedelta(seconds=seconds)
     )

@@ -65,7 +65,7 @@ SOAK = "the soak time until 2026-01-01 12:08:20 UTC"
         ([], succeeded("w-0", "w-1"), {}, []),
     ],
 )
-def test_open_replacement_reports_what_it_waits_for(
+def test_unfinished_replacement_reports_what_it_waits_for(
     machines: list[Machine], stored: Replacement, facts: dict[str, Any], waiting_for: list[str]
 ) -> None:
     assert [
@@ -84,20 +84,20 @@ def test_open_replacement_reports_what_it_waits_for(
         (60, {"soak": {}, "checks": {CEPH: passing(900), check("etcd", pool=CP_KEY): FAILING}}, []),
     ],
 )
-def test_a_record_closes_after_the_soak_time_and_the_checks(
+def test_replacement_finishes_only_after_its_soak_time_and_health_checks(
     available: int, facts: dict[str, Any], waiting_for: list[str]
 ) -> None:
     assert [each.waiting_for for each in open_replacements(soaking(available, **facts))] == waiting_for
 
 
-def test_open_records_are_stored_oldest_first_with_the_roster() -> None:
+def test_unfinished_replacements_are_stored_oldest_first_along_with_each_pools_machine_list() -> None:
     stored = [vacant("w-7"), vacant("w-8"), vacant("w-9", opened_at=ago(9999))]
     poll = make_poll(records=stored, checks={CEPH: FAILING})
     assert [each.name for each in records(poll).replacements] == ["w-9", "w-7", "w-8"]
     assert replace(records(poll), replacements=()) == replace(tracked(poll), replacements=())
 
 
-def test_closing_waits_list_soak_and_checks_once_successor_is_available() -> None:
+def test_replacement_waits_for_soak_and_checks_only_once_the_new_machine_is_available() -> None:
     poll, record = soaking(checks={CEPH: FAILING}), succeeded("w-0", "w-1", available_at=ago(100))
     seen = "w-1 became available at 11:58:20 UTC"
     assert list(closing_waits_of(poll, record)) == [
@@ -124,12 +124,12 @@ def test_replacement_is_overdue_after_progress_timeout_plus_its_waits(facts: dic
 
 
 @pytest.mark.parametrize("changes", [{"successor": ""}, {"was_ready": False}, {"pool": "workers/deleted"}])
-def test_replacement_is_overdue_only_if_successor_was_ready_and_pool_exists(changes: dict[str, Any]) -> None:
+def test_replacement_is_overdue_only_if_the_new_machine_was_ready_and_its_pool_exists(changes: dict[str, Any]) -> None:
     assert not has_overrun(make_poll(), replace(succeeded("w-0", "w-1"), **changes))
 
 
 @pytest.mark.parametrize("facts", [{"soak": {CP_KEY: "1s"}}, {"checks": {check(pool=CP_KEY): None}}])
-def test_soak_time_or_check_marks_only_its_pool_as_guarded(facts: dict[str, Any]) -> None:
+def test_soak_time_or_health_check_configured_for_one_pool_applies_only_to_that_pool(facts: dict[str, Any]) -> None:
     assert [is_guarded(make_poll(**facts), key) for key in (CP_KEY, WORKERS_KEY)] == [True, False]
 
 
@@ -148,7 +148,7 @@ def test_soak_time_or_check_marks_only_its_pool_as_guarded(facts: dict[str, Any]
         ([ready("w-1", 60), W_2, W_3], succeeded("w-0", "w-1"), {"soak": {"": "10m"}}, "w-1", True, True),
     ],
 )
-def test_open_replacement_holds_other_removals_depending_on_scope_and_health(
+def test_unfinished_replacement_blocks_other_removals_depending_on_scope_and_machine_health(
     machines: list[Machine], stored: Replacement, facts: dict[str, Any], going: str, holds: bool, holds_broken: bool
 ) -> None:
     poll = make_poll(*machines, records=[stored], **facts)
@@ -160,7 +160,7 @@ def test_open_replacement_holds_other_removals_depending_on_scope_and_health(
 @pytest.mark.parametrize(
     ("outdated", "was_ready", "awaits"), [("w-1", False, True), ("w-1", True, False), ("w-2", False, False)]
 )
-def test_an_outdated_successor_that_was_never_ready_awaits_the_control_plane(
+def test_outdated_new_worker_that_was_never_ready_waits_for_the_control_plane_upgrade(
     outdated: str, was_ready: bool, awaits: bool
 ) -> None:
     workers = [failed(name, 50, outdated=("version",) if name == outdated else ()) for name in ("w-1", "w-2")]
@@ -177,7 +177,9 @@ def test_an_outdated_successor_that_was_never_ready_awaits_the_control_plane(
     ],
     ids=["available", "only its Node is Ready", "not Ready"],
 )
-def test_pending_hooks_keep_a_record_open(successor: Machine, waiting_for: str) -> None:
+def test_replacement_stays_unfinished_while_its_after_machine_hooks_are_pending(
+    successor: Machine, waiting_for: str
+) -> None:
     stored = [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]
     poll = make_poll(successor, W_2, W_3, records=stored, soak={"": "10h"}, **hooks())
     (record,) = open_replacements(poll)
@@ -185,10 +187,10 @@ def test_pending_hooks_keep_a_record_open(successor: Machine, waiting_for: str) 
     assert [each.rule for each in closing_waits_of(poll, record)] == ["hook"] * ("hooks" in waiting_for)
 
 
-def test_available_successor_missing_from_snapshot_still_waits_for_hooks() -> None:
+def test_replacement_waits_for_its_hooks_even_if_the_new_machine_is_missing_from_the_snapshot() -> None:
     record = succeeded("w-0", "w-9", pending=(Departure("w-0"),), available_at=ago(10))
     assert [each.rule for each in closing_waits_of(make_poll(**hooks()), record)] == ["hook"]
 
 
-def test_machine_hooks_mark_only_their_pool_as_guarded() -> None:
+def test_machine_hooks_configured_for_one_pool_apply_only_to_that_pool() -> None:
     assert [is_guarded(make_poll(**hooks()), key) for key in (WORKERS_KEY, CP_KEY)] == [True, False]

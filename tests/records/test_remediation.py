@@ -70,7 +70,7 @@ def against(stuck: Machine, poll: Poll, action: Action = Action.DELETE, rules: t
         (BROKEN, [], {**FAILS, "pools": (CP_POOL, pool(WORKERS, name="other"))}, []),
     ],
 )
-def test_remediation_delete_is_blocked_by_checks_open_replacements_or_no_successor(
+def test_remediation_delete_waits_for_checks_other_replacements_and_ability_to_create_a_machine(
     stuck: Machine, others: list[Machine], facts: dict[str, Any], expected: list[str]
 ) -> None:
     poll = make_poll(stuck, *others, **facts)
@@ -79,6 +79,6 @@ def test_remediation_delete_is_blocked_by_checks_open_replacements_or_no_success
 
 
 @pytest.mark.parametrize(("third", "subject"), [(W_3, "w-2 is"), (failed("w-3", 60), "w-2, w-3 are")])
-def test_unavailable_peers_are_named(third: Machine, subject: str) -> None:
+def test_reason_for_withholding_remediation_names_the_unavailable_peer_machines(third: Machine, subject: str) -> None:
     poll = make_poll(BROKEN, failed("w-2", 60), third)
     assert against(BROKEN, poll, rules=("R-others",)) == [f"[R-others] {subject} not confirmed available"]

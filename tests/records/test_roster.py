@@ -43,7 +43,7 @@ UNCONFIRMED = {"memory": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
         (machine("w-1", update_changed_at=NOON), "w-1@20260101T120000"),
     ],
 )
-def test_roster_entry_encodes_machine_name_and_departure_or_update_state(one: Machine, entry: str) -> None:
+def test_stored_machine_list_entry_has_the_name_and_the_deleting_or_updating_state(one: Machine, entry: str) -> None:
     assert (entry_of(one), name_in(entry)) == (entry, one.name)
 
 
@@ -58,16 +58,18 @@ def test_roster_entry_encodes_machine_name_and_departure_or_update_state(one: Ma
         ("a@updating", "a@20260101T120000", ["a"]),
     ],
 )
-def test_each_departure_is_reported_once(before: str, now: str, names: list[str]) -> None:
+def test_comparing_stored_machine_lists_reports_each_removed_or_updated_machine_once(
+    before: str, now: str, names: list[str]
+) -> None:
     assert departures(frozenset(before.split()), frozenset(now.split())) == names
 
 
-def test_a_group_lists_the_machines_that_may_hold_data() -> None:
+def test_stored_machine_list_of_a_pool_omits_machines_without_a_host() -> None:
     group = Group(WORKERS_KEY, machines=(hostless("w-0"), deleting("w-1"), W_2))
     assert (group.roster, group.staying) == ({"w-1@departing", "w-2"}, [hostless("w-0"), W_2])
 
 
-def test_groups_include_deleted_pools_on_record_unless_they_are_exempt() -> None:
+def test_deleted_pools_with_stored_records_are_still_tracked_unless_they_are_exempt() -> None:
     workers = replace(WORKER_POOL, deleting=True)
     stored = {"roster": {"workers/b": "x", "workers/exempt": "y"}, "records": [vacant(pool="workers/a")]}
     assert list(groups(make_poll(pools=(CP_POOL, workers), exempt="workers/exempt", **stored))) == [
@@ -79,7 +81,7 @@ def test_groups_include_deleted_pools_on_record_unless_they_are_exempt() -> None
 
 
 @pytest.mark.parametrize(("reported", "replicas"), [(5, 5), (None, 4)])
-def test_unsupported_control_plane_size_is_reported_replicas_or_remembered_size(
+def test_unsupported_control_plane_size_comes_from_cluster_status_or_else_from_the_run_state(
     reported: int | None, replicas: int
 ) -> None:
     poll = make_poll(pools=(), cluster={"control_plane_replicas": reported}, memory={"control_plane_size": 4})
@@ -96,7 +98,7 @@ def test_unsupported_control_plane_size_is_reported_replicas_or_remembered_size(
         (ready("cp-1", 60, foreign="unsupported", updating="running"), False),
     ],
 )
-def test_successor_is_back_when_stable_or_when_ready_in_unsupported_control_plane(
+def test_replacement_must_be_stable_to_count_but_only_ready_in_an_unsupported_control_plane(
     successor: Machine, expected: bool
 ) -> None:
     assert is_back(successor, make_poll()) is expected
@@ -175,11 +177,13 @@ def test_outdated_workers_imply_new_control_plane_machine_is_a_replacement(pools
 
 
 @pytest.mark.parametrize(("order", "expected"), [("other", []), ("homelab-workers", [successor()])])
-def test_only_outdated_pools_later_in_order_imply_a_replacement(order: str, expected: list[Replacement]) -> None:
+def test_new_machine_is_inferred_to_be_a_replacement_only_if_a_later_pool_is_outdated(
+    order: str, expected: list[Replacement]
+) -> None:
     pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))
     poll = make_poll(created("w-1", 10), old("x-1", pool="other", created_at=LONG_AGO), pools=pools, worker_order=order)
     assert inferred_in(poll) == expected
 
 
-def test_a_vacant_control_plane_replica_is_named_after_its_scope() -> None:
+def test_inferred_record_for_a_missing_control_plane_machine_is_named_control_plane_replica_1() -> None:
     assert [each.name for each in inferred_in(make_poll(old("cp-2"), CP_3), CP_KEY)] == ["control-plane-replica-1"]

@@ -1,4 +1,6 @@
-"""Machines that come or go because `replicas` has changed are counted apart from a rollout's."""
+"""Machines that are added or removed because `replicas` changed are counted separately from those that a rollout
+replaces.
+"""
 
 import pytest
 
@@ -33,7 +35,7 @@ def test_scale_up_counts_new_and_uncreated_machines_as_scaling(
     ("machines", "deleted", "uncreated"),
     [([W_2], False, 0), (HEALTHY_WORKERS, True, 0), ([deleting("w-1"), W_2], True, 2)],
 )
-def test_vacant_replicas_of_deleting_pool_count_as_scaling(
+def test_missing_machines_of_a_pool_being_deleted_are_attributed_to_scaling_not_the_rollout(
     machines: list[Machine], deleted: bool, uncreated: int
 ) -> None:
     milestones = {m.uid: Milestone(m.name, WORKERS, Rank.READY, NOON) for m in machines}
@@ -41,7 +43,7 @@ def test_vacant_replicas_of_deleting_pool_count_as_scaling(
     assert budgets(poll)[-1].uncreated == uncreated
 
 
-def test_scope_outside_run_has_its_own_labelled_budget() -> None:
+def test_control_plane_run_counts_missing_workers_in_a_separate_budget() -> None:
     counts = other_budget(make_poll(W_2, W_3, scope="control-plane"))
     assert counts is not None
     assert (counts.label, counts.missing) == ("workers", 1)

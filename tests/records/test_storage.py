@@ -56,12 +56,12 @@ def test_records_are_written_without_empty_fields() -> None:
     assert timestamp(None) is None
 
 
-def test_records_are_read_back() -> None:
+def test_replacement_records_are_parsed_from_the_rollout_permit_status() -> None:
     assert parse_records({"status": STATUS}) == RECORDS
     assert parse_records({}) == Records()
 
 
-def test_an_unknown_cause_counts_as_inferred() -> None:
+def test_replacement_record_with_unrecognized_cause_is_parsed_with_the_cause_inferred() -> None:
     assert parse_records(with_entry(cause="new")).replacements == (opened("cp-1", cause=Cause.INFERRED),)
 
 
@@ -89,5 +89,5 @@ def test_record_description_names_replacement_update_or_removal(record: Replacem
     assert str(record) == text
 
 
-def test_the_scope_follows_from_the_pool() -> None:
+def test_replacement_records_scope_is_derived_from_its_pool() -> None:
     assert (opened("cp-1").scope, opened("w-1").scope) == (CP, WORKERS)

@@ -48,11 +48,11 @@ def unpermitted(name: str, **changes: Any) -> Replacement:
     return opened(name, **{"cause": Cause.UNPERMITTED, "opened_at": NOON, "departed_at": NOON, **changes})
 
 
-def test_watch_mode_keeps_no_records() -> None:
+def test_watch_mode_keeps_no_replacement_records() -> None:
     assert tracked(make_poll(W_2, W_3, records=[vacant()], enforce=False)) == Records()
 
 
-def test_the_roster_lists_live_pools_and_an_unsupported_control_plane_but_no_deleted_pool() -> None:
+def test_machine_lists_are_stored_for_existing_pools_and_unsupported_control_plane_only() -> None:
     poll = make_poll(pools=(WORKER_POOL, pool(WORKERS, name="idle", replicas=0)), roster={"workers/deleted": ""})
     roster = {key: frozenset(text.split()) for key, text in {**BEFORE, "workers/idle": ""}.items()}
     assert tracked(poll) == Records((), roster, "uid-homelab")
@@ -92,13 +92,13 @@ def test_the_roster_lists_live_pools_and_an_unsupported_control_plane_but_no_del
     ],
     ids=["deleted", "gone", "permitted", "stored permit", "again", "in place", "in place and down", "successor"],
 )
-def test_a_departure_opens_or_continues_a_record(
+def test_machine_removal_or_in_place_update_creates_or_continues_a_replacement_record(
     machines: list[Machine], stored: dict[str, Any], expected: Replacement
 ) -> None:
     assert only(make_poll(*machines, roster=BEFORE, **stored)) == expected
 
 
-def test_a_machine_that_has_lost_its_update_condition_is_its_own_successor() -> None:
+def test_updating_machine_that_loses_its_update_condition_is_recorded_as_its_own_replacement() -> None:
     record = only(make_poll(roster={WORKERS_KEY: "w-1@updating w-2 w-3"}))
     assert (record.successor, record.in_place, record.was_ready) == ("w-1", False, True)
 
@@ -116,32 +116,36 @@ def test_a_machine_that_has_lost_its_update_condition_is_its_own_successor() -> 
     ],
     ids=["granted", "stored", "ended unused", "for a successor"],
 )
-def test_unused_permit_has_exactly_one_record_until_it_ends(
+def test_unused_permit_has_exactly_one_replacement_record_until_the_permit_ends(
     stored: dict[str, Any], expected: list[Replacement]
 ) -> None:
     assert list(tracked(make_poll(**stored)).replacements) == expected
 
 
 @pytest.mark.parametrize(("has_host", "names"), [(True, ["w-1"]), (False, [])])
-def test_a_permit_for_a_worker_without_a_host_opens_no_record(has_host: bool, names: list[str]) -> None:
+def test_permit_for_a_worker_without_a_host_creates_no_replacement_record(has_host: bool, names: list[str]) -> None:
     workers = pool(WORKERS, sets=(MachineSet("old", "old", 1, 1, outdated=True),))
     first = starting("w-1", machine_set="old", has_host=has_host)
     poll = make_poll(first, W_2, W_3, pools=(CP_POOL, workers), permits=[Permit(MACHINE_SET, "old", "old", 1, 0)])
     assert [each.name for each in tracked(poll).replacements] == names
 
 
-def test_a_scale_up_opens_no_record() -> None:
+def test_scale_up_creates_no_replacement_record() -> None:
     assert tracked(make_poll(roster=TWO_LEFT)).replacements == ()
 
 
 @pytest.mark.parametrize(("stored", "name"), [([], "homelab-workers-replica-1"), ([vacant()], "w-0")])
-def test_without_a_roster_records_are_inferred_unless_some_are_stored(stored: list[Replacement], name: str) -> None:
+def test_replacement_records_are_inferred_only_if_neither_machine_list_nor_records_are_stored(
+    stored: list[Replacement], name: str
+) -> None:
     record = only(make_poll(old("w-2"), old("w-3"), roster={WORKERS_KEY: None}, records=stored))
     assert (record.name, record.successor) == (name, "")
 
 
 @pytest.mark.parametrize(("uid", "was_ready"), [("uid-homelab", False), ("", False), ("before-the-restore", True)])
-def test_restore_keeps_records_but_assumes_successor_was_ready(uid: str, was_ready: bool) -> None:
+def test_restore_from_backup_keeps_replacement_records_and_assumes_new_machine_was_ready(
+    uid: str, was_ready: bool
+) -> None:
     poll = make_poll(starting("w-1"), W_2, W_3, records=[NEW], stored_uid=uid)
     assert only(poll) == replace(NEW, was_ready=was_ready)
 
@@ -151,7 +155,7 @@ def test_restore_keeps_records_but_assumes_successor_was_ready(uid: str, was_rea
     [("uid-homelab", "w-9", ["w-9"]), ("other", "w-9", []), ("other", "w-1@updating", ["w-1"])],
     ids=["same Cluster", "recreated", "restored"],
 )
-def test_a_recreated_cluster_starts_without_records(uid: str, entry: str, names: list[str]) -> None:
+def test_recreated_cluster_starts_without_replacement_records(uid: str, entry: str, names: list[str]) -> None:
     poll = make_poll(roster={CP_KEY: "", WORKERS_KEY: entry}, stored_uid=uid)
     assert [each.name for each in tracked(poll).replacements] == names
 
@@ -174,7 +178,7 @@ def test_a_recreated_cluster_starts_without_records(uid: str, entry: str, names:
         (DRAINING, [deleting("w-0"), hostless("w-4", 8001)], "w-4"),
     ],
 )
-def test_record_picks_successor_by_creation_time_and_host(
+def test_removed_machine_is_matched_to_its_replacement_by_creation_time_and_having_a_host(
     stored: Replacement, new: list[Machine], successor: str
 ) -> None:
     record = only(make_poll(*new, W_2, W_3, records=[stored], roster={WORKERS_KEY: "w-0@departing w-2 w-3"}))
@@ -182,7 +186,7 @@ def test_record_picks_successor_by_creation_time_and_host(
 
 
 @pytest.mark.parametrize(("leaving", "successor"), [([deleting("w-0")], ""), ([], "w-4")])
-def test_in_a_short_pool_a_new_machine_is_a_successor_only_once_the_old_one_is_gone(
+def test_in_undersized_pool_a_new_machine_counts_as_replacement_only_once_the_old_one_is_gone(
     leaving: list[Machine], successor: str
 ) -> None:
     poll = make_poll(*leaving, starting("w-4"), W_2, records=[DRAINING], roster={WORKERS_KEY: "w-0@departing w-2"})
@@ -192,7 +196,7 @@ def test_in_a_short_pool_a_new_machine_is_a_successor_only_once_the_old_one_is_g
 @pytest.mark.parametrize(
     ("replicas", "scale_downs"), [(5, []), (4, ["w-9"]), (3, ["w-6", "w-9"]), (2, ["w-6", "w-7", "w-9"])]
 )
-def test_the_latest_departure_gets_the_new_machine_and_the_earliest_are_scale_downs(
+def test_new_machine_is_matched_to_latest_removal_and_earliest_removals_count_as_scale_downs(
     replicas: int, scale_downs: list[str]
 ) -> None:
     stored = [vacant(name, departed_at=ago(at)) for name, at in {"w-6": 30, "w-7": 30, "w-8": 20, "w-9": 40}.items()]
@@ -208,7 +212,7 @@ def test_the_latest_departure_gets_the_new_machine_and_the_earliest_are_scale_do
     ("stored", "leaving", "since"),
     [(DRAINING, [deleting("w-0")], None), (DRAINING, [], NOON), (vacant(), [], ago(7000))],
 )
-def test_a_scale_down_counts_from_when_the_machine_is_gone(
+def test_waits_after_a_scale_down_are_timed_from_when_the_machine_is_gone(
     stored: Replacement, leaving: list[Machine], since: Any
 ) -> None:
     poll = make_poll(*leaving, W_2, W_3, pools=(CP_POOL, pool(WORKERS, replicas=2)), records=[stored])
@@ -266,7 +270,7 @@ JOINED = failed("w-1", 50, created_at=ago(200))
         (JOINED, ago(50), {"cluster": {"remote_connection_since": ago(199)}}, False),
     ],
 )
-def test_a_successor_counts_as_never_ready_only_with_proof(
+def test_new_machine_counts_as_never_ready_only_if_observations_rule_out_that_it_was_ready(
     successor: Machine, changed_at: Any, facts: dict[str, Any], is_new: bool
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
@@ -275,17 +279,17 @@ def test_a_successor_counts_as_never_ready_only_with_proof(
     assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
 
 
-def test_failed_poll_voids_proof_that_successor_was_never_ready() -> None:
+def test_after_a_failed_poll_a_new_machine_no_longer_counts_as_never_having_been_ready() -> None:
     poll = make_poll(JOINED, W_2, W_3, records=[NEW], **watched(5))
     assert never_ready(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
-def test_never_ready_is_empty_without_successor_or_once_it_was_ready(stored: Replacement) -> None:
+def test_no_machine_counts_as_never_ready_if_there_is_no_replacement_or_it_has_been_ready(stored: Replacement) -> None:
     assert never_ready(make_poll(starting("w-1"), W_2, records=[stored])) == set()
 
 
-def test_an_unreachable_node_leaves_the_record_unchanged() -> None:
+def test_replacement_record_is_unchanged_while_the_new_machines_node_is_unreachable() -> None:
     stored = replace(NEW, node_changed_at=ago(60))
     assert only(make_poll(stale("w-1", node_ready_since=ago(5)), W_2, W_3, records=[stored])) == stored
 
@@ -294,7 +298,7 @@ def test_an_unreachable_node_leaves_the_record_unchanged() -> None:
     ("successor", "before", "seconds"),
     [(JOINED, "w-1", 0), (stale("w-1", node=""), "w-2", 0), (stale("w-1"), "w-2", None), (stale("w-1"), "w-1", 5)],
 )
-def test_never_ready_observation_is_not_renewed_while_node_is_unreachable(
+def test_time_a_new_machine_was_last_seen_never_ready_is_frozen_while_its_node_is_unreachable(
     successor: Machine, before: str, seconds: int | None
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[NEW], **watched(5, before))
@@ -303,6 +307,6 @@ def test_never_ready_observation_is_not_renewed_while_node_is_unreachable(
     )
 
 
-def test_a_departed_machine_is_not_gone_while_it_exists_outside_its_pool() -> None:
+def test_deleting_machine_is_not_recorded_as_gone_while_it_exists_as_an_orphan() -> None:
     orphan = replace(deleting("w-0", ago(8000)), pool="", foreign="has no owner")
     assert only(make_poll(orphan, W_2, W_3, records=[DRAINING])).gone_at is None

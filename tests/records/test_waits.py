@@ -39,7 +39,9 @@ RECORD = succeeded("w-0", "w-1", available_at=ago(100))
         (Loss.NOTHING, [RECORD], "suspended"),
     ],
 )
-def test_applicable_waits_depend_on_kind_of_removal(loss: Loss, stored: list[object], rules: str) -> None:
+def test_soak_check_and_approval_waits_depend_on_the_health_of_the_machine_to_be_removed(
+    loss: Loss, stored: list[object], rules: str
+) -> None:
     canary = '{"": {"soak": "10m", "beforeWorkers": true}}'
     poll = soaking(records=stored, canary=canary, checks={CEPH: FAILING}, memory=SUSPENDED)
     found = waits(poll, WORKER_POOL, removal(W_2, loss=loss))
@@ -54,7 +56,9 @@ def test_a_suspended_workflow_waits_for_argo_resume() -> None:
 
 
 @pytest.mark.parametrize(("key", "subject"), [(RECORD.pool, SUBJECT), ("workers/deleted", "workers/deleted")])
-def test_closing_waits_list_soak_then_failing_then_stabilizing_checks(key: str, subject: str) -> None:
+def test_waits_to_finish_a_replacement_are_ordered_soak_failing_checks_stabilizing_checks(
+    key: str, subject: str
+) -> None:
     poll = soaking(checks={check("slow"): passing(10), CEPH: FAILING})
     found = waits_to_close(poll, replace(RECORD, pool=key))
     assert [(each.rule, each.until is None, each.pool) for each in found] == [
@@ -64,7 +68,7 @@ def test_closing_waits_list_soak_then_failing_then_stabilizing_checks(key: str, 
     ]
 
 
-def test_cli_observer_reuses_waits_stored_by_run() -> None:
+def test_read_only_cli_shows_the_waits_that_the_run_stored_instead_of_recomputing_them() -> None:
     before, closing = Wait("soak", "", pool=SUBJECT, before="w-2"), Wait("soak", "", pool=SUBJECT)
     stored = (before, closing, replace(before, pool="other"), replace(closing, pool="other"))
     poll = soaking(memory={"observes": True, "waits": stored})
@@ -79,7 +83,9 @@ def test_cli_observer_reuses_waits_stored_by_run() -> None:
         (Loss.NOTHING, True, []),
     ],
 )
-def test_pending_hooks_come_first_and_before_hooks_last(loss: Loss, pending: bool, phases: list[str]) -> None:
+def test_pending_after_machine_hooks_are_awaited_first_and_before_hooks_last(
+    loss: Loss, pending: bool, phases: list[str]
+) -> None:
     stored = [replace(RECORD, pending=(Departure("w-0"),))] if pending else []
     found = waits(soaking(records=stored, checks={CEPH: FAILING}, **hooks()), WORKER_POOL, removal(W_2, loss=loss))
     assert [each.reason.split()[4] for each in found if each.rule == "hook"] == phases

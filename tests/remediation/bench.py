@@ -106,7 +106,9 @@ def hang_at_birth(bench: Bench, name: str, *, heals: bool) -> None:
 
 
 def serving(world: Simulation, name: str) -> Callable[[], bool]:
-    """Return a predicate for whether the named machine is really serving."""
+    """Return a predicate for whether the named machine is serving in the simulator, regardless of
+    what the API reports.
+    """
     return lambda: (machine := world.machine(name)) is not None and machine.serving
 
 

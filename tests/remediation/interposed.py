@@ -17,7 +17,7 @@ class Crash(BaseException):
 
 
 class Interposed:
-    """A proxy for the client `door` that numbers every call with the shared `counter`."""
+    """A proxy for the Kubernetes or Talos client `door` that numbers every call with the shared `counter`."""
 
     def __init__(self, door: Any, counter: "Counter") -> None:
         self._door, self._counter = door, counter

@@ -40,5 +40,5 @@ def held_by_another(world: Simulation, **kept: str) -> None:
 
 
 def stored(world: Simulation) -> dict[str, Any]:
-    """The Lease's annotations."""
+    """Return the Lease's annotations."""
     return dict(world.get(LEASE, "default", LEASE_NAME)["metadata"].get("annotations", {}))

@@ -68,7 +68,7 @@ class Stuck:
 
     @property
     def memory(self) -> RunState:
-        """The run state including the last poll and the last Talos answers."""
+        """The run state updated with the last poll and the last Talos API responses."""
         folded = advance(self.before, self.snapshot, self.parameters).memory
         return note_answers(folded, self.answers, self.snapshot.machines_of(self.scope), self.snapshot.taken_at)
 
@@ -81,16 +81,19 @@ class Stuck:
         return Poll(self.snapshot, memory or self.memory, self.parameters)
 
     def objections(self, rung: Rung, memory: RunState | None = None) -> list[Finding]:
-        """Return the findings that forbid this escalation step for the target."""
+        """Return the findings that forbid this remediation step (reboot or delete) on the stuck machine."""
         poll = self.poll(memory)
         return list(objections(Case(self.target, rung, poll, self.ledger, self.answers)))
 
     def against(self, rung: Rung, memory: RunState | None = None) -> set[str]:
-        """Return the IDs of the rules that forbid this escalation step for the target."""
+        """Return the IDs of the rules that forbid this remediation step (reboot or delete) on the stuck machine."""
         return {finding.rule for finding in self.objections(rung, memory)}
 
     def violated(self, rung: Rung, memory: RunState | None = None) -> str:
-        """Return the message of the final invariant check before the call. Empty if it passes."""
+        """Return the error from the safety check that runs just before the reboot or delete call.
+
+        Empty if the check passes.
+        """
         order = Order(rung, self.target, "stuck since 10:00, seen at 12:00")
         ledger = with_act(self.ledger, _act(rung.action, self.target, self.snapshot.taken_at, rung.boot_time))
         try:
@@ -100,7 +103,10 @@ class Stuck:
         return ""
 
     def with_machine(self, number: int, **changes: object) -> "Stuck":
-        """Return a copy in which machine `number` of the scope is changed at the last poll. Number 0 is the target."""
+        """Return a copy in which machine `number` of the scope has these changes at the last poll.
+
+        Number 0 is the stuck machine.
+        """
         wanted = self.snapshot.machines_of(self.scope)[number].uid
         machines = tuple(
             replace(m, **changes) if m.uid == wanted else m  # type: ignore[arg-type]
@@ -131,7 +137,9 @@ def rung(action: Action) -> Rung:
 
 
 def booted(action: Action) -> datetime:
-    """Return the target's boot time: long ago before a reboot, or that of the unsuccessful reboot before a delete."""
+    """Return the stuck machine's boot time: long ago if `action` is a reboot, or that of the earlier, unsuccessful
+    reboot if it is a delete.
+    """
     return after(-2.5 * HOUR) if action is Action.REBOOT else after(-89 * 60)
 
 

@@ -1,4 +1,6 @@
-"""The parts of the remediation advice, as pure functions: which machine is stuck, since when, and the findings."""
+"""Tests of the pure functions behind a remediation decision: which machine is stuck, since when,
+and what is reported.
+"""
 
 import time
 from dataclasses import replace
@@ -45,7 +47,7 @@ def answer(hostname: str) -> Answer:
     return Answer("10.0.0.9", hostname, "v1.12.4", BOOTED, HOUR, "running")
 
 
-def test_suspects_are_down_machines_that_are_not_deleting_updating_or_stale() -> None:
+def test_remediation_candidates_are_down_machines_that_are_not_deleting_updating_or_stale() -> None:
     busy = (deleting("w-2"), down("w-3", updating="pending hook"), stale("w-4"), down("w-5", unread=True))
     seen = snapshot(STUCK, *busy, machine("w-6"), down("cp-1"))
     assert suspects(seen, WORKERS) == (STUCK,)
@@ -64,7 +66,7 @@ def test_suspects_are_down_machines_that_are_not_deleting_updating_or_stale() ->
     ],
     ids=["half an hour", "a little less", "act since", "act long ago", "act on another one", "refused act"],
 )
-def test_machine_is_stuck_after_stuck_after_without_progress_or_remediation(
+def test_machine_counts_as_stuck_after_30_minutes_without_progress_or_a_remediation_action(
     minutes: float, ledger: LeaseState, found: bool
 ) -> None:
     one = candidate(make_poll(snapshot(STUCK), memory(minutes)), ledger, WORKERS)
@@ -72,7 +74,10 @@ def test_machine_is_stuck_after_stuck_after_without_progress_or_remediation(
 
 
 def test_talos_queries_cover_every_machine_that_must_be_healthy() -> None:
-    """For a worker this includes the control plane, which is needed to replace it."""
+    """Check that the Talos queries cover every machine that must be healthy.
+
+    For a stuck worker that includes the control plane, which is needed to replace it.
+    """
     everybody = snapshot(STUCK, machine("w-2"))
     assert {one.name for one in targets(make_poll(everybody, scope="workers"), WORKERS)} == {"w-1", "w-2"}
     assert {one.name for one in targets(make_poll(everybody), CP)} == {"cp-1", "cp-2", "cp-3"}
@@ -90,14 +95,18 @@ HEARD = {STUCK.uid: SILENT, "uid-w-2": answer("node-w-2")}
 
 
 @pytest.mark.parametrize(("minutes", "since"), [(5, -600), (5.1, 0)])
-def test_unreachable_timer_continues_only_if_queried_every_five_minutes(minutes: float, since: float) -> None:
+def test_time_a_machine_has_been_unreachable_restarts_if_not_queried_for_over_five_minutes(
+    minutes: float, since: float
+) -> None:
     before = memory(silent_since={STUCK.uid: after(-600)}, asked_at=after(-60 * minutes))
     found = note_answers(before, Round(NOON, HEARD, {}), (STUCK,), NOON)
     assert (found.silent_since, found.asked_at) == ({STUCK.uid: after(since)}, NOON)
 
 
 def test_unreachable_timer_survives_pod_restart() -> None:
-    """The next pod has read the timer from the Lease, and has not queried the machine yet."""
+    """Check that a restarted pod, which has not queried the machine yet, continues the unreachable timer stored in the
+    Lease.
+    """
     before = memory(silent_since={STUCK.uid: after(-600)})
     assert note_answers(before, Round(NOON, HEARD, {}), (STUCK,), NOON).silent_since == {STUCK.uid: after(-600)}
 
@@ -116,7 +125,7 @@ PROOFS = {
 
 
 @pytest.mark.parametrize("case", PROOFS)
-def test_action_state_is_derived_from_machine_deletion_or_unreachability(case: str) -> None:
+def test_outcome_of_reboot_or_delete_is_derived_from_whether_machine_is_gone_or_unreachable(case: str) -> None:
     done, machines, silent, state = PROOFS[case]
     seen = make_poll(snapshot(*machines, machine("w-2")), memory(silent_since=silent))
     assert proof_of(done, seen, Round(NOON, {}, {})) is state
@@ -128,7 +137,7 @@ def test_reboot_is_unproven_if_machine_has_not_rebooted_after_five_minutes(minut
     assert proof_of(act(minutes=minutes), make_poll(snapshot(STUCK)), answers) is state
 
 
-def test_action_evidence_names_duration_boot_time_peers_and_object_version() -> None:
+def test_justification_of_remediation_names_time_stuck_boot_time_peers_and_resource_version() -> None:
     seen = make_poll(snapshot(STUCK, machine("w-2"), machine("w-3")))
     told = {
         STUCK.uid: answer("node-w-1"),
@@ -146,7 +155,9 @@ def test_action_evidence_names_duration_boot_time_peers_and_object_version() -> 
 
 
 def test_evidence_times_are_utc_in_any_local_time_zone(monkeypatch: pytest.MonkeyPatch) -> None:
-    """`plan` may run on a laptop in another time zone."""
+    """Check that the times in a remediation message are in UTC, because `plan` may run on a laptop in another time
+    zone.
+    """
     monkeypatch.setenv("TZ", "XXX-9")
     time.tzset()
     try:
@@ -180,7 +191,7 @@ def test_exhausted_remediation_budget_ends_run_and_lists_last_three_actions() ->
     assert not exhausted, "what forbids it now may pass"
 
 
-def test_exhausted_escalation_ends_run() -> None:
+def test_run_ends_when_no_further_remediation_action_is_possible_for_a_stuck_machine() -> None:
     said, exhausted = advised(act(state=State.UNPROVEN, minutes=50), maxRemediations="5")
     assert exhausted
     assert says(said, "[R-ladder]", "Machine w-1", "11:10:00 UTC")

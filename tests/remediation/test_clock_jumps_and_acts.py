@@ -52,7 +52,9 @@ def jumping(jump: timedelta, minutes_after_its_node: float, **parameters: str) -
 @pytest.mark.thorough
 @pytest.mark.parametrize("jump", JUMPS[2:], ids=str)
 def test_clock_jump_does_not_make_slow_boot_look_stuck(jump: timedelta) -> None:
-    """The machine becomes Ready on its own, twelve minutes after its Node appears."""
+    """Check that an API server clock jump causes no remediation of a machine that becomes Ready on its own twelve
+    minutes after its Node appears.
+    """
     bench = jumping(jump, 1.5)
     bench.simulation.plan(NAME, ready=12 * MINUTE)
     assert bench.run().exit is Exit.DONE, bench.text
@@ -72,9 +74,9 @@ def test_clock_jump_does_not_cause_earlier_reboot(jump: timedelta) -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("jump", [timedelta(seconds=31), timedelta(hours=-1)], ids=str)
 def test_clock_jump_restarts_stuck_timer(jump: timedelta) -> None:
-    """The clock jumps ten seconds before the machine would count as stuck at minute 38.
+    """Check that a clock jump ten seconds before the machine would count as stuck (minute 38) restarts its timer.
 
-    If set back, it must first catch up.
+    A clock that was set back must first catch up.
     """
     bench = jumping(jump, 30 - 10 / 60, workersTimeout="2h")
     hang_at_birth(bench, NAME, heals=True)
@@ -85,15 +87,19 @@ def test_clock_jump_restarts_stuck_timer(jump: timedelta) -> None:
 
 @pytest.mark.parametrize("seconds", [9.9, 10, 10.1, 60])
 @pytest.mark.parametrize("older", ["look", "round"])
-def test_evidence_is_at_most_ten_seconds_old(seconds: float, older: str) -> None:
+def test_remediation_requires_poll_and_talos_responses_to_be_at_most_ten_seconds_old(
+    seconds: float, older: str
+) -> None:
     ages = (seconds, 1) if older == "look" else (1, seconds)
     poll, answers = snapshot(at=after(-ages[0])), Round(after(-ages[1]), {}, {})
     assert too_old(poll, answers, after(0), timedelta(0)) is (seconds > 10)
 
 
 @pytest.mark.parametrize("jump", [jump for jump in JUMPS if jump > timedelta(0)], ids=str)
-def test_evidence_expires_when_api_server_clock_jumps_forward(jump: timedelta) -> None:
-    """Our own clock may have stopped while the host was frozen."""
+def test_data_for_a_remediation_decision_expires_when_the_api_server_clock_jumps_forward(jump: timedelta) -> None:
+    """Check that a forward jump of the API server's clock expires the observed data, because the pod's own clock may
+    have stopped while its host was frozen.
+    """
     assert too_old(snapshot(at=after(-1)), Round(after(-1), {}, {}), after(0), jump)
 
 
@@ -125,6 +131,6 @@ def test_clock_jump_does_not_shorten_wait_for_lease_takeover(jump: timedelta) ->
     assert new.held
 
 
-def test_constant_clock_skew_does_not_expire_evidence() -> None:
+def test_constant_clock_skew_does_not_expire_the_data_for_a_remediation_decision() -> None:
     ahead = timedelta(hours=1)
     assert not too_old(replace(snapshot(), server_ahead=ahead), Round(after(0), {}, {}), after(1), ahead)

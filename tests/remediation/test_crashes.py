@@ -95,7 +95,9 @@ def test_crash_at_any_line_of_remediation_never_repeats_action() -> None:
 
 @pytest.mark.thorough
 def test_two_concurrent_pods_of_one_run_reboot_only_once() -> None:
-    """A pod that Argo has given up on keeps running beside its successor, and their calls interleave."""
+    """Check that a machine is rebooted only once when a pod that Argo has given up on keeps running beside the retry
+    pod and their calls interleave.
+    """
     bench = bench_of("workers", heals=True)
     with pytest.raises(Crash):
         attempt(bench, Counter(next(iter(around_the_acts("workers", heals=True)))))
@@ -104,7 +106,7 @@ def test_two_concurrent_pods_of_one_run_reboot_only_once() -> None:
     ended: list[Result] = []
 
     class Successor(Interposed):
-        """A Talos proxy that runs the whole successor step just before the first reboot call."""
+        """A Talos client proxy that runs the whole retry pod's step just before the first reboot call."""
 
         def __getattr__(self, name: str) -> object:
             if name == "reboot" and not ended:
@@ -118,8 +120,10 @@ def test_two_concurrent_pods_of_one_run_reboot_only_once() -> None:
     assert bench.reboots == 1, bench.text
 
 
-def test_frozen_process_does_not_remediate_on_expired_evidence() -> None:
-    """A minute passes between the last poll and the call, so the evidence has expired (F-C4)."""
+def test_process_frozen_for_a_minute_does_not_reboot_based_on_its_outdated_poll() -> None:
+    """Check that a reboot is withheld when a minute passes between the last poll and the call, because the observed
+    data has expired (F-C4).
+    """
     bench = bench_of("workers", heals=True)
     frozen: list[str] = []
 

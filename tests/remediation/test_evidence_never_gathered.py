@@ -30,7 +30,9 @@ LOST: dict[str, Addresses] = {
 
 
 def lists(bench: Bench, name: str, addresses: Callable[[float], Addresses | None]) -> None:
-    """Make the named Machine list `addresses(minute)`, or its real addresses when that returns None."""
+    """Make the named Machine's status show the addresses `addresses(minute)`, or its real ones when
+    that returns None.
+    """
     world, inner = bench.simulation, bench.simulation.list
 
     def listed(kind: Any, namespace: str, labels: str, read: Callable[[Any], Any]) -> list[Any]:
@@ -47,7 +49,7 @@ def lists(bench: Bench, name: str, addresses: Callable[[float], Addresses | None
 
 
 def stuck(step: str, addresses: Callable[[float], Addresses | None], *changes: float) -> Bench:
-    """Return a bench whose new machine hangs from the start.
+    """Return a test harness whose new machine hangs from the start and reports the given addresses.
 
     Its Machine object is updated at the minutes in `changes`.
     """
@@ -78,7 +80,10 @@ def test_machine_that_loses_its_addresses_is_not_remediated(minute: float) -> No
 
 
 def test_a_machine_that_loses_its_addresses_after_its_reboot_is_not_deleted() -> None:
-    """The machine may have recovered: neither the reboot nor its health can be confirmed."""
+    """Check that a machine that loses its addresses after a reboot is not deleted.
+
+    It may have recovered, and neither the reboot nor its health can be confirmed.
+    """
     bench = Bench(parameters=dict(QUICK)).roll()
     hang_at_birth(bench, NEW["workers"], heals=False)
     lists(bench, NEW["workers"], lambda _: [] if bench.reboots else None)
@@ -110,7 +115,9 @@ def deleted_at(bench: Bench) -> list[float]:
 
 
 def test_time_without_address_does_not_count_as_unreachable() -> None:
-    """The machine is unreachable from minute 8, but can only be queried from minute 20."""
+    """Check that a machine that is down from minute 8 but has no address until minute 20 counts as unreachable only
+    from minute 20.
+    """
     bench = stuck("workers", lambda now: [] if now < 20 else None, 20)
     unreachable(bench, NEW["workers"])
     minutes = deleted_at(bench)
@@ -154,7 +161,9 @@ def test_time_without_credential_does_not_count_as_unreachable() -> None:
 
 
 def test_time_without_running_pod_does_not_count_as_unreachable() -> None:
-    """The pod is gone from minute 20 to 60. At most five minutes of that gap count."""
+    """Check that at most five minutes of a gap with no running pod (minute 20 to 60) count towards a machine's time
+    unreachable.
+    """
     bench = Bench(parameters={"workersTimeout": "3h"}).roll()
     hang_at_birth(bench, NEW["workers"], heals=False)
     unreachable(bench, NEW["workers"])

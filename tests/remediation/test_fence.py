@@ -162,7 +162,7 @@ def test_lease_of_dead_holder_is_taken_over_after_full_lease_duration(how: str) 
 
 @pytest.mark.thorough
 def test_lease_still_being_renewed_is_not_taken_over_after_its_workflow_ended() -> None:
-    """A pod may outlive its Workflow, so a Lease that keeps changing still has a holder."""
+    """Check that a Lease that is still being renewed is not taken over, because a pod may outlive its Workflow."""
     bench = Bench().roll()
     world = bench.simulation
     world.put_workflow("other", "uid-2", phase="Failed")
@@ -187,7 +187,7 @@ def test_lease_still_being_renewed_is_not_taken_over_after_its_workflow_ended() 
 def test_pod_that_outlives_its_workflow_or_step_does_not_remediate(
     phase: str, nodes: dict[str, Any] | None, sentence: str
 ) -> None:
-    """The pod keeps running although Argo has given up on it."""
+    """Check that a pod that keeps running after Argo has given up on it does not remediate."""
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, WORKER, heals=True)

@@ -1,4 +1,7 @@
-"""The final invariant check before a remediation call: one change violates each invariant, and the error names it."""
+"""Tests of the safety invariants checked just before a reboot or delete.
+
+Each case violates one invariant, and the error must name it.
+"""
 
 import re
 from collections.abc import Callable
@@ -29,9 +32,9 @@ def act(facts: Stuck, action: Action, **changes: object) -> RemediationRecord:
 def broken(
     facts: Stuck, action: Action = Action.REBOOT, *, acts: tuple[RemediationRecord, ...] = (), why: str = "seen"
 ) -> set[str]:
-    """Return the invariants that this action would violate.
+    """Return the IDs of the safety invariants that this reboot or delete would violate.
 
-    `acts` are the Lease's records, by default only the intent.
+    `acts` are the remediation records in the Lease; by default only the record that announces this action.
     """
     order, ledger = Order(rung(action), facts.target, why), LeaseState(acts=acts or (act(facts, action),))
     try:
@@ -43,12 +46,16 @@ def broken(
 
 @pytest.mark.parametrize("scope", [CP, WORKERS])
 @pytest.mark.parametrize("action", Action)
-def test_action_with_full_evidence_violates_no_invariant(scope: object, action: Action) -> None:
+def test_reboot_or_delete_with_all_safety_conditions_confirmed_violates_no_invariant(
+    scope: object, action: Action
+) -> None:
     assert broken(stuck(scope, action), action) == set()  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(("action", "violated"), [(Action.REBOOT, set()), (Action.DELETE, {"S-2"})])
-def test_only_delete_requires_provider_etcd_hook(action: Action, violated: set[str]) -> None:
+def test_deleting_a_control_plane_machine_requires_providers_etcd_hook_but_rebooting_does_not(
+    action: Action, violated: set[str]
+) -> None:
     facts = stuck(CP, action)
     unhooked = (Deletion(facts.target.name, None, "", "no hook", endless_drain=False),)
     pools = tuple(replace(pool, deletions=unhooked) for pool in facts.snapshot.pools)
@@ -90,12 +97,12 @@ def test_violation_message_names_action_and_machine() -> None:
     assert facts.violated(rung(Action.REBOOT)).startswith("reboot of Machine w-1 would violate S-6")
 
 
-def test_recreated_cluster_with_same_name_violates_s6() -> None:
+def test_remediating_in_a_recreated_cluster_of_the_same_name_violates_safety_invariant_s6() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"S-6"}
 
 
-def test_disabled_action_own_node_or_missing_reason_violates_invariant() -> None:
+def test_disabled_action_targeting_the_pods_own_node_or_missing_reason_violates_an_invariant() -> None:
     assert broken(stuck(WORKERS, Action.DELETE, remediate="reboot"), Action.DELETE) == {"S-11"}
     assert broken(stuck(WORKERS, Action.REBOOT, remediate="reboot")) == set()
     assert broken(stuck(WORKERS, Action.REBOOT, nodeName="node-w-1")) == {"S-14"}
@@ -103,7 +110,7 @@ def test_disabled_action_own_node_or_missing_reason_violates_invariant() -> None
     assert broken(stuck(WORKERS, Action.REBOOT), why="") == {"S-16"}
 
 
-def test_missing_replica_violates_s1_like_an_unavailable_peer() -> None:
+def test_missing_machine_violates_healthy_peers_invariant_s1_like_an_unavailable_one() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     pools = tuple(replace(pool, replicas=4) for pool in facts.snapshot.pools)
     assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools))) == {"S-1"}
@@ -112,7 +119,7 @@ def test_missing_replica_violates_s1_like_an_unavailable_peer() -> None:
 # remediation records
 
 
-def test_action_requires_exactly_its_own_intent_record() -> None:
+def test_remediation_requires_that_it_is_the_only_action_recorded_as_intended_in_the_lease() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     mine, other = act(facts, Action.REBOOT), act(facts, Action.REBOOT, uid="uid-w-9")
     assert broken(facts, acts=(replace(mine, state=State.SENT),)) == {"S-8"}
@@ -187,12 +194,14 @@ def test_two_of_three_votes_and_two_of_two_are_a_quorum(facts: Stuck) -> None:
         "all silent",
     ],
 )
-def test_stale_learner_or_unreachable_etcd_member_violates_quorum_invariant(facts: Stuck) -> None:
+def test_quorum_invariant_is_violated_by_a_stale_or_learner_or_unreachable_etcd_member(facts: Stuck) -> None:
     assert broken(facts) == {"S-2"}
 
 
 def test_five_member_etcd_allows_remediation_unless_unknown_sixth_member_is_listed() -> None:
-    """Four of six votes are a majority, but the sixth member cannot be identified."""
+    """Check that an unidentified sixth etcd member blocks remediation in a control plane of five, although four of six
+    votes are a majority.
+    """
     facts, more = stuck(CP, Action.REBOOT), tuple(machine(f"cp-{n}") for n in (4, 5))
     pools = tuple(replace(pool, replicas=5) if pool.scope is CP else pool for pool in facts.snapshot.pools)
     facts = replace(facts, snapshot=replace(facts.snapshot, machines=(*facts.snapshot.machines, *more), pools=pools))
@@ -205,7 +214,9 @@ def test_five_member_etcd_allows_remediation_unless_unknown_sixth_member_is_list
 
 
 def test_quorum_invariant_requires_two_responding_peers() -> None:
-    """In a control plane of two, one vote of one is a majority but not a safe quorum."""
+    """Check that a single responding etcd peer is not enough: in a control plane of two, one vote of one is a majority
+    but not a safe quorum.
+    """
     facts = seen(101, own=(101,))
     machines = tuple(m for m in facts.snapshot.machines if m.name != "cp-3")
     pools = tuple(replace(pool, replicas=2) if pool.scope is CP else pool for pool in facts.snapshot.pools)

@@ -77,9 +77,9 @@ def test_remediation_budget_resets_after_a_day_and_new_generation() -> None:
     assert bench.reboots == 2
 
 
-def test_delete_waits_full_stuck_after_from_when_machine_became_unreachable() -> None:
-    """The machine answered until shortly before it counted as stuck, so it has not been unreachable
-    for half an hour.
+def test_machine_is_deleted_only_after_being_unreachable_for_the_whole_stuck_after_period() -> None:
+    """Check that the delete waits until the machine has been unreachable for half an hour, although it counted as stuck
+    earlier while still responding.
     """
     bench = Bench(parameters={"workersTimeout": "2h"}).roll()
     world, name = bench.simulation, NEW["workers"]
@@ -120,9 +120,9 @@ def test_reboot_is_not_repeated_unless_talos_refused_it(
 
 
 def fails_as_a_member(bench: Bench, fail: Callable[[Simulation, str], object]) -> None:
-    """Make the new control-plane machine fail once it votes in etcd.
+    """Make the new control-plane machine fail once it is an etcd voter.
 
-    The provider then stalls, as it needs every member.
+    The Talos provider then stalls, because it needs every member.
     """
     world, stuck = bench.simulation, NEW["control-plane"]
     world.once(votes(world, stuck), lambda: fail(world, stuck))
@@ -139,7 +139,9 @@ def hangs_with_its_etcd(world: Simulation, name: str) -> None:
 
 
 @pytest.mark.parametrize("fail", [hangs_with_its_etcd, hangs_and_is_gone_from_etcd])
-def test_stuck_member_is_rebooted_while_etcd_condition_is_false(fail: Callable[[Simulation, str], object]) -> None:
+def test_stuck_control_plane_machine_is_rebooted_although_etcd_is_reported_unhealthy(
+    fail: Callable[[Simulation, str], object],
+) -> None:
     bench = Bench("control-plane").roll()
     fails_as_a_member(bench, fail)
     ending = bench.run()
@@ -147,7 +149,7 @@ def test_stuck_member_is_rebooted_while_etcd_condition_is_false(fail: Callable[[
     assert not bench.simulation.etcd_quorum_lost
 
 
-def test_a_dead_member_is_deleted_while_the_etcd_condition_is_false() -> None:
+def test_powered_off_control_plane_machine_is_deleted_although_etcd_is_reported_unhealthy() -> None:
     bench = Bench("control-plane").roll()
     fails_as_a_member(bench, faults.power_loss)
     ending = bench.run()

@@ -68,7 +68,7 @@ def outcome(world: Simulation) -> dict[str, Any]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("seconds", [0, 30, 100])
-def test_the_outcome_is_written_again_until_it_is_stored(seconds: float) -> None:
+def test_writing_the_runs_result_to_the_lease_is_retried_until_it_succeeds(seconds: float) -> None:
     bench, ending = breached(seconds)
     assert ending.exit is Exit.REFUSED
     assert "[G2]" in ending.sentence
@@ -108,7 +108,7 @@ def reported(bench: Bench) -> Result:
 
 
 @pytest.mark.thorough
-def test_the_report_does_not_write_into_the_lease_of_another_run() -> None:
+def test_report_step_does_not_write_to_a_lease_held_by_another_run() -> None:
     bench, _ = breached(600)
     world = bench.simulation
     world.advance(700)
@@ -173,7 +173,9 @@ def test_old_remediation_record_is_pruned_once_machine_is_gone() -> None:
     ids=["one-look", "two-looks", "three-in-20-s", "two-in-80-s", "seen-in-between", "first-look", "there"],
 )
 def test_remediation_record_is_kept_while_machine_is_only_briefly_absent(seen: dict[float, bool]) -> None:
-    """An edited and restored cluster-name label can hide a machine for fewer than 3 polls or less than 30 s."""
+    """Check that a remediation record is kept if its machine is missing for fewer than 3 polls or under 30 s, as when
+    its cluster-name label is edited and restored.
+    """
     assert kept(OLD, seen)
 
 
@@ -188,13 +190,17 @@ def test_remediation_record_is_kept_while_machine_is_only_briefly_absent(seen: d
     ],
     ids=["younger-than-a-day", "of-the-live-generation", "unknown", "intended", "sent"],
 )
-def test_recent_current_generation_or_unconfirmed_record_is_kept(act: RemediationRecord) -> None:
+def test_remediation_record_is_not_pruned_if_recent_unconfirmed_or_of_current_pool_generation(
+    act: RemediationRecord,
+) -> None:
     assert kept(act, AWAY)
 
 
 @pytest.mark.thorough
 def test_briefly_hidden_machine_is_not_rebooted_a_second_time() -> None:
-    """The reboot is two days old. Its machine is missing for one poll, and hangs later."""
+    """Check that a machine rebooted two days ago is not rebooted again when it hangs after being
+    missing from one poll.
+    """
     bench = Bench().roll()
     world = bench.simulation
     name = f"{WORKERS}-2"
@@ -217,6 +223,6 @@ def test_briefly_hidden_machine_is_not_rebooted_a_second_time() -> None:
     assert uid not in world.reboots or not world.reboots[uid]
 
 
-def test_session_without_lease_adds_nothing_to_status_message() -> None:
+def test_step_that_uses_no_lease_appends_nothing_to_the_status_message() -> None:
     session, poll = NoLease(Scope.WORKERS), Poll(snapshot(), RunState(started_at=NOON), parameters())
     assert session.summary_of_acts() == session.finish(poll, Result(Exit.DONE, "done")) == ""

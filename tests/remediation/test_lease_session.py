@@ -95,7 +95,7 @@ class Pod:
 
 
 def first_pod(minutes: float = 10, **known: Any) -> tuple[Pod, RunState]:
-    """Return a pod that has supervised for `minutes`, and its run state.
+    """Return a simulated pod that has supervised the rollout for `minutes`, and its run state.
 
     `known` overrides fields of the stored LeaseState.
     """
@@ -144,8 +144,10 @@ def test_next_step_resumes_run_state_and_starts_its_own_progress_timer() -> None
     [(UID, None, True), (UID, 3, False), (UID, 0, False), ("uid-2", 3, True)],
     ids=["it did not say", "it was refused", "it was done", "another run's"],
 )
-def test_run_state_is_reset_when_retrying_run_with_stored_outcome(run: str, exit: int | None, goes_on: bool) -> None:
-    """This is the case after `argo retry` of a step that has ended."""
+def test_retried_run_starts_with_fresh_state_if_it_had_already_stored_its_result(
+    run: str, exit: int | None, goes_on: bool
+) -> None:
+    """Check that the run state is reset after `argo retry` of a step that had already ended."""
     pod, _ = first_pod()
     known = outcome(pod, exit, run)
     pod.session.fence.write(replace(pod.session.fence.ledger, outcome=known))
@@ -201,7 +203,9 @@ def test_lease_is_written_every_15_seconds_and_immediately_on_state_change() -> 
 
 
 def test_lease_renewal_does_not_read_workflow() -> None:
-    """Whether this is the run's first pod matters only while the Lease is not held."""
+    """Check that renewing the Lease does not read the Workflow, which is needed only to tell whether a pod without the
+    Lease is the run's first.
+    """
     pod, memory = first_pod()
     pod.asked.clear()
     pod.world.advance(15)
@@ -223,7 +227,7 @@ def test_lease_held_by_another_run_is_logged_once() -> None:
     assert OTHER in pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"]
 
 
-def test_oversized_state_is_logged_by_writing_pod_and_next_pod() -> None:
+def test_state_too_large_for_the_lease_is_logged_by_both_the_writing_pod_and_the_next() -> None:
     pod = Pod()
     memory = replace(pod.begin(), unavailable=frozenset(f"uid-{n:08}" for n in range(9_000)))
     assert pod.session.store(pod.session.ledger(pod.knowing(memory)))
@@ -244,7 +248,9 @@ def test_summary_lists_only_remediation_actions_of_this_run() -> None:
 
 
 def test_lease_renewals_do_not_count_as_polls_for_pruning_records() -> None:
-    """A remediation record is pruned once its machine has been absent for three polls over 30 s."""
+    """Check that Lease renewals do not count towards the three polls over 30 s for which a machine must be absent
+    before its remediation record is pruned.
+    """
     pod, memory = first_pod()
     old = pod.world.now() - timedelta(days=2)
     act = RemediationRecord(Action.REBOOT, "w-9", "uid-w-9", old, "run-0", "p", 0, State.PROVEN)
@@ -313,7 +319,7 @@ def test_status_message_reports_failure_to_store_outcome_after_two_minutes() -> 
     assert pod.world.engine.seconds - began == 120
 
 
-def test_a_step_that_has_lost_the_lease_has_nothing_to_store() -> None:
+def test_step_that_lost_the_lease_finishes_without_writing_its_result() -> None:
     pod, memory = first_pod()
     faults.edit_lease(pod.world, LEASE_NAME, holderIdentity=OTHER)
     pod.world.advance(20)
@@ -370,7 +376,9 @@ def test_forbidden_lease_release_is_not_reported() -> None:
 
 
 @pytest.mark.parametrize(("exit", "kept"), [(Exit.TIMED_OUT, 4), (Exit.BUG, None)])
-def test_report_step_stores_truncated_outcome_and_no_exit_code_for_bug(exit: Exit, kept: int | None) -> None:
+def test_report_step_stores_truncated_result_and_omits_exit_code_after_an_internal_error(
+    exit: Exit, kept: int | None
+) -> None:
     pod, _ = first_pod()
     assert ended(pod, exit, "x" * 5_000) == ""
     found = Pod(pod.bench).session.fence.peek()[0].outcome
@@ -381,10 +389,12 @@ def test_report_step_stores_truncated_outcome_and_no_exit_code_for_bug(exit: Exi
 
 
 @pytest.mark.parametrize(("ill", "followed"), [((), {}), (("w-1", "w-2"), {"uid-control-plane": 1, "uid-workers": 2})])
-def test_replica_change_failure_records_no_generations_unless_budget_was_violated(
+def test_run_failed_by_replica_change_blocks_the_next_run_only_if_the_budget_was_violated(
     ill: tuple[str, ...], followed: dict[str, int]
 ) -> None:
-    """The next run may then start without an acknowledgement, unless too many machines were down."""
+    """Check that a run that failed because `replicas` changed records no pool generations, so the next run needs no
+    acknowledgement, unless too many machines were down.
+    """
     pod = Pod()
     memory = pod.keep(pod.begin(), old("w-1"), old("w-2"), old("w-3"))
     pod.world.advance(10)
@@ -405,7 +415,7 @@ def test_lease_deleted_before_pod_acquires_it_is_not_recreated() -> None:
     assert pod.world.find("Lease", LEASE_NAME) is None
 
 
-def test_failed_outcome_for_other_pools_is_preserved() -> None:
+def test_lease_keeps_an_earlier_runs_failure_that_concerned_other_pools() -> None:
     pod, memory = first_pod()
     bad = replace(outcome(pod, 3, "uid-2"), generations={"uid-of-another-pool": 1})
     pod.session.fence.write(LeaseState(outcome=bad))

@@ -1,4 +1,5 @@
-"""Property tests of S-10: less evidence never permits more remediation, and the rules agree with the invariants.
+"""Property tests of safety rule S-10: missing observations never allow more remediation, and the remediation rules
+agree with the final safety invariants.
 
 A failing example prints its scenario and how to reproduce it with Hypothesis.
 """
@@ -131,7 +132,7 @@ LESS: dict[str, Change] = {
     "infrastructure not ready": of_machine(0, infrastructure_ready=False),
     "infrastructure of a neighbour": of_machine(1, infrastructure_ready=False),
 }
-"""Changes that each remove one piece of evidence of health, identity or connectivity."""
+"""Scenario changes that each remove one observation of a machine's health, identity or connectivity."""
 
 OTHER: dict[str, Change] = {
     **{f"{n}: updating": of_machine(n, updating="x") for n in range(3)},
@@ -165,7 +166,9 @@ OTHER: dict[str, Change] = {
         )
     ),
 }
-"""Other changes, used to vary the scenarios from which evidence is then removed."""
+"""Scenario changes that alter the cluster's state or the run's settings, to vary the cases from which an observation is
+then removed.
+"""
 
 RANK = {None: 0, Action.REBOOT: 1, Action.DELETE: 2}
 KINDS = st.sampled_from(sorted(WELL))
@@ -197,7 +200,10 @@ REQUIRED_FOR_DELETE = {"up to date unknown", "infrastructure not ready"}
 
 
 def is_required(name: str, scope: Scope, action: Action) -> bool:
-    """Return whether the action needs this evidence. Evidence in none of the three sets is always required."""
+    """Return whether this reboot or delete needs the named observation.
+
+    One that no `NEVER_REQUIRED` or `REQUIRED_FOR_*` set lists is always needed.
+    """
     if name in REQUIRED_FOR_QUORUM:
         return scope is Scope.CONTROL_PLANE
     if name in REQUIRED_FOR_DELETE:
@@ -207,7 +213,9 @@ def is_required(name: str, scope: Scope, action: Action) -> bool:
 
 @pytest.mark.parametrize("name", LESS)
 @pytest.mark.parametrize("kind", WELL, ids=str)
-def test_missing_evidence_blocks_the_actions_that_require_it(kind: tuple[Scope, Action], name: str) -> None:
+def test_missing_observation_blocks_exactly_the_reboots_and_deletes_that_depend_on_it(
+    kind: tuple[Scope, Action], name: str
+) -> None:
     order = LESS[name](WELL[kind]).order()
     assert (order.rung.action if order else None) == (None if is_required(name, *kind) else kind[1])
 
@@ -219,7 +227,7 @@ def test_missing_evidence_blocks_the_actions_that_require_it(kind: tuple[Scope, 
     names=st.lists(st.sampled_from(sorted({**LESS, **OTHER})), max_size=3),
     less=st.sampled_from(sorted(LESS)),
 )
-def test_removing_evidence_never_leads_to_more_severe_action(
+def test_removing_an_observation_never_leads_to_a_more_severe_remediation_action(
     kind: tuple[Scope, Action], names: list[str], less: str
 ) -> None:
     world = changed(WELL[kind], names)
@@ -230,10 +238,13 @@ def test_removing_evidence_never_leads_to_more_severe_action(
 @pytest.mark.thorough
 @QUICK
 @given(kind=KINDS, names=st.lists(st.sampled_from(sorted({**LESS, **OTHER})), max_size=3))
-def test_invariant_check_allows_every_action_that_rules_allow(kind: tuple[Scope, Action], names: list[str]) -> None:
-    """The same rules are implemented twice, and a disagreement would end the run as a bug.
+def test_final_safety_check_allows_every_action_that_the_remediation_rules_allow(
+    kind: tuple[Scope, Action], names: list[str]
+) -> None:
+    """Check that the final safety invariants allow every action that the remediation rules allow, given a nonzero
+    budget.
 
-    The budget is checked first.
+    Both implement the same conditions, and a disagreement would end the run as a bug.
     """
     world = changed(WELL[kind], names)
     if world.parameters.max_remediations and not world.against(rung(kind[1])):
@@ -246,8 +257,12 @@ def test_invariant_check_allows_every_action_that_rules_allow(kind: tuple[Scope,
 
 @pytest.mark.parametrize("action", Action)
 @pytest.mark.parametrize(("scope", "allowed"), [(Scope.CONTROL_PLANE, 16), (Scope.WORKERS, 38)])
-def test_invariants_allow_what_the_rules_allow_at_the_final_poll(scope: Scope, allowed: int, action: Action) -> None:
-    """The poll right before the call is not yet part of the run state, and must show an unchanged target."""
+def test_final_safety_check_agrees_with_remediation_rules_on_the_poll_just_before_the_action(
+    scope: Scope, allowed: int, action: Action
+) -> None:
+    """Check that the safety invariants agree with the rules on the poll just before the call, which is not yet part of
+    the run state and must show an unchanged target.
+    """
     well, violations = WELL[scope, action], {}
     for name in sorted({**LESS, **OTHER}.keys() - {"no budget"}):
         now = changed(well, [name])

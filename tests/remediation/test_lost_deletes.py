@@ -39,7 +39,9 @@ def run(bench: Bench, door: Lossy) -> Result:
 
 @pytest.mark.thorough
 def test_delete_with_lost_response_counts_once_and_is_confirmed_by_uid() -> None:
-    """The delete is applied and the connection reset. The missing Machine proves that it worked (F-A3)."""
+    """Check that a delete whose connection is reset after it was applied is confirmed by the
+    Machine's absence (F-A3).
+    """
     bench = hanging()
     door = Lossy(bench, Unreachable("whether it was done is unknown: reset"), done=True)
     ending = run(bench, door)
@@ -49,7 +51,9 @@ def test_delete_with_lost_response_counts_once_and_is_confirmed_by_uid() -> None
 
 
 def test_a_delete_that_never_arrived_is_not_sent_again() -> None:
-    """The outcome is unknown and the Machine stays, so an operator must decide (F-A2, F-A7, F-A18)."""
+    """Check that a delete with unknown outcome is not repeated when the Machine stays, so an operator must decide
+    (F-A2, F-A7, F-A18).
+    """
     bench = hanging()
     door = Lossy(bench, Unreachable("whether it was done is unknown: HTTP 500: failed calling webhook"), done=False)
     ending = run(bench, door)
@@ -60,7 +64,7 @@ def test_a_delete_that_never_arrived_is_not_sent_again() -> None:
 
 @pytest.mark.thorough
 def test_a_delete_that_the_api_server_refuses_counts_and_is_not_sent_again() -> None:
-    """Once sent, a delete counts as the machine's only one, whatever its result (S-5)."""
+    """Check that a delete, once sent, counts as the machine's only one, even if the API server refuses it (S-5)."""
     bench = hanging()
     door = Lossy(bench, Conflict("the resourceVersion in the precondition"), done=False)
     ending = run(bench, door)
@@ -70,7 +74,9 @@ def test_a_delete_that_the_api_server_refuses_counts_and_is_not_sent_again() -> 
 
 @pytest.mark.thorough
 def test_machine_change_after_last_poll_defers_action_without_using_budget() -> None:
-    """The change is noticed before the call. The action is evaluated again and then performed (F-A11)."""
+    """Check that a Machine change noticed just before the call defers the remediation action, which is evaluated again
+    and then performed (F-A11).
+    """
     bench = hanging()
     world, touched = bench.simulation, []
 
@@ -89,7 +95,7 @@ def test_machine_change_after_last_poll_defers_action_without_using_budget() -> 
 
 @pytest.mark.thorough
 def test_forbidden_delete_ends_run_immediately() -> None:
-    """The delete is not retried, and the status message names the missing permission."""
+    """Check that a forbidden delete is not retried, and that the status message names the missing permission."""
     bench = hanging()
     door = Lossy(bench, Forbidden("machines is forbidden"), done=False)
     ending = run(bench, door)

@@ -57,7 +57,9 @@ def test_remediation_proceeds_when_all_peers_are_healthy(scope: Scope, action: A
 def test_peer_not_confirmed_healthy_blocks_remediation(
     changes: dict[str, object], number: int, scope: Scope, action: Action
 ) -> None:
-    """Both the rules and the final invariant check block it, regardless of the run state."""
+    """Check that both the remediation rules and the final safety check block the action when a peer is not confirmed
+    healthy, regardless of the run state.
+    """
     well, now = at_the_look(scope, action, number, **changes)
     assert now.against(rung(action), well.memory) & {"R-others", "R-updating", "R-deleting"}
     assert "S-1" in now.violated(rung(action), well.memory)
@@ -69,7 +71,7 @@ def test_peer_not_confirmed_healthy_blocks_remediation(
 @pytest.mark.parametrize(
     "changes", [UNSEEN["unread"], UNSEEN["updating-in-place"], {"deleting_since": NOON}, {"paused": True}], ids=str
 )
-def test_updating_unread_deleting_or_paused_target_is_not_remediated(
+def test_machine_that_is_updating_deleting_paused_or_of_unreadable_status_is_not_remediated(
     changes: dict[str, object], scope: Scope, action: Action
 ) -> None:
     _, now = at_the_look(scope, action, 0, **changes)
@@ -103,13 +105,13 @@ def test_missing_or_starting_replica_blocks_remediation(scope: Scope, action: Ac
     ],
 )
 @pytest.mark.parametrize("changes", [{"ready": Ready.FALSE}, {"deleting_since": NOON}], ids=["down", "deleting"])
-def test_unavailable_machine_in_other_scope_blocks_workers_or_under_cluster_budget(
+def test_down_control_plane_blocks_worker_remediation_and_the_reverse_only_with_cluster_budget(
     changes: dict[str, object], scope: Scope, budget: BudgetScope, forbids: bool, action: Action
 ) -> None:
-    """A worker waits for the control plane, which is needed to replace it.
+    """Check when an unavailable machine in the other scope blocks remediation.
 
-    With a per-scope budget the control plane does not wait for workers: one may be missing only because the control
-    plane is stuck.
+    A worker waits for the control plane, which is needed to replace it. With a per-scope budget the control plane does
+    not wait for workers: one may be missing only because the control plane is stuck.
     """
     well = stuck(scope, action)
     both = well.parameters.model_copy(update={"scope": Scope.ALL, "budget_scope": budget})
@@ -126,7 +128,10 @@ def test_unavailable_machine_in_other_scope_blocks_workers_or_under_cluster_budg
 
 @EACH
 def test_peer_within_min_ready_seconds_blocks_remediation(action: Action) -> None:
-    """The peer's storage is rebuilding, and Cluster API removes no other machine in that time either."""
+    """Check that a peer still within `minReadySeconds` blocks remediation.
+
+    Its storage may be rebuilding, and Cluster API removes no other machine in that time either.
+    """
     now = stuck(Scope.WORKERS, action).with_machine(1, available=Ready.FALSE)
     assert "R-others" in now.against(rung(action))
     assert "S-1" in now.violated(rung(action))
@@ -137,7 +142,9 @@ def test_peer_within_min_ready_seconds_blocks_remediation(action: Action) -> Non
 @IN_SCOPE
 @pytest.mark.parametrize("stage", ["upgrading", "rebooting", "shutting down", "resetting"])
 def test_peer_in_talos_shutdown_or_upgrade_stage_blocks_remediation(stage: str, scope: Scope, action: Action) -> None:
-    """During a manual upgrade, the peer's Node and etcd member stay healthy while it drains."""
+    """Check that a peer that Talos is upgrading or shutting down blocks remediation, although its Node and etcd member
+    stay healthy while it drains.
+    """
     well = stuck(scope, action)
     said = replace(answer(well.others[0], after(-7200)), stage=stage)
     now = well.with_answer(1, said)
@@ -149,7 +156,10 @@ def test_peer_in_talos_shutdown_or_upgrade_stage_blocks_remediation(stage: str, 
 @EACH
 @IN_SCOPE
 def test_machine_that_talos_reports_ready_is_not_remediated(scope: Scope, action: Action) -> None:
-    """If Cluster API's controllers died while the machine booted, its Machine status is never corrected."""
+    """Check that a machine that Talos reports as ready is not remediated.
+
+    If Cluster API's controllers died while it booted, its Machine status is never corrected.
+    """
     well = stuck(scope, action)
     said = well.answers.machines[well.target.uid]
     assert isinstance(said, Answer)

@@ -1,4 +1,4 @@
-"""An objection to remediation names the rule, the object and the observed evidence (S-16)."""
+"""Each reason for withholding remediation names the rule, the object and what was observed (safety rule S-16)."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -122,7 +122,7 @@ CASES: dict[str, tuple[Callable[[], Stuck], str, tuple[str, ...]]] = {
 
 
 @pytest.mark.parametrize(("facts", "rule", "words"), CASES.values(), ids=CASES)
-def test_objection_names_rule_object_and_evidence(
+def test_reason_for_withholding_remediation_names_the_rule_the_object_and_the_observation(
     facts: Callable[[], Stuck], rule: str, words: tuple[str, ...]
 ) -> None:
     found = [each.text for each in facts().objections(rung(Action.REBOOT)) if each.rule == rule]
@@ -131,14 +131,16 @@ def test_objection_names_rule_object_and_evidence(
 
 @pytest.mark.parametrize("count", [2, 4])
 def test_objection_reports_machine_count_that_differs_from_replicas(count: int) -> None:
-    """There is either one machine too few or one too many."""
+    """Check that the reason for withholding remediation gives the machine count when there is one machine too few or
+    too many.
+    """
     facts = worker()
     pools = tuple(replace(pool, replicas=count) for pool in facts.snapshot.pools)
     found = replace(facts, snapshot=replace(facts.snapshot, pools=pools)).objections(rung(Action.REBOOT))
     assert [(each.rule, each.text) for each in found] == [("R-others", f"there are 3 machines for {count} replicas")]
 
 
-def test_incomplete_or_untrusted_run_state_raises_matching_objection() -> None:
+def test_remediation_is_withheld_by_the_matching_rule_if_run_state_is_incomplete_or_untrusted() -> None:
     facts = worker()
     memory, first = facts.memory, rung(Action.REBOOT)
     assert facts.against(first, replace(memory, restored="resourceVersion went back")) == {"R-restored"}
@@ -149,8 +151,10 @@ def test_incomplete_or_untrusted_run_state_raises_matching_objection() -> None:
     assert facts.against(first, replace(memory, steady=Streak(after(-600), 2))) == {"R-sight"}
 
 
-def test_boot_grace_and_refusal_backoff_end_exactly_on_time() -> None:
-    """The limits are half an hour after a boot (stuckAfter) and ten minutes after a refusal."""
+def test_delays_after_a_boot_and_after_a_refused_reboot_end_exactly_on_time() -> None:
+    """Check that a reboot is allowed exactly half an hour after a boot (`stuckAfter`), and ten minutes after Talos
+    refused one.
+    """
     half_an_hour = timedelta(minutes=30)
     assert worker().with_answer(0, answer(worker().target, NOON - half_an_hour)).against(rung(Action.REBOOT)) == set()
     early = answer(worker().target, NOON - half_an_hour + timedelta(seconds=1))
@@ -159,7 +163,7 @@ def test_boot_grace_and_refusal_backoff_end_exactly_on_time() -> None:
     assert refused(9.99).against(rung(Action.REBOOT)) == {"R-refused"}
 
 
-def test_machine_unreachable_for_stuck_after_may_be_deleted() -> None:
+def test_machine_unreachable_for_the_whole_stuck_after_period_may_be_deleted() -> None:
     facts = worker().with_answer(0, SILENT)
     memory = replace(facts.memory, silent_since={facts.target.uid: after(-1800)})
     assert facts.against(Rung(Action.DELETE, "unreachable for 30m"), memory) == set()
@@ -184,7 +188,7 @@ def test_available_condition_is_required_only_of_worker_peers() -> None:
 
 
 @pytest.mark.parametrize("budget", ["scope", "cluster"])
-def test_control_plane_remediation_needs_worker_answers_only_with_cluster_budget(budget: str) -> None:
+def test_control_plane_remediation_needs_talos_responses_from_workers_only_with_cluster_budget(budget: str) -> None:
     asked = parameters(maxRemediations="3", nodeName="management-1", budgetScope=budget)
     facts = replace(stuck(CP, Action.REBOOT), parameters=asked)
     assert ("S-1 " in facts.violated(rung(Action.REBOOT))) is (budget == "cluster")

@@ -18,7 +18,10 @@ def killed(bench: Bench) -> Bench:
 
 @pytest.mark.parametrize("minutes", [6, 180])
 def test_machine_repaired_between_pods_is_not_deleted_for_earlier_unreachability(minutes: float) -> None:
-    """The machine is unreachable for 27 minutes before the pod dies. An operator reboots it as the next pod starts."""
+    """Check that 27 minutes of unreachability before the pod died do not count once the machine has recovered.
+
+    An operator reboots it as the next pod starts.
+    """
     bench = Bench().roll()
     world = bench.simulation
 

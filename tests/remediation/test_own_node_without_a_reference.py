@@ -12,7 +12,7 @@ from tests.remediation.stuck_worlds import rung, stuck
 
 @pytest.mark.parametrize("action", Action)
 @pytest.mark.parametrize("scope", SCOPES)
-def test_own_machine_is_recognized_by_talos_host_name(scope: Scope, action: Action) -> None:
+def test_machine_hosting_the_steps_pod_is_recognized_by_its_talos_host_name(scope: Scope, action: Action) -> None:
     world = stuck(scope, action).with_machine(0, node="")
     assert world.order() is not None
     ours = "node-cp-1" if scope is Scope.CONTROL_PLANE else "node-w-1"
@@ -22,7 +22,7 @@ def test_own_machine_is_recognized_by_talos_host_name(scope: Scope, action: Acti
     assert "S-14" in world.violated(rung(action))
 
 
-def test_own_machine_is_recognized_by_hostname_address() -> None:
+def test_machine_hosting_the_steps_pod_is_recognized_by_its_hostname_address() -> None:
     silent = Unanswered(NoAnswer.UNREACHABLE, "10.0.1.1: no answer")
     world = stuck(Scope.WORKERS, Action.DELETE, nodeName="node-w-1")
     world = world.with_machine(0, node="", hostnames=("node-w-1",)).with_answer(0, silent)

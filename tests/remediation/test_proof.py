@@ -1,4 +1,4 @@
-"""Objections to remediation as pure functions: the same stuck worker, with one fact changed per test."""
+"""Tests of the pure rules that forbid remediation, using one stuck worker and changing one fact per test."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -49,7 +49,7 @@ def rules(
     return {finding.rule for finding in found}
 
 
-def test_baseline_stuck_worker_has_no_objections() -> None:
+def test_no_rule_forbids_remediating_a_stuck_worker_in_an_otherwise_healthy_cluster() -> None:
     assert rules() == set()
     assert rules(action=Action.DELETE) == set()
 
@@ -97,7 +97,9 @@ def test_no_delete_while_the_infrastructure_is_missing() -> None:
 @pytest.mark.parametrize("why", sorted(set(NoAnswer) - {NoAnswer.UNREACHABLE}))
 @pytest.mark.parametrize("action", Action)
 def test_talos_error_other_than_unreachable_blocks_remediation(why: NoAnswer, action: Action) -> None:
-    """Only a machine that gives no response at all counts as unreachable."""
+    """Check that a Talos error response blocks remediation, because only a machine that gives no response at all counts
+    as unreachable.
+    """
     poll = snapshot(STUCK, *OTHERS)
     answers = Round(NOON, {m.uid: answer(m) for m in OTHERS} | {STUCK.uid: Unanswered(why, "no")}, {})
     told = parameters(maxRemediations="1", nodeName="management-1", scope="workers")

@@ -30,8 +30,8 @@ def act(**changes: object) -> RemediationRecord:
 
 
 def proof(seconds: float, booted: datetime, *, clock: float = 0, done: RemediationRecord | None = None) -> State:
-    """Return the reboot's state `seconds` after the request, for a kernel started at `booted` and a clock off by
-    `clock`.
+    """Return the state of a reboot `seconds` after its request, for a machine that booted at `booted` and whose clock
+    is off by `clock` seconds.
     """
     at = after(seconds)
     shown = int((booted + timedelta(seconds=clock)).timestamp())
@@ -49,7 +49,9 @@ def test_machine_clock_change_does_not_confirm_reboot(step: int, seconds: int) -
 
 @pytest.mark.parametrize("step", STEPS)
 def test_clock_change_that_puts_boot_time_after_request_does_not_confirm_reboot(step: int) -> None:
-    """The machine has been up for three days, but reports a boot time between the request and now."""
+    """Check that a reboot is not confirmed for a machine that has been up for three days but reports a boot time after
+    the request.
+    """
     since = (NOON - BEFORE).total_seconds()
     assert proof(600, BEFORE, clock=since + 1 + abs(step) % 600) is not State.PROVEN
 
@@ -61,7 +63,9 @@ def test_merely_different_boot_time_does_not_confirm_reboot(recorded: int) -> No
 
 @pytest.mark.parametrize("ago", [60, 300, 3_600])
 def test_boot_before_request_does_not_confirm_reboot(ago: int) -> None:
-    """The machine rebooted on its own between the last query and the reboot request."""
+    """Check that a boot between the last query and the reboot request, which the machine did on its own, does not
+    confirm the reboot.
+    """
     assert proof(120, after(-ago)) is not State.PROVEN
     assert proof(120, after(-ago), clock=ago + 10) is not State.PROVEN, "nor when its clock was set forward too"
 
@@ -86,7 +90,9 @@ def test_missing_talos_answer_does_not_confirm_reboot(why: NoAnswer | None) -> N
 
 @pytest.mark.parametrize("hostname", ["node-w-2", "somebody-else"])
 def test_boot_of_another_machine_does_not_confirm_reboot(hostname: str) -> None:
-    """If all of the machine's addresses now belong to another host, the query returns that host's answer (F-F5)."""
+    """Check that a reboot is not confirmed by the response of another host that has taken over the machine's addresses
+    (F-F5).
+    """
     at = after(120)
     told = Answer("10.0.0.1", hostname, "v1.12.4", int(after(60).timestamp()), timedelta(seconds=60), "running")
     poll = snapshot(STUCK, machine("w-2"), machine("w-3"), at=at)
@@ -125,7 +131,9 @@ def test_a_reboot_that_never_happened_is_never_followed_by_a_delete(step: int) -
 
 
 def test_jump_of_all_clocks_between_pods_does_not_confirm_reboot() -> None:
-    """The next pod takes its time from the API server, which has jumped four hours like the machine's boot time."""
+    """Check that a reboot is not confirmed when the machine's boot time and the API server's clock, from which the next
+    pod takes its time, both jump four hours.
+    """
     later = 4 * 3_600 + 120
     booted = int(after(later - 10_800).timestamp())
     own = Answer("10.0.0.1", STUCK.node, "v1.12.4", booted, timedelta(hours=3), "running")

@@ -55,8 +55,8 @@ def annotate_cluster(world: Simulation, key: str, value: str) -> None:
 
 
 def refused(step: str, stuck: str, lever: Lever, **parameters: str) -> Bench:
-    """Run with a machine that hangs from minute 9, apply `lever` at minute 20, and assert that
-    nothing is remediated.
+    """Run with a machine that hangs from minute 9, call the fault injector `lever` at minute 20, and assert that no
+    machine is rebooted or deleted.
     """
     bench = Bench(step, parameters=parameters).roll()
     hang_at_birth(bench, stuck, heals=False)
@@ -98,7 +98,9 @@ def test_machine_hosting_the_step_is_not_remediated() -> None:
 
 @pytest.mark.thorough
 def test_machine_down_before_run_is_not_remediated() -> None:
-    """The machine has been stuck for longer than the timeout when the run starts, so no run was waiting for it."""
+    """Check that a machine that was already stuck for longer than the timeout when the run started is not remediated,
+    since no run was waiting for it.
+    """
     bench = Bench().roll()
     hang_at_birth(bench, WORKER, heals=True)
     bench.simulation.advance(75 * MINUTE)
@@ -114,7 +116,9 @@ def test_unreachable_workload_api_blocks_remediation() -> None:
 
 @pytest.mark.thorough
 def test_remediation_waits_a_minute_after_management_api_outage() -> None:
-    """The machine counts as stuck at minute 38, and the management API is down from minute 30 to 39."""
+    """Check that a machine stuck from minute 38 is rebooted no earlier than a minute after a management API outage from
+    minute 30 to 39.
+    """
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, WORKER, heals=True)
@@ -127,7 +131,7 @@ def test_remediation_waits_a_minute_after_management_api_outage() -> None:
 
 
 @pytest.mark.thorough
-def test_an_admin_credential_is_accepted_when_it_is_allowed() -> None:
+def test_talos_admin_credential_is_used_for_remediation_when_allow_talos_admin_is_set() -> None:
     bench = Bench(parameters={"allowTalosAdmin": "true"}).roll()
     bench.talos.roles = ("os:admin",)
     hang_at_birth(bench, WORKER, heals=True)

@@ -21,8 +21,8 @@ QUICK = {"stuckAfter": "5m", "workersTimeout": "60m"}
 
 
 def refusing(until: int = 99, **parameters: str) -> tuple[Bench, list[float]]:
-    """Return a bench where Talos refuses the first `until` reboots, and a list that collects the minute of each
-    request.
+    """Return a test harness in which Talos refuses the first `until` reboots, and a list that collects the minute of
+    each reboot request.
     """
     bench = Bench(parameters={**QUICK, **parameters}).roll()
     world, requests = bench.simulation, list[float]()
@@ -67,7 +67,9 @@ def test_a_refused_reboot_costs_no_budget(refused: int) -> None:
 
 
 def test_refused_reboots_are_remembered_across_pod_restarts() -> None:
-    """The pod is killed a minute after each of the first two refusals. There are still three, ten minutes apart."""
+    """Check that a refused reboot is still tried three times, ten minutes apart, if the pod is killed after each of the
+    first two refusals.
+    """
     bench, requests = refusing()
     world, inner = bench.simulation, bench.talos.reboot
 

@@ -1,4 +1,4 @@
-"""Choosing the next escalation step for a stuck machine, as pure functions."""
+"""Tests of the pure functions that choose whether to reboot or delete a stuck machine next."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -51,13 +51,13 @@ def test_unsuccessful_reboot_escalates_to_delete() -> None:
 
 
 @pytest.mark.parametrize("ledger", [LeaseState(), done(down("w-1"))], ids=["unreachable", "rebooted"])
-def test_an_outdated_machine_is_never_deleted(ledger: LeaseState) -> None:
+def test_remediation_never_deletes_an_outdated_worker(ledger: LeaseState) -> None:
     found = next_for(old("w-1"), ledger)
     assert isinstance(found, Finding)
     assert "it is outdated (version v1.35.0, wanted v1.35.1)" in found.text
 
 
-def test_reboot_is_skipped_only_for_machine_unreachable_for_stuck_after() -> None:
+def test_remediation_deletes_without_reboot_only_a_machine_unreachable_for_30_minutes() -> None:
     half_an_hour = timedelta(minutes=30)
     assert next_for(down("w-1"), LeaseState(), silent=half_an_hour - timedelta(seconds=1)) == Rung(Action.REBOOT, "")
     found = next_for(down("w-1"), LeaseState(), silent=half_an_hour)
@@ -65,7 +65,9 @@ def test_reboot_is_skipped_only_for_machine_unreachable_for_stuck_after() -> Non
 
 
 def test_a_machine_of_an_unknown_pool_is_never_deleted() -> None:
-    """Without its pool, there is no way to know what would replace the machine."""
+    """Check that remediation never deletes a machine whose pool is unknown, because nothing shows what would replace
+    it.
+    """
     found = next_for(down("w-1", pool="gone"), done(down("w-1")))
     assert isinstance(found, Finding)
     assert "its pool is not known" in found.text
@@ -92,7 +94,9 @@ REFUSED = LeaseState(
     ],
     ids=["deleted", "open", "reboot-only", "outdated", "refused"],
 )
-def test_exhausted_escalation_reports_reason_and_describe_command(ledger: LeaseState, remediate: str, why: str) -> None:
+def test_message_gives_reason_and_describe_command_when_no_remediation_action_is_left(
+    ledger: LeaseState, remediate: str, why: str
+) -> None:
     found = next_for(old("w-1") if why == "it is outdated" else down("w-1"), ledger, remediate=remediate)
     assert isinstance(found, Finding)
     assert found.rule == "R-ladder"
@@ -116,7 +120,7 @@ def test_outdated_control_plane_machine_that_left_etcd_may_be_deleted() -> None:
 
 
 def test_remaining_etcd_members_are_also_matched_by_talos_host_name() -> None:
-    """The Node name of cp-2 matches no etcd member."""
+    """Check that a peer whose Node name matches no etcd member is matched by the host name that Talos reports."""
     others = (replace(OTHERS[0], node="ip-10-0-0-2"), OTHERS[1])
     members = tuple(Member(n, f"node-cp-{n}", False, (f"https://10.0.0.{n}:2380",)) for n in (2, 3))
     views = {f"uid-cp-{n}": EtcdView(n, 2, False, (), (), members) for n in (2, 3)}
@@ -128,7 +132,7 @@ def test_remaining_etcd_members_are_also_matched_by_talos_host_name() -> None:
         assert isinstance(found, expected)
 
 
-def test_machine_without_node_accepts_any_host_name_that_is_not_a_peers() -> None:
+def test_talos_response_is_attributed_to_machine_without_node_unless_it_has_a_peers_host_name() -> None:
     new, others = machine("w-1", node=""), (machine("w-2"), machine("w-3"))
     for hostname, itself in (("talos-abc", True), ("node-w-2", False), ("node-w-3.lan", False)):
         said = Answer("10.0.0.1", hostname, "v1.12.4", 42, timedelta(days=1), "running")
@@ -150,7 +154,7 @@ def test_responding_machine_is_rebooted_with_its_reported_boot_time() -> None:
     assert found == Rung(Action.REBOOT, "", 42)
 
 
-def test_stuck_timer_restarts_at_latest_milestone_failure_or_action() -> None:
+def test_stuck_timer_counts_from_the_machines_latest_progress_failure_or_remediation() -> None:
     target = down("w-1")
     memory = replace(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
 
@@ -166,7 +170,9 @@ def test_stuck_timer_restarts_at_latest_milestone_failure_or_action() -> None:
 
 
 def test_unconfirmed_action_blocks_further_remediation() -> None:
-    """This includes an action on another machine, because its result determines what is safe."""
+    """Check that an unconfirmed reboot or delete, even of another machine, blocks further remediation, because its
+    result determines what is safe.
+    """
     target = down("w-1")
     memory = down_for_hours(target)
     told = parameters(maxRemediations="9")
@@ -180,7 +186,9 @@ def test_unconfirmed_action_blocks_further_remediation() -> None:
 
 
 @pytest.mark.parametrize(("budget", "rule"), [("9", "R-ladder"), ("1", "R-budget")])
-def test_machine_down_before_run_does_not_end_it_while_rollout_progresses(budget: str, rule: str) -> None:
+def test_machine_that_was_down_before_the_run_does_not_fail_it_while_the_rollout_progresses(
+    budget: str, rule: str
+) -> None:
     target = down("w-1")
     since = NOON - 3 * HOUR
     stuck = replace(down_for_hours(target), silent_since={target.uid: since})
@@ -200,7 +208,9 @@ def test_machine_down_before_run_does_not_end_it_while_rollout_progresses(budget
 def test_exhausted_remediation_budget_does_not_end_run_while_machine_is_booting(
     stage: str, up_for: float, ends: bool
 ) -> None:
-    """The only allowed reboot fixed another machine, and this one has a slow disk."""
+    """Check that the run keeps waiting for a slowly booting machine after the only allowed reboot was spent on another
+    machine.
+    """
     target = down("w-1")
     memory = down_for_hours(target)
     own = Answer("10.0.0.1", "node-w-1", "v1.12.4", 0, up_for * HOUR, stage)

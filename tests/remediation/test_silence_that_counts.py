@@ -59,8 +59,9 @@ OUR_OWN = ("EINVAL", "EAFNOSUPPORT", "EADDRNOTAVAIL", "ENETUNREACH", "EMFILE", "
 
 @pytest.mark.parametrize("name", OUR_OWN)
 def test_local_socket_error_does_not_count_as_machine_unreachable(name: str) -> None:
-    """The query never left the pod: no route for the address family, a link-local address, or no
-    free file descriptor.
+    """Check that a socket error in the pod does not count as an unreachable machine.
+
+    The query never left: no route for the address family, a link-local address, or no free file descriptor.
     """
     number = getattr(errno, name)
     connection: Any = SimpleNamespace(address="fe80::1", doing="connect", lost=None)
@@ -79,7 +80,9 @@ def test_unreachable_timer_restarts_after_answer_or_skipped_query(between: Answe
 
 
 def test_unreachable_timer_restarts_after_long_gap_between_queries() -> None:
-    """Two failed queries 40 minutes apart prove nothing about the time in between."""
+    """Check that the unreachable timer restarts when two failed queries are 40 minutes apart, since they prove nothing
+    about the time in between.
+    """
     memory = RunState(started_at=after(-7200))
     for second in (-2400, 0):
         memory = note_answers(memory, rounds(after(second), SILENT), (STUCK, *OTHERS), after(second))
@@ -97,7 +100,10 @@ def test_unreachable_time_counts_only_while_most_peers_answer(answering: int, co
 
 
 def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> None:
-    """Only our path to its Talos API is broken, and it may still serve its storage."""
+    """Check that a machine whose kubelet still reports does not count as unreachable.
+
+    Only the path to its Talos API is broken, and it may still serve its storage.
+    """
     alive = replace(STUCK, kubelet_silent=False)
     memory = RunState(started_at=after(-7200))
     for second in range(-3600, 1, 30):
@@ -113,9 +119,9 @@ def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> 
 
 @pytest.mark.parametrize("others", [OTHERS, ()], ids=["all-are-silent", "nobody-else-was-asked"])
 def test_time_when_no_machine_answers_does_not_count_as_unreachable(others: tuple[Machine, ...]) -> None:
-    """Our own network was down for an hour.
+    """Check that an hour in which no machine answered does not count as the stuck machine being unreachable.
 
-    The stuck machine may just be one query behind the others in answering again.
+    The pod's own network was down, and that machine may just be one query behind the others.
     """
     memory = RunState(started_at=after(-7200))
     for second in range(-3600, 0, 30):
@@ -128,10 +134,13 @@ def test_time_when_no_machine_answers_does_not_count_as_unreachable(others: tupl
 
 
 @pytest.mark.parametrize(("silent_for", "forbidden"), [(None, True), (0, True), (1799, True), (1800, False)])
-def test_delete_after_reboot_needs_an_answer_or_full_unreachable_period(
+def test_delete_after_reboot_needs_a_talos_response_or_30_minutes_without_any(
     silent_for: int | None, forbidden: bool
 ) -> None:
-    """A manual upgrade blocks the delete while Talos reports it, but Talos cannot report it during the restart."""
+    """Check that a briefly unreachable machine is not deleted.
+
+    A manual upgrade blocks the delete while Talos reports it, but Talos cannot report it during the restart.
+    """
     memory = RunState(
         started_at=after(-7200), silent_since={} if silent_for is None else {STUCK.uid: after(-silent_for)}
     )
@@ -141,7 +150,7 @@ def test_delete_after_reboot_needs_an_answer_or_full_unreachable_period(
 
 
 @pytest.mark.parametrize("stage", ["installing", "running"])
-def test_talos_stage_determines_whether_machine_may_still_come_up(stage: str) -> None:
+def test_stuck_machine_may_still_recover_if_talos_stage_is_installing_but_not_if_running(stage: str) -> None:
     poll = Poll(snapshot(STUCK, *OTHERS), RunState(started_at=NOON), parameters())
     answers = rounds(NOON, replace(answer(STUCK.node), stage=stage))
     assert may_come_up(Case(STUCK, Rung(Action.REBOOT, ""), poll, LeaseState(), answers)) is (stage == "installing")

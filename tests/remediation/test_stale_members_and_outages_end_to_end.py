@@ -46,7 +46,9 @@ def rolling() -> Bench:
 @pytest.mark.thorough
 @pytest.mark.parametrize("killed_at", [None, 18.0, 19.1], ids=str)
 def test_gradual_recovery_from_workload_outage_does_not_fail_healthy_rollout(killed_at: float | None) -> None:
-    """The outage lasts seven minutes. Afterwards one Machine's status is updated every few seconds."""
+    """Check that a healthy rollout survives a seven-minute workload API outage after which the Machines' statuses are
+    refreshed one every few seconds.
+    """
     bench = rolling()
     world = bench.simulation
     before: dict[str, Any] = {}
@@ -82,7 +84,10 @@ def test_gradual_recovery_from_workload_outage_does_not_fail_healthy_rollout(kil
 
 @pytest.mark.thorough
 def test_run_survives_self_managed_cluster_outage_under_fifteen_minutes() -> None:
-    """Both APIs are the same server. The workload API fails shortly before the management API does (F-A16)."""
+    """Check that a run survives an outage of a self-managed cluster, where both APIs are one server.
+
+    The workload API fails shortly before the management API (F-A16).
+    """
     bench = rolling()
     world = bench.simulation
     world.at(10 * MINUTE, lambda: faults.cut_workload(world))

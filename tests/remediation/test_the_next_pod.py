@@ -22,7 +22,10 @@ from tests.remediation.bench import MINUTE, Bench, Killed, hang_at_birth, kill
 @pytest.mark.thorough
 @pytest.mark.parametrize("failing", [2, 3])
 def test_one_failed_read_at_restart_does_not_lose_run_state(failing: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Only the first pod has seen that the management cluster was restored."""
+    """Check that the run state survives one failed read when the pod restarts.
+
+    Only the first pod saw that the management cluster was restored.
+    """
     bench = Bench(parameters={"stuckAfter": "10m", "workersTimeout": "12m"}).roll()
     world, get, reads = bench.simulation, bench.simulation.get, []
     hang_at_birth(bench, f"{WORKERS}-4", heals=True)
@@ -47,7 +50,10 @@ def test_one_failed_read_at_restart_does_not_lose_run_state(failing: int, monkey
 
 
 def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False) -> list[Exit | None]:
-    """Return the next pod's exit code at each poll after an outage whose start no pod saw. w-2 is really down."""
+    """Return a restarted pod's exit code at each poll, after a workload API outage that began while no pod was running.
+
+    Machine w-2 is really down.
+    """
     first = advance(RunState(started_at=NOON), snapshot(before, machine("w-2"), machine("w-3")), parameters())
     memory, found = resumed(lasting_part(first.memory), NOON, after(seconds[0])), []
     if forgetful:
@@ -59,11 +65,11 @@ def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False)
     return found
 
 
-def test_stale_machine_keeps_state_seen_by_previous_pod_for_a_minute() -> None:
+def test_machine_with_stale_status_keeps_the_state_seen_by_the_previous_pod_for_a_minute() -> None:
     assert exits(machine("w-1"), stale("w-1"), 400, 460, 461) == [None, None, Exit.REFUSED]
 
 
-def test_stale_machine_gets_no_grace_if_it_was_down_is_new_or_state_was_lost() -> None:
+def test_stale_machine_counts_as_down_at_once_if_it_was_down_is_new_or_run_state_was_lost() -> None:
     assert exits(down("w-1"), stale("w-1"), 400) == [Exit.REFUSED]
     assert exits(machine("w-1"), stale("w-4", created_at=after(1)), 400) == [Exit.REFUSED]
     assert exits(machine("w-1"), stale("w-1"), 400, forgetful=True) == [Exit.REFUSED]

@@ -55,7 +55,9 @@ def test_remediation_restarts_progress_timeout_and_persists_it() -> None:
 
 
 def test_time_while_process_was_frozen_does_not_count_towards_delete() -> None:
-    """The process is frozen for ten minutes between its decision and the final Talos queries (F-C4)."""
+    """Check that ten minutes in which the process is frozen, between its decision and the final Talos queries, do not
+    count as time unreachable (F-C4).
+    """
     bench = bench_of("workers", heals=False)
     world = bench.simulation
     world.once(with_node(world, STUCK), lambda: faults.power_loss(world, STUCK))

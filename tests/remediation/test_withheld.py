@@ -1,4 +1,6 @@
-"""A change between the decision and the call defers remediation with a reason. Completed actions are announced."""
+"""Tests that a cluster change between deciding on a remediation and performing it defers the action, and that completed
+actions are logged and emit Events.
+"""
 
 import json
 import re
@@ -34,7 +36,9 @@ STUCK = f"{WORKERS}-4"
 
 
 def run(bench: Bench, lever: Callable[[Simulation], object]) -> Result:
-    """Run the step, applying `lever` once after the decision, when the Talos connection has been opened."""
+    """Run the step, calling the fault injector `lever` once: after the remediation decision, when the Talos connection
+    has just been opened.
+    """
     pulled: list[object] = []
 
     class Late(Interposed):
@@ -124,7 +128,7 @@ def test_poll_that_ends_run_makes_no_talos_query(exit: Exit) -> None:
 
 
 def test_no_reboot_is_sent_when_intent_cannot_be_recorded() -> None:
-    """The API server is unreachable for that one write, and the next poll tries again."""
+    """Check that no reboot is sent if recording it in the Lease fails once, and that the next poll tries again."""
     bench = bench_of("workers", heals=True)
     failed: list[int] = []
 
@@ -155,7 +159,7 @@ def test_violated_invariant_aborts_run_and_removes_intent_record(monkeypatch: py
 
 
 @pytest.mark.thorough
-def test_remediation_is_recorded_in_lease_with_its_evidence() -> None:
+def test_remediation_is_recorded_in_the_lease_with_machine_pool_boot_time_and_reason() -> None:
     bench = bench_of("workers", heals=True)
     booted: list[float] = []
     run(bench, lambda w: booted.append(faults.named(w, STUCK).booted_at.timestamp()))  # type: ignore[union-attr]

@@ -1,4 +1,6 @@
-"""These tests simulate whole rollouts. tests/records and tests/permits cover the same rules in the fast run."""
+"""Marks every test in this folder as thorough, because each simulates a whole rollout. tests/records and tests/permits
+cover the same rules in the fast suite.
+"""
 
 import pytest
 

@@ -1,4 +1,6 @@
-"""The gate harness with health checks, slow requests, lost pods and what operators do to a cluster."""
+"""A simulated cluster for rollout tests that adds health checks, slow requests, lost pods and operator actions to the
+gate test harness.
+"""
 
 import copy
 import json
@@ -63,7 +65,9 @@ class Lab(Observed):
             self._until = lambda: False
 
     def replace_first(self, name: str, **parameters: str) -> Run:
-        """Run until this successor has been Ready for ten seconds, and leave the Workflow without a pod."""
+        """Run until the named replacement machine has been Ready for ten seconds, then kill the run's pod without a
+        retry.
+        """
         self.on_ready(name, self.lose_pod, delay=10)
         run = self.run(**parameters)
         assert self.is_ready(name), run.sentence
@@ -125,7 +129,7 @@ class Lab(Observed):
     def stall(self, pool: str) -> None:
         """Make the pool's controller leave its permit unused.
 
-        A MachineDeployment stalls for ten minutes or until woken.
+        A MachineDeployment's controller stalls for ten minutes, or until a reconcile is triggered.
         """
         if pool == "cp":
             self.machines(self.control_plane)[1].booted = False
@@ -187,7 +191,7 @@ class Lab(Observed):
         lifecycle.observe(self, machine)
 
     def break_node(self, name: str) -> None:
-        """Let the Node be NotReady for longer than `repairAfter` while no run watches."""
+        """Make the Node NotReady, and advance time past `repairAfter` while no run is active."""
         faults.not_ready(self, name)
         self.advance(REPAIR + 10)
 
@@ -195,7 +199,7 @@ class Lab(Observed):
         permits.patch(self, replacements={})
 
     def override(self, name: str) -> None:
-        """Write what `gate open --machine` writes, and wake the controller."""
+        """Write the override that `capi-rollout gate open --machine` writes, and trigger the controller's reconcile."""
         machine = self.machine(name)
         if machine.pool is self.control_plane:
             permits.override(self, f"Machine/{name}")
@@ -223,7 +227,9 @@ class Lab(Observed):
 
 
 class OtherControlPlane(Lab):
-    """A Lab whose control plane appears as an RKE2ControlPlane, which the gate neither reads nor holds."""
+    """A simulated cluster whose control plane appears as an RKE2ControlPlane, which the gate
+    neither reads nor blocks.
+    """
 
     def __init__(self, *changed: str, **options) -> None:
         super().__init__(**options)
@@ -244,7 +250,10 @@ class OtherControlPlane(Lab):
 
 
 def in_place(**options) -> Lab:
-    """Return a Lab with an outdated control plane that is updated in place. Run it with IN_PLACE."""
+    """Return a simulated cluster with an outdated control plane that is updated in place.
+
+    Run it with the `IN_PLACE` parameters.
+    """
     lab = Lab(provider="talos-community", **options)
     lab.control_plane.in_place = True
     lab.commit("cp")

@@ -25,7 +25,10 @@ class Observed(Cluster):
 
     @property
     def attention_since(self) -> str | None:
-        """The timestamp that feeds the alert."""
+        """The time since which the run has needed an operator, from the Lease that the Prometheus alert reads.
+
+        None if unset.
+        """
         lease = self.find("Lease", ATTENTION)
         return lease and lease.body["spec"].get("renewTime")
 
@@ -48,7 +51,7 @@ class Observed(Cluster):
 
     @property
     def permitted(self) -> list[str]:
-        """The machines that the permits would have removed when they were granted."""
+        """The names of the machines that each permit allowed to be removed at the time it was granted."""
         return [name for grant in self.grants for name in grant.machines]
 
     def removed_at(self, name: str) -> float:

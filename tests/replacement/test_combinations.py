@@ -1,4 +1,6 @@
-"""Replacement rules 1 to 5 combined with a second event: scaling, a restore, a failed write or a budget of two."""
+"""Tests of the rules for replacing machines (1 to 5) combined with a second event: scaling, a restore, a failed write
+or a budget of two.
+"""
 
 import pytest
 
@@ -10,7 +12,7 @@ pytestmark = pytest.mark.thorough
 
 
 @pytest.mark.parametrize(("pool", "error"), [("w", Conflict), ("cp", Unreachable)])
-def test_failed_write_does_not_make_an_unwatched_successor_never_ready(pool, error):
+def test_replacement_that_was_ready_between_runs_does_not_skip_checks_after_a_failed_write(pool, error):
     lab, successor, healthy, errors = Lab(pool), f"{pool}-4", [True], [error("one failed write")]
     lab.check(lambda: healthy[0])
     lab.plan(successor, ready=60)
@@ -33,7 +35,7 @@ def test_failed_write_does_not_make_an_unwatched_successor_never_ready(pool, err
     assert (errors, lab.removed) == ([], [f"{pool}-1"])
 
 
-def test_worker_added_between_runs_opens_a_record_when_it_drains():
+def test_deleting_a_worker_that_was_added_between_runs_creates_a_replacement_record():
     lab = Lab("w", workers={"w": 1})
     lab.run().succeeded()
     lab.scale("w", 2)
@@ -46,7 +48,7 @@ def test_worker_added_between_runs_opens_a_record_when_it_drains():
     assert (lab.permitted, lab.only_record["departed"]) == (["w-1"], "w-3")
 
 
-def test_worker_added_between_runs_is_not_the_successor_of_a_scale_down():
+def test_worker_added_between_runs_is_not_mistaken_for_the_replacement_of_a_scaled_down_one():
     lab, gone = Lab("w", workers={"w": 1}), []
     lab.check(stable_seconds=200)
     lab.run().succeeded()
@@ -61,7 +63,7 @@ def test_worker_added_between_runs_is_not_the_successor_of_a_scale_down():
     assert lab.granted_at("cp-1") - gone[0] >= 200
 
 
-def test_faster_scale_up_does_not_take_over_the_record():
+def test_scale_up_machine_that_is_ready_first_is_not_mistaken_for_the_slower_replacement():
     lab = Lab("w")
     lab.plan("w-4", provision=100, boot=250)
     lab.once(lambda: lab.machine("w-4"), lambda: lab.after(5, lab.scale, "w", 4))
@@ -82,7 +84,7 @@ def test_restored_worker_without_node_reference_does_not_skip_checks():
     assert lab.removed == ["w-1", "w-2"]
 
 
-def test_restore_keeps_the_soak_of_a_successor_that_no_run_has_seen():
+def test_replacement_created_between_runs_still_soaks_after_a_restore_from_backup():
     lab = Lab("w")
     lab.plan("w-1", drain=30)
     lab.on_removal("w-1", lab.after, 10, lab.lose_pod)
@@ -95,7 +97,7 @@ def test_restore_keeps_the_soak_of_a_successor_that_no_run_has_seen():
 
 
 @pytest.mark.parametrize(("pool", "fault"), [("cp", faults.not_ready), ("w", faults.pressure)])
-def test_reverted_successor_does_not_skip_its_soak_by_becoming_unavailable(pool, fault):
+def test_replacement_outdated_by_a_revert_does_not_skip_its_soak_by_becoming_unavailable(pool, fault):
     lab = Lab(pool)
     lab.replace_first(f"{pool}-4", **LONG_SOAK)
     lab.stop_run()
@@ -107,7 +109,7 @@ def test_reverted_successor_does_not_skip_its_soak_by_becoming_unavailable(pool,
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_budget_of_two_blocks_two_machine_removal_beside_open_replacement():
+def test_budget_of_two_blocks_removing_two_machines_while_another_replacement_is_unfinished():
     lab = Lab("a", "b", workers={"a": 2, "b": 3})
     lab.scale("b", 2)
     lab.advance(5)
@@ -123,7 +125,7 @@ def test_two_broken_workers_are_repaired_one_after_the_other():
     assert (lab.removed, lab.most_records) == (["a-1", "b-1"], 1)
 
 
-def test_soak_that_keeps_restarting_pages():
+def test_operator_is_alerted_when_a_flapping_machine_keeps_restarting_its_soak():
     lab = Lab("w")
     for second in range(2400, 4 * HOUR, 2400):
         lab.at(second, lambda: faults.not_ready(lab, "w-4"))

@@ -1,4 +1,6 @@
-"""Replacement rules 2 to 9 with observation gaps, flapping machines, surplus Machines and waits that restart."""
+"""Tests of the rules for replacing machines (2 to 9) with gaps between runs, flapping machines, surplus Machines and
+waits that restart.
+"""
 
 import pytest
 
@@ -23,7 +25,7 @@ def blip(lab, name, seconds=10):
 @pytest.mark.parametrize(
     ("pool", "how"), [*((p, h) for p in ("w", "cp") for h in ("pressure", "infra", "pause")), ("w", "minready")]
 )
-def test_successor_that_served_between_runs_does_not_skip_checks(pool, how, node_seen):
+def test_failed_replacement_that_was_in_service_between_runs_does_not_skip_health_checks(pool, how, node_seen):
     lab, new = Lab(), f"{pool}-4"
     lab.change(pool, config="bad", **({"min_ready": 600} if how == "minready" else {}))
     lab.advance(3)
@@ -55,7 +57,7 @@ def test_successor_that_served_between_runs_does_not_skip_checks(pool, how, node
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("seconds", [25, 90])
-def test_successor_that_was_ready_during_management_outage_does_not_skip_checks(pool, seconds):
+def test_failed_replacement_that_was_ready_during_management_api_outage_does_not_skip_checks(pool, seconds):
     lab, new = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(new, boot=60, ready=15)
@@ -70,7 +72,7 @@ def test_successor_that_was_ready_during_management_outage_does_not_skip_checks(
     assert new not in lab.permitted
 
 
-def test_reboot_of_a_recent_successor_in_another_pool_restarts_stable_for():
+def test_reboot_of_a_recent_replacement_in_another_pool_restarts_the_checks_stable_period():
     lab, failed = Lab("a", "b", workers={"a": 1, "b": 1}), []
     lab.check(lambda: not failed or lab.seconds < failed[0] + 60, stable_seconds=120)  # the source lags by 60 s
     nudge = lab.nudge
@@ -86,7 +88,7 @@ def test_reboot_of_a_recent_successor_in_another_pool_restarts_stable_for():
     assert lab.removed == ["a-1"]
 
 
-def test_open_worker_pool_holds_the_control_plane_where_a_check_applies():
+def test_worker_pool_rolling_out_under_an_override_blocks_control_plane_if_a_check_applies():
     lab = Lab("w")
     lab.back_off()
     lab.commit("cp")
@@ -99,7 +101,7 @@ def test_open_worker_pool_holds_the_control_plane_where_a_check_applies():
 
 
 @pytest.mark.parametrize("trouble", ["member missing", "etcd down"])
-def test_degraded_worker_waits_for_an_unsettled_control_plane(trouble):
+def test_degraded_worker_gets_no_permit_while_control_plane_lacks_a_member_or_etcd_is_down(trouble):
     lab = Lab("w", provider="talos-community")
     if trouble == "etcd down":
         etcd_faults.stop_etcd(lab, "cp-2")
@@ -114,7 +116,7 @@ def test_degraded_worker_waits_for_an_unsettled_control_plane(trouble):
 
 @pytest.mark.parametrize("cause", ["same pool", "other scope", "autoscaler"])
 @pytest.mark.thorough
-def test_stable_for_that_keeps_restarting_pages(cause):
+def test_operator_is_alerted_when_a_health_checks_stable_period_keeps_restarting(cause):
     lab = Lab("cp" if cause == "other scope" else "w", workers={"w": 3} | ({"z": 1} if cause == "autoscaler" else {}))
     lab.check(stable_seconds=180)
     lab.check_interval = 20
@@ -156,7 +158,7 @@ def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):
 
 
 @pytest.mark.thorough
-def test_degraded_worker_during_upgrade_under_shared_budget_reports_cycle():
+def test_degraded_worker_during_upgrade_with_cluster_wide_budget_is_reported_as_a_deadlock():
     lab = Lab()
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
@@ -176,7 +178,7 @@ def test_no_urgent_notification_after_late_approval():
 
 
 @pytest.mark.thorough
-def test_no_page_or_alert_for_a_rebuild_that_ends_outside_the_window():
+def test_no_alert_when_a_storage_rebuild_ends_after_the_maintenance_window_has_closed():
     lab, alert = Lab("w"), []
     lab.check(lambda: not any(lab.seconds < each.at + 300 for each in lab.judge.removals.values()))
     lab.at(3 * HOUR, lambda: alert.append(lab.alerting))
@@ -204,7 +206,7 @@ def test_skip_for_repair_works_with_unsupported_control_plane():
 
 
 @pytest.mark.thorough
-def test_run_whose_soak_keeps_restarting_gives_up_its_fleet_slot():
+def test_run_whose_soak_keeps_restarting_releases_its_place_in_the_fleet_queue():
     lab = Lab("w")
     run = queued(lab, workersTimeout="10m", **canary(soak="30m"))
     lab.on_ready("w-4", every, lab, 1200, lambda: blip(lab, "w-4"), delay=100)
@@ -212,7 +214,7 @@ def test_run_whose_soak_keeps_restarting_gives_up_its_fleet_slot():
     assert run.suspensions
 
 
-def test_surge_machine_with_host_gets_advice_to_raise_replicas():
+def test_run_advises_raising_replicas_when_an_earlier_surge_left_an_extra_machine_with_a_host():
     lab = Lab()
     lab.servers.add("w")
     lab.change("w", config="x", max_surge=1, max_unavailable=0)
@@ -224,7 +226,7 @@ def test_surge_machine_with_host_gets_advice_to_raise_replicas():
 
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
-def test_watched_node_that_registers_late_and_dies_stays_never_ready(pool):
+def test_replacement_whose_node_registers_late_and_dies_is_recorded_as_never_ready(pool):
     lab, new = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(new, boot=100, ready=NEVER)

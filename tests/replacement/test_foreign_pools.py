@@ -1,4 +1,7 @@
-"""Exempt pools are neither gated nor a reason to refuse a run. A control plane of another kind is waited for."""
+"""Exempt pools need no permits and never cause a run to be refused.
+
+Workers wait for a control plane of an unsupported kind.
+"""
 
 import pytest
 
@@ -22,7 +25,7 @@ def with_cloud_pool(*changed: str, exempt: bool = True) -> Lab:
 
 
 @pytest.mark.thorough
-def test_exempt_pool_that_surges_rolls_without_permits_or_records():
+def test_exempt_pool_with_max_surge_rolls_out_without_permits_or_replacement_records():
     lab = with_cloud_pool("cloud", "metal")
     lab.check()
     run = lab.run(**EXEMPT)
@@ -63,14 +66,14 @@ def test_exemption_does_not_extend_to_other_pools():
     assert (lab.grants, sorted(lab.removed)) == ([], ["cloud-1", "cloud-2"])
 
 
-def test_refusal_of_a_pool_that_surges_names_the_exemption():
+def test_refusal_of_a_pool_with_max_surge_suggests_exempting_it():
     run = with_cloud_pool("cloud", exempt=False).run()
     run.refused("max-surge")
     assert "exempt" in run.sentence
 
 
 @pytest.mark.thorough
-def test_pool_that_surges_behind_an_override_does_not_keep_the_others_from_rolling():
+def test_pool_with_max_surge_and_a_gate_override_does_not_block_the_other_pools():
     lab = with_cloud_pool(exempt=False)
     permits.override(lab, "MachineDeployment/cloud")
     lab.commit("cloud", "metal")
@@ -90,7 +93,7 @@ def with_exempt_control_plane(**change: str) -> Lab:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("change", [{"config": "2"}, {"version": MINOR}], ids=["config", "version"])
-def test_workers_follow_an_exempt_control_plane_that_surges(change):
+def test_workers_roll_out_after_an_exempt_control_plane_with_max_surge_has_finished(change):
     lab = with_exempt_control_plane(**change)
     lab.run(exempt="control-plane").succeeded()
     assert (lab.permitted, lab.removed) == (["w-1"], ["cp-1", "cp-2", "cp-3", "w-1"])

@@ -18,7 +18,7 @@ def held(lab: Lab, hold: str) -> dict[str, str]:
 
 
 def with_hostless_worker(*changed: str) -> Lab:
-    """Return a Lab in which w-4 is outdated and has never had a server."""
+    """Return a simulated cluster in which w-4 is outdated and has never had a server."""
     lab = Lab()
     lab.change("w", replicas=4)
     lab.advance(60)
@@ -28,7 +28,7 @@ def with_hostless_worker(*changed: str) -> Lab:
 
 
 def with_unregistered_worker(*changed: str) -> Lab:
-    """Return a Lab in which w-4 is outdated, has a host but no nodeRef, and replaces no machine."""
+    """Return a simulated cluster in which w-4, added by a scale-up, is outdated and has a host but no nodeRef."""
     lab = Lab()
     lab.plan("w-4", boot=NEVER)
     lab.scale("w", 4)
@@ -45,7 +45,7 @@ def test_worker_without_host_is_removed_despite_check_window_or_approval(hold):
     assert (lab.permitted, lab.removed) == (["w-4"], ["w-4"])
 
 
-def test_worker_without_a_host_goes_while_another_replacement_is_open():
+def test_worker_without_a_host_gets_a_permit_while_another_replacement_is_unfinished():
     lab = with_hostless_worker("cp")
     lab.nudges = False
     lab.check(lambda: False)
@@ -69,7 +69,7 @@ def test_worker_with_host_but_no_node_waits_for_check_window_and_approval(hold):
     assert lab.grants == []
 
 
-def test_worker_with_a_host_and_no_node_goes_first_after_repair_after():
+def test_worker_with_a_host_but_no_node_is_replaced_first_once_repair_after_has_elapsed():
     lab = with_unregistered_worker()
     lab.check()
     lab.run(280, until=lambda: lab.grants)
@@ -88,7 +88,10 @@ def test_worker_that_lost_node_reference_waits_for_check_window_and_approval(sta
 
 
 def test_restored_worker_with_empty_status_waits_for_failing_check():
-    """Only `spec.providerID` shows that the worker has a host."""
+    """Check that a restored worker with an empty status waits for a failing health check.
+
+    Only `spec.providerID` shows that it has a host.
+    """
     lab = Lab("w")
     machine = lab.machine("w-1")
     machine.conditions, machine.lag_until = {}, NEVER
@@ -101,7 +104,10 @@ def test_restored_worker_with_empty_status_waits_for_failing_check():
 
 @pytest.mark.parametrize("hold", ["check", "window"])
 def test_control_plane_machine_without_node_waits_for_check_and_window(hold):
-    """The community provider would delete the machine, although it is a voting etcd member."""
+    """Check that a control-plane machine without a Node waits for the health check and window.
+
+    The community Talos provider would delete it, although it is a voting etcd member.
+    """
     lab = Lab("cp", provider="talos-community")
     lab.lose_node_reference("cp-1")
     lab.advance(2 * REPAIR)

@@ -1,4 +1,6 @@
-"""Rule 2: with a soak time or a check, an open replacement holds every pool and the end of the run."""
+"""Rule 2: if a soak time or health check is configured, an unfinished replacement blocks permits in every pool and
+delays the end of the run.
+"""
 
 import pytest
 
@@ -10,7 +12,9 @@ both_waits = pytest.mark.parametrize("wait", ["soak", "check"])
 
 
 def waiting(lab: Lab, wait: str, pool: str = "") -> dict[str, str]:
-    """Make each replacement wait SOAK seconds, by a soak time or by a check that always passes, like a lagging one."""
+    """Make each replacement wait `SOAK` seconds, using either a soak time or an always-passing health check with that
+    stable period. Return the run parameters.
+    """
     if wait == "soak":
         return canary(pool, soak=f"{SOAK}s")
     lab.check(stable_seconds=SOAK, pool=pool)
@@ -19,7 +23,7 @@ def waiting(lab: Lab, wait: str, pool: str = "") -> dict[str, str]:
 
 @both_waits
 @pytest.mark.parametrize("budget_scope", ["scope", "cluster"])
-def test_draining_worker_holds_a_control_plane_commit(wait, budget_scope):
+def test_control_plane_change_waits_until_a_draining_workers_replacement_has_finished(wait, budget_scope):
     lab = Lab("w")
     lab.plan("w-1", drain=60)
     lab.on_removal("w-1", lab.after, 10, lab.commit, "cp")
@@ -29,7 +33,7 @@ def test_draining_worker_holds_a_control_plane_commit(wait, budget_scope):
 
 
 @both_waits
-def test_pool_specific_wait_of_a_worker_holds_the_control_plane(wait):
+def test_soak_or_check_configured_only_for_workers_also_delays_the_control_plane_permit(wait):
     lab = Lab("w")
     lab.on_removal("w-1", lab.commit, "cp")
     lab.run(900, until=lambda: len(lab.grants) > 1, **waiting(lab, wait, "workers/w"))
@@ -38,14 +42,14 @@ def test_pool_specific_wait_of_a_worker_holds_the_control_plane(wait):
 
 
 @both_waits
-def test_last_machine_of_a_deployment_holds_the_next_deployment(wait):
+def test_next_machine_deployment_waits_for_soak_or_check_of_the_previous_ones_last_machine(wait):
     lab = Lab("a", "b", workers={"a": 1, "b": 1})
     lab.run(900, until=lambda: len(lab.grants) > 1, **waiting(lab, wait, "workers/a"))
     assert 0 <= lab.granted_at("b-1") - lab.available_at("a-2") - SOAK < 40
 
 
 @both_waits
-def test_control_plane_replacement_holds_the_workers(wait):
+def test_workers_wait_for_the_soak_or_check_of_a_control_plane_replacement(wait):
     lab = Lab("w")
     lab.check(lambda: bool(lab.removed), name="start", stable_seconds=0, pool="workers/w")
     lab.at(50, lambda: faults.delete(lab, "cp-1"))
@@ -54,7 +58,7 @@ def test_control_plane_replacement_holds_the_workers(wait):
 
 
 @pytest.mark.parametrize(("budget_scope", "overlaps"), [("scope", True), ("cluster", False)])
-def test_without_soak_or_check_budget_scope_decides_whether_scopes_overlap(budget_scope, overlaps):
+def test_without_soak_or_check_control_plane_and_workers_overlap_unless_budget_is_cluster_wide(budget_scope, overlaps):
     lab = Lab("w")
     lab.plan("w-1", drain=100)
     lab.on_removal("w-1", lab.after, 10, lab.commit, "cp")
@@ -63,7 +67,7 @@ def test_without_soak_or_check_budget_scope_decides_whether_scopes_overlap(budge
     assert (lab.machine("w-1") is not None) is overlaps
 
 
-def test_soak_of_an_uninvolved_pool_leaves_the_budget_per_scope():
+def test_soak_configured_for_an_unchanged_pool_lets_control_plane_and_workers_overlap():
     lab = Lab("a", workers={"a": 2, "b": 1})
     lab.plan("a-1", drain=100)
     lab.on_removal("a-1", lab.after, 10, lab.commit, "cp")
@@ -77,7 +81,7 @@ def test_soak_of_an_uninvolved_pool_leaves_the_budget_per_scope():
     [(("cp",), "soak"), (("w",), "soak"), (("a", "b", "c"), "soak"), (("a", "b", "c"), "check")],
     ids=["cp-soak", "w-soak", "three pools-soak", "three pools-check"],
 )
-def test_budget_of_two_allows_two_open_replacements(changed, wait):
+def test_budget_of_two_allows_two_unfinished_replacements_at_once(changed, wait):
     lab = Lab(*changed, workers={"w": 3} if len(changed) == 1 else dict.fromkeys(changed, 1))
     lab.run(900, until=lambda: len(lab.grants) > 2, maxConcurrentUnavailable="2", **waiting(lab, wait))
     first, second, third = (grant.at for grant in lab.grants[:3])
@@ -85,7 +89,7 @@ def test_budget_of_two_allows_two_open_replacements(changed, wait):
     assert lab.most_records == 2
 
 
-def test_budget_of_two_is_shared_by_both_scopes():
+def test_budget_of_two_is_shared_by_control_plane_and_workers():
     lab = Lab("w")
     lab.on_removal("w-1", lab.commit, "cp")
     lab.run(250, maxConcurrentUnavailable="2", **LONG_SOAK)
@@ -117,7 +121,7 @@ def test_unused_worker_override_holds_the_control_plane():
 
 
 @both_waits
-def test_run_ends_only_after_the_last_record_has_closed(wait):
+def test_run_ends_only_after_the_last_replacement_has_finished_its_soak_or_check(wait):
     lab = Lab("w", workers={"w": 1})
     lab.run(**waiting(lab, wait)).succeeded()
     assert (lab.seconds >= lab.available_at("w-2") + SOAK, lab.records) == (True, [])
@@ -125,7 +129,7 @@ def test_run_ends_only_after_the_last_record_has_closed(wait):
 
 @pytest.mark.parametrize("scope", ["all", "workers", "control-plane"])
 @both_waits
-def test_run_without_outdated_machines_does_not_succeed_while_a_record_is_open(wait, scope):
+def test_run_without_outdated_machines_does_not_succeed_while_a_replacement_is_still_soaking(wait, scope):
     lab = Lab("w", workers={"w": 1})
     parameters = waiting(lab, wait)
     lab.replace_first("w-2", **parameters)
@@ -133,7 +137,7 @@ def test_run_without_outdated_machines_does_not_succeed_while_a_record_is_open(w
     assert (run.exit, len(lab.records)) == (None, 1)
 
 
-def test_run_without_outdated_machines_closes_the_record_and_succeeds():
+def test_run_without_outdated_machines_finishes_the_previous_runs_soak_and_succeeds():
     lab = Lab("w", workers={"w": 1})
     lab.replace_first("w-2", **SOAKING)
     lab.rerun(**SOAKING).succeeded()
@@ -166,7 +170,9 @@ def test_run_ended_by_worker_commit_passes_replacement_records_to_next_run():
 @both_waits
 @pytest.mark.parametrize(("replicas", "budget"), [(4, "1"), (3, "2")])
 def test_scale_down_of_more_machines_than_budget_allows_ends_run(wait, replicas, budget):
-    """The controller lowers the old MachineSet for the scale-down and the rollout in one write."""
+    """Check that a scale-down beyond the budget fails the run, because the controller shrinks the old MachineSet for
+    the scale-down and the rollout in one write.
+    """
     lab = Lab("w", workers={"w": 5})
     lab.scale("w", replicas)
     lab.run(600, maxConcurrentUnavailable=budget, **waiting(lab, wait)).refused("scale-down")
@@ -174,7 +180,7 @@ def test_scale_down_of_more_machines_than_budget_allows_ends_run(wait, replicas,
 
 
 @pytest.mark.parametrize("parameters", [{}, {"maxConcurrentUnavailable": "2"} | SOAKING], ids=["no wait", "budget 2"])
-def test_scale_down_of_two_machines_is_permitted_without_wait_or_with_budget_of_two(parameters):
+def test_scale_down_of_two_machines_is_permitted_without_soak_or_with_a_budget_of_two(parameters):
     lab = Lab("w", workers={"w": 5})
     lab.scale("w", 4)
     lab.run(100, until=lambda: lab.removed, **parameters)

@@ -1,4 +1,6 @@
-"""Rule 1: missing records are inferred after an upgrade of this tool, a restore or a departure between runs."""
+"""Rule 1: missing replacement records are inferred after an upgrade of this tool, a restore from backup, or a machine
+removal between runs.
+"""
 
 import pytest
 
@@ -32,7 +34,7 @@ LOSSES = {
 
 
 def idle_run(lab: Lab, **parameters: str) -> None:
-    """Execute and stop a run that stores the roster and grants no permit."""
+    """Execute and stop a run that stores each pool's machine list and grants no permit."""
     lab.check(lambda: False)
     lab.run(40, **parameters)
     lab.stop_run()
@@ -62,7 +64,7 @@ def test_status_lost_during_the_run_does_not_skip_the_soak(pool):
 
 @pytest.mark.parametrize("loss", ["upgrade", "lost status"])
 @pytest.mark.parametrize("stage", [{"w-1": {"drain": 100}}, {"w-4": {"ready": 100}}], ids=["draining", "starting"])
-def test_unfinished_worker_replacement_is_inferred_and_holds_the_control_plane(stage, loss):
+def test_unfinished_worker_replacement_is_inferred_after_state_loss_and_delays_control_plane(stage, loss):
     lab = Lab("w")
     for name, durations in stage.items():
         lab.plan(name, **durations)
@@ -79,7 +81,7 @@ def test_unfinished_worker_replacement_is_inferred_and_holds_the_control_plane(s
 @pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "last"), [("cp", "cp-6"), ("a", "a-4")])
 @pytest.mark.parametrize("loss", ["upgrade", "lost status"])
-def test_last_replacement_of_a_pool_is_inferred_and_holds_the_next_pool(loss, pool, last):
+def test_last_replacement_of_a_pool_is_inferred_after_state_loss_and_delays_the_next_pool(loss, pool, last):
     lab = Lab(pool, "b", workers={"a": 2, "b": 1})
     lab.run(until=lambda: lab.is_ready(last))
     lab.stop_run()
@@ -88,7 +90,7 @@ def test_last_replacement_of_a_pool_is_inferred_and_holds_the_next_pool(loss, po
     assert 0 <= lab.granted_at("b-1") - lab.available_at(last) - SOAK < 40
 
 
-def test_in_place_update_is_inferred_after_an_upgrade():
+def test_in_place_update_still_soaks_when_its_record_is_missing_after_upgrading_this_tool():
     lab = in_place()
     lab.run(150, **IN_PLACE, **SOAKING)
     lab.stop_run()
@@ -97,7 +99,7 @@ def test_in_place_update_is_inferred_after_an_upgrade():
     assert lab.grants[1].at >= lab.available_at("cp-1") + SOAK
 
 
-def test_unused_permit_from_before_the_upgrade_leads_to_a_record():
+def test_unused_permit_granted_by_an_older_release_leads_to_a_replacement_record():
     lab = Lab("w")
     lab.stall("w")
     lab.drop_workflow(lab.run(10, scope="workers").name)
@@ -114,7 +116,7 @@ def test_first_run_does_not_soak_machines_that_have_long_been_in_service(pool):
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_new_uids_after_restore_do_not_count_as_machine_departures():
+def test_new_uids_after_a_restore_do_not_count_as_removed_machines():
     lab = Lab("w")
     idle_run(lab)
     lab.restore_with_new_uids()
@@ -124,7 +126,7 @@ def test_new_uids_after_restore_do_not_count_as_machine_departures():
 
 @both_pools
 @pytest.mark.parametrize("departure", [Lab.override, faults.delete], ids=["override", "manual delete"])
-def test_departure_between_runs_is_inferred_and_soaks(pool, departure):
+def test_machine_removed_between_runs_is_detected_and_its_replacement_soaks(pool, departure):
     lab, seen = Lab(pool), []
     idle_run(lab)
     departure(lab, f"{pool}-1")
@@ -135,7 +137,7 @@ def test_departure_between_runs_is_inferred_and_soaks(pool, departure):
     assert 0 <= lab.grants[0].at - lab.available_at(f"{pool}-4") - SOAK < 10
 
 
-def test_departure_between_runs_from_an_up_to_date_pool_holds_another_pool():
+def test_machine_removed_between_runs_from_an_up_to_date_pool_delays_another_pool():
     lab = Lab("cp")
     idle_run(lab)
     faults.delete(lab, "w-2")
@@ -144,7 +146,7 @@ def test_departure_between_runs_from_an_up_to_date_pool_holds_another_pool():
     assert 0 <= lab.grants[0].at - lab.available_at("w-4") - SOAK < 10
 
 
-def test_check_passing_for_stable_for_closes_all_inferred_records():
+def test_one_stable_period_of_a_health_check_finishes_all_inferred_replacements():
     lab, seen = Lab("cp"), []
     idle_run(lab)
     for name in ("w-1", "w-2", "w-3"):
@@ -159,7 +161,7 @@ def test_check_passing_for_stable_for_closes_all_inferred_records():
     assert [each["pool"] for each in lab.records] == ["control-plane"]
 
 
-def test_passing_check_does_not_close_inferred_record_of_unavailable_machine():
+def test_passing_check_does_not_finish_an_inferred_replacement_whose_machine_is_unavailable():
     lab = Lab("cp")
     idle_run(lab)
     lab.plan("w-4", ready=NEVER)

@@ -1,4 +1,6 @@
-"""Rule 9: a hold that needs a person notifies, sets the alert and gives up its fleet slot."""
+"""Rule 9: a run that is blocked until an operator acts sends a notification, raises the alert and releases its place in
+the fleet queue.
+"""
 
 import pytest
 
@@ -17,7 +19,7 @@ def failing_check(**options) -> Lab:
 
 
 def queued(lab: Lab, **parameters: str):
-    """Create a run that holds a fleet slot."""
+    """Create a run that holds one of the `maxConcurrentClusters` places in the fleet queue."""
     run = lab.start(**RARE_POLLS | parameters)
     run.nodes["0"] = {"name": f"{run.name}[1].queue", "templateName": "queue", "type": "Steps", "phase": "Running"}
     run.nodes["0"] |= {"startedAt": f"{lab.now():%FT%TZ}", "children": ["1"]}
@@ -39,7 +41,7 @@ def test_check_that_never_passes_notifies_within_an_hour_and_again_daily(monkeyp
     assert len(times) <= 4
 
 
-def test_check_that_fails_for_an_hour_is_reported_with_the_override():
+def test_notification_about_a_check_that_fails_for_an_hour_includes_the_gate_open_command():
     lab = failing_check()
     lab.run(HOUR + 60, **RARE_POLLS)
     assert any("[check]" in message.text and "gate open" in message.text for message in lab.messages)
@@ -48,7 +50,7 @@ def test_check_that_fails_for_an_hour_is_reported_with_the_override():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("last", [False, True], ids=["before the next machine", "after the last machine"])
-def test_record_that_waits_for_a_check_notifies_and_sets_the_alert(last):
+def test_replacement_that_waits_for_a_failing_check_sends_a_notification_and_raises_the_alert(last):
     lab = Lab("w", workers={"w": 1 if last else 2})
     lab.check_fails_after_a_removal()
     lab.run(200, scope="workers")
@@ -58,7 +60,7 @@ def test_record_that_waits_for_a_check_notifies_and_sets_the_alert(last):
 
 
 @pytest.mark.parametrize("ending", ["check passes", "run stopped"])
-def test_alert_is_cleared_when_the_wait_ends(ending):
+def test_alert_is_cleared_when_the_failing_check_passes_or_the_run_is_stopped(ending):
     lab, seen = Lab("w", workers={"w": 1}), []
     lab.check(lambda: lab.seconds >= 200)
     lab.at(150, lambda: seen.append(lab.alerting))
@@ -79,7 +81,7 @@ def test_alert_keeps_the_start_of_the_wait_across_pods():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("wait", [LONG_SOAK, {"windows": CLOSED_WINDOW}], ids=["soak", "window"])
-def test_wait_with_known_end_neither_pages_nor_alerts(wait):
+def test_waiting_for_a_soak_or_window_sends_no_urgent_notification_and_raises_no_alert(wait):
     lab = Lab("w", workers={"w": 2})
     run = lab.run(2 * HOUR, **RARE_POLLS | wait)
     assert (run.exit, lab.urgent, lab.alerting) == (None, [], False)
@@ -94,7 +96,9 @@ def test_approval_notifies_and_sets_the_alert_until_it_is_given():
 
 
 def powered_off_worker() -> Lab:
-    """Return a Lab whose run has waited an hour for the delete-machine annotation on a powered-off worker."""
+    """Return a simulated cluster whose run has waited an hour for the delete-machine annotation on a powered-off
+    worker.
+    """
     lab = Lab("w")
     faults.power_loss(lab, "w-3")
     lab.advance(60)
@@ -102,16 +106,16 @@ def powered_off_worker() -> Lab:
     return lab
 
 
-def test_hold_for_the_delete_machine_annotation_notifies_within_an_hour():
+def test_run_waiting_for_the_delete_machine_annotation_sends_a_notification_within_an_hour():
     assert any("delete-machine" in message.text for message in powered_off_worker().messages)
 
 
-def test_hold_for_the_delete_machine_annotation_sets_the_alert():
+def test_run_waiting_for_the_delete_machine_annotation_raises_the_alert():
     assert powered_off_worker().alerting
 
 
 @pytest.mark.thorough
-def test_run_that_waits_for_a_check_gives_up_its_fleet_slot_and_finishes_later():
+def test_run_waiting_for_a_check_releases_its_place_in_the_fleet_queue_and_finishes_later():
     lab = failing_check()
     lab.check(lambda: lab.seconds >= 1.5 * HOUR)
     suspended_at = []
@@ -123,7 +127,7 @@ def test_run_that_waits_for_a_check_gives_up_its_fleet_slot_and_finishes_later()
 
 
 @pytest.mark.thorough
-def test_run_that_gave_up_its_fleet_slot_keeps_the_alert_and_the_record():
+def test_run_that_released_its_fleet_queue_place_keeps_the_alert_and_the_replacement_record():
     lab = Lab("w", workers={"w": 2})
     lab.check_fails_after_a_removal()
     lab.check_interval = 20
@@ -135,7 +139,7 @@ def test_run_that_gave_up_its_fleet_slot_keeps_the_alert_and_the_record():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", ["successor", "bystander"])
-def test_run_keeps_its_fleet_slot_while_one_of_its_machines_is_down(down):
+def test_run_keeps_its_place_in_the_fleet_queue_while_one_of_its_machines_is_down(down):
     lab = Lab("w", workers={"w": 2})
     lab.check_fails_after_a_removal()
     lab.check_interval = 20
@@ -148,6 +152,6 @@ def test_run_keeps_its_fleet_slot_while_one_of_its_machines_is_down(down):
 
 
 @pytest.mark.thorough
-def test_run_without_fleet_slot_is_not_suspended_by_failing_check():
+def test_run_that_uses_no_fleet_queue_is_not_suspended_by_a_failing_check():
     lab = failing_check()
     assert lab.run(2 * HOUR, **RARE_POLLS).suspensions == []

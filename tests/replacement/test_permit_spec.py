@@ -1,4 +1,6 @@
-"""Rule 7: a permit is for one spec and one state of its machines, also where the controller is faster than the run."""
+"""Rule 7: a permit is valid only for the pool spec and machine states that it was granted for, even if the controller
+reacts faster than the run.
+"""
 
 from dataclasses import replace
 from functools import cache
@@ -14,7 +16,9 @@ FAST_CONTROLLERS = replace(LAB, latency=(0.02, 0.05))
 
 
 def racing(*changed: str, **options) -> Lab:
-    """Return a Lab whose controllers react within 50 ms, while each request of the run takes 300 ms."""
+    """Return a simulated cluster whose controllers react within 50 ms, while each API request of
+    the run takes 300 ms.
+    """
     lab = Lab(*changed, timings=FAST_CONTROLLERS, **options)
     lab.request_seconds = 0.3
     return lab
@@ -26,9 +30,9 @@ def upgrade_in_two_waves(lab: Lab) -> None:
 
 
 def approved_worker_rollout() -> Lab:
-    """Return a Lab with a run that awaits approval of spec w-3.
+    """Return a simulated cluster whose run awaits approval to roll out worker config `w-3`.
 
-    The MachineSet of the earlier spec w-2 exists, and the controller is backing off.
+    The MachineSet of the earlier config `w-2` exists, and the controller is backing off.
     """
     lab = racing("w")
     lab.commit("w")
@@ -47,7 +51,7 @@ each_commit = pytest.mark.parametrize("commit", COMMITS)
 
 
 @each_commit
-def test_commit_does_not_spend_an_unused_worker_permit(commit):
+def test_unused_worker_permit_cannot_be_used_to_roll_out_a_newer_commit(commit):
     lab = approved_worker_rollout()
     lab.on_grant(COMMITS[commit], lab, delay=20)
     lab.runs[0].resume(200)
@@ -57,7 +61,7 @@ def test_commit_does_not_spend_an_unused_worker_permit(commit):
 
 @each_commit
 @pytest.mark.parametrize("lead", [0, 0.3], ids=["controller acts after the write", "controller acts before it"])
-def test_commit_between_the_lists_and_the_write_removes_no_worker(commit, lead):
+def test_commit_between_the_runs_last_read_and_its_permit_write_removes_no_worker(commit, lead):
     lab = approved_worker_rollout()
     lab.request_seconds = 0
 
@@ -89,7 +93,7 @@ def test_commit_during_any_of_the_last_requests_before_a_grant_removes_no_worker
 
 
 @each_commit
-def test_commit_does_not_spend_the_permit_of_a_lost_pod(commit):
+def test_permit_left_by_a_lost_pod_cannot_be_used_to_roll_out_a_newer_commit(commit):
     lab = approved_worker_rollout()
     lab.on_grant(lab.lose_pod)
     lab.runs[0].resume(200)
@@ -99,7 +103,7 @@ def test_commit_does_not_spend_the_permit_of_a_lost_pod(commit):
     assert lab.removed == []
 
 
-def test_commit_does_not_spend_a_revoked_permit_through_a_lagging_cache():
+def test_revoked_permit_still_in_the_admission_cache_cannot_be_used_for_a_newer_commit():
     lab = approved_worker_rollout()
     lab.on_grant(setattr, lab.admission, "lag", 20, delay=25)
     lab.on_grant(lab.commit, "w", delay=30)
@@ -108,7 +112,7 @@ def test_commit_does_not_spend_a_revoked_permit_through_a_lagging_cache():
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-def test_current_machine_set_is_pinned_only_for_permitted_pool():
+def test_name_of_the_new_machine_set_is_stored_only_for_the_pool_that_has_a_permit():
     lab = Lab("a", "b", workers={"a": 1, "b": 1})
     lab.stall("a")
     lab.run(30, scope="workers")
@@ -154,7 +158,11 @@ def test_control_plane_commit_revokes_an_unused_worker_permit():
 @pytest.mark.thorough
 @pytest.mark.parametrize("moment", ["while it is unused", "between the lists and the write"])
 def test_control_plane_permit_is_revoked_within_seconds_of_an_unapproved_commit(moment):
-    """Admission cannot close this race. Two specs have had their first machine, and only the second is approved."""
+    """Check that a control-plane permit is revoked within seconds when a commit switches to an unapproved spec, a race
+    that admission cannot close.
+
+    Two specs have each had their first machine replaced, and only the second is approved.
+    """
     lab, committed = Lab("cp"), []
     run = lab.run(**canary(afterFirstMachine=True))
     unapproved = lab.control_plane.template.config
@@ -187,7 +195,7 @@ def test_recovery_of_a_broken_worker_does_not_pass_its_permit_to_a_healthy_one()
     assert (lab.permitted, lab.removed) == (["w-3"], [])
 
 
-def test_recovery_between_the_lists_and_the_write_removes_no_healthy_worker():
+def test_no_healthy_worker_is_removed_if_the_broken_one_recovers_just_before_the_permit_write():
     lab = racing("w")
     lab.break_node("w-3")
     lab.before_first_grant(lambda: faults.recover(lab, "w-3"))
@@ -196,7 +204,7 @@ def test_recovery_between_the_lists_and_the_write_removes_no_healthy_worker():
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-def test_node_that_fails_while_a_permit_is_unused_is_not_removed_with_it():
+def test_unused_permit_is_revoked_instead_of_removing_another_worker_that_fails_meanwhile():
     lab = racing("w")
     lab.stall("w")
     lab.on_grant(faults.not_ready, lab, "w-3", delay=20)
@@ -215,7 +223,7 @@ def test_short_outage_while_a_permit_is_unused_does_not_stall_the_rollout():
 
 
 @pytest.mark.parametrize("pod", ["running", "lost"])
-def test_permit_for_an_empty_replica_removes_no_worker_after_the_replica_is_filled(pod):
+def test_permit_to_drop_an_unfilled_replica_removes_no_worker_once_the_replica_is_filled(pod):
     lab = Lab("w")
     lab.nudges = False
     lab.check(lambda: bool(lab.removed), stable_seconds=0)

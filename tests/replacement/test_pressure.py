@@ -1,4 +1,7 @@
-"""Rule 5: an unavailable machine with a Ready Node uses up the budget and is replaced first, but not as a repair."""
+"""Rule 5: an unavailable machine whose Node is Ready counts against the budget and is replaced first.
+
+Unlike a broken one, it skips no check, window or approval.
+"""
 
 import pytest
 
@@ -12,7 +15,9 @@ REQUIRED = {"requiredConditions": "BootstrapConfigReady"}
 
 @pytest.fixture(params=["pressure", "infrastructure", "readiness gate", "required condition"])
 def degrade(request, monkeypatch):
-    """Make a machine unavailable while its Node stays Ready, and mark it as its controller's next choice."""
+    """Return a function that makes a machine unavailable while its Node stays Ready, and annotates it to be deleted
+    next.
+    """
     gated, usual = set(), lifecycle.machine_conditions
 
     def conditions(machine, *arguments):
@@ -64,7 +69,7 @@ def test_degraded_machine_gets_permit_despite_its_own_unavailability(pool, degra
 
 
 @pytest.mark.thorough
-def test_pressure_does_not_skip_the_approval_before_the_workers():
+def test_worker_under_node_pressure_does_not_skip_the_approval_before_the_workers():
     lab = Lab("w")
     faults.pressure(lab, "w-3")
     lab.advance(2 * REPAIR)
@@ -87,7 +92,7 @@ def test_node_pressure_after_first_replacement_does_not_skip_check_soak_or_appro
 
 
 @both_pools
-def test_pressure_does_not_skip_a_check_that_it_made_fail(pool):
+def test_machine_under_node_pressure_does_not_skip_a_check_that_the_pressure_made_fail(pool):
     lab = Lab(pool)
     lab.check(lambda: lab.seconds < 110, skip_for_repair=True, stable_seconds=150)
     lab.at(100, lambda: faults.pressure(lab, f"{pool}-1"))
@@ -95,7 +100,7 @@ def test_pressure_does_not_skip_a_check_that_it_made_fail(pool):
     assert lab.grants == []
 
 
-def test_worker_under_pressure_is_replaced_before_earlier_deployment():
+def test_worker_under_node_pressure_is_replaced_before_a_pool_that_is_earlier_in_the_order():
     lab = Lab("a", "b", workers={"a": 1, "b": 2})
     faults.pressure(lab, "b-2")
     lab.run(200, until=lambda: len(lab.removed) > 1)
@@ -109,7 +114,7 @@ def test_worker_under_pressure_is_replaced_before_control_plane_under_shared_bud
     assert lab.removed == ["w-3", "cp-1"]
 
 
-def test_no_permit_if_control_plane_machine_under_pressure_is_not_providers_next_choice():
+def test_no_permit_if_provider_would_not_remove_the_control_plane_machine_under_pressure_next():
     lab = Lab("cp")
     faults.pressure(lab, "cp-3")
     run = lab.run(100)

@@ -1,5 +1,5 @@
-"""Rule 1: a replacement record is stored from a machine's permit or removal until its successor has soaked and the
-checks are stable.
+"""Rule 1: a replacement record is stored from a machine's permit or removal until the new machine has soaked and the
+health checks are stable.
 """
 
 import pytest
@@ -18,7 +18,7 @@ def second_permit(lab: Lab):
 
 
 @both_pools
-def test_record_is_stored_no_later_than_the_permit(pool):
+def test_replacement_record_is_stored_no_later_than_the_permit(pool):
     lab = Lab(pool)
     lab.run(until=lambda: lab.grants)
     first = next(each.status for each in lab.admission.revisions if each.status.get("permits"))
@@ -27,7 +27,7 @@ def test_record_is_stored_no_later_than_the_permit(pool):
 
 @both_pools
 @pytest.mark.parametrize("same_node_name", [False, True])
-def test_record_names_the_departed_machine_and_its_successor(pool, same_node_name):
+def test_replacement_record_names_the_removed_machine_and_the_new_one(pool, same_node_name):
     lab = Lab(pool)
     lab.servers.named = same_node_name
     lab.replace_first(f"{pool}-4", **SOAKING)
@@ -39,7 +39,7 @@ def test_record_names_the_departed_machine_and_its_successor(pool, same_node_nam
 
 @both_pools
 @pytest.mark.parametrize("departure", [Lab.override, faults.delete], ids=["override", "manual delete"])
-def test_removal_without_permit_opens_record_and_successor_soaks(pool, departure):
+def test_removal_without_a_permit_creates_a_replacement_record_and_the_new_machine_soaks(pool, departure):
     lab, seen = Lab(pool), []
     lab.check(lambda: bool(lab.removed))
     lab.at(60, lambda: departure(lab, f"{pool}-1"))
@@ -75,7 +75,7 @@ def test_replacement_record_survives_stopped_or_deleted_run(pool, ending):
 
 
 @both_pools
-def test_record_without_soak_or_check_closes_when_the_successor_is_available(pool):
+def test_replacement_without_soak_or_check_finishes_when_the_new_machine_is_available(pool):
     lab, seen = Lab(pool), []
     lab.plan(f"{pool}-4", ready=60)
     lab.on_ready(f"{pool}-4", lambda: seen.extend(lab.records))
@@ -102,7 +102,7 @@ def test_check_stability_period_starts_when_successor_is_available(pool):
 
 
 @both_pools
-def test_record_stays_open_after_the_soak_until_the_check_is_stable(pool):
+def test_replacement_stays_unfinished_after_the_soak_until_the_health_check_is_stable(pool):
     lab, seen = Lab(pool), []
     lab.check(lambda: not lab.removed or lab.seconds >= 400)
     lab.at(399, lambda: seen.extend(lab.records))
@@ -121,7 +121,7 @@ def test_successor_that_fails_during_its_soak_starts_the_soak_again(pool):
 
 
 @both_pools
-def test_unused_permit_closes_its_record_after_the_grace_period(pool):
+def test_replacement_record_of_a_revoked_unused_permit_is_dropped_after_the_grace_period(pool):
     lab, seen = Lab(pool), []
     lab.stall(pool)
     lab.check(lambda: not lab.grants)
@@ -130,7 +130,7 @@ def test_unused_permit_closes_its_record_after_the_grace_period(pool):
     assert (len(lab.grants), lab.removed, len(seen), lab.records) == (1, [], 1, [])
 
 
-def test_revoked_permit_that_is_used_through_a_lagging_cache_keeps_its_record():
+def test_revoked_permit_used_through_a_lagging_admission_cache_keeps_its_replacement_record():
     lab = Lab("w")
     lab.stall("w")
     lab.check(lambda: not lab.grants or bool(lab.removed))
@@ -143,7 +143,7 @@ def test_revoked_permit_that_is_used_through_a_lagging_cache_keeps_its_record():
 
 @both_pools
 @pytest.mark.parametrize("when", ["during the run", "between runs"])
-def test_manually_deleted_record_lets_next_machine_skip_the_soak(pool, when):
+def test_manually_deleting_the_replacement_record_lets_the_next_machine_skip_the_soak(pool, when):
     lab = Lab(pool)
     if when == "between runs":
         lab.replace_first(f"{pool}-4", **LONG_SOAK)
@@ -156,7 +156,7 @@ def test_manually_deleted_record_lets_next_machine_skip_the_soak(pool, when):
 
 
 @pytest.mark.parametrize("obstacle", ["failing check", "unavailable successor"])
-def test_closing_a_record_skips_neither_a_check_nor_the_budget(obstacle):
+def test_manually_deleting_the_replacement_record_skips_neither_a_check_nor_the_budget(obstacle):
     lab = Lab("w")
     if obstacle == "failing check":
         lab.check_fails_after_a_removal()
@@ -169,7 +169,7 @@ def test_closing_a_record_skips_neither_a_check_nor_the_budget(obstacle):
 
 @both_pools
 @pytest.mark.parametrize("ready", [4, NEVER], ids=["Ready", "never Ready"])
-def test_removed_successor_continues_the_same_record(pool, ready):
+def test_deleting_the_new_machine_continues_the_same_replacement_record(pool, ready):
     lab, seen = Lab(pool), []
     lab.plan(f"{pool}-4", ready=ready)
     lab.on_removal(f"{pool}-1", lab.after, 90, faults.delete, lab, f"{pool}-4")
@@ -182,7 +182,7 @@ def test_removed_successor_continues_the_same_record(pool, ready):
     assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-5") - SOAK < 10
 
 
-def test_removed_replica_turns_the_record_into_a_scale_down_that_closes_on_its_checks():
+def test_lowering_replicas_mid_replacement_makes_it_a_scale_down_that_waits_only_for_checks():
     lab, seen = Lab("w"), []
     lab.check(lambda: not lab.removed or lab.seconds >= 200)
     lab.on_removal("w-1", lab.scale, "w", 2)
@@ -202,7 +202,7 @@ def test_control_plane_scale_down_waits_for_stable_checks_after_each_machine():
     assert lab.records == []
 
 
-def test_scale_down_that_needs_no_permit_holds_the_control_plane():
+def test_worker_scale_down_without_a_permit_delays_control_plane_until_checks_are_stable():
     lab = Lab("cp")
     lab.check(stable_seconds=100)
     lab.at(80, lambda: lab.scale("w", 2))
@@ -210,7 +210,7 @@ def test_scale_down_that_needs_no_permit_holds_the_control_plane():
     assert 100 <= lab.grants[0].at - lab.removed_at("w-1") < 150
 
 
-def test_in_place_update_is_its_own_successor():
+def test_machine_updated_in_place_is_recorded_as_its_own_replacement_and_soaks():
     lab, seen = in_place(), []
     lab.at(200, lambda: seen.extend(lab.records))
     lab.run(900, until=second_permit(lab), **IN_PLACE, **SOAKING)
@@ -221,7 +221,7 @@ def test_in_place_update_is_its_own_successor():
 
 @pytest.mark.parametrize(("pool", "replicas"), [("cp", 5), ("w", 4)])
 @pytest.mark.parametrize("when", ["during the run", "between runs"])
-def test_scale_up_opens_no_record(pool, replicas, when):
+def test_scale_up_creates_no_replacement_record(pool, replicas, when):
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= 150)
     if when == "between runs":
@@ -233,7 +233,7 @@ def test_scale_up_opens_no_record(pool, replicas, when):
     assert (lab.permitted, lab.most_records) == (["w-1"], 1)
 
 
-def test_bootstrap_opens_no_record():
+def test_bootstrapping_a_cluster_creates_no_replacement_record():
     lab = Lab(control_planes=1, workers={"w": 0})
     lab.scale("cp", 3)
     lab.scale("w", 2)

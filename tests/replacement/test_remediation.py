@@ -1,4 +1,6 @@
-"""Rules 4 to 6 and 9 as they apply to remediation's delete, which needs no permit."""
+"""Tests of how the rules for replacing machines (4 to 6 and 9) apply when remediation deletes a stuck machine, which
+needs no permit.
+"""
 
 import pytest
 
@@ -14,7 +16,9 @@ REMEDIATING = {
 
 
 def deleted(lab: Lab, **parameters: str) -> list[str]:
-    """Run until remediation has deleted a machine, or has had time for it after its reboot."""
+    """Run until remediation deletes a machine, or has had time to do so after rebooting it, and return the deleted
+    machines' names.
+    """
     names = {}
     lab.each_event.append(lambda: names.update({machine.uid: machine.name for machine in lab.machines()}))
     lab.check_interval = 10
@@ -30,7 +34,7 @@ def hung_successor(pool: str) -> Lab:
 
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("wait", ["soak", "failing check"])
-def test_stuck_successor_is_deleted_despite_its_own_open_replacement_record(pool, wait):
+def test_remediation_deletes_a_stuck_new_machine_although_its_own_replacement_is_unfinished(pool, wait):
     lab = hung_successor(pool)
     if wait == "failing check":
         lab.check_fails_after_a_removal()
@@ -39,7 +43,7 @@ def test_stuck_successor_is_deleted_despite_its_own_open_replacement_record(pool
 
 
 def served_then_failed() -> Lab:
-    """Return a lab whose successor w-4 was Ready and then broke down between two runs."""
+    """Return a simulated cluster whose replacement machine w-4 was Ready and then broke down between two runs."""
     lab = Lab("w", remediator=True)
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()
@@ -47,21 +51,21 @@ def served_then_failed() -> Lab:
     return lab
 
 
-def test_successor_that_has_been_ready_is_not_deleted_while_a_check_fails():
+def test_remediation_does_not_delete_a_once_ready_replacement_while_a_health_check_fails():
     lab = served_then_failed()
     lab.check(lambda: False, skip_for_repair=True)
     assert deleted(lab, **LONG_SOAK) == []
     assert lab.urgent
 
 
-def test_successor_that_has_been_ready_is_deleted_while_the_checks_pass():
+def test_remediation_deletes_a_once_ready_replacement_while_the_health_checks_pass():
     lab = served_then_failed()
     lab.check()
     assert deleted(lab, **LONG_SOAK) == ["w-4"]
 
 
 @pytest.mark.parametrize("passes", [True, False])
-def test_stuck_machine_without_a_record_is_deleted_only_while_the_checks_pass(passes):
+def test_remediation_deletes_a_stuck_scale_up_machine_only_while_the_health_checks_pass(passes):
     lab = Lab(remediator=True)
     lab.check(lambda: passes)
     hang_at_birth(lab, "w-4", heals=False)
@@ -70,7 +74,7 @@ def test_stuck_machine_without_a_record_is_deleted_only_while_the_checks_pass(pa
     assert deleted(lab) == ["w-4"] * passes
 
 
-def test_stuck_machine_is_not_deleted_while_another_replacement_is_open():
+def test_remediation_does_not_delete_a_stuck_machine_while_another_replacement_is_unfinished():
     lab = Lab("w", workers={"w": 1}, remediator=True)
     hang_at_birth(lab, "w-3", heals=False)
     lab.on_ready("w-2", lab.scale, "w", 2, delay=10)

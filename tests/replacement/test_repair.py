@@ -1,4 +1,6 @@
-"""Rule 5: when a machine counts as broken, and how its repair skips the order, window and approval."""
+"""Rule 5: when a machine counts as broken, and how replacing it (a repair) skips the pool order, maintenance window and
+approval.
+"""
 
 import pytest
 
@@ -10,7 +12,7 @@ both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
 def repairs(lab: Lab, **parameters) -> list[str]:
-    """Return the machines that a run permits while the window is closed."""
+    """Return the machines that get a permit while the maintenance window is closed, which only broken machines do."""
     lab.run(20, until=lambda: lab.grants, windows=CLOSED_WINDOW, **parameters)
     return lab.permitted
 
@@ -42,7 +44,7 @@ def test_outage_shorter_than_repair_after_triggers_no_repair():
 
 
 @pytest.mark.parametrize("earlier", ["outage", "pressure"])
-def test_repair_after_counts_from_the_last_time_that_the_node_was_ready(earlier):
+def test_time_until_a_machine_counts_as_broken_runs_from_when_its_node_was_last_ready(earlier):
     lab = Lab("w")
     if earlier == "outage":
         lab.break_node("w-3")
@@ -56,7 +58,7 @@ def test_repair_after_counts_from_the_last_time_that_the_node_was_ready(earlier)
 
 
 @pytest.mark.parametrize("annotated", [False, True])
-def test_powered_off_worker_is_repaired_only_if_the_controller_would_choose_it(annotated):
+def test_powered_off_worker_gets_a_permit_only_if_the_controller_would_remove_it_next(annotated):
     lab = Lab("w")
     faults.power_loss(lab, "w-3")
     if annotated:
@@ -65,7 +67,7 @@ def test_powered_off_worker_is_repaired_only_if_the_controller_would_choose_it(a
     assert repairs(lab) == ["w-3"] * annotated
 
 
-def test_up_to_date_machine_is_not_repaired():
+def test_broken_machine_that_is_up_to_date_gets_no_permit():
     lab = Lab("a", workers={"a": 1, "b": 1})
     lab.break_node("b-1")
     assert repairs(lab) == []
@@ -103,7 +105,7 @@ def test_broken_worker_goes_before_the_control_plane():
     assert lab.granted_at("w-3") < lab.granted_at("cp-2")
 
 
-def test_broken_worker_goes_before_an_earlier_deployment():
+def test_broken_worker_is_replaced_before_a_pool_that_is_earlier_in_the_order():
     lab = Lab("a", "b", workers={"a": 1, "b": 2})
     lab.break_node("b-2")
     lab.run(100, until=lambda: lab.removed)
@@ -134,7 +136,7 @@ def test_broken_control_plane_machine_skips_the_approval_after_the_first_machine
 
 
 @pytest.mark.parametrize(("first", "broken"), [("w", "w-3"), ("cp", "cp-2"), ("cp", "w-3")])
-def test_broken_machine_waits_for_another_open_replacement(first, broken):
+def test_broken_machine_waits_until_another_unfinished_replacement_has_soaked(first, broken):
     lab = Lab(*{first, broken.split("-")[0]})
     lab.on_ready(f"{first}-4", faults.not_ready, lab, broken, delay=2)
     lab.run(400, until=lambda: broken in lab.permitted, **SOAKING)
@@ -153,7 +155,7 @@ def test_broken_machine_obeys_window_and_approval_during_other_replacement_with_
 
 
 @pytest.mark.parametrize(("fault", "permitted"), [(faults.not_ready, ["cp-1"]), (faults.pressure, [])])
-def test_worker_record_does_not_hold_a_broken_control_plane_machine(fault, permitted):
+def test_unfinished_worker_replacement_does_not_block_a_broken_control_plane_machine(fault, permitted):
     lab = Lab("w")
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()

@@ -1,4 +1,6 @@
-"""Rule 5: a broken machine skips a failing check only under all three conditions of `skipForRepair`."""
+"""Rule 5: a broken machine skips a failing check only if the check sets `skipForRepair`, passed until the machine
+failed, and all other machines are available.
+"""
 
 import pytest
 
@@ -8,11 +10,14 @@ from tests.replacement.lab import REPAIR, STABLE, Lab
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 FAILURE = 150
-"""The second at which the Node fails."""
+"""The simulated second at which the broken machine's Node becomes NotReady."""
 
 
 def failing_machine(pool: str, check_fails_at: float = FAILURE + 10, **fields) -> Lab:
-    """Return a lab where the pool's first machine fails during a run. Until then, a second check holds the rollout."""
+    """Return a simulated cluster in which the pool's first machine fails during a run.
+
+    Until then, a second health check blocks the rollout.
+    """
     lab = Lab(pool, workers={"w": 2, "x": 1})
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < check_fails_at, **{"skip_for_repair": True} | fields)
@@ -55,7 +60,7 @@ def test_check_that_noticed_a_power_loss_before_kubernetes_did_is_skipped():
 
 
 def test_check_that_failed_shortly_before_machine_broke_blocks_repair():
-    """The run polls twice between the check's failure and the machine's failure."""
+    """Check that a health check that failed two polls before the machine broke is not skipped for that machine."""
     assert_held_and_paged(failing_machine("w", check_fails_at=FAILURE - 25), "w-1", pollInterval="10s")
 
 
@@ -63,7 +68,7 @@ def test_check_that_never_passed_holds_a_broken_machine():
     assert_held_and_paged(failing_machine("w", check_fails_at=0), "w-1")
 
 
-def test_check_pass_before_earlier_outage_does_not_allow_skip_for_repair():
+def test_check_that_last_passed_before_an_earlier_node_outage_is_not_skipped_for_the_repair():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < 50, skip_for_repair=True)
@@ -74,7 +79,7 @@ def test_check_pass_before_earlier_outage_does_not_allow_skip_for_repair():
 
 
 @both_pools
-def test_check_that_no_run_saw_before_the_failure_holds_a_broken_machine(pool):
+def test_failing_check_blocks_a_broken_machine_if_no_run_saw_it_pass_before_the_machine_failed(pool):
     lab = Lab(pool)
     lab.check(lambda: False, skip_for_repair=True)
     lab.break_node(f"{pool}-1")
@@ -82,7 +87,7 @@ def test_check_that_no_run_saw_before_the_failure_holds_a_broken_machine(pool):
     assert (lab.grants, bool(lab.urgent)) == ([], True)
 
 
-def test_check_pass_long_before_failure_does_not_allow_skip_for_repair():
+def test_check_last_seen_passing_long_before_the_machine_failed_is_not_skipped_for_the_repair():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= 1000, name="freeze")
     lab.check(lambda: lab.seconds < 1000, skip_for_repair=True)

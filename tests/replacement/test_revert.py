@@ -1,4 +1,7 @@
-"""Rule 4: an outdated successor that has never been Ready may be removed although checks fail. No other machine may."""
+"""Rule 4: an outdated replacement machine that has never been Ready may be removed although health checks fail.
+
+No other machine may.
+"""
 
 import pytest
 
@@ -11,7 +14,9 @@ both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
 def bad_commit(pool: str, stage: str = "ready") -> Lab:
-    """Return a lab whose first successor hangs at this startup stage and whose check fails after a removal."""
+    """Return a simulated cluster whose first replacement machine hangs at this startup stage, and whose health check
+    fails after any removal.
+    """
     lab = Lab(pool)
     lab.plan(f"{pool}-4", **{stage: NEVER})
     lab.check_fails_after_a_removal()
@@ -19,7 +24,9 @@ def bad_commit(pool: str, stage: str = "ready") -> Lab:
 
 
 def stuck(pool: str, stage: str = "ready") -> Lab:
-    """Return a `bad_commit` lab after a stopped run that saw the successor get stuck."""
+    """Return a simulated cluster with a stuck first replacement and a failing health check, after a run saw it get
+    stuck and was stopped.
+    """
     lab = bad_commit(pool, stage)
     lab.run(120)
     lab.stop_run()
@@ -42,7 +49,7 @@ def test_revert_during_the_run_removes_a_never_ready_successor(pool, stage):
 
 
 @both_pools
-def test_revert_between_runs_restores_the_cluster_in_one_record(pool):
+def test_revert_between_runs_replaces_the_stuck_machine_under_the_same_replacement_record(pool):
     lab = stuck(pool)
     lab.check(lambda: lab.converged)
     revert_and_run(lab, pool, 600, repairAfter="1h").succeeded()
@@ -72,13 +79,13 @@ def test_corrected_commit_removes_only_the_never_ready_successor(pool):
 
 
 @both_pools
-def test_never_ready_successor_stays_while_it_is_up_to_date(pool):
+def test_never_ready_replacement_gets_no_permit_while_it_is_up_to_date(pool):
     lab = bad_commit(pool)
     lab.run(300)
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_never_ready_successor_stays_while_another_etcd_member_is_down():
+def test_never_ready_replacement_gets_no_permit_while_another_etcd_member_is_down():
     lab = stuck("cp")
     etcd_faults.stop_etcd(lab, "cp-3")
     revert_and_run(lab, "cp")
@@ -96,7 +103,7 @@ def test_permit_for_a_never_ready_successor_is_revoked_when_it_becomes_ready():
 
 @both_pools
 @pytest.mark.parametrize("fails_later", [False, True], ids=["still Ready", "NotReady again"])
-def test_successor_that_has_been_ready_waits_for_the_check(pool, fails_later):
+def test_reverted_replacement_that_has_been_ready_is_not_removed_while_a_check_fails(pool, fails_later):
     lab = Lab(pool)
     lab.check_fails_after_a_removal(skip_for_repair=True)
     if fails_later:
@@ -110,7 +117,7 @@ def test_successor_that_has_been_ready_waits_for_the_check(pool, fails_later):
 
 @both_pools
 @pytest.mark.parametrize("seen", ["NotReady", "without a Node", "not at all"])
-def test_successor_that_was_ready_while_no_run_watched_waits_for_the_check(pool, seen):
+def test_reverted_replacement_that_was_ready_between_runs_is_not_removed_while_a_check_fails(pool, seen):
     lab, name = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(name, boot=40, ready=60)
@@ -128,8 +135,11 @@ def test_successor_that_was_ready_while_no_run_watched_waits_for_the_check(pool,
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_successor_that_was_ready_during_a_workload_api_outage_waits_for_the_check():
-    """Cluster API keeps the last Node conditions for five minutes, so they show no transition."""
+def test_replacement_that_was_ready_during_a_workload_outage_is_not_removed_while_check_fails():
+    """Check that a replacement that was Ready only during a workload API outage waits for the failing check.
+
+    Cluster API keeps the last Node conditions for five minutes, so they show no transition.
+    """
     lab = bad_commit("w")
     lab.at(100, lambda: faults.cut_workload(lab))
     lab.at(110, lambda: faults.recover(lab, "w-4"))
@@ -142,8 +152,10 @@ def test_successor_that_was_ready_during_a_workload_api_outage_waits_for_the_che
 
 
 @both_pools
-def test_successor_whose_node_was_ready_under_pressure_waits_for_the_check(pool):
-    """The Machine has never been Ready, but its Node has."""
+def test_replacement_whose_node_was_ready_under_pressure_is_not_removed_while_a_check_fails(pool):
+    """Check that a replacement whose Node has been Ready waits for the failing check, although its Machine has never
+    been Ready.
+    """
     lab, name = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.once(lambda: (machine := lab.machine(name)) and machine.node, lambda: faults.pressure(lab, name))
@@ -155,7 +167,7 @@ def test_successor_whose_node_was_ready_under_pressure_waits_for_the_check(pool)
 
 
 @both_pools
-def test_successor_without_a_record_waits_for_the_check(pool):
+def test_never_ready_replacement_waits_for_the_failing_check_if_its_record_was_lost(pool):
     lab = stuck(pool)
     lab.drop_status()
     revert_and_run(lab, pool)
@@ -173,7 +185,7 @@ def test_never_ready_machine_of_a_scale_up_waits_for_the_check():
     assert lab.grants == []
 
 
-def test_machine_updated_in_place_waits_for_the_check_although_it_never_came_back():
+def test_machine_that_never_recovered_from_an_in_place_update_waits_for_the_failing_check():
     lab = in_place()
     lab.broken.add("cp-1")
     lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 5)
@@ -186,7 +198,7 @@ def test_machine_updated_in_place_waits_for_the_check_although_it_never_came_bac
 
 @pytest.mark.thorough
 @both_pools
-def test_outdated_broken_successor_is_removed_despite_its_own_open_record(pool):
+def test_outdated_broken_replacement_is_removed_although_its_own_soak_is_unfinished(pool):
     lab = Lab(pool)
     lab.replace_first(f"{pool}-4", **LONG_SOAK)
     lab.stop_run()

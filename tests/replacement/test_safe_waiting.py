@@ -1,4 +1,6 @@
-"""Rule 8: while the gate is closed, a harmless problem delays only the affected permits and fails no run."""
+"""Rule 8: while no permit is outstanding, a harmless problem only delays the affected permits and does not fail the
+run.
+"""
 
 import pytest
 
@@ -45,7 +47,7 @@ def test_short_outage_of_a_worker_holds_the_control_plane_only_under_a_shared_bu
     assert (lab.grants[0].at >= recovered) is (budget_scope == "cluster")
 
 
-def test_lasting_outage_at_a_resume_is_reported():
+def test_node_that_stays_not_ready_after_a_resume_blocks_permits_and_alerts_the_operator():
     lab = Lab("w")
     run = lab.run(**APPROVAL)
     faults.not_ready(lab, "cp-2")
@@ -79,7 +81,7 @@ def test_surplus_machine_without_a_host_does_not_end_the_run(history, check):
     assert lab.judge.peak == 1
 
 
-def test_surplus_machine_that_takes_over_freed_host_becomes_successor_and_soaks():
+def test_surplus_machine_that_takes_over_the_freed_host_counts_as_the_replacement_and_soaks():
     lab = Lab(workers={"w": 2})
     corrected_strategy(lab)
     lab.run(250, **LONG_SOAK)
@@ -96,7 +98,7 @@ def test_surplus_machine_without_a_host_does_not_hold_the_control_plane():
 
 @pytest.mark.parametrize("paused", [False, True])
 @pytest.mark.parametrize("manual", ["a", "b"])
-def test_on_delete_pool_is_left_alone(manual, paused):
+def test_on_delete_pool_gets_no_permit_and_does_not_block_other_pools(manual, paused):
     lab, (rolling,) = Lab(workers={"a": 1, "b": 1}), {"a", "b"} - {manual}
     lab.change(manual, strategy="OnDelete")
     lab.commit("a", "b")
@@ -135,7 +137,7 @@ def test_up_to_date_pool_with_max_surge_does_not_block_the_run():
     lab.run().succeeded()
 
 
-def test_two_deletions_still_fail_a_run_in_progress():
+def test_run_fails_when_two_workers_are_deleted_manually_during_a_replacement():
     lab = Lab("cp")
     for name in ("w-1", "w-2"):
         lab.on_removal("cp-1", faults.delete, lab, name)
@@ -143,7 +145,7 @@ def test_two_deletions_still_fail_a_run_in_progress():
 
 
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_second_unavailable_machine_still_fails_a_run_in_progress(pool):
+def test_run_fails_when_a_second_machine_becomes_unavailable_during_a_replacement(pool):
     lab = Lab(pool)
     lab.plan(f"{pool}-4", ready=200)
     lab.on_removal(f"{pool}-1", lab.after, 30, faults.not_ready, lab, f"{pool}-3")

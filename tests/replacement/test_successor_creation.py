@@ -1,5 +1,5 @@
-"""Rule 6: no machine is removed if its successor cannot be created, and a deadlock with the control
-plane is reported.
+"""Rule 6: no machine is removed if its replacement cannot be created, and a deadlock between workers and a
+control-plane upgrade is reported.
 """
 
 import pytest
@@ -36,7 +36,7 @@ def worker_permits(lab: Lab) -> list[str]:
 
 @pytest.mark.parametrize("obstacle", OBSTACLES)
 @pytest.mark.parametrize("fault", [None, faults.pressure, faults.not_ready], ids=["healthy", "pressure", "broken"])
-def test_worker_stays_if_its_successor_cannot_be_created(fault, obstacle):
+def test_worker_gets_no_permit_if_its_replacement_cannot_be_created(fault, obstacle):
     lab = Lab("w")
     OBSTACLES[obstacle](lab)
     if fault:
@@ -46,7 +46,7 @@ def test_worker_stays_if_its_successor_cannot_be_created(fault, obstacle):
     assert worker_permits(lab) == []
 
 
-def test_never_ready_successor_stays_if_its_own_successor_cannot_be_created():
+def test_never_ready_replacement_gets_no_permit_if_its_own_replacement_cannot_be_created():
     lab = Lab("w")
     lab.plan("w-4", ready=NEVER)
     lab.run(100)
@@ -93,14 +93,18 @@ def test_short_outage_during_upgrade_of_both_pools_causes_no_deadlock():
 
 
 def waiting_slot() -> Lab:
-    """Return a lab where a control-plane upgrade is committed while w-1 drains, which blocks its successor."""
+    """Return a simulated cluster in which a control-plane upgrade is committed while w-1 drains, so that w-1's
+    replacement cannot be created.
+    """
     lab = Lab("w", workers={"w": 2})
     lab.on_removal("w-1", lab.change, "cp", version=NEW)
     return lab
 
 
 def cycle() -> Lab:
-    """Return a deadlocked `waiting_slot` lab: its check needs both workers."""
+    """Return a deadlocked cluster: a worker cannot be created until the control plane is upgraded, which waits for a
+    health check that needs that worker.
+    """
     lab = waiting_slot()
     lab.check(lambda: sum(machine.serving for machine in lab.machines(lab.pool("w"))) == 2)
     return lab
@@ -108,7 +112,7 @@ def cycle() -> Lab:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("wait", ["none", "soak", "passing check"])
-def test_worker_replica_waiting_for_upgrade_does_not_hold_control_plane(wait):
+def test_worker_that_cannot_be_created_until_control_plane_upgrade_does_not_block_that_upgrade(wait):
     lab = waiting_slot()
     if wait == "passing check":
         lab.check()
@@ -116,14 +120,14 @@ def test_worker_replica_waiting_for_upgrade_does_not_hold_control_plane(wait):
     assert (lab.removed, lab.urgent) == (["w-1", "cp-1", "cp-2", "cp-3", "w-2"], [])
 
 
-def test_control_plane_soak_still_applies_while_worker_replica_waits_for_upgrade():
+def test_control_plane_soak_applies_while_a_workers_replacement_waits_for_the_upgrade():
     lab = waiting_slot()
     lab.run(250, **LONG_SOAK)
     assert lab.permitted == ["w-1", "cp-1"]
 
 
 @pytest.mark.parametrize("check_pool", ["", "workers/w"])
-def test_deadlock_is_reported_at_once_with_both_remedies_and_run_keeps_waiting(check_pool):
+def test_upgrade_deadlock_is_reported_at_once_suggesting_revert_or_override_and_run_waits(check_pool):
     lab = cycle()
     lab.check(*lab.checks.values(), pool=check_pool)
     run = lab.run(700)
@@ -134,7 +138,7 @@ def test_deadlock_is_reported_at_once_with_both_remedies_and_run_keeps_waiting(c
 
 
 @pytest.mark.thorough
-def test_reverting_control_plane_version_ends_the_deadlock():
+def test_reverting_control_plane_version_ends_deadlock_between_upgrade_and_missing_worker():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.change, "cp", version="v1.35.0"))
     lab.run().succeeded()
@@ -142,7 +146,7 @@ def test_reverting_control_plane_version_ends_the_deadlock():
 
 
 @pytest.mark.thorough
-def test_control_plane_overrides_end_the_deadlock():
+def test_control_plane_overrides_end_the_deadlock_between_upgrade_and_missing_worker():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.override, "cp-1"))
     lab.on_ready("cp-4", lab.override, "cp-2", delay=40)
@@ -151,14 +155,14 @@ def test_control_plane_overrides_end_the_deadlock():
     assert lab.permitted == ["w-1", "w-2"]
 
 
-def test_deadlock_under_shared_budget_is_reported_with_override_command():
+def test_upgrade_deadlock_under_cluster_wide_budget_is_reported_with_the_override_command():
     lab = waiting_slot()
     run = lab.run(250, budgetScope="cluster")
     assert lab.permitted == ["w-1"]
     assert any("[cycle]" in message.text and "--machine cp-1" in message.text for message in lab.urgent), run.sentence
 
 
-def test_deadlock_is_reported_while_permit_for_unfilled_replica_is_unused():
+def test_upgrade_deadlock_is_reported_while_the_permit_for_a_missing_worker_is_unused():
     lab = Lab("w")
     lab.check(lambda: not lab.removed)
     lab.change("cp", version=NEW)

@@ -1,4 +1,6 @@
-"""Rule 9: Argo's Suspend withholds and revokes permits, and the Resume that lifts it approves nothing."""
+"""Rule 9: suspending the Workflow in Argo withholds and revokes permits, and resuming it does not
+count as an approval.
+"""
 
 import pytest
 
@@ -10,7 +12,9 @@ both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 @both_pools
 def test_suspend_withholds_the_next_permit_until_it_is_lifted(pool):
-    """The suspension outlasts the harness's timeouts."""
+    """Check that suspending the Workflow withholds the next permit until it is resumed, even for longer than the run's
+    timeouts.
+    """
     lab = Lab(pool)
     lab.on_removal(f"{pool}-1", lab.set_suspend, True)
     lab.at(500, lambda: lab.set_suspend(False))
@@ -60,7 +64,7 @@ def test_forgotten_suspend_notifies_and_sets_the_alert():
 
 
 @pytest.mark.thorough
-def test_resume_after_a_suspend_during_the_first_machine_approves_nothing():
+def test_resuming_a_workflow_suspended_during_the_first_replacement_is_not_an_approval():
     lab = Lab("w")
     lab.on_removal("w-1", lab.set_suspend, True)
     lab.at(300, lambda: lab.set_suspend(False))
@@ -72,7 +76,7 @@ def test_resume_after_a_suspend_during_the_first_machine_approves_nothing():
     run.resume().succeeded()
 
 
-def test_resume_after_a_suspend_during_the_wait_for_approval_approves_nothing():
+def test_resuming_a_workflow_suspended_while_awaiting_approval_is_not_an_approval():
     lab = Lab("w")
     run = lab.start(WatchedRun, **APPROVAL)
     lab.at(200, lambda: lab.set_suspend(True))

@@ -75,7 +75,7 @@ def test_run_approved_while_window_is_closed_suspends_again_for_the_window():
 
 
 @both_waits
-def test_repairs_a_worker_that_dies_and_waits_again(wait):
+def test_waiting_run_replaces_a_worker_that_dies_and_then_suspends_again(wait):
     lab = Watched("w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
     run = lab.run(1200, **wait)
@@ -85,7 +85,7 @@ def test_repairs_a_worker_that_dies_and_waits_again(wait):
 
 
 @both_waits
-def test_pages_for_a_broken_worker_that_a_check_holds(wait):
+def test_urgent_notification_is_sent_when_a_failing_check_blocks_repair_of_a_broken_worker(wait):
     lab = Watched("w")
     lab.check(lambda: lab.seconds < 300)
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
@@ -102,7 +102,7 @@ def test_budget_violation_during_wait_is_reported_once_without_failing_run(wait)
 
 
 @pytest.mark.thorough
-def test_hold_that_outlasts_the_window_opening_sets_the_alert():
+def test_alert_is_raised_when_an_unready_machine_still_blocks_the_rollout_after_the_window_opens():
     lab = Watched("w")
     lab.at(300, lambda: faults.not_ready(lab, "cp-2"))
     run = lab.run(HOUR + 400, **SOON)
@@ -128,7 +128,7 @@ def test_keeps_waiting_for_the_window_if_the_triggered_run_has_ended():
     assert lab.run(900, **WINDOW).waits == []
 
 
-def test_approval_is_requested_again_after_control_plane_commit_without_trigger():
+def test_approval_is_requested_again_after_a_control_plane_commit_that_triggers_no_new_run():
     lab = Watched("w")
     lab.at(300, lambda: lab.commit("cp"))
     run = lab.run(1500, **APPROVAL)
@@ -137,7 +137,7 @@ def test_approval_is_requested_again_after_control_plane_commit_without_trigger(
 
 
 @pytest.mark.parametrize(("pool", "wait"), [("cp", WINDOW), ("w", WINDOW), ("w", APPROVAL)])
-def test_workers_commit_ends_the_run_and_the_next_one_starts(pool, wait):
+def test_commit_to_workers_fails_the_waiting_run_and_a_resubmitted_run_waits_again(pool, wait):
     lab = Watched(pool)
     lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**wait)
@@ -162,7 +162,7 @@ def test_revert_during_wait_ends_run_as_converged(wait):
     assert (ends(run), run.report.exit, run.report.decision) == ([Decision.ROLL], 0, Decision.CONVERGED)
 
 
-def test_control_plane_stays_finished_when_the_workers_converge_after_their_wait():
+def test_report_keeps_the_control_plane_result_when_workers_are_reverted_while_awaiting_approval():
     lab = Watched("cp", "w")
     lab.at(900, lambda: lab.revert("w"))
     report = lab.run(**APPROVAL).report
@@ -172,7 +172,7 @@ def test_control_plane_stays_finished_when_the_workers_converge_after_their_wait
 
 
 @pytest.mark.parametrize(("names", "can"), [("wait waiting", True), ("wait-for-window", True), ("wait", False)])
-def test_can_suspend_requires_a_waiting_or_wait_for_window_template(names, can):
+def test_workflow_can_suspend_only_if_it_has_a_template_named_waiting_or_wait_for_window(names, can):
     stored = {"templates": [{"name": name} for name in ("workers", *names.split())]}
     assert suspensions.can_suspend({"status": {"storedWorkflowTemplateSpec": stored}}) is can
 
@@ -186,14 +186,14 @@ def test_hold_annotation_ends_the_run(wait):
     assert (run.report.exit, suspensions.approved(lab.workflow)) == (3, frozenset())
 
 
-def test_deleted_cluster_ends_the_run_and_releases_the_approval():
+def test_deleting_the_cluster_fails_the_waiting_run_without_counting_as_an_approval():
     lab = Watched("w")
     lab.at(300, lambda: lab.remove(lab.cluster))
     run = lab.run(**APPROVAL)
     assert (bool(run.exit), suspensions.approved(lab.workflow)) == (True, frozenset())
 
 
-def test_failed_approval_node_ends_the_run():
+def test_waiting_run_fails_when_the_argo_suspend_node_for_approval_fails():
     lab = Watched("w")
     lab.at(300, lambda: (lab.last.approval.update(phase="Failed"), lab.last.publish()))
     lab.run(**APPROVAL).refused("approval")
@@ -222,7 +222,7 @@ def test_wait_survives_killed_pod_and_does_not_count_toward_deadline(wait):
     assert sum(each.event == "held" for each in lab.messages) == 1
 
 
-def test_resume_that_lifts_a_suspend_is_no_approval_after_pod_restart():
+def test_argo_resume_of_a_manually_suspended_workflow_does_not_count_as_approval_after_pod_restart():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(330, lab.kill_pod)
@@ -231,7 +231,7 @@ def test_resume_that_lifts_a_suspend_is_no_approval_after_pod_restart():
     assert (lab.grants, [each.rule for each in run.suspensions]) == ([], ["approval", "approval"])
 
 
-def test_approval_counts_after_the_suspend_alone_was_lifted():
+def test_argo_resume_counts_as_approval_once_an_earlier_manual_suspension_has_been_lifted():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(400, lambda: lab.set_suspend(False))
@@ -254,14 +254,14 @@ def test_deleted_lease_ends_the_run(wait):
     lab.run(**wait).refused("fence")
 
 
-def test_worker_that_dies_while_the_control_plane_waits_is_repaired_alone():
+def test_only_the_dead_worker_is_replaced_while_the_control_plane_waits_for_its_window():
     lab = Watched("cp", "w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
     run = lab.run(1200, **WINDOW)
     assert (lab.permitted, ends(run), run.exit) == (["w-2"], [Decision.ROLL], None)
 
 
-def test_short_outage_at_the_window_opening_delays_the_step():
+def test_run_keeps_waiting_if_two_control_plane_machines_are_not_ready_when_the_window_opens():
     lab = Watched("w")
     lab.at(1190, lambda: [faults.not_ready(lab, name) for name in ("cp-1", "cp-2")])
     run = lab.run(1290, **SOON)
@@ -269,7 +269,7 @@ def test_short_outage_at_the_window_opening_delays_the_step():
 
 
 @pytest.mark.parametrize("another_run", [False, True])
-def test_argo_retry_does_not_turn_a_released_node_into_an_approval(another_run):
+def test_argo_retry_does_not_count_a_suspend_node_that_the_run_itself_ended_as_an_approval(another_run):
     lab = Watched("w")
     lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**APPROVAL)

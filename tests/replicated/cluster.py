@@ -136,7 +136,10 @@ class Workflow(Run):
         return self
 
     def finish_stop(self) -> None:
-        """Run the exit hook of a stopped Workflow. Its exit code is final, but a lost pod is retried."""
+        """Run the exit hook of a stopped Workflow.
+
+        The hook is retried if its pod is lost, but not if it exits with an error.
+        """
         if self.suspension:
             self._end_suspension("Failed")
         self.cluster.advance(POD_START)

@@ -1,4 +1,4 @@
-"""Apply a scenario's disturbances when their anchors occur."""
+"""Inject a scenario's disturbances (faults, commits, Argo commands) when the events that trigger them occur."""
 
 from collections import Counter
 from dataclasses import asdict
@@ -14,9 +14,9 @@ from tests.replicated.scenario import Disturbance
 
 
 class Disturber:
-    """Injects a scenario's disturbances.
+    """The injector of a scenario's disturbances: machine faults, commits and Argo commands.
 
-    Each kind is a method that returns a description, or None if it has no target.
+    Each kind of disturbance is a method that returns a description of what it did, or None if it found no target.
     """
 
     def __init__(self, recorder: Recorder) -> None:
@@ -125,7 +125,9 @@ class Disturber:
         return f"configuration commit to {pool.name}"
 
     def version(self, random: Random) -> str:
-        """Upgrade the control plane alone, or with the workers in a sync wave before or after it."""
+        """Upgrade the control plane's Kubernetes version, and sometimes the workers' version just
+        before or after it.
+        """
         self._patch += 1
         version = f"v1.35.{self._patch}"
         workers = [*self.cluster.scenario.workers]
@@ -159,7 +161,9 @@ class Disturber:
         return f"bad commit {bad}"
 
     def revert(self, random: Random) -> str | None:
-        """Return to the configuration from before the rollout. Versions are not downgraded."""
+        """Revert a random changed pool to its configuration from before the rollout, without
+        downgrading its version.
+        """
         changed = [pool for pool in self.cluster.pools() if pool.template.config != self._founding[pool.name].config]
         if not changed:
             return None
@@ -192,7 +196,7 @@ class Disturber:
     # Argo
 
     def _workflow(self) -> Workflow | None:
-        """Return the current Workflow, unless it is ending or already halted."""
+        """Return the latest Workflow, or None if it is ending, suspended or stopped."""
         run = self.cluster.runs[-1]
         return run if run.exit is None and not run.spec else None
 

@@ -67,7 +67,7 @@ class Operator:
             self._last_action = self.cluster.seconds
 
     def _horizon(self) -> float:
-        """Return when to stop observing, unless something changes before."""
+        """Return the simulated time at which the simulation is abandoned if the cluster does not change until then."""
         last_change = min(max(self.history.states[-1].at, self._last_action), MAX_ACTIVITY)
         return last_change + HOUR + 2 * GRACE + (DAY if self.scenario.watch_for_a_day else 0)
 

@@ -1,4 +1,4 @@
-"""Build histories by hand, without the simulator."""
+"""A builder for hand-written cluster histories, used to test the safety model without the simulator."""
 
 from dataclasses import replace
 
@@ -54,7 +54,7 @@ class Script:
         self.wait(1)
 
     def permit(self, *names: str) -> None:
-        """Grant a permit that is used at once."""
+        """Record a permit for the named machines, and their immediate removal under that permit."""
         self.remove(*names, permit=self.grant(*names))
 
     def create(self, name: str, **fields) -> None:
@@ -87,5 +87,5 @@ class Script:
         return {finding.kind for finding in violations(self.history)}
 
     def unsafe(self) -> set[str]:
-        """Return the violations of a history that stops in the middle of the rollout."""
+        """Return the kinds of violation found, ignoring those that only mean that the rollout has not finished."""
         return self.kinds() - {"unfinished", "silent"}

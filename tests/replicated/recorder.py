@@ -1,4 +1,4 @@
-"""Translate the simulator's state into the model's facts, and answer the health check from them."""
+"""Record the simulator's states as a history for the safety model, and derive the health check's result from it."""
 
 import math
 from bisect import bisect_right
@@ -13,7 +13,7 @@ from tests.replicated.model import facts
 from tests.replicated.storage import Storage
 
 BAD_SPECS = {"never-ready": "ready", "no-node": "boot"}
-"""The boot step that never ends, by the suffix of a bad configuration's name."""
+"""A map from the name suffix of a bad machine configuration to the startup step at which its machines hang."""
 
 
 def stuck_step(template: Template) -> str | None:
@@ -29,7 +29,7 @@ class Recorder:
         scenario = cluster.scenario
         self.cluster, self.history = cluster, facts.History(scenario.settings)
         self.notes: list[tuple[float, str]] = []
-        """Timestamped events for the trace that are not part of the model's history."""
+        """Timestamped messages that appear in the printed timeline but are not evaluated by the safety model."""
         self.dead: set[str] = set()
         self.source_broken = False
         hosts = [machine.name for machine in cluster.machines() if machine.pool.name in scenario.storage_pools]
@@ -39,7 +39,7 @@ class Recorder:
         self._set_replicas: dict[str, int] = {}
         self._active_permits: set[tuple] = set()
         self._grants: dict[str, list[facts.Grant]] = {}
-        """The recorded grants, by the UID that the permit names."""
+        """The permits granted so far, by the UID of the Machine or MachineSet that they apply to."""
         cluster.healthy, cluster.receiver = self._check_passes, self
         cluster.each_event.append(lambda: cluster.version == self._version or self.observe())
         cluster.listeners.append(self._track_pod)
@@ -49,13 +49,16 @@ class Recorder:
         self.notes.append((self.cluster.seconds, text))
 
     def send(self, message) -> None:
-        """Receive a notification."""
+        """Record a notification that the run sends."""
         asks_approval = any(" approve " in command for command in message.commands)
         self.history.notices.append(facts.Notice(self.cluster.seconds, message.urgent, asks_approval))
         self.note(f"notification ({message.event}{', urgent' if message.urgent else ''}): {message.text}")
 
     def observe(self) -> None:
-        """Record what has changed. Call it after a change that no API object shows."""
+        """Add the cluster's latest changes to the history.
+
+        Call this explicitly after a change that alters no API object.
+        """
         cluster, states = self.cluster, self.history.states
         self._version = cluster.version
         state = self._state(states[-1].machines if states else {})

@@ -1,4 +1,4 @@
-"""Draw a cluster, its configuration and its disturbances from a seed."""
+"""Generate a random test scenario from a seed: a cluster, its configuration and the disturbances to inject."""
 
 import math
 from dataclasses import dataclass, replace
@@ -21,9 +21,9 @@ class Disturbance:
     sent), grant, removal or ready (a Node).
     """
     occurrence: int
-    """The occurrence of the anchor that triggers the disturbance, from 1.
+    """The number of times that the `anchor` event must occur to trigger the disturbance, counted from 1.
 
-    The disturbance is dropped if there are fewer.
+    The disturbance is dropped if the event occurs less often.
     """
     delay: float
     seed: int = 0
@@ -53,7 +53,7 @@ class Scenario:
     request_time: tuple[float, float]
     deletion_order: str
     back_off: bool
-    """The rollout is held for half an hour before the first run."""
+    """Whether the gate blocks the rollout for half an hour before the first run, so that the controllers back off."""
     patient: bool
     """The operator waits for the end of an outage before submitting again."""
     watch_for_a_day: bool

@@ -35,7 +35,10 @@ class Storage:
         return tuple(tuple(Copy(each.host, each.lost_with) for each in volume) for volume in self._volumes)
 
     def update(self, now: float, hosts: dict[str, bool]) -> float:
-        """Advance to `now`, given the hosts that exist and whether each serves. Return when to update next."""
+        """Advance the rebuilds to time `now`, and return the time at which the next update is due.
+
+        `hosts` maps each existing host to whether it is up.
+        """
         elapsed, self._updated = now - self._updated, now
         for volume in self._volumes:
             for replica in volume:

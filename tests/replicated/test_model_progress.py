@@ -1,4 +1,4 @@
-"""The safety model's findings on how runs and rollouts end, in scripted histories."""
+"""Tests that the safety model flags early success, needless failure and stalled rollouts in hand-written histories."""
 
 import ast
 from pathlib import Path
@@ -10,7 +10,7 @@ from tests.replicated.model.facts import Notice
 from tests.replicated.model.progress import DAY, HOUR
 
 
-def test_model_is_independent_of_the_product() -> None:
+def test_safety_model_imports_only_itself_and_the_standard_library() -> None:
     files = (Path(__file__).parent / "model").glob("*.py")
     nodes = [node for file in files for node in ast.walk(ast.parse(file.read_text()))]
     imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
@@ -28,7 +28,7 @@ def test_correct_rollout_has_no_violations() -> None:
 
 
 @pytest.mark.parametrize("pending", ["successor", "rebuild", "soak"])
-def test_success_before_last_replacement_closes_is_a_violation(pending: str) -> None:
+def test_run_that_succeeds_before_the_last_machine_replacement_finishes_is_a_violation(pending: str) -> None:
     script = Script(soak=600 if pending == "soak" else 0)
     script.permit("w-1")
     script.create("w-4") if pending == "successor" else script.start("w-4")
@@ -38,7 +38,7 @@ def test_success_before_last_replacement_closes_is_a_violation(pending: str) -> 
     assert script.unsafe() == {"early-success"}
 
 
-def test_scale_down_closes_without_a_soak() -> None:
+def test_run_that_succeeds_after_a_scale_down_without_soaking_is_no_violation() -> None:
     script = Script(soak=600)
     script.pool("w", replicas=2)
     script.permit("w-3")
@@ -65,7 +65,7 @@ def test_stalled_healthy_rollout_is_a_violation_despite_urgent_notification() ->
     assert script.kinds() == {"unfinished"}
 
 
-def test_bad_successor_left_in_place_after_revert_is_flagged_as_unfinished() -> None:
+def test_rollout_that_keeps_a_broken_new_machine_after_a_revert_is_flagged_as_unfinished() -> None:
     script = Script()
     script.permit("w-1")
     script.create("w-4", had_node=True, bad_spec=True, outdated=True)

@@ -1,4 +1,4 @@
-"""The safety model's findings on the permits in scripted histories."""
+"""Tests that the safety model flags unsafe permits in hand-written cluster histories."""
 
 import pytest
 
@@ -15,7 +15,7 @@ def test_permit_during_storage_rebuild_is_a_violation(copies: int, kind: str) ->
     assert script.unsafe() == {kind, "overlap"}
 
 
-def test_check_lag_does_not_excuse_permit_right_after_permitted_removal() -> None:
+def test_permit_right_after_a_permitted_removal_is_a_violation_even_if_the_health_check_lags() -> None:
     script = Script()
     script.permit("w-1")
     script.permit("cp-1")
@@ -37,7 +37,9 @@ def test_one_permit_for_two_hosts_of_a_volume_is_a_violation() -> None:
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(LAG + 14, set()), (LAG + 16, {"failing-check"})])
-def test_grant_during_outage_is_a_violation_once_check_could_have_reported_it(age: float, kinds: set[str]) -> None:
+def test_permit_while_a_storage_host_is_down_is_a_violation_once_the_check_could_have_reported_it(
+    age: float, kinds: set[str]
+) -> None:
     script = Script()
     script.fail("w-2")
     script.wait(age)
@@ -63,7 +65,7 @@ def test_permit_used_after_manual_delete_is_a_violation_if_run_had_time_to_revok
 
 
 @pytest.mark.parametrize(("wait", "kinds"), [(0, {"overlap"}), (600, set())])
-def test_grant_before_end_of_soak_is_a_violation(wait: float, kinds: set[str]) -> None:
+def test_permit_granted_before_the_soak_ends_is_a_violation(wait: float, kinds: set[str]) -> None:
     script = Script(soak=600)
     script.replace("w-1", "w-4")
     script.wait(wait)
@@ -81,7 +83,7 @@ def test_grant_before_end_of_soak_is_a_violation(wait: float, kinds: set[str]) -
     ],
     ids=["no Node", "never Ready", "up to date", "was Ready"],
 )
-def test_failing_check_allows_removing_successor_only_if_nodeless_or_outdated_and_never_ready(
+def test_new_machine_may_be_removed_despite_failing_check_only_if_nodeless_or_outdated_and_never_ready(
     successor: dict, kinds: set[str]
 ) -> None:
     script = Script()
@@ -92,7 +94,7 @@ def test_failing_check_allows_removing_successor_only_if_nodeless_or_outdated_an
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(5, set()), (100, {"last-copy", "overlap"})])
-def test_removal_of_unexpected_machine_is_excused_only_if_deletion_order_just_changed(
+def test_permit_that_removes_an_unintended_machine_is_tolerated_only_if_deletion_order_just_changed(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()
@@ -108,7 +110,9 @@ def test_removal_of_unexpected_machine_is_excused_only_if_deletion_order_just_ch
 
 
 @pytest.mark.parametrize("unmet", [None, "option", "duration", "Node is Ready", "failed before", "other machine"])
-def test_skip_for_repair_needs_every_condition(unmet: str | None) -> None:
+def test_skip_for_repair_allows_removal_despite_a_failing_check_only_if_all_its_conditions_are_met(
+    unmet: str | None,
+) -> None:
     script = Script(skip_for_repair=unmet != "option")
     if unmet == "failed before":
         script.change(source_broken=True)
@@ -147,7 +151,7 @@ def test_worker_permit_during_control_plane_upgrade_is_a_violation_unless_scalin
 
 
 @pytest.mark.parametrize(("delay", "kind"), [(0.5, "spec-race"), (200, "other-spec")])
-def test_permit_used_for_a_later_commit_is_a_violation(delay: float, kind: str) -> None:
+def test_permit_granted_before_a_commit_and_used_after_it_is_a_violation(delay: float, kind: str) -> None:
     script = Script(admission_lag=1)
     permit = script.grant("w-1")
     script.wait(delay)

@@ -1,4 +1,4 @@
-"""The simulated storage."""
+"""Tests of the simulated replicated storage: how volume copies are lost and rebuilt."""
 
 import math
 
@@ -14,7 +14,7 @@ def serving(hosts: str, down: str = "") -> dict[str, bool]:
     return {name: name not in down for name in hosts}
 
 
-def test_successor_rebuilds_a_wiped_copy() -> None:
+def test_copy_lost_with_a_deleted_host_is_rebuilt_on_the_new_host() -> None:
     data = storage("ab")
     data.update(0, serving("b"))
     assert data.volumes == ((Copy(None, "a"), Copy("b")),)
@@ -24,7 +24,7 @@ def test_successor_rebuilds_a_wiped_copy() -> None:
     assert data.volumes == ((Copy("c"), Copy("b")),)
 
 
-def test_outage_keeps_the_copy_and_pauses_the_rebuild() -> None:
+def test_outage_of_the_source_host_pauses_a_rebuild_without_losing_its_copy() -> None:
     data = storage("ab")
     data.update(0, serving("b"))
     data.update(0, serving("bc"))

@@ -1,4 +1,7 @@
-"""Run the real steps in seeded clusters with replicated data. Debug a seed with `python -m tests.replicated SEED`."""
+"""Run the real workflow steps in randomly generated, simulated clusters with replicated storage.
+
+Debug a seed with `python -m tests.replicated SEED`.
+"""
 
 from dataclasses import replace
 
@@ -23,11 +26,14 @@ RARE = {
     "dead machine with skipForRepair": (REPAIRING, Disturbance("dead-machine", "start", 1, 5)),
     "dead machine during a rebuild": (REPAIRING, Disturbance("dead-machine", "ready", 1, 5)),
 }
-"""Situations that few seeds reach."""
+"""Scenarios that random seeds rarely generate, by name, each with the disturbance to inject."""
 
 
 def seeds(quick: int, thorough: int, deep: int) -> list:
-    """Return the seeds below `deep`, each marked for the cheapest selection that includes it."""
+    """Return `deep` random seeds as pytest parameters.
+
+    The first `quick` seeds always run. The following ones, up to `thorough`, are marked thorough, and the rest deep.
+    """
     return [
         *range(quick),
         *(pytest.param(seed, marks=pytest.mark.thorough) for seed in range(quick, thorough)),
@@ -49,7 +55,7 @@ def test_rollout_with_random_disturbances_has_no_violations(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", seeds(1, 5, 40))
-def test_undisturbed_rollout_needs_one_run(seed: int) -> None:
+def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> None:
     history = assert_no_violation(draw(seed).undisturbed()).history
     assert [run.outcome for run in history.runs] == ["completed"]
     assert all(departure.permit for departure in history.departures)
@@ -69,7 +75,7 @@ def test_check_that_never_passes_is_reported_daily() -> None:
 
 
 @pytest.mark.thorough
-def test_model_detects_a_run_without_its_check() -> None:
+def test_safety_model_reports_violations_when_a_run_has_no_storage_health_check() -> None:
     class Careless(Operator):
         def parameters(self) -> dict[str, str]:
             return super().parameters() | {"checks": ""}

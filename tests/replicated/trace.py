@@ -23,7 +23,10 @@ def describe(finding: Finding) -> str:
 
 
 def timeline(operator: Operator, *, full_log: bool = False) -> str:
-    """Merge facts, findings and the runs' logs. Without `full_log`, only log lines that cite a rule are shown."""
+    """Return one timeline of the simulation's events, the safety model's findings and the runs' log lines.
+
+    Without `full_log`, only log lines that cite a rule ID are included.
+    """
     history = operator.history
     lines = [*operator.recorder.notes, *_logs(operator, full_log)]
     lines += [(run.started, f"{run.name} is submitted") for run in history.runs]

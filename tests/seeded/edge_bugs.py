@@ -50,7 +50,7 @@ BUGS = (
     Bug("e-half-a-list", LISTS, "    if version is not None and version != int(text):", "    if False:",
         EDGE + "lists.py::test_inconsistent_second_page_fails_whole_list"),
     Bug("e-restored-is-a-bug", "guards/kube/errors.py", "exit = Exit.REFUSED\n\n\nclass Forbidden", "exit = Exit.BUG\n\n\nclass Forbidden",
-        "tests/steps/test_steps.py::test_restored_etcd_fails_the_step_as_refused"),
+        "tests/steps/test_steps.py::test_step_exits_as_refused_if_the_api_serves_older_data_after_an_etcd_restore"),
     Bug("e-lost-delete-forgotten", "guards/runner/remediator.py", "        except (Unproven, KubeError):  # also",
         "        except (Unproven, KubeError):\n            self._withdraw(act)\n            raise\n        except ZeroDivisionError:  # also",
         "tests/remediation/test_lost_deletes.py::test_a_delete_that_never_arrived_is_not_sent_again"),

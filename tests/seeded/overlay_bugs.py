@@ -1,5 +1,6 @@
-"""Seeded bugs in the overlays and the export: each would deploy something that differs from the config file, or block a
-sync.
+"""Seeded bugs in the exported Kustomize overlays.
+
+Each would deploy something that differs from the config file, or block an Argo CD sync.
 """
 
 from tests.seeded.bug import Bug
@@ -36,14 +37,14 @@ BUGS = (
         HOMELAB,
         'json.dumps(_config("worker", pool), sort_keys=True).encode()',
         "b''",
-        V + "test_changed_machine_config_renames_template_but_scaling_does_not",
+        V + "test_changing_talos_patches_renames_talos_config_template_but_scaling_does_not",
     ),
     Bug(
         "w-reference-not-rewritten",
         HOMELAB,
         '                            "name": _config_name(pool),',
         '                            "name": pool.name,',
-        V + "test_changed_machine_config_renames_template_but_scaling_does_not",
+        V + "test_changing_talos_patches_renames_talos_config_template_but_scaling_does_not",
     ),
     Bug(
         "w-templates-pruned",

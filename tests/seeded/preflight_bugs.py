@@ -52,7 +52,7 @@ BUGS = (
         T + "preflight.py::test_machine_down_outside_a_rollout_is_reported_as_unhealthy"),
     Bug("converged-too-early", "guards/core/rollout/preflight.py", "age(newest, poll) < SETTLED",
         "False",
-        "tests/core/test_preflight.py::test_machine_that_became_ready_in_the_last_thirty_seconds_is_supervised"),
+        "tests/core/test_preflight.py::test_preflight_reports_a_rollout_if_a_machine_became_ready_in_the_last_thirty_seconds"),
     Bug("superseded-last", PREFLIGHT, "    if newer_run and _is_within_budget(poll):\n", "    if False:\n",
         T + "preflight.py::test_newer_run_supersedes_this_one_before_any_configuration_refusal"),
     Bug("breach-at-the-begin", PREFLIGHT, " or [*violations(poll)]", "",

@@ -218,14 +218,14 @@ BUGS = (
         LADDER,
         "since is not None and poll.now - since >= poll.parameters.stuck_after",
         "since is not None",
-        "tests/remediation/test_silence_that_counts.py::test_delete_after_reboot_needs_an_answer_or_full_unreachable_period",
+        "tests/remediation/test_silence_that_counts.py::test_delete_after_reboot_needs_a_talos_response_or_30_minutes_without_any",
     ),
     Bug(
         "l-outdated-deleted",
         "guards/core/remediation/ladder.py",
         "if outdated and not left_etcd(machine, poll.snapshot, answers):",
         "if False:",
-        "tests/remediation/test_rungs.py::test_an_outdated_machine_is_never_deleted",
+        "tests/remediation/test_rungs.py::test_remediation_never_deletes_an_outdated_worker",
     ),
     Bug(
         "b-one-more",
@@ -239,21 +239,21 @@ BUGS = (
         LEDGER,
         " or live.get(act.pool) == act.generation",
         "",
-        "tests/core/test_ledger.py::test_remediation_counts_against_the_budget_for_24_hours_or_the_same_generation",
+        "tests/core/test_ledger.py::test_remediation_counts_against_the_budget_for_24_hours_or_while_the_pool_spec_is_unchanged",
     ),
     Bug(
         "b-only-this-generation",
         LEDGER,
         "act.at > since or ",
         "",
-        "tests/core/test_ledger.py::test_remediation_counts_against_the_budget_for_24_hours_or_the_same_generation",
+        "tests/core/test_ledger.py::test_remediation_counts_against_the_budget_for_24_hours_or_while_the_pool_spec_is_unchanged",
     ),
     Bug(
         "b-forgotten",
         "guards/core/lease_state.py",
         "if a.open or a in counted or a.at > since or a.uid not in gone)",
         "if a.open)",
-        "tests/core/test_ledger.py::test_remediation_record_is_pruned_only_when_settled_old_and_no_longer_relevant",
+        "tests/core/test_ledger.py::test_remediation_record_is_pruned_only_once_resolved_a_day_old_and_no_longer_relevant",
     ),
     Bug(
         "p-any-boot-time",
@@ -267,7 +267,7 @@ BUGS = (
         REMEDIATION,
         "memory.down_since[machine.uid], failed, *acts)",
         "memory.down_since[machine.uid], failed)",
-        "tests/remediation/test_rungs.py::test_stuck_timer_restarts_at_latest_milestone_failure_or_action",
+        "tests/remediation/test_rungs.py::test_stuck_timer_counts_from_the_machines_latest_progress_failure_or_remediation",
     ),
     Bug(
         "f-no-workflow-check",
@@ -309,7 +309,7 @@ BUGS = (
         "guards/runner/remediator.py",
         "if too_old(poll.snapshot, answers, self.clock.now(), self.clock.server_ahead()):",
         "if False:",
-        "tests/remediation/test_crashes.py::test_frozen_process_does_not_remediate_on_expired_evidence",
+        "tests/remediation/test_crashes.py::test_process_frozen_for_a_minute_does_not_reboot_based_on_its_outdated_poll",
     ),
     Bug(
         "f-no-standstill",
@@ -358,7 +358,7 @@ BUGS = (
         REFUSALS,
         "timeout is not None and timeout < stuck_after",
         "False",
-        "tests/core/test_preflight.py::test_machine_health_check_faster_than_stuck_after_is_refused_with_remediation",
+        "tests/core/test_preflight.py::test_remediating_run_is_refused_if_a_machine_health_check_times_out_before_stuck_after",
     ),
     Bug(
         "n-stuck-after",
@@ -372,6 +372,6 @@ BUGS = (
         "guards/talos/client.py",
         "if self._stop.is_set():",
         "if False:",
-        "tests/talos/test_reboot.py::test_after_a_signal_nothing_is_rebooted",
+        "tests/talos/test_reboot.py::test_reboot_is_not_sent_after_the_step_was_told_to_shut_down",
     ),
 )

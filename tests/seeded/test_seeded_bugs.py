@@ -43,19 +43,20 @@ ROOT = Path(__file__).parents[2]
 PACKAGES = ("guards", "workflows", "tests", "ci")
 """The packages that each copy of the repository must import from its own tree."""
 OTHERS = ("pytest", "hypothesis", "jsonschema", "hera.workflows", "kubernetes.client", "typer", "rich.console", "yaml")
-"""Third-party modules that the fork server preloads once for all bugs, because importing them takes
-longer than a test.
+"""Third-party modules that the fork server imports once for all mutation tests, because importing them takes longer
+than running a test.
 """
 FOREIGN = 99
-"""The exit code for packages that were imported from outside the tree. pytest uses 1 for a failed test, and 2 to 5 for
-other errors.
+"""The exit code that signals that a test imported the project's packages from outside its copy of the repository.
+
+pytest itself uses 1 for a failed test, and 2 to 5 for other errors.
 """
 
 
 def run(tree: Path, *tests: str) -> tuple[int, str]:
-    """Run the tests against the tree's own packages, and return the exit code and output.
+    """Run the tests against the repository copy at `tree`, and return pytest's exit code and output.
 
-    Call it in a separate process.
+    Call this function only in a separate process.
     """
     for name in [name for name in sys.modules if name.partition(".")[0] in PACKAGES]:
         del sys.modules[name]
@@ -90,9 +91,10 @@ def copy(folder: Path) -> Path:
 
 
 def caught(bug: Bug, whole: Path, folder: Path) -> str:
-    """Apply the bug and run its test. Return "" if the test fails, else what happened instead.
+    """Apply the bug to a copy of the repository and run the test that should catch it.
 
-    `whole` is the tree that `copy` returned.
+    Return "" if that test fails, else a description of what happened. `whole` is the unmodified copy that `copy`
+    returned.
     """
     tree = Path(shutil.copytree(whole, folder, copy_function=os.link))
     path = tree / bug.file

@@ -1,5 +1,6 @@
-"""Seeded bugs in the trigger: each would start an extra run, miss a run, or give a ServiceAccount
-too many permissions.
+"""Seeded bugs in starting runs automatically (Argo Events Sensor and backstop).
+
+Each would start an extra run, miss a run, or give a ServiceAccount too many permissions.
 """
 
 from tests.seeded.bug import Bug
@@ -21,7 +22,7 @@ R, S = (
     "tests/authoring/site/test_site.py::test_invalid_config_reports_key_and_reason",
 )
 NAMING, TRIGGERED = "guards/shared/naming.py", "guards/kube/argo/triggered.py"
-AGREE = T + "test_sensor_and_guards_derive_the_same_valid_workflow_name"
+AGREE = T + "test_sensor_template_and_python_code_derive_the_same_valid_workflow_name"
 LITTLE = R + "test_event_source_sensor_and_backstop_have_minimal_permissions"
 LEFT = U + "test_backstop_skips_handled_deleting_unlabeled_or_week_old_generations"
 
@@ -72,7 +73,7 @@ BUGS = (
     Bug("look-all-is-well", LOOK, "Result(wrong[0].exit if wrong else Exit.DONE,", "Result(Exit.DONE,",
         L + "test_unreadable_namespace_or_control_plane_does_not_block_other_runs"),
     Bug("look-silent", LOOK, "    if not found:\n", "    if False:\n", L + "test_namespace_without_control_planes_is_reported_and_succeeds"),
-    Bug("flags-of-others", FLAGS, "    if foreign:\n", "    if False:\n", "tests/steps/test_flags.py::test_missing_invalid_or_other_commands_flags_are_usage_errors"),
+    Bug("flags-of-others", FLAGS, "    if foreign:\n", "    if False:\n", "tests/steps/test_flags.py::test_missing_flag_invalid_value_or_flag_of_another_command_is_a_usage_error"),
     Bug("sensor-reads", ACCESS, 'SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)',
         'SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create", "list")),)', LITTLE),
     Bug("source-everything", ACCESS, '= ("list", "watch"), ', "= READ, ", LITTLE),

@@ -1,4 +1,4 @@
-"""A simulated cluster, served as an API server on a loopback port for separate processes.
+"""A Kubernetes API server on a loopback port that serves a simulated cluster to separate processes.
 
 Simulated time passes only while no requests arrive: a poll takes no time, and the clock runs on while a process is
 stopped.
@@ -23,7 +23,7 @@ from guards.simulator import Simulation
 IDLE = 0.04
 """Real seconds without a request after which simulated time advances."""
 TICK = 20.0
-"""Simulated seconds that pass in one tick."""
+"""The simulated seconds by which the clock advances each time that the server is idle."""
 NOT_SIMULATED = (access.WORKFLOW_TEMPLATE_KIND, access.TASK_RESULT)
 KINDS = (*(kind for kind in vars(access).values()
            if isinstance(kind, Kind) and kind not in NOT_SIMULATED),
@@ -73,7 +73,7 @@ class Management:
             self.news.notify_all()
 
     def busy(self) -> None:
-        """Record a request to this or another server, which delays the next tick.
+        """Postpone the next advance of simulated time, because the Kubernetes or Talos server has received a request.
 
         Simulated time starts with the first request.
         """
@@ -81,12 +81,12 @@ class Management:
             self._asked_at = time.monotonic()
 
     def until(self, holds: Callable[[], bool], seconds: float) -> bool:
-        """Wait until `holds` is true, checking it after each request or tick. Return False on timeout."""
+        """Wait until `holds()` is true, checking after each request or clock advance. Return False on timeout."""
         with self.news:
             return self.news.wait_for(holds, timeout=seconds)
 
     def woken(self, kind: str) -> bool:
-        """Wait up to 5 s for the next tick of this kind. Return False if the server is closed."""
+        """Wait up to 5 s for the next watch event for this resource kind. Return False if the server is closed."""
         with self.news:
             told = self.ticks.get(kind, 0)
             self.news.wait_for(lambda: self.closed or self.ticks.get(kind, 0) > told, 5)

@@ -57,7 +57,7 @@ class Metal:
 def _free_block() -> tuple[socket.socket, str]:
     """Reserve a block of loopback addresses that no other test run uses.
 
-    Return the reserving socket and the address prefix.
+    Return the socket that holds the reservation, and the block's address prefix.
     """
     for block in range(16, 250):
         with suppress(OSError):

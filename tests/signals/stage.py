@@ -45,7 +45,7 @@ class Arrived:
 
 @dataclass
 class Stage:
-    """A simulated cluster with a hung machine. The test starts a process for `step` whenever Argo would start a pod."""
+    """A simulated cluster with a hung machine, in which tests run the workflow step `step` as real processes."""
 
     step: str
     heals: bool
@@ -134,7 +134,9 @@ class Stage:
         self.acts.append(Arrived(action, uid, *self.lease()))
 
     def violations(self) -> list[str]:
-        """Return the violations of the S-* safety invariants, based on the requests that the servers received."""
+        """Return the violated remediation safety invariants (S-2, S-4 to S-8), based on the requests that the servers
+        received.
+        """
         world, found = self.bench.simulation, []
         for act in self.acts:
             if sum((one.action, one.uid) == (act.action, act.uid) for one in self.acts) > 1:

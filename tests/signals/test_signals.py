@@ -1,7 +1,8 @@
-"""Send signals at random moments to the real process that may reboot and delete, against real servers (T17).
+"""Send Unix signals at random moments to a real step process while it reboots or deletes a hung machine (T17).
 
-A moment is a request, counted from the start of a pod or from the recorded intent of a remediation action. A failing
-run prints its seed; `ROLLOUT_TEST_SEED=… python -m pytest tests/signals` starts with that seed.
+The process talks to real servers. A moment is a number of requests, counted from the start of the process or from when
+the Lease records a remediation action. A failing run prints its seed; `ROLLOUT_TEST_SEED=… python -m pytest
+tests/signals` starts with that seed.
 """
 
 import os
@@ -23,7 +24,7 @@ from tests.remediation.bench import UID
 from tests.signals.stage import NEW, Arrived, Stage
 
 GRACE = 30
-"""Kubernetes' default seconds from SIGTERM to SIGKILL.
+"""The seconds that a step's process may take to exit after SIGTERM: Kubernetes' default grace period.
 
 The process needs under a second, or more on an overloaded host.
 """
@@ -32,9 +33,12 @@ BEFORE_IT_BEGAN = -signal.SIGTERM
 """The return code after SIGTERM during Python's startup. It is 143 in a container, and Argo starts the next pod."""
 SEED = int(os.environ.get("ROLLOUT_TEST_SEED") or random.SystemRandom().randrange(1_000_000))
 RUNS = 5
-"""The minimum number of runs for each case."""
+"""The minimum number of randomized runs for each parameter set of the random-signal test."""
 ACTS = 3
-"""The minimum number of remediation actions sent per case. A signal often precedes or prevents an action."""
+"""The minimum number of reboots and deletes that must be sent for each parameter set of the random-signal test.
+
+A single run may send none, because a signal often precedes or prevents the action.
+"""
 CASES = (("workers", True), ("workers", False), ("control-plane", True), ("control-plane", False))
 
 
@@ -53,7 +57,7 @@ def last_word(pod: "subprocess.Popen[str]") -> str:
 
 
 def terminate(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
-    """Simulate an eviction with SIGTERM and return the next pod."""
+    """Simulate a pod eviction by sending SIGTERM to the process, then start and return its replacement."""
     pod.send_signal(signal.SIGTERM)
     code = pod.wait(GRACE)
     said = last_word(pod)
@@ -62,7 +66,7 @@ def terminate(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[s
 
 
 def kill(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
-    """Simulate a node's power loss with SIGKILL and return the next pod."""
+    """Simulate a node's power loss by sending SIGKILL to the process, then start and return its replacement."""
     pod.kill()
     last_word(pod)
     return stage.start()
@@ -112,7 +116,7 @@ def play(stage: Stage, seed: int) -> None:
 
 @pytest.mark.parametrize("stage", [("workers", True)], indirect=True)
 def test_invariant_checker_detects_each_kind_of_violation(stage: Stage) -> None:
-    """Break each invariant with a fabricated record of received requests."""
+    """Fabricate reboot requests that break each remediation safety invariant, and expect each to be reported."""
     uid = stage.bench.simulation.uid("Machine", NEW["workers"])
     act = RemediationRecord(
         Action.REBOOT, NEW["workers"], uid, stage.bench.simulation.now(), UID, "pool", 2, State.INTENDED
@@ -143,7 +147,7 @@ def test_hung_machine_is_rebooted_then_deleted_when_no_signal_is_sent(stage: Sta
 @pytest.mark.thorough
 @pytest.mark.parametrize("stage", [("workers", True)], indirect=True)
 def test_signals_during_remediation_do_not_repeat_the_action(stage: Stage) -> None:
-    """Once the action is recorded, pods are evicted, killed, and replaced while still alive, in that order."""
+    """Once the Lease records the reboot, the step's pod is evicted, then killed, then replaced while still alive."""
     on_record, go_on = Event(), Event()
 
     def hold() -> None:

@@ -11,7 +11,7 @@ CLUSTER_LABEL = "cluster.x-k8s.io/cluster-name=homelab"
 
 
 def machines(simulation: Simulation, pool: str) -> list[dict[str, Any]]:
-    """The pool's Machines as JSON."""
+    """Return the pool's Machines as API objects."""
     found: list[dict[str, Any]] = simulation.list(MACHINE, NAMESPACE, CLUSTER_LABEL, lambda item: item)
     return [item for item in found if item["metadata"]["name"].startswith(f"{pool}-")]
 
@@ -25,20 +25,20 @@ def ready(machine: dict[str, Any]) -> str:
 
 
 def pair(simulation: Simulation, pool: str) -> tuple[int, int]:
-    """Return the pool's numbers of deleting and not Ready machines, as the runbook counts them."""
+    """Return how many of the pool's Machines are being deleted, and how many are not Ready."""
     items = machines(simulation, pool)
     return sum("deletionTimestamp" in m["metadata"] for m in items), sum(ready(m) != "True" for m in items)
 
 
 @dataclass
 class Recording:
-    """The counts of one pool at each event that changed them: (deleting, notReady, machines)."""
+    """A record of how one pool's numbers of deleting, not Ready and total machines change during a simulation."""
 
     simulation: Simulation
     pool: str
     counts: list[tuple[int, int, int]] = field(default_factory=list)
     down: int = 0
-    """The largest number of replicas without a serving machine."""
+    """The largest number of the pool's replicas that were down at the same time during the recording."""
 
     def __post_init__(self) -> None:
         self.poll()

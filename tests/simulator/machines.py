@@ -1,4 +1,4 @@
-"""Helpers that query and delete simulated machines as the guards do, using only API objects."""
+"""Helpers that query, reboot and delete simulated machines using only API objects, as the workflow's steps do."""
 
 from datetime import timedelta
 

@@ -14,5 +14,8 @@ def played(name: str, api: str = "v1beta2") -> Rehearsal:
 
 @cache
 def story(name: str) -> Rehearsal:
-    """Return the rehearsal of a fault, given its name or rule id. Use it where no regular scenario has that name."""
+    """Return the cached rehearsal of a simulated fault, given the fault's name or rule ID.
+
+    Use it for faults that have no regular scenario of the same name.
+    """
     return example(name)

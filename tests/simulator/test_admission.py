@@ -1,4 +1,7 @@
-"""The simulated gate and controllers behave as the real ones were measured to. No run takes part."""
+"""Tests that the simulated admission policy and Cluster API controllers match the measured behaviour of the real ones.
+
+No workflow run takes part.
+"""
 
 import pytest
 
@@ -29,7 +32,7 @@ def permit_worker(world, **changes):
     permits.patch(world, permits=[entry | changes])
 
 
-def test_a_held_deployment_does_not_observe_its_generation(world):
+def test_machine_deployment_blocked_by_the_gate_does_not_update_its_observed_generation(world):
     assert removed(world) == []
     assert world.pool("w").observed < world.pool("w").generation
     world.admission.bound = False
@@ -41,7 +44,7 @@ def test_a_held_deployment_does_not_observe_its_generation(world):
     [({}, ["w-1"]), ({"floor": 0}, ["w-1"]), ({"floor": 3}, []), ({"generation": 9}, []), ({"uid": "other"}, []),
      ({"revokedAt": "2026-01-05T00:00:00Z"}, [])],
 )  # fmt: skip
-def test_worker_permit_admits_one_removal_and_only_if_it_matches(world, changes, expected):
+def test_worker_permit_admits_one_removal_only_if_it_is_unrevoked_and_matches_the_machine_set(world, changes, expected):
     permit_worker(world, **changes)
     assert removed(world) == expected
 
@@ -55,7 +58,7 @@ def test_override_allows_removals_only_for_its_target(world, target, count):
 
 
 @pytest.mark.parametrize(("nudged", "within"), [(True, 10), (False, 600)])
-def test_back_off_ends_with_an_event_or_the_resync(world, nudged, within):
+def test_backed_off_controller_uses_a_new_permit_only_after_a_watch_event_or_its_periodic_resync(world, nudged, within):
     world.advance(1800)
     permit_worker(world)
     assert removed(world, 300) == []
@@ -88,7 +91,7 @@ def test_worker_deletion_order_follows_readiness_annotation_and_policy(world, pr
     assert removed(world) == [victim]
 
 
-def test_scale_down_during_held_rollout_needs_a_permit_for_both_removals(world):
+def test_scale_down_during_a_blocked_rollout_removes_nothing_until_the_permit_allows_two_removals(world):
     world.change("w", replicas=2)
     permit_worker(world)
     assert removed(world) == []
@@ -96,7 +99,7 @@ def test_scale_down_during_held_rollout_needs_a_permit_for_both_removals(world):
     assert removed(world) == ["w-1", "w-2"]
 
 
-def test_a_failed_delete_is_retried_without_a_permit(world):
+def test_controller_retries_an_admitted_but_failed_machine_delete_without_a_new_permit(world):
     machine = world.machine("cp-1")
     machine.delete_fails = True
     permits.override(world, "Machine/cp-1")
@@ -107,7 +110,7 @@ def test_a_failed_delete_is_retried_without_a_permit(world):
     assert removed(world) == ["cp-1"]
 
 
-def test_permit_status_subresource_enforces_conflicts_rbac_and_dry_run_probe(world):
+def test_simulated_rollout_permit_rejects_stale_writes_non_status_writes_and_the_dry_run_gate_probe(world):
     first = world.get(ROLLOUT_PERMIT, "default", "capi-rollout-homelab")
     world.admission.frozen = world.admission.cached
     probe = world.update_status(ROLLOUT_PERMIT, "default", first | {"status": {"run": "a"}}) | {

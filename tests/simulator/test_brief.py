@@ -28,7 +28,7 @@ def test_brief_output_fits_35_lines_and_the_screen_width(name: str) -> None:
 
 
 @pytest.mark.thorough
-def test_two_machines_down_are_shown_as_allowed_only_for_brief_overlap() -> None:
+def test_two_machines_down_is_labelled_allowed_only_for_a_brief_control_plane_overlap() -> None:
     assert "control-plane 2 for 19 s (brief overlap, allowed [G3])" in text(played("healthy"))
     late = text(played("too-late-nodes"))
     assert "allowed [G3]" not in late.partition("exit code 3")[2]
@@ -44,7 +44,7 @@ def test_table_is_redrawn_progressively_on_a_terminal() -> None:
 
 
 def test_long_successor_name_is_shortened_to_fit_the_table() -> None:
-    """At 100 columns two names of 30 characters fit, two of 31 do not."""
+    """A table of 100 columns fits the old and new machine's names at 30 characters each, but not at 31."""
     for length, successor in ((28, f"{'w' * 28}-3"), (29, "…-3")):
         frame = Frame(60.0, (Slot("workers", f"{'w' * length}-1", f"{'w' * length}-3", "booting", 0.0),))
         rows = [row for row, _ in table(frame, WIDTH)]

@@ -93,8 +93,10 @@ def test_etcd_member_name_can_differ_from_machine_name(simulation: Simulation) -
     assert simulation.etcd.voters[0].name == "somebody"
 
 
-def test_reused_host_name_keeps_dead_etcd_member_from_being_removed(simulation: Simulation) -> None:
-    """An external delete leaves the member to the provider's audit, which goes by host name and may come too late."""
+def test_dead_etcd_member_is_not_removed_if_a_new_machine_reuses_its_host_name(simulation: Simulation) -> None:
+    """After a manual delete, the provider removes stale etcd members later and by host name, so it misses a reused
+    name.
+    """
     simulation.servers.named, simulation.etcd.audited = True, False
     old = target(simulation, f"{CP}-3")
     delete(simulation, f"{CP}-3")

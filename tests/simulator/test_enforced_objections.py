@@ -1,4 +1,4 @@
-"""The remediation rules of enforce mode, which `rehearse` cannot show, are named in the run's log."""
+"""Tests that a run logs the rule that blocks a remediation in enforce mode. `rehearse` cannot show these rules."""
 
 import pytest
 
@@ -9,14 +9,14 @@ from tests.replacement.test_remediation import deleted, hung_successor, served_t
 pytestmark = pytest.mark.thorough
 
 
-def test_a_failing_check_blocks_the_delete() -> None:
+def test_failing_health_check_blocks_remediation_from_deleting_a_machine() -> None:
     lab = served_then_failed()
     lab.check(lambda: False)
     assert deleted(lab, **LONG_SOAK) == []
     assert lab.runs[-1].logged("R-data")
 
 
-def test_a_control_plane_upgrade_blocks_the_delete_of_a_worker() -> None:
+def test_control_plane_upgrade_blocks_remediation_from_deleting_a_worker() -> None:
     lab = hung_successor("w")
     lab.stall("cp")
     lab.once(lambda: lab.machine("w-4"), lambda: lab.change("cp", version=NEW))

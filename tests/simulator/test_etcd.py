@@ -20,7 +20,7 @@ def lab(control_planes: int = 3) -> tuple[Simulation, SimulatedTalos]:
 
 
 def names(simulation: Simulation) -> list[str]:
-    """Return the machine numbers of the etcd members, with an L after each learner."""
+    """Return the number from each etcd member's machine name, with "L" appended for a learner."""
     return [m.machine.name.removeprefix(f"{CP}-") + "L" * m.learner for m in simulation.etcd.members]
 
 
@@ -68,7 +68,7 @@ def test_the_leader_moves_when_its_machine_dies() -> None:
     assert seen(simulation, talos, 2).leader == 0, "one of three elects nobody"
 
 
-def test_injected_etcd_faults_appear_in_the_members_views() -> None:
+def test_injected_etcd_faults_appear_in_the_status_that_members_report() -> None:
     simulation, talos = lab()
     etcd_faults.raise_alarm(simulation, f"{CP}-1")
     assert [seen(simulation, talos, n).alarms for n in (1, 2)] == [
@@ -161,7 +161,7 @@ def test_quorum_loss_is_not_attributed_to_finished_reboot_or_reboot_of_stopped_m
     assert not simulation.etcd_lost_by(), "2 came back and died by itself, 3 had no etcd to take away"
 
 
-def test_quorum_loss_is_attributed_to_delete_even_after_member_was_removed() -> None:
+def test_quorum_loss_is_attributed_to_a_machine_delete_even_after_its_etcd_member_was_removed() -> None:
     simulation, _ = lab()
     simulation.plan(f"{CP}-4", boot=NEVER)
     delete(simulation, f"{CP}-1")
@@ -172,7 +172,7 @@ def test_quorum_loss_is_attributed_to_delete_even_after_member_was_removed() -> 
     assert simulation.etcd_lost_by(*simulation.deletes_by_api)
 
 
-def test_quorum_loss_is_not_attributed_to_delete_that_made_no_difference() -> None:
+def test_quorum_loss_is_not_attributed_to_a_machine_delete_if_quorum_would_be_lost_anyway() -> None:
     simulation, _ = lab(4)
     simulation.plan(f"{CP}-5", boot=NEVER)
     delete(simulation, f"{CP}-1")
@@ -218,7 +218,7 @@ def test_learner_is_promoted_only_while_etcd_has_quorum() -> None:
     assert names(simulation) == ["2", "3", "4"], "tried again"
 
 
-def test_a_deleted_machine_leaves_a_stale_member_until_the_audit() -> None:
+def test_deleted_machine_leaves_a_stale_etcd_member_until_the_provider_removes_it() -> None:
     simulation, talos = lab()
     recording, lists = Recording(simulation, CP), changes(simulation)
     simulation.plan(f"{CP}-2", shutdown=100)
@@ -234,7 +234,7 @@ def test_a_deleted_machine_leaves_a_stale_member_until_the_audit() -> None:
     assert (recording.down, recording.counts[-1]) == (1, (0, 0, 3))
 
 
-def test_the_audit_waits_until_every_machine_has_a_node() -> None:
+def test_provider_removes_no_stale_etcd_member_until_every_machine_has_a_node() -> None:
     """Machine 4 has not booted when machine 2 is deleted, so the stale member stays and 4 cannot join."""
     simulation, _ = lab()
     simulation.plan(f"{CP}-4", boot=100)
@@ -311,7 +311,7 @@ def test_graceful_leave_is_refused_while_one_of_three_members_is_down() -> None:
     assert names(simulation) == ["2", "3"], "without a quorum nothing is removed, not even by force"
 
 
-def test_provider_audit_keeps_a_member_without_a_name() -> None:
+def test_provider_does_not_remove_an_unnamed_etcd_member_as_stale() -> None:
     simulation, _ = lab()
     etcd_faults.unstart(simulation, f"{CP}-2")
     simulation.look_again()

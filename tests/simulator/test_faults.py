@@ -1,5 +1,5 @@
-"""Inject a fault at each request of a run: an outage never changes the result, and a missing permission always fails
-it.
+"""Tests that inject a fault at each API request of a run: a timeout never changes the result, and a missing permission
+always fails the run.
 """
 
 from functools import cache
@@ -19,7 +19,7 @@ WORKERS = "homelab-workers"
 
 
 class Faulty(Simulation):
-    """A simulation that raises `error` at the request with the given number."""
+    """A simulation whose API server fails the `number`-th request by raising `error`."""
 
     def __init__(self, number: int, error: KubeError) -> None:
         super().__init__(timings=LAB, workers={WORKERS: 2})
@@ -63,7 +63,9 @@ def test_forbidden_response_at_any_request_fails_run_with_forbidden_exit_code() 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch"])
 @pytest.mark.parametrize("plural", ["machines", "machinesets", "machinedeployments", "clusters"])
-def test_permission_missing_from_the_start_fails_run_and_is_named(verb: str, plural: str) -> None:
+def test_run_that_lacks_an_rbac_permission_from_the_start_fails_and_names_the_permission(
+    verb: str, plural: str
+) -> None:
     simulation = Faulty(0, Unreachable())
     simulation.revoked.add((verb, plural))
     ending = run(simulation)

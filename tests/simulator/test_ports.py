@@ -35,7 +35,7 @@ def listed(simulation: Simulation, kind: Kind, namespace: str = NAMESPACE, label
     return simulation.list(kind, namespace, labels, lambda item: item)
 
 
-def test_requests_outside_the_access_table_are_forbidden() -> None:
+def test_requests_beyond_the_rbac_permissions_of_the_step_pods_are_forbidden() -> None:
     simulation = Simulation()
     with pytest.raises(Forbidden, match='cannot list resource "workflows"'):
         listed(simulation, WORKFLOW, "argo")
@@ -60,7 +60,7 @@ def test_permission_with_resource_name_applies_only_to_that_name() -> None:
         simulation.get(LEASE, NAMESPACE, "capi-rollout-other")
 
 
-def test_an_infrastructure_kind_is_discovered() -> None:
+def test_discovery_finds_the_served_infrastructure_kind_and_raises_for_another() -> None:
     simulation = Simulation()
     assert simulation.discovered(INFRASTRUCTURE, "MetalMachine") == METAL_MACHINE
     with pytest.raises(NotServed):
@@ -75,7 +75,7 @@ def test_revoked_permission_fails_access_review_and_request() -> None:
         listed(simulation, MACHINE)
 
 
-def test_served_version_follows_api_setting_and_unserved_versions_raise() -> None:
+def test_simulator_serves_the_configured_cluster_api_version_and_raises_for_others() -> None:
     new, old = Simulation(), Simulation(api="v1beta1")
     assert (new.served_version(MACHINE), old.served_version(MACHINE)) == ("v1beta2", "v1beta1")
     assert old.served_version(TALOS_CONFIG) == "v1alpha3"
@@ -108,7 +108,7 @@ def test_mutating_listed_objects_does_not_change_the_simulation() -> None:
     assert all(item["status"] and item["spec"] for item in listed(simulation, TALOS_CONFIG))
 
 
-def test_waiting_ends_early_only_for_watched_kinds() -> None:
+def test_simulator_wait_returns_early_only_when_a_watched_kind_changes() -> None:
     simulation = Simulation(timings=LAB)
     simulation.watch([MACHINE_DEPLOYMENT], NAMESPACE, CLUSTER_LABEL)
     began = simulation.now()
@@ -151,7 +151,7 @@ def test_dead_node_changes_v1beta2_ready_but_not_deprecated_v1beta1_ready() -> N
     assert old["Ready"] == "True"
 
 
-def test_workload_outage_fails_probe_after_50_seconds_and_makes_ready_unknown_after_5_minutes() -> None:
+def test_workload_outage_fails_connection_probe_after_50s_and_sets_machine_ready_unknown_after_5m() -> None:
     simulation = Simulation(timings=LAB)
     faults.cut_workload(simulation)
     probe = {}
@@ -182,7 +182,7 @@ def snapshots(api: str, seed: int) -> list[Snapshot]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("seed", [0, 1])
-def test_both_versions_of_the_same_cluster_give_equal_snapshots(seed: int) -> None:
+def test_v1beta1_and_v1beta2_objects_of_the_same_cluster_give_equal_snapshots(seed: int) -> None:
     new, old = snapshots("v1beta2", seed), snapshots("v1beta1", seed)
     assert len(new) == len(old) > 100
     assert new == old

@@ -71,7 +71,9 @@ def test_rebooted_machine_is_unreachable_then_returns_with_new_boot_id(
     assert simulation.down_now("workers") == 0
 
 
-def test_quick_reboot_changes_boot_id_but_no_condition(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_quick_reboot_changes_the_boot_id_but_no_machine_condition(
+    simulation: Simulation, talos: SimulatedTalos
+) -> None:
     faults.break_down(simulation, OLD)
     seen = []
     for _ in range(2):
@@ -82,7 +84,9 @@ def test_quick_reboot_changes_boot_id_but_no_condition(simulation: Simulation, t
     assert seen[0]["nodeInfo"]["bootID"] != seen[1]["nodeInfo"]["bootID"]
 
 
-def test_a_hung_machine_answers_and_a_reboot_heals_it(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_hung_machine_still_answers_talos_queries_and_recovers_after_a_reboot(
+    simulation: Simulation, talos: SimulatedTalos
+) -> None:
     faults.hang(simulation, OLD)
     simulation.advance(600)
     assert ready(machines(simulation, WORKERS)[0]) == "False"

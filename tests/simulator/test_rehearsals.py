@@ -1,5 +1,5 @@
-"""The real guards in simulated clusters: golden timelines, and random clusters compared with the simulator's true
-state.
+"""Tests of the real workflow steps in simulated clusters: scenario timelines are compared with golden files, and
+results in random clusters with the simulator's true state.
 
 Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/simulator/test_rehearsals.py
 
@@ -57,7 +57,7 @@ def test_golden_files_and_scenarios_correspond_one_to_one() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_v1beta1_gives_the_same_timeline_and_no_secret_is_leaked(name: str) -> None:
+def test_scenario_timeline_is_the_same_with_v1beta1_and_v1beta2_and_contains_no_secret(name: str) -> None:
     new, old = played(name), played(name, "v1beta1")
     assert new.lines == old.lines
     assert CANARY not in new.model_dump_json()
@@ -91,21 +91,24 @@ def test_rehearsal_prints_plain_to_pipe_colored_to_terminal_and_json_on_request(
 
 
 GRACE = timedelta(minutes=2)
-"""Default of handoverGrace."""
+"""The default of `handoverGrace`: how long a deleting and a starting control-plane machine may both be not Ready."""
 
 
 @dataclass
 class Offence:
-    """An observer that records when a scope first exceeded the runbook's budget, by the API's own counts."""
+    """An observer that records when a simulated pool first has more Machines not Ready than the budget allows."""
 
     simulation: Simulation
     at: float = math.inf
-    """The time of the first violation by the letter of G3: any up-to-date machine with a Node may be starting in a
-    handover.
+    """The simulated time of the first definite budget violation. Infinite if there was none.
+
+    As rule G3 allows, any up-to-date control-plane machine with a Node may be not Ready while an old one is being
+    deleted.
     """
     suspected: float = math.inf
-    """The time of the first violation if a new machine that has already been Ready counts as failed and not as
-    starting.
+    """The simulated time of the first budget violation under a stricter rule than for `at`. Infinite if there was none.
+
+    Here a new machine that has already been Ready once counts as failed, not as still starting.
     """
     been_ready: set[str] = field(default_factory=set)
 
@@ -126,8 +129,9 @@ class Offence:
                     self.suspected = min(self.suspected, now)
 
     def _starting(self, down: list[MachineRecord]) -> MachineRecord | None:
-        """Return the new machine of a handover, in which one control-plane machine is deleting and one other is down,
-        or None.
+        """Return the new control-plane machine that may be not Ready while an old one is being deleted, or None.
+
+        These two must be the only machines in `down`.
         """
         new = [m for m in down if m.deleted is None]
         since = [self.simulation.now() - m.deleted for m in down if m.deleted is not None]
@@ -183,7 +187,7 @@ def test_random_healthy_cluster_completes_without_budget_violation(seed: int) ->
 
 
 def strike(simulation: Simulation, random: Random) -> None:
-    """Make another machine of the pool NotReady at a random moment while a new machine starts."""
+    """Make a Ready machine NotReady at a random moment while a new machine of the same pool is starting."""
     pool = random.choice([pool for pool in simulation.pools() if pool.generation > 1])
     coming = f"{pool.name}-{pool.replicas + random.randint(1, pool.replicas)}"
 
@@ -196,9 +200,7 @@ def strike(simulation: Simulation, random: Random) -> None:
 
 
 def strike_beside_a_deletion(simulation: Simulation, random: Random) -> None:
-    """Make another machine of the pool NotReady while an old one is deleting, so that two are down, one of them on
-    purpose.
-    """
+    """Make a Ready machine NotReady while an old machine of the same pool is being deleted, so that two are down."""
     pool = random.choice([pool for pool in simulation.pools() if pool.generation > 1])
     leaving = f"{pool.name}-{random.randint(1, pool.replicas)}"
 
@@ -216,7 +218,7 @@ def strike_beside_a_deletion(simulation: Simulation, random: Random) -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("blow", [strike, strike_beside_a_deletion])
-def test_second_failure_fails_run_at_first_poll_over_budget(
+def test_run_fails_at_the_first_poll_after_a_second_machine_goes_down(
     seed: int, blow: Callable[[Simulation, Random], None]
 ) -> None:
     print(REPLAY.format(seed=seed))

@@ -16,7 +16,7 @@ def lab(**world: object) -> Simulation:
     return Simulation(timings=LAB, **world)
 
 
-def test_worker_rollout_repeats_recorded_replacement_sequence_for_each_machine() -> None:
+def test_simulated_worker_replacements_follow_the_sequence_recorded_from_real_controllers() -> None:
     simulation = lab()
     recording = Recording(simulation, WORKERS)
     simulation.change(WORKERS, config="homelab-workers-2")
@@ -26,7 +26,7 @@ def test_worker_rollout_repeats_recorded_replacement_sequence_for_each_machine()
 
 
 @pytest.mark.thorough
-def test_ten_workers_never_have_two_down() -> None:
+def test_rollout_of_ten_workers_never_has_two_down_at_once() -> None:
     simulation = lab(workers={WORKERS: 10})
     recording = Recording(simulation, WORKERS)
     simulation.change(WORKERS, config="homelab-workers-2")
@@ -53,7 +53,7 @@ def test_control_plane_with_fast_nodes_has_at_most_one_machine_not_ready() -> No
     assert pairs == [(0, 0), *[(1, 0), (1, 1), (0, 0), (0, 1), (0, 0)] * 3]
 
 
-def test_control_plane_with_late_nodes_has_two_machines_not_ready_during_handover() -> None:
+def test_control_plane_rollout_has_two_machines_not_ready_at_once_if_nodes_become_ready_late() -> None:
     assert max(control_plane_roll(6)) == (1, 2)
 
 
@@ -63,8 +63,8 @@ def test_control_plane_with_very_late_nodes_has_all_three_machines_not_ready() -
 
 
 def test_control_plane_status_stays_ready_while_a_machine_is_deleting() -> None:
-    """The status reports 3 of 3 ready and a current observedGeneration while a Machine is being
-    deleted (facts §2.3).
+    """The TalosControlPlane reports ready and a current observedGeneration while one of its Machines is being deleted
+    (facts §2.3).
     """
     simulation = lab()
     simulation.change(CP, config="2")
@@ -111,7 +111,7 @@ def test_not_ready_worker_is_deleted_first() -> None:
     assert [m.name for m in simulation.machines() if m.deleted] == [f"{WORKERS}-3"]
 
 
-def test_the_oldest_control_plane_machine_goes_first_and_only_when_etcd_is_healthy() -> None:
+def test_oldest_control_plane_machine_is_deleted_first_and_only_when_etcd_is_healthy() -> None:
     simulation = lab()
     faults.power_loss(simulation, f"{CP}-2")
     simulation.change(CP, config="2")
@@ -122,14 +122,14 @@ def test_the_oldest_control_plane_machine_goes_first_and_only_when_etcd_is_healt
     assert [m.name for m in simulation.machines() if m.deleted] == [f"{CP}-1"]
 
 
-def test_a_single_control_plane_machine_never_progresses() -> None:
+def test_control_plane_with_a_single_machine_never_replaces_it() -> None:
     simulation = lab(control_planes=1)
     simulation.change(CP, config="2")
     simulation.advance(3600)
     assert [m["metadata"]["name"] for m in machines(simulation, CP)] == [f"{CP}-1"]
 
 
-def test_a_surge_machine_gets_no_server() -> None:
+def test_surge_machine_is_never_provisioned_because_there_is_no_spare_server() -> None:
     simulation = lab()
     simulation.change(WORKERS, config="homelab-workers-2", max_surge=1, max_unavailable=0)
     simulation.advance(3600)

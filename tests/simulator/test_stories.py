@@ -1,4 +1,4 @@
-"""Every rule that protects a stuck machine has a scenario to simulate, such as `rehearse R-own-node`.
+"""Tests that every rule that can block remediating a stuck machine has a scenario, such as `rehearse R-own-node`.
 
 Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/simulator/test_stories.py
 """
@@ -26,7 +26,9 @@ READ = (
     "remediation/held-by-hook",
     "exits/long-outage",
 )
-"""The scenarios with golden files: remediation actions, reasons against them, and exit code 69."""
+"""The fault scenarios that have golden files: successful remediations, blocked remediations, and a long API outage
+(exit code 69).
+"""
 
 
 def test_every_remediation_rule_has_a_scenario_or_a_listed_exemption() -> None:
@@ -35,7 +37,7 @@ def test_every_remediation_rule_has_a_scenario_or_a_listed_exemption() -> None:
 
 
 @pytest.mark.parametrize("rule", NOT_PLAYED)
-def test_rule_without_scenario_appears_in_its_listed_test_file(rule: str) -> None:
+def test_each_remediation_rule_without_a_scenario_appears_in_the_test_file_declared_to_cover_it(rule: str) -> None:
     _, file = NOT_PLAYED[rule]
     assert rule in (ROOT / file).read_text()
 
@@ -54,7 +56,7 @@ def test_scenario_of_each_rule_logs_that_the_rule_blocked_remediation(rule: str)
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", [name for name, fault in FAULTS.items() if fault.rule not in PROTECTING])
-def test_other_fault_scenarios_end_with_expected_exit_code_and_rule(name: str) -> None:
+def test_fault_scenarios_that_block_no_remediation_end_with_their_expected_exit_code_and_rule_id(name: str) -> None:
     fault, played = FAULTS[name], story(name)
     assert played.exit == fault.expected, timeline(played)
     assert f"[{fault.rule}]" in timeline(played) or not fault.rule

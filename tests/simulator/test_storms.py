@@ -7,7 +7,7 @@ from guards.kube.rate_limit import WATCHES
 from tests.simulator.storms import busiest, lists_in_a_storm
 
 ALLOWED = 150 - (WATCHES[0] + 10 * WATCHES[1])
-"""The list requests allowed in ten minutes without a milestone: 15 a minute, minus the watches that may start."""
+"""The list requests that a step may send in ten minutes without rollout progress: 15 a minute, minus watch requests."""
 
 
 @pytest.mark.thorough
@@ -19,7 +19,7 @@ def test_event_storm_without_progress_causes_at_most_15_requests_a_minute() -> N
 
 
 @pytest.mark.thorough
-def test_progress_milestone_allows_more_frequent_polls_in_event_storm() -> None:
+def test_step_may_poll_more_often_in_an_event_storm_while_the_rollout_makes_progress() -> None:
     code, lists = lists_in_a_storm("healthy")
     assert code is Exit.DONE
     assert busiest(lists) > ALLOWED

@@ -98,7 +98,7 @@ def test_deleted_machine_is_unreachable_once_it_shuts_down(simulation: Simulatio
     assert why(talos, asked) is NoAnswer.UNREACHABLE
 
 
-def test_a_machine_without_a_node_shuts_down_like_the_others(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_deleted_machine_without_a_node_also_becomes_unreachable(simulation: Simulation, talos: SimulatedTalos) -> None:
     simulation.plan(f"{WORKERS}-4", boot=NEVER, shutdown=100)
     simulation.change(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(60)
@@ -110,7 +110,7 @@ def test_a_machine_without_a_node_shuts_down_like_the_others(simulation: Simulat
 
 
 @pytest.mark.parametrize("silence", list(NoAnswer))
-def test_silenced_machine_gives_the_same_failure_for_machine_and_etcd_queries(
+def test_machine_that_does_not_answer_gives_the_same_failure_for_talos_and_etcd_queries(
     simulation: Simulation, talos: SimulatedTalos, silence: NoAnswer
 ) -> None:
     asked = target(simulation, f"{CP}-2")
@@ -135,7 +135,9 @@ def test_machine_without_an_address_is_not_queried(simulation: Simulation, talos
     assert why(talos, Target("uid", "none", "", (), control_plane=False)) is NoAnswer.NOT_ASKED
 
 
-def test_first_responding_address_is_used(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_talos_query_uses_the_first_machine_address_that_responds(
+    simulation: Simulation, talos: SimulatedTalos
+) -> None:
     asked = target(simulation, f"{WORKERS}-1")
     second = Target(asked.uid, asked.name, asked.node, ("10.90.99.1", *asked.addresses), control_plane=False)
     said = answer(talos, second)
@@ -143,7 +145,9 @@ def test_first_responding_address_is_used(simulation: Simulation, talos: Simulat
     assert said.address == asked.addresses[0]
 
 
-def test_another_machine_may_answer_at_a_virtual_address(simulation: Simulation, talos: SimulatedTalos) -> None:
+def test_query_to_a_virtual_ip_listed_by_one_machine_can_be_answered_by_another(
+    simulation: Simulation, talos: SimulatedTalos
+) -> None:
     faults.virtual_address(simulation, "10.90.0.1", listed_by=f"{CP}-1", answered_by=f"{CP}-2")
     asked = target(simulation, f"{CP}-1")
     assert asked.addresses == ("10.90.0.1", "10.90.1.1")

@@ -144,7 +144,7 @@ def test_lease_with_invalid_spec_or_metadata_is_rejected(
         simulation.create(LEASE, NAMESPACE, body)
 
 
-def test_another_kind_in_the_body_is_refused(simulation: Simulation) -> None:
+def test_creating_a_lease_with_another_kind_in_the_request_body_is_rejected(simulation: Simulation) -> None:
     with pytest.raises(Invalid, match="apiVersion and kind are"):
         simulation.create(LEASE, NAMESPACE, lease() | {"kind": "Event"})
 
@@ -161,7 +161,9 @@ def test_events_are_created_by_name_or_with_a_generated_one(simulation: Simulati
         simulation.create(EVENT, NAMESPACE, event({"name": "three"}, namespace="kube-system"))
 
 
-def test_writes_outside_the_access_table_are_forbidden(simulation: Simulation, remediator: Simulation) -> None:
+def test_writes_beyond_the_rbac_permissions_of_the_step_pods_are_forbidden(
+    simulation: Simulation, remediator: Simulation
+) -> None:
     stored = simulation.create(LEASE, NAMESPACE, lease())["metadata"]
     with pytest.raises(Forbidden, match="cannot delete"):
         simulation.delete(LEASE, NAMESPACE, NAME, stored["uid"], stored["resourceVersion"])
@@ -188,7 +190,9 @@ def delete(simulation: Simulation, name: str, **seen: str) -> None:
     simulation.delete(MACHINE, NAMESPACE, name, metadata["uid"], metadata["resourceVersion"])
 
 
-def test_only_the_remediator_deletes_machines(simulation: Simulation, remediator: Simulation) -> None:
+def test_only_the_remediator_service_account_may_delete_machines(
+    simulation: Simulation, remediator: Simulation
+) -> None:
     with pytest.raises(Forbidden, match="cannot delete"):
         delete(simulation, f"{WORKERS}-1")
     assert not simulation.allowed("delete", MACHINE.group, MACHINE.plural, NAMESPACE)
@@ -214,7 +218,7 @@ def test_change_between_read_and_delete_is_a_conflict(remediator: Simulation) ->
         remediator.delete(MACHINE, NAMESPACE, "homelab-workers-9", seen["uid"], seen["resourceVersion"])
 
 
-def test_every_accepted_delete_is_counted_and_the_second_changes_nothing(remediator: Simulation) -> None:
+def test_repeated_delete_of_a_machine_is_recorded_but_does_not_change_the_machine(remediator: Simulation) -> None:
     uid = remediator.get(MACHINE, NAMESPACE, f"{WORKERS}-1")["metadata"]["uid"]
     delete(remediator, f"{WORKERS}-1")
     once = remediator.get(MACHINE, NAMESPACE, f"{WORKERS}-1")

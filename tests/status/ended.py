@@ -27,7 +27,7 @@ def ended(scenario: str, folder: Path, queued: float = 0, **arguments: str) -> P
 
 
 def finish(simulation: Person, folder: Path, queued: float = 0, **given: str) -> Person:
-    """Run a Workflow to its end. `queued`: seconds until its first pod starts."""
+    """Run a Workflow to its end in the simulation. `queued` is the delay in seconds before its first pod starts."""
     uid = put(simulation, run("Running", tcpGeneration="2", **given))
     own = parameters(workflowName=RUN, workflowNamespace=RUN_NAMESPACE, workflowUid=uid, **given)
     simulation.advance(queued)

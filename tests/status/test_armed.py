@@ -1,4 +1,4 @@
-"""`watch --arm-brake` pauses the rolling pools of a budget whose violation is observed."""
+"""Tests that `watch --arm-brake` pauses the pools in rollout when it observes that their budget is exceeded."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -49,18 +49,18 @@ def paused(poll: Poll) -> list[str]:
         ((down("w-1"), down("w-2"), machine("w-3")), "scope", []),
     ],
 )
-def test_armed_brake_pauses_the_rolling_pools_of_the_violated_budget(
+def test_arm_brake_pauses_only_the_pools_in_rollout_whose_budget_is_exceeded(
     machines: tuple[Machine, ...], budget_scope: str, expected: list[str]
 ) -> None:
     assert paused(polled(snapshot(*machines), budgetScope=budget_scope)) == expected
 
 
-def test_etcd_keeps_its_own_limit_within_a_larger_cluster_budget() -> None:
+def test_arm_brake_pauses_a_control_plane_with_two_machines_down_despite_a_cluster_budget_of_two() -> None:
     seen = snapshot(*CP_VIOLATED, old("w-1"), old("w-2"), old("w-3"))
     assert paused(polled(seen, budgetScope="cluster", maxConcurrentUnavailable=2)) == [CP]
 
 
-def test_armed_brake_waits_until_a_clock_jump_is_over() -> None:
+def test_arm_brake_pauses_nothing_until_the_api_server_clock_is_stable_after_a_jump() -> None:
     jumped = [
         replace(snapshot(*WORKERS_VIOLATED, at=after(second)), server_ahead=timedelta(hours=1))
         for second in (10, 40, 70, 100)
@@ -83,7 +83,7 @@ def test_armed_brake_waits_until_a_clock_jump_is_over() -> None:
         ),
     ],
 )
-def test_a_violation_that_is_inferred_or_intended_pauses_nothing(seen: Snapshot) -> None:
+def test_arm_brake_pauses_nothing_if_machine_status_is_stale_or_the_cluster_is_being_deleted(seen: Snapshot) -> None:
     poll = polled(seen)
     assert any(violations(poll))
     assert paused(poll) == []
@@ -111,7 +111,7 @@ def violated() -> Person:
     return simulation
 
 
-def test_armed_brake_pauses_pool_and_machine_sets_at_second_poll(violated: Person) -> None:
+def test_arm_brake_pauses_pool_and_machine_sets_at_the_second_poll_that_shows_a_violation(violated: Person) -> None:
     eyes, said = reader(violated), []
     act, records = armed(violated, said.append), [violated.pool(WORKERS), *violated.all("MachineSet")]
 
@@ -123,7 +123,9 @@ def test_armed_brake_pauses_pool_and_machine_sets_at_second_poll(violated: Perso
 
 
 @pytest.mark.thorough
-def test_a_rejected_write_is_reported_once_and_retried(violated: Person, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_arm_brake_reports_a_rejected_pause_once_and_retries_it(
+    violated: Person, monkeypatch: pytest.MonkeyPatch
+) -> None:
     update, said = violated.update, []
 
     def rejecting(kind: Kind, namespace: str, body: Object) -> Object:
@@ -143,7 +145,7 @@ def test_a_rejected_write_is_reported_once_and_retried(violated: Person, monkeyp
 
 
 @pytest.mark.thorough
-def test_a_healthy_rollout_is_never_paused() -> None:
+def test_arm_brake_never_pauses_a_healthy_rollout() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)
     for _ in range(200):

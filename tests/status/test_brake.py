@@ -58,7 +58,7 @@ def test_a_machine_set_ignores_the_pause_of_its_deployment(rolling: Person) -> N
 
 
 @pytest.mark.parametrize("already_paused", [False, True])
-def test_a_machine_that_is_updated_in_place_is_paused_too(rolling: Person, already_paused: bool) -> None:
+def test_brake_also_pauses_a_machine_that_is_being_updated_in_place(rolling: Person, already_paused: bool) -> None:
     updating = rolling.machines(rolling.pool(WORKERS))[0]
     if already_paused:
         brake(rolling)
@@ -70,7 +70,7 @@ def test_a_machine_that_is_updated_in_place_is_paused_too(rolling: Person, alrea
     assert PAUSED_ANNOTATION not in updating.annotations
 
 
-def test_no_machine_is_created_until_the_release(rolling: Person) -> None:
+def test_no_machine_is_created_between_brake_and_release(rolling: Person) -> None:
     assert brake(rolling) == []
     assert lose_a_worker(rolling) == set()
 
@@ -80,7 +80,9 @@ def test_no_machine_is_created_until_the_release(rolling: Person) -> None:
     assert unbraked(poller(rolling).poll()) == ()
 
 
-def test_brake_pauses_sets_of_already_paused_deployment_and_release_keeps_the_earlier_pause(rolling: Person) -> None:
+def test_brake_pauses_machine_sets_of_a_manually_paused_deployment_and_release_keeps_the_manual_pause(
+    rolling: Person,
+) -> None:
     faults.pause(rolling, "MachineDeployment", WORKERS)
     brake(rolling)
     assert lose_a_worker(rolling) == set()
@@ -89,7 +91,9 @@ def test_brake_pauses_sets_of_already_paused_deployment_and_release_keeps_the_ea
     assert pauses(rolling) == [pause.Pause(MACHINE_DEPLOYMENT, WORKERS, "")]
 
 
-def test_the_printed_commands_cover_the_sets_of_a_paused_deployment_that_lacks_a_machine(rolling: Person) -> None:
+def test_suggested_pause_command_targets_the_machine_sets_if_a_paused_deployment_lacks_a_machine(
+    rolling: Person,
+) -> None:
     faults.pause(rolling, "MachineDeployment", WORKERS)
     rolling.advance(3600)
     assert pause_commands(poller(rolling).poll()) == ()
@@ -118,7 +122,9 @@ def unconfirmed(simulation: Person, monkeypatch: pytest.MonkeyPatch) -> Object:
     return condition
 
 
-def test_a_set_from_a_reconcile_in_flight_is_paused_too(rolling: Person, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_brake_also_pauses_a_machine_set_created_by_a_reconcile_that_was_still_running(
+    rolling: Person, monkeypatch: pytest.MonkeyPatch
+) -> None:
     condition = unconfirmed(rolling, monkeypatch)
 
     def reconcile_ends(_: float) -> None:
@@ -130,14 +136,18 @@ def test_a_set_from_a_reconcile_in_flight_is_paused_too(rolling: Person, monkeyp
     assert [rolling.is_paused(each) for each in rolling.all("MachineSet")] == [True] * 3
 
 
-def test_a_pause_that_is_never_confirmed_is_reported(rolling: Person, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_brake_reports_a_failure_if_the_paused_condition_never_becomes_true(
+    rolling: Person, monkeypatch: pytest.MonkeyPatch
+) -> None:
     unconfirmed(rolling, monkeypatch)
     (failure,) = brake(rolling)
     assert WORKERS in failure
     assert all(map(rolling.is_paused, rolling.all("MachineSet")))
 
 
-def test_a_rejected_write_does_not_keep_the_rest_from_being_paused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_brake_still_pauses_the_workers_if_pausing_the_control_plane_is_forbidden(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     both = world("healthy", 3)
     update = both.update
 
@@ -162,7 +172,7 @@ def test_brake_names_the_machine_whose_deletion_continues() -> None:
     assert f"{CONTROL_PLANE}-2" in line
 
 
-def test_release_restores_the_annotations(rolling: Person) -> None:
+def test_release_restores_the_annotations_to_their_state_before_brake(rolling: Person) -> None:
     records = [*rolling.pools(), *rolling.all("MachineSet")]
     before = [dict(each.annotations) for each in records]
     brake(rolling)
@@ -182,7 +192,9 @@ def test_release_keeps_pause_annotation_overwritten_after_it_was_read(rolling: P
     assert record.annotations[PAUSED_ANNOTATION] == value
 
 
-def test_a_pause_written_between_read_and_write_is_kept(rolling: Person, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_release_keeps_a_manual_pause_that_is_set_between_its_read_and_its_write(
+    rolling: Person, monkeypatch: pytest.MonkeyPatch
+) -> None:
     brake(rolling)
     ours, update = pauses(rolling)[-1], rolling.update
 
@@ -232,5 +244,5 @@ def test_pause_owner_is_derived_from_annotations_and_field_managers(
     assert pause.braked_by({"kind": kind, "metadata": metadata}) == by
 
 
-def test_the_client_writes_as_the_field_manager_that_release_expects() -> None:
+def test_api_client_user_agent_matches_the_field_manager_by_which_release_recognizes_its_pauses() -> None:
     assert calls._USER_AGENT.partition("/")[0] == pause.FIELD_MANAGER

@@ -1,6 +1,6 @@
-"""Finished Workflows and Leases of earlier releases.
+"""Tests that the CLI can read the finished Workflows and Leases that earlier releases of this project wrote.
 
-`recorded/runs-*.json` hold what the steps of those commits wrote while they supervised a simulated cluster.
+`recorded/runs-<commit>.json` holds what the steps at that commit wrote while they supervised a simulated cluster.
 """
 
 import json
@@ -57,7 +57,7 @@ def test_commands_in_legacy_lease_outcome_are_parsed_into_a_field(release: str) 
     assert last.sentence.endswith("[G2]")
 
 
-def test_enforced_run_without_replacement_records_reports_machines_and_permits() -> None:
+def test_report_of_an_old_enforce_mode_run_without_replacement_records_lists_machines_and_permits() -> None:
     found = report(recorded("de0afab", "enforced")["workflow"])
     assert (found.run.exit, found.replaced, found.replacements, found.missing) == (0, 3, (), ())
     assert (pairs(found), sum(each.granted for each in found.permits)) == ([("1", "4"), ("2", "5"), ("3", "6")], 3)
@@ -70,8 +70,10 @@ def test_run_without_timeline_has_no_count_of_replaced_machines() -> None:
 
 
 @pytest.mark.parametrize("newer_template", [False, True])
-def test_the_machine_that_the_old_counter_missed_is_counted(newer_template: bool) -> None:
-    """A newer template collects its default for the `events` that an older image does not write."""
+def test_report_counts_a_replaced_machine_that_an_earlier_release_left_out_of_its_own_count(
+    newer_template: bool,
+) -> None:
+    """With a newer WorkflowTemplate and an older image, the `events` output is present but has its empty default."""
     workflow = recorded("86dd1b7", "late-start")["workflow"]
     nodes = workflow["status"]["nodes"].values()
     for node in nodes if newer_template else ():
@@ -100,7 +102,7 @@ def test_legacy_timeline_of_failed_run_reports_the_violated_rule() -> None:
 
 
 def counted(minute: float, available: int, deleting: str = "none", down: str = "none", scope: str = "workers") -> Line:
-    """Return a line in the format of 86dd1b7."""
+    """Return a timeline line with machine counts, in the format that the release at commit 86dd1b7 wrote."""
     sizes = [0 if names == "none" else len(names.split(", ")) for names in (deleting, down)]
     text = f"{scope}: {available}/3 available, deleting {sizes[0]} ({deleting}), notReady {sizes[1]} ({down})"
     return Line(at=NOON + timedelta(minutes=minute), step="workers", text=text)
@@ -115,12 +117,15 @@ def slots(lines: list[Line], ended_at: datetime, present: Iterable[Machine] = ()
 
 
 def told(*said: Line) -> list[list[tuple[str, State, float]]]:
-    """Return the machine, state and minutes of each span, per replica. The run ends after an hour."""
+    """Parse legacy timeline lines and return, per replica, each period's machine, state and length in minutes.
+
+    The run is assumed to end after an hour.
+    """
     found = slots(list(said), NOON + timedelta(hours=1))
     return [[(s.machine, s.state, s.time / timedelta(minutes=1)) for s in slot.spans] for slot in found]
 
 
-def test_new_machine_is_assigned_to_the_empty_replica() -> None:
+def test_legacy_timeline_pairs_a_new_machine_with_the_deleted_machine_that_it_replaces() -> None:
     found = told(
         counted(0, 3), counted(1, 2, "w-1"), counted(3, 2), counted(4, 2, down="w-4"), counted(10, 3),
         counted(11, 2, "w-2", "w-2"),
@@ -131,7 +136,7 @@ def test_new_machine_is_assigned_to_the_empty_replica() -> None:
     ]
 
 
-def test_new_machine_is_assigned_to_replica_whose_machine_is_gone_before_one_still_deleting() -> None:
+def test_legacy_timeline_pairs_a_new_machine_with_one_already_gone_rather_than_one_still_deleting() -> None:
     found = told(counted(0, 3), counted(1, 1, "w-1, w-2"), counted(2, 1, "w-1"), counted(3, 1, "w-1", "w-1, w-4"))
     assert [place[-1][0] for place in found] == ["w-1", "w-4"]
 
@@ -142,7 +147,7 @@ def test_existing_machine_that_fails_is_not_treated_as_a_replacement() -> None:
     assert found[0][-1] == ("w-1", State.ABSENT, 58)
 
 
-def test_a_new_machine_that_fails_later_is_down_and_not_starting() -> None:
+def test_legacy_timeline_shows_a_new_machine_that_fails_after_being_ready_as_down_not_starting() -> None:
     found = told(counted(0, 2, "w-1"), counted(1, 2, down="w-4"), counted(2, 3), counted(3, 2, down="w-4"))
     assert [state for _, state, _ in found[0]] == [State.DELETING, State.STARTING, State.READY, State.DOWN]
 
@@ -155,7 +160,7 @@ def test_unreachable_machine_does_not_count_as_down() -> None:
     assert [place.down for place in places] == [timedelta(0)] * 2
 
 
-def test_machine_omitted_from_truncated_list_keeps_its_state() -> None:
+def test_machine_omitted_from_a_truncated_name_list_in_a_legacy_timeline_keeps_its_state() -> None:
     found = told(counted(0, 2, "w-1"), counted(1, 2, "w-8, w-9 and 7 more"))
     assert found[0] == [("w-1", State.DELETING, 60)]
 
@@ -175,7 +180,7 @@ def test_replacements_are_inferred_from_machines_when_timeline_lines_are_missing
     assert [slot.spans[-1].since for slot in found] == [NOON + timedelta(minutes=at) for at in (15, 25, 35)]
 
 
-def test_wait_reason_is_parsed_up_to_the_end_of_its_clause() -> None:
+def test_reason_for_a_slow_machine_deletion_is_extracted_from_a_legacy_timeline_line() -> None:
     drain = "MachineDeployment w: 1 deleting (w-1: DrainingNode: not completed (Node w-1)), 1 outdated (w-2)"
     (place,) = slots([counted(0, 2, "w-1"), waits(0, drain), counted(5, 2)], NOON + timedelta(hours=1))
     assert [(span.state, span.waits_for) for span in place.spans] == [
@@ -189,5 +194,5 @@ def test_machine_deleted_before_timeline_gap_is_not_paired_with_a_later_one() ->
     assert [place[-1][:2] for place in found] == [("w-1", State.UNSEEN), ("w-6", State.STARTING)]
 
 
-def test_a_shared_budget_lists_a_control_plane_machine_once() -> None:
+def test_machine_in_both_cluster_and_control_plane_lines_of_a_legacy_timeline_is_reported_once() -> None:
     assert len(told(*(counted(0, 2, "cp-1", scope=scope) for scope in ("cluster", "control-plane")))) == 1

@@ -50,7 +50,9 @@ def test_follow_fails_with_unknown_outcome_if_workflow_is_deleted() -> None:
     assert "not established" in found.sentence
 
 
-def test_forbidden_workflow_list_is_reported_as_unread_not_as_no_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_status_says_that_runs_could_not_be_read_if_listing_workflows_is_forbidden(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     simulation = world("healthy", 3)
     ask = simulation.list
 
@@ -84,7 +86,7 @@ def test_every_machine_change_is_printed_once() -> None:
     ]
 
 
-def test_rate_limit_allows_a_burst_and_throttles_a_storm_until_next_milestone() -> None:
+def test_status_rate_limit_allows_a_burst_but_throttles_constant_polling_until_the_rollout_progresses() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)
     eyes.watch()
@@ -102,7 +104,9 @@ def test_rate_limit_allows_a_burst_and_throttles_a_storm_until_next_milestone() 
 
 
 @pytest.mark.parametrize(("workflow", "notices"), [(ROLLED, 1), (run("Running"), 0)])
-def test_waiting_for_the_next_run_is_announced_once(workflow: dict[str, object], notices: int) -> None:
+def test_follow_prints_one_notice_that_it_waits_for_the_next_run_only_if_none_is_running(
+    workflow: dict[str, object], notices: int
+) -> None:
     simulation = world("converged")
     put(simulation, workflow)
     seen: list[None] = []

@@ -49,7 +49,10 @@ def pairs(found: Report) -> list[tuple[str, str]]:
 
 
 def counts(simulation: Person) -> set[object]:
-    """Return the counts of `runs`, of `report` now and later, of its rows, and of the metric."""
+    """Return the distinct counts of replaced machines given by `runs`, by `report` and by the run's metric.
+
+    For `report`, this includes its number of rows, and its count after the Machines and Lease are gone.
+    """
     found, (listed,) = compose(remains(reader(simulation))), runs_of(simulation, RUN_NAMESPACE, parameters())
     hook = next(node for node in stored(simulation)["status"]["nodes"].values() if node["templateName"] == "report")
     metric = next(int(row["value"]) for row in hook["outputs"]["parameters"] if row["name"] == "replaced")
@@ -57,7 +60,10 @@ def counts(simulation: Person) -> set[object]:
 
 
 def edited(workflow: Workflow, name: str, edit: Callable[[str], str | None]) -> Workflow:
-    """Return a copy with this output changed in every node; removed where `edit` returns None."""
+    """Return a copy of the Workflow with `edit` applied to the output parameter `name` of every Argo node.
+
+    The parameter is removed where `edit` returns None.
+    """
     workflow = deepcopy(workflow)
     for node in workflow["status"]["nodes"].values():
         rows = (
@@ -73,14 +79,14 @@ def rolled(tmp_path_factory: pytest.TempPathFactory) -> Workflow:
 
 
 @pytest.mark.thorough
-def test_a_machine_created_before_the_first_poll_is_counted_everywhere(tmp_path: Path) -> None:
+def test_machine_replaced_before_the_first_poll_is_counted_by_report_runs_and_the_metric(tmp_path: Path) -> None:
     simulation = finish(rolling(), tmp_path, queued=150)
     assert pairs(later(stored(simulation))) == [("", "4"), *PAIRS[1:]]
     assert counts(simulation) == {3}
 
 
 @pytest.mark.thorough
-def test_a_killed_pod_loses_details_but_no_machine(tmp_path: Path) -> None:
+def test_report_counts_all_replaced_machines_although_a_killed_pod_lost_its_events(tmp_path: Path) -> None:
     def kill() -> None:
         raise Killed
 
@@ -102,7 +108,9 @@ def test_dropped_events_do_not_change_the_replaced_count(tmp_path: Path, monkeyp
 
 
 @pytest.mark.thorough
-def test_rewording_the_log_changes_nothing_but_the_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_report_data_does_not_depend_on_the_wording_of_log_lines(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     expected = later(stored(ended("second-failure", tmp_path / "a")))
     note = Journal._note
     monkeypatch.setattr(Journal, "_note", lambda self, now, _: note(self, now, "other words"))
@@ -123,23 +131,23 @@ def test_suggested_commands_survive_truncated_argo_node_messages(tmp_path: Path)
 
 
 @pytest.mark.thorough
-def test_an_older_template_that_collects_no_events_still_has_a_report(rolled: Workflow) -> None:
+def test_report_works_for_an_older_workflow_template_without_the_events_output(rolled: Workflow) -> None:
     found = later(edited(rolled, "events", lambda _: None))
     assert (found.run.exit, found.replaced) == (0, 3)
     assert found.log
 
 
-def test_replaced_count_falls_back_to_step_outputs_without_exit_hook(rolled: Workflow) -> None:
+def test_report_still_counts_replaced_machines_without_the_exit_hooks_replaced_output(rolled: Workflow) -> None:
     assert later(edited(rolled, "replaced", lambda _: None)).replaced == 3
 
 
-def test_a_report_needs_no_timeline(rolled: Workflow) -> None:
+def test_report_is_complete_without_the_timeline_output(rolled: Workflow) -> None:
     found = later(edited(rolled, "timeline", lambda _: None))
     assert (pairs(found), found.missing) == (PAIRS, ())
 
 
 @pytest.mark.thorough
-def test_enforce_mode_reports_its_permits(tmp_path: Path) -> None:
+def test_report_of_an_enforce_mode_run_lists_the_permits_that_it_granted(tmp_path: Path) -> None:
     simulation = finish(rolling(enforce=True), tmp_path, enforce="true")
     found = later(stored(simulation))
     granted = [permit for permit in found.permits if permit.granted]
@@ -161,7 +169,7 @@ def paired(*events: Event) -> list[tuple[str, str, State]]:
     return [(slot.was, slot.now, slot.spans[-1].state) for slot in slots(events, after(3600))]
 
 
-def test_a_machine_replaces_only_one_of_its_own_pool() -> None:
+def test_report_pairs_a_new_machine_only_with_a_deleted_machine_of_the_same_pool() -> None:
     found = paired(change(0, "a-1", State.ABSENT), change(1, "b-1", State.ABSENT), change(2, "b-2", State.STARTING))
     assert found == [("a-1", "a-1", State.ABSENT), ("b-1", "b-2", State.STARTING)]
 
@@ -171,12 +179,12 @@ def test_machine_already_starting_at_first_poll_is_not_paired_with_deleting_one(
     assert found == [("a-2", "a-2", State.DELETING), ("", "a-4", State.STARTING)]
 
 
-def test_step_retry_marks_unmentioned_machines_as_absent_or_ready() -> None:
+def test_after_a_step_retry_deleting_machines_count_as_gone_and_down_ones_as_ready_unless_logged_again() -> None:
     found = paired(change(0, "a-1", State.DELETING), change(0, "a-2", State.DOWN), Started(after(9)))
     assert found == [("a-1", "a-1", State.ABSENT), ("a-2", "a-2", State.READY)]
 
 
-def test_replica_with_dropped_events_is_unknown_and_not_paired_with_later_machine() -> None:
+def test_machine_deleted_before_dropped_events_has_unknown_state_and_is_not_paired_with_a_later_one() -> None:
     gap = Dropped(after(5), "machine", 30)
     found = paired(
         change(0, "a-1", State.ABSENT), gap, change(8, "a-9", State.ABSENT), change(9, "a-19", State.STARTING)

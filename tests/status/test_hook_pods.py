@@ -1,4 +1,4 @@
-"""The pods of hooks and rounds in a Workflow, as the CLI reads them."""
+"""Tests of how the CLI reads a Workflow's hook pods and the pods that display each machine's replacement."""
 
 from typing import Any
 
@@ -32,7 +32,7 @@ def blocked(template: str, path: str) -> Run:
         ("stage", f"{MACHINE}[1].replace(0)", ""),
     ],
 )
-def test_blocked_hook_or_round_pod_is_shown_without_marking_run_as_unable_to_start(
+def test_hook_or_progress_pod_in_image_pull_back_off_is_shown_but_run_is_not_marked_unable_to_start(
     template: str, path: str, hook: str
 ) -> None:
     found = blocked(template, path)
@@ -45,6 +45,6 @@ def test_step_pod_in_image_pull_back_off_marks_run_as_unable_to_start(template: 
 
 
 @pytest.mark.parametrize("template", ["preflight", "workers", "wait"])
-def test_a_referenced_template_may_use_the_names_of_our_steps(template: str) -> None:
+def test_hook_template_named_like_a_built_in_step_is_not_mistaken_for_that_step(template: str) -> None:
     foreign = node(template, "Failed") | {"name": f"{REFERENCED}[0].{template}"}
     assert [step.name for step in read_steps(beside_the_step(foreign))] == ["control-plane"]

@@ -37,7 +37,7 @@ def test_pause_command_can_be_copied_from_live_screen_at_any_width(width: int) -
 
 
 def test_message_printed_during_live_display_is_preserved() -> None:
-    """An example of such a message is that an armed brake has paused a pool."""
+    """A message printed during the live display, such as `watch --arm-brake` reporting a pause, stays in the output."""
     out = Terminal()
     with shown(Console(file=out, width=80, height=50, _environ={})):
         say("brake: paused")

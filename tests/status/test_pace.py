@@ -30,7 +30,7 @@ from workflows.live.progress import Delay, Phase, Source, Usual, delay, paces, p
 
 MINUTE = timedelta(minutes=1)
 NEW = [machine(f"w-{n}", created_at=after(60 * n), ready_since=after(60 * (n + 6))) for n in (-32, -22, -12)]
-"""Machines created ten minutes apart, each Ready after six. The next one was due two minutes ago."""
+"""Three new workers, created ten minutes apart and each Ready after six. A fourth was due two minutes ago."""
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def seen(snapshot: Snapshot, minutes: float = -60) -> Poll:
     return Poll(snapshot, RunState(started_at=after(60 * minutes)), parameters())
 
 
-def test_completed_rollout_replaces_the_stored_pace() -> None:
+def test_completed_rollout_overwrites_the_stored_replacement_durations() -> None:
     assert learnt(BEFORE, seen(snapshot(*NEW))) == {str(pool(WORKERS)): pace(NEW)}
 
 
@@ -89,17 +89,17 @@ FOUR = (pool(WORKERS, replicas=4),)
     [seen(snapshot(*NEW, old("w-7"), pools=FOUR)), seen(snapshot(*NEW), minutes=-15), seen(snapshot())],
     ids=["goes on", "was somebody else's", "nothing was replaced"],
 )
-def test_stored_pace_is_kept_unless_this_run_completed_a_rollout(poll: Poll) -> None:
+def test_stored_replacement_durations_are_kept_unless_this_run_completed_a_rollout(poll: Poll) -> None:
     assert learnt(BEFORE, poll) == BEFORE
 
 
-def test_only_paces_of_most_recently_rolled_pools_are_stored() -> None:
+def test_replacement_durations_are_stored_only_for_the_most_recently_rolled_out_pools() -> None:
     many = {f"MachineDeployment w-{n}": BEFORE[str(pool(WORKERS))] for n in range(POOLS)}
     found = list(learnt({**BEFORE, **many}, seen(snapshot(*NEW))))
     assert (len(found), found[0], found[-1]) == (POOLS, "MachineDeployment w-1", str(pool(WORKERS)))
 
 
-def test_pace_round_trips_through_lease_and_malformed_annotation_is_ignored() -> None:
+def test_replacement_durations_round_trip_through_the_lease_and_a_malformed_annotation_is_ignored() -> None:
     kept = {key: text for key, text in annotations(LeaseState(paces=BEFORE)).items() if text}
     assert list(kept) == [PACE]
     lease = {"name": "capi-rollout-homelab", "namespace": "default"}
@@ -116,7 +116,7 @@ def left(*machines: Machine, **before: Pace) -> tuple[timedelta, Source] | None:
     return found and (found.time, found.source)
 
 
-def test_time_left_uses_last_rollout_and_falls_back_to_current_one() -> None:
+def test_time_left_is_estimated_from_the_previous_rollout_or_else_from_the_current_one() -> None:
     rolling = (*NEW, starting("w-7", after(-120)), old("w-3"))
     assert left(*rolling) == (10 * MINUTE + 4 * MINUTE, Source.THIS_ROLL)
     assert left(*rolling, **BEFORE) == (20 * MINUTE + 13 * MINUTE, Source.LAST_ROLL)
@@ -126,7 +126,7 @@ def test_time_left_for_missing_replica_is_the_usual_startup_time() -> None:
     assert left(*NEW[:2]) == (6 * MINUTE, Source.THIS_ROLL)
 
 
-def test_time_left_adds_workers_after_control_plane_version_upgrade() -> None:
+def test_time_left_sums_control_plane_and_workers_if_workers_must_wait_for_a_version_upgrade() -> None:
     """Cluster API creates no worker during a control-plane version change, unless that preflight check is skipped."""
     before = {str(pool(scope)): Pace(10 * MINUTE, 6 * MINUTE, 3) for scope in (CP, WORKERS)}
 
@@ -145,7 +145,7 @@ def test_time_left_adds_workers_after_control_plane_version_upgrade() -> None:
     assert minutes("v1.10.0", "workers") is None
 
 
-def test_time_left_is_none_without_remaining_work_or_known_pace() -> None:
+def test_time_left_is_none_without_remaining_work_or_known_replacement_durations() -> None:
     assert left() is None
     assert left(old("w-1", created_at=LONG_AGO), old("w-2"), old("w-3")) is None
 
@@ -169,7 +169,7 @@ def test_machine_is_slow_beyond_twice_usual_time_and_stalled_beyond_stuck_after(
     assert delay(one, poll, None if usual is None else usual * MINUTE) is expected
 
 
-def test_machine_with_recent_milestone_is_slow_but_not_stalled() -> None:
+def test_long_starting_machine_that_recently_made_progress_is_slow_but_not_stalled() -> None:
     """The machine was created 40 minutes ago, and its infrastructure became ready a minute ago."""
     one = starting("w-1", after(-40 * 60), infrastructure_ready=True)
     reached = {one.uid: Milestone(one.name, one.scope, Rank.INFRASTRUCTURE_READY, after(-60))}

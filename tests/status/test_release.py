@@ -33,7 +33,7 @@ def test_release_detects_pools_that_would_exceed_a_budget_together(released, giv
     assert in_parallel(poll, released) == together
 
 
-def test_a_name_that_two_pools_share_needs_its_kind() -> None:
+def test_selecting_a_pool_requires_its_kind_if_two_pools_have_the_same_name() -> None:
     twins = snapshot(pools=(pool(CP, name="lab"), pool(WORKERS, name="lab")))
     with pytest.raises(Problem):
         selected(twins, ["lab"])

@@ -101,7 +101,9 @@ def event(name: str, kind: str, by: str, at: datetime) -> dict[str, Any]:
     }  # fmt: skip
 
 
-def test_forbidden_lease_and_events_are_listed_as_missing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_report_notes_missing_data_if_reading_the_lease_and_events_is_forbidden(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     simulation = world("converged")
     put(simulation, finished(timeline="01-05 00:00:00 all good"))
     listed, got = simulation.list, simulation.get

@@ -1,4 +1,4 @@
-"""`report` lists when each replacement opened and closed, and what the run left open."""
+"""Tests that `report` lists when each machine replacement began and finished, and which ones were left unfinished."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -22,7 +22,7 @@ RECORD = Replacement(name="w-1", pool="workers/w", cause=Cause.PERMIT, opened_at
 
 
 @pytest.mark.thorough
-def test_a_complete_rollout_closes_each_replacement_after_its_soak_time(tmp_path: Path) -> None:
+def test_report_shows_each_machine_replacement_as_finished_only_after_its_soak_time(tmp_path: Path) -> None:
     found = later(stored(finish(rolling(enforce=True), tmp_path, enforce="true", canary='{"": {"soak": "5m"}}')))
     assert [(each.name, each.successor) for each in found.replacements] == [(s.was, s.now) for s in found.slots]
     for each, slot in zip(found.replacements, found.slots, strict=True):
@@ -32,7 +32,7 @@ def test_a_complete_rollout_closes_each_replacement_after_its_soak_time(tmp_path
 
 
 @pytest.mark.thorough
-def test_report_of_failed_run_lists_replacements_left_open(tmp_path: Path) -> None:
+def test_report_of_a_failed_run_lists_its_unfinished_machine_replacements(tmp_path: Path) -> None:
     simulation = rolling(enforce=True)
     faults.hook(simulation, f"{WORKERS}-1")
     found = later(stored(finish(simulation, tmp_path, enforce="true", workersTimeout="10m")))

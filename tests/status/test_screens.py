@@ -60,9 +60,7 @@ def rolled_again(minutes: float) -> Simulation:
 
 
 def failed_again() -> Simulation:
-    """Return a simulation whose run failed after acknowledging an earlier failure, so the next run must acknowledge
-    too.
-    """
+    """Return a simulation in which a run started with `acknowledge=true` has failed, so the next run needs it again."""
     with TemporaryDirectory() as folder:
         simulation = ended("second-failure", Path(folder), acknowledge="true")
     simulation.advance(120)
@@ -113,8 +111,9 @@ def test_status_screen_matches_golden_file_and_json_matches_schema(name: str) ->
 
 
 def held_up(seconds: float) -> Situation:
-    """Return an outdated control plane whose provider waits for etcd and whose newest machine has been Ready for
-    `seconds`.
+    """Return the CLI's view of a cluster whose outdated control plane is blocked by unhealthy etcd.
+
+    The most recently Ready control-plane machine has been Ready for `seconds`.
     """
     simulation = with_run("converged", 0, run("Running", node("control-plane", "Running")))
     commit(simulation)
@@ -127,8 +126,10 @@ def held_up(seconds: float) -> Situation:
     )
 
 
-def test_a_provider_that_waits_for_etcd_is_explained_once() -> None:
-    """The explanation is omitted for the first 30 s, before the provider has noticed the new machine in etcd."""
+def test_explain_mentions_once_that_the_control_plane_provider_waits_for_etcd() -> None:
+    """The etcd problem is not mentioned for 30 s after a machine becomes Ready, as the provider has yet to see it in
+    etcd.
+    """
     assert "Its provider" not in explanation(held_up(30))[0]
     paragraph, commands = explanation(held_up(300))
     assert paragraph.count(NO_LEADER) == 1
@@ -148,7 +149,7 @@ def test_machine_set_blocked_by_version_skew_is_explained_once() -> None:
     assert insight.commands == (f"kubectl -n default describe machinedeployment {WORKERS}",)
 
 
-def test_provider_wait_is_not_explained_while_a_replica_is_missing() -> None:
+def test_explain_omits_that_the_provider_waits_for_etcd_while_a_control_plane_machine_is_missing() -> None:
     now = held_up(300)
     short = replace(now.poll.snapshot, machines=now.poll.snapshot.machines[1:])
     assert "Its provider" not in explanation(replace(now, poll=replace(now.poll, snapshot=short)))[0]

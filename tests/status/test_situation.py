@@ -21,7 +21,7 @@ from workflows.status.explain import explanation
 
 
 def test_run_parameters_take_precedence_and_empty_ones_fall_back_to_config_file() -> None:
-    """For an empty run parameter, the steps use the cluster's value from the config file."""
+    """The CLI matches the workflow steps, which use the config file's value for an empty run parameter."""
     simulation = world("healthy")
     put(simulation, run("Running", stuckAfter="7m", workersTimeout=""))
     of_site = parameters(workersTimeout="4h", stuckAfter="9m")
@@ -32,7 +32,7 @@ def test_run_parameters_take_precedence_and_empty_ones_fall_back_to_config_file(
     assert (found.stuck_after, found.workers_timeout) == (timedelta(minutes=7), timedelta(hours=4))
 
 
-def test_creator_comes_from_annotation_unless_argo_creator_label_is_set() -> None:
+def test_run_creator_is_read_from_argo_creator_label_or_else_from_the_submitted_by_annotation() -> None:
     simulation, workflow = world("converged"), run()
     workflow["metadata"]["annotations"] = {"capi-rollout/submitted-by": "ann@laptop"}
     put(simulation, workflow)
@@ -52,7 +52,7 @@ def test_explanation_follows_the_scope_of_the_run_while_both_pools_roll_out(scop
     assert explanation(now)[0].startswith(f"{scope}: waiting for "), "as the step's log, though both pools roll"
 
 
-def test_a_pool_that_no_step_watches_has_no_deadline() -> None:
+def test_explain_shows_no_deadline_for_a_pool_outside_the_scope_of_the_run() -> None:
     simulation = world("converged")
     simulation.change("homelab-cp", version="v1.35.9")
     supervised(simulation, 3, scope="workers")
@@ -62,7 +62,7 @@ def test_a_pool_that_no_step_watches_has_no_deadline() -> None:
 
 
 @pytest.mark.thorough
-def test_finished_run_that_still_holds_lease_is_not_shown_as_watching() -> None:
+def test_finished_run_that_still_holds_the_lease_is_not_shown_as_supervising_the_cluster() -> None:
     simulation = world("healthy")
     supervised(simulation, 3)
     assert reader(simulation).poll().watcher
@@ -81,7 +81,7 @@ def test_status_for_one_scope_lists_only_its_machines() -> None:
     }
 
 
-def test_scale_up_is_no_budget_violation_and_does_not_excuse_a_later_one() -> None:
+def test_scale_up_is_no_budget_violation_but_two_machines_down_in_a_later_rollout_are() -> None:
     simulation = world("converged")
     eyes = reader(simulation)
 

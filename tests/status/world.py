@@ -88,8 +88,9 @@ def node(template: str, phase: str, message: str = "", **outputs: str) -> dict[s
 
 
 def attempts(pod: dict[str, Any]) -> Iterator[dict[str, Any]]:
-    """Yield the pod's node and, except for `report`, its parent Retry node, which runs while the pod is pending or
-    running.
+    """Yield the pod's Argo node and, except for the `report` step, its parent Retry node.
+
+    The Retry node is Running while the pod is pending or running.
     """
     yield pod
     if pod["templateName"] != "report":

@@ -1,5 +1,5 @@
-"""The `backstop` command over real sockets: which runs it starts or skips, and that one failure does not block the
-others.
+"""Tests of the `backstop` command against a fake API server: which runs it starts or skips, and that a failure for one
+control plane does not block the others.
 """
 
 import subprocess
@@ -65,7 +65,7 @@ Poll = Callable[..., Result]
 
 
 def serve(api: FakeApi, *found: dict[str, Any], namespace: str = "default") -> None:
-    """Serve these TalosControlPlanes in the namespace."""
+    """Make the fake API server list the given TalosControlPlanes in the namespace."""
     answer = {
         "apiVersion": "controlplane.cluster.x-k8s.io/v1alpha3",
         "kind": "TalosControlPlaneList",
@@ -184,7 +184,9 @@ def test_spec_age_comes_from_the_newest_managed_fields_entry(api: FakeApi, poll:
 
 
 @pytest.mark.parametrize("managers", [[manager(None)], [{"operation": "Update"}]], ids=["no time", "no fields"])
-def test_unknown_spec_age_starts_no_run_and_suggests_submit(managers: list[Any], api: FakeApi, poll: Poll) -> None:
+def test_backstop_starts_no_run_and_suggests_submit_if_the_time_of_the_last_spec_change_is_unknown(
+    managers: list[Any], api: FakeApi, poll: Poll
+) -> None:
     serve(api, control_plane("cp", *managers))
 
     ending = poll()

@@ -33,7 +33,10 @@ def _process_as_before() -> Iterator[None]:
 
 @pytest.fixture
 def said(monkeypatch: pytest.MonkeyPatch) -> io.StringIO:
-    """Capture the step's output. A Journal otherwise keeps the standard output from the time of its import."""
+    """Return a buffer that captures the step's log.
+
+    The log would otherwise go to the standard output object that was current at import time.
+    """
     out = io.StringIO()
     monkeypatch.setattr(entry, "_journal", lambda: Journal(out))
     return out
@@ -166,7 +169,9 @@ def test_only_a_step_that_may_remediate_gets_a_talos_client(
     assert found.talos == (("/var/run/capi-rollout/talos/default.homelab", stop) if talks else None)
 
 
-def test_notification_receiver_is_built_from_parameters(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_step_gets_a_notification_receiver_only_if_the_notify_parameters_are_set(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     stop, given = threading.Event(), {"notify": "ntfy", "notifySecret": "phone", "workflowNamespace": "argo"}
     assert environment_of("workers", stop, monkeypatch).receiver is None
     assert environment_of("workers", stop, monkeypatch, **given).receiver == Receiver(

@@ -1,4 +1,4 @@
-"""The figures for Argo's metrics, which the steps count and the `report` step writes."""
+"""Tests of the values for Argo's metrics, which the rollout steps count and the `report` step writes as outputs."""
 
 from pathlib import Path
 
@@ -13,7 +13,9 @@ from tests.remediation.bench import Bench
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("scenario", "replaced", "down"), [("healthy", 3, 1), ("second-failure", 0, 2)])
-def test_the_report_writes_what_the_steps_have_counted(scenario: str, replaced: int, down: int, tmp_path: Path) -> None:
+def test_report_step_outputs_the_counts_of_replaced_machines_machines_down_and_remediations(
+    scenario: str, replaced: int, down: int, tmp_path: Path
+) -> None:
     world = Bench(simulation=Simulation(seed=7), parameters={"maxRemediations": "0"})
     SCENARIOS[scenario].prepare(world.simulation)
     world.run()

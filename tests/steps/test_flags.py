@@ -1,4 +1,6 @@
-"""Step input: the precedence of its four sources, and that every invalid value is reported before the step starts."""
+"""Tests of a step's parameters: the precedence of flags, parameter file, environment and defaults, and that every
+invalid value is reported before the step starts.
+"""
 
 import json
 from pathlib import Path
@@ -27,7 +29,7 @@ def test_flag_beats_file_beats_environment_beats_default(tmp_path: Path) -> None
 
 
 def test_abbreviated_flag_is_rejected() -> None:
-    """Another release may add a second flag with the same prefix."""
+    """Reject abbreviated flags, because a later release may add a second flag with the same prefix."""
     with pytest.raises(BadInput, match="unrecognized arguments: --cluster-na=x"):
         read_command(["workers", "--cluster-name=x", "--cluster-na=x"], {})
 
@@ -53,7 +55,7 @@ BAD = {
 
 
 @pytest.mark.parametrize(("name", "value"), [(name, value) for name, values in BAD.items() for value in values])
-def test_bad_values_are_named_with_their_flag(name: str, value: str) -> None:
+def test_error_for_an_invalid_value_names_the_parameter_and_its_flag(name: str, value: str) -> None:
     with pytest.raises(BadInput) as caught:
         read_parameters({"clusterName": "homelab", name: value})
     flag = next(knob.flag for knob in KNOBS if knob.name == name)
@@ -88,7 +90,7 @@ def test_all_invalid_values_are_reported_in_one_error() -> None:
         read_parameters({"clusterName": "x", "scope": "y", "pollInterval": "30"})
 
 
-def test_contract_mismatch_exits_78_before_other_validation() -> None:
+def test_version_mismatch_between_workflow_template_and_image_exits_78_before_other_validation() -> None:
     with pytest.raises(BadInput, match="contract '2'") as caught:
         read_parameters({"contract": "2", "clusterName": "?", "new": "1"})
     assert caught.value.exit is Exit.CONTRACT
@@ -175,7 +177,7 @@ def test_error_for_invalid_value_states_what_is_expected(texts: dict[str, str], 
     assert str(caught.value) == said
 
 
-def test_the_backstop_takes_its_own_parameters_only(tmp_path: Path) -> None:
+def test_backstop_command_reads_its_own_parameters_and_ignores_those_of_rollout_steps(tmp_path: Path) -> None:
     path = file(tmp_path / "p.json", namespaces="default,lab", workflowNamespace="argo", contract="1")
     pod = {"CAPI_ROLLOUT_NODE_NAME": "node-1", "CAPI_ROLLOUT_CLUSTER_NAME": "x"}
 
@@ -197,14 +199,14 @@ def test_the_backstop_takes_its_own_parameters_only(tmp_path: Path) -> None:
         (["workers", "--cluster-name", "x", "--namespaces", "a"], "--namespaces: not a flag of workers"),
     ],
 )
-def test_missing_invalid_or_other_commands_flags_are_usage_errors(argv: list[str], said: str) -> None:
+def test_missing_flag_invalid_value_or_flag_of_another_command_is_a_usage_error(argv: list[str], said: str) -> None:
     with pytest.raises(BadInput) as caught:
         read_command(argv, {})
     assert caught.value.exit is Exit.USAGE
     assert said in str(caught.value)
 
 
-def test_backstop_with_contract_mismatch_exits_78(tmp_path: Path) -> None:
+def test_backstop_exits_78_on_a_version_mismatch_between_workflow_template_and_image(tmp_path: Path) -> None:
     path = file(tmp_path / "p.json", namespaces="default", workflowNamespace="argo", contract="2")
     with pytest.raises(BadInput) as caught:
         read_command(["backstop", path], {})

@@ -49,7 +49,7 @@ def test_untrusted_text_is_sanitized_to_one_line_of_bounded_size(tmp_path: Path)
 
 
 def test_log_line_is_flushed_immediately(tmp_path: Path) -> None:
-    """The line must not be lost if the pod is killed."""
+    """A log line is flushed at once, so that it is not lost if the pod is killed."""
     with (tmp_path / "stdout").open("w") as out:
         Journal(out).line(NOW, "the first look")
         assert (tmp_path / "stdout").read_text() == "12:00:05 the first look\n"

@@ -1,4 +1,4 @@
-"""The parameter table: how its rows are derived from fields, and which values are valid."""
+"""Tests of the workflow parameters: how their specs are derived from pydantic fields, and which values are valid."""
 
 from datetime import timedelta
 
@@ -17,8 +17,8 @@ class Fields(BaseModel):
 
 
 def test_parameter_spec_captures_name_default_choices_and_description_of_field() -> None:
-    """The WorkflowTemplate's arguments, the flags, the environment variables and the reference are generated from these
-    rows.
+    """The WorkflowTemplate's arguments, the flags, the environment variables and the reference docs are all generated
+    from the `ParameterSpec`s.
     """
     assert _knobs(Fields) == (
         ParameterSpec("clusterName", "cluster_name", None, (), "Of the Cluster.", own=False),
@@ -73,6 +73,6 @@ def test_invalid_value_error_states_the_expected_format(name: str, value: str, s
         ("workers", [Scope.WORKERS]),
     ],
 )
-def test_scope_parameter_determines_which_scopes_are_covered(asked: str, covered: list[Scope]) -> None:
+def test_scope_parameter_selects_the_control_plane_the_workers_or_both(asked: str, covered: list[Scope]) -> None:
     run = Parameters.model_validate({"clusterName": "lab", "scope": asked})
     assert [scope for scope in (Scope.CONTROL_PLANE, Scope.WORKERS) if run.covers(scope)] == covered

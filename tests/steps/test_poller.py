@@ -21,7 +21,10 @@ BEGIN = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
 @dataclass
 class Counting:
-    """A fake clock and observer that records waits and polls. `events` maps a second to the kind that changes then."""
+    """A fake clock and cluster observer that records waits and polls.
+
+    `events` maps a time in seconds to the resource kind that changes at that time.
+    """
 
     events: dict[float, Kind] = field(default_factory=dict)
     owes: float = 0
@@ -64,13 +67,13 @@ def test_wait_without_changes_lasts_the_whole_period() -> None:
 
 
 @pytest.mark.parametrize(("owes", "waits"), [(0.001, [0.001, 9.999]), (0.0005, [9.9995])])
-def test_delay_under_a_millisecond_is_skipped(owes: float, waits: list[float]) -> None:
+def test_rate_limit_delay_under_a_millisecond_is_skipped(owes: float, waits: list[float]) -> None:
     world = Counting(owes=owes)
     poller(world)[0].wait(timedelta(seconds=10))
     assert world.waits == waits
 
 
-def test_a_change_ends_the_wait_and_is_read_once() -> None:
+def test_watch_event_ends_the_wait_and_only_the_next_poll_rereads_the_changed_kind() -> None:
     world = Counting({7: MACHINE}, owes=4)
     polls, _ = poller(world)
     assert polls.wait(timedelta(seconds=10)) is True
@@ -102,7 +105,7 @@ def test_full_poll_lists_every_kind() -> None:
 
 
 def failing(world: Counting, *errors: KubeError, until: float = float("inf")) -> Callable[[], str]:
-    """Return a request that raises `errors` in turn, repeating the last one, until the second `until`."""
+    """Return a fake request that raises `errors` in turn, repeating the last one, and succeeds from time `until` on."""
     left = list(errors)
 
     def ask() -> str:
@@ -122,7 +125,7 @@ def test_outage_is_retried_every_five_seconds_and_logged_once() -> None:
     assert says(line, "12:00:00", "refused", "15m")
 
 
-def test_outage_fails_after_15_minutes_counted_from_its_own_start() -> None:
+def test_api_outage_fails_the_step_after_15_minutes_not_counting_an_earlier_outage() -> None:
     world = Counting()
     polls, _ = poller(world)
     polls.reachable(failing(world, Malformed("odd"), until=600))

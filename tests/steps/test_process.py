@@ -1,4 +1,4 @@
-"""The real process: exit codes, signals, the files of a pod."""
+"""Tests of a step as a real subprocess: its exit codes and its handling of signals."""
 
 import json
 import os

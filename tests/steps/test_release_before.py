@@ -1,6 +1,7 @@
-"""The previous release's WorkflowTemplate works with this image, because a run in progress may get the new image.
+"""Tests that the previous release's WorkflowTemplate works with the current container image.
 
-`recorded/release-before.json` holds the inputs of its steps and the outputs that Argo collects.
+A run in progress may get the new image. `recorded/release-before.json` holds the inputs of that template's steps and
+the outputs that Argo collects.
 """
 
 import io
@@ -36,7 +37,7 @@ def sent(verb: str, folder: Path) -> Path:
     return path
 
 
-def test_recording_covers_every_step_of_the_previous_template() -> None:
+def test_recorded_template_of_the_previous_release_contains_all_its_steps() -> None:
     assert list(RECORDED["steps"]) == [verb for verb in STEPS if verb not in ("wait", "conclude")]
     assert all(step["command"] == ["python", "-m", "guards", verb] for verb, step in RECORDED["steps"].items())
     assert all(step["source"] == "{{inputs.parameters}}" for step in RECORDED["steps"].values())
@@ -70,7 +71,7 @@ ROLLED: dict[str, Any] = {
 }
 
 
-def test_the_report_needs_no_timeline_of_the_steps(tmp_path: Path) -> None:
+def test_report_step_succeeds_with_the_previous_template_whose_steps_output_no_timeline(tmp_path: Path) -> None:
     assert not any("timeline" in step["outputs"] for step in RECORDED["steps"].values())
     simulation = Simulation()
     simulation.put_workflow("run", "uid-1", nodes=ROLLED)

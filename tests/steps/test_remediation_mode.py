@@ -1,4 +1,4 @@
-"""When a step may remediate or only watches, and how its first log line states that."""
+"""Tests of when a step may reboot or delete stuck machines, and of how its first log line states this."""
 
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
@@ -39,13 +39,13 @@ OPERATOR = Credential(("os:operator",), NOW + timedelta(days=1))
         ({}, None, "no such file"),
     ],
 )
-def test_remediation_requires_workflow_pod_max_remediations_and_credential(
+def test_remediation_requires_a_workflow_pod_a_nonzero_max_remediations_and_a_talos_credential(
     changes: dict[str, str], credential: Credential | None, why: str | None
 ) -> None:
     assert _why_it_only_watches(environment(credential), parameters(**POD | changes)) == why
 
 
-def test_step_without_talos_client_only_watches() -> None:
+def test_step_without_a_talos_client_cannot_remediate() -> None:
     site: Any = SimpleNamespace(talos=None)
     assert "not enabled" in str(_why_it_only_watches(site, parameters(**POD)))
 

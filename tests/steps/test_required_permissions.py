@@ -1,4 +1,4 @@
-"""The permissions that a step needs before it starts, and its results in cases that no rule decides."""
+"""Tests of the RBAC permissions that a step checks at startup, and of its result in edge cases such as retried pods."""
 
 import io
 from datetime import timedelta
@@ -35,7 +35,7 @@ from tests.steps.test_steps import Run
     ],
 )
 def test_remediating_step_checks_the_permissions_it_needs_at_startup(right: str, remediate: str, code: Exit) -> None:
-    """A missing permission must not first surface when a machine is stuck."""
+    """Permissions are checked at startup, so that a missing one is not first noticed when a machine is stuck."""
     bench = Bench(parameters={"remediate": remediate})
     verb, plural = right.split()
     bench.simulation.revoked.add((verb, plural))
@@ -71,7 +71,7 @@ def test_preflight_refuses_while_another_run_holds_the_lease() -> None:
 
 
 def test_preflight_outside_a_workflow_skips_the_check_for_a_newer_run() -> None:
-    """From a shell there is no Workflow namespace in which to search for a newer run."""
+    """A step started from a shell has no Workflow namespace in which to search for a newer run."""
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version="v1.35.1")
     run = Run(simulation)
@@ -91,7 +91,7 @@ def test_report_step_mentions_failure_to_release_the_lease() -> None:
     assert says(ending.sentence, "Lease", "its holder is 3")
 
 
-def test_only_preflight_sets_a_decision_on_failure() -> None:
+def test_failed_preflight_outputs_the_decision_refused_but_a_failed_workers_step_outputs_none() -> None:
     simulation = Simulation()
     simulation.revoked.add(("list", "machines"))
     assert Run(simulation).step("preflight").decision is Decision.REFUSED
@@ -109,7 +109,9 @@ def test_only_preflight_sets_a_decision_on_failure() -> None:
 def test_preflight_waits_for_late_machine_status_before_refusing(
     held_back: float, cut_again: bool, code: Exit, decision: Decision
 ) -> None:
-    """After an outage of the workload API machines are reported one by one."""
+    """After a workload API outage, Cluster API updates the Machines' status one by one, so
+    preflight must wait for all.
+    """
     simulation = Simulation()
     faults.cut_workload(simulation)
     simulation.advance(360)

@@ -63,7 +63,9 @@ def test_missing_permission_exits_77_immediately_and_is_named(verb: str, right: 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch"])
 def test_missing_infrastructure_permission_does_not_fail_preflight_as_forbidden(verb: str) -> None:
-    """The infrastructure kinds are known only from the cluster, and may change during a run."""
+    """Infrastructure permissions are not required at startup: the kinds are read from the cluster and may change
+    mid-run.
+    """
     simulation = rolling()
     simulation.revoked.add((verb, "metalmachines"))
     ending = Run(simulation).step("preflight")
@@ -99,13 +101,13 @@ def test_unknown_cluster_is_refused_with_command_to_list_clusters() -> None:
     assert "kubectl get clusters -A" in ending.sentence
 
 
-def test_a_step_outside_the_scope_has_nothing_to_do() -> None:
+def test_control_plane_step_succeeds_without_api_requests_if_the_scope_is_workers() -> None:
     run = Run(Simulation())
     assert run.step("control-plane", scope="workers").exit is Exit.DONE
     assert run.simulation.requests == 0
 
 
-def test_a_step_does_not_start_on_a_cluster_on_hold() -> None:
+def test_step_refuses_to_start_if_the_cluster_has_the_hold_annotation() -> None:
     simulation = rolling()
     simulation.cluster.annotations["capi-rollout/hold"] = "storage maintenance"
     ending = Run(simulation).step("workers")
@@ -149,7 +151,7 @@ class Restored(Simulation):
             raise WentBack("list machines: stale list, for 300s: was etcd restored from a backup? Next: compare")
 
 
-def test_restored_etcd_fails_the_step_as_refused() -> None:
+def test_step_exits_as_refused_if_the_api_serves_older_data_after_an_etcd_restore() -> None:
     simulation = Restored()
     simulation.change("homelab-workers", version="v1.35.1")
     ending = Run(simulation).step("workers", scope="workers")
@@ -184,7 +186,9 @@ class OneWorkflow(Simulation):
 
 @pytest.mark.parametrize(("exists", "asked", "decision"), [(True, "1", "superseded"), (False, "1", "roll"),
                                                            (True, "2", "roll"), (True, "", "roll")])  # fmt: skip
-def test_superseded_only_by_an_existing_run_of_the_live_generation(exists: bool, asked: str, decision: str) -> None:
+def test_run_is_superseded_only_if_a_run_exists_for_a_newer_control_plane_generation(
+    exists: bool, asked: str, decision: str
+) -> None:
     simulation = OneWorkflow()
     simulation.change("homelab-cp", version="v1.35.1")
     live = simulation.control_plane
@@ -195,8 +199,8 @@ def test_superseded_only_by_an_existing_run_of_the_live_generation(exists: bool,
     assert ending.decision == decision
 
 
-def test_finished_run_of_newer_generation_does_not_supersede() -> None:
-    """The newer run was taken out of the queue, so the older one handles the live generation."""
+def test_run_is_not_superseded_by_a_newer_generations_run_that_has_already_ended() -> None:
+    """The run for the newer control-plane generation has already failed, so the older run must perform the rollout."""
     simulation = OneWorkflow()
     simulation.change("homelab-cp", version="v1.35.1")
     live = simulation.control_plane

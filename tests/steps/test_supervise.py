@@ -1,4 +1,4 @@
-"""The loop of a step: poll, decide, store, log, wait. The verdicts are scripted; the loop runs as in a pod."""
+"""Tests of a step's main loop (poll, decide, store state, log, wait), with scripted decisions in place of the rules."""
 
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
@@ -62,7 +62,7 @@ class Session:
 
 
 def supervised(world: World, monkeypatch: pytest.MonkeyPatch, *verdicts: Verdict) -> tuple[Result, Session, list[str]]:
-    """Run the loop with these verdicts. Return its result, the Lease session and the log lines."""
+    """Run the step's main loop with one scripted verdict per poll. Return its result, Lease session and log lines."""
     left = list(verdicts)
     monkeypatch.setattr(run, "decide", lambda _look, scope: left.pop(0) if scope is Scope.WORKERS else None)
     polls, out = poller(world)

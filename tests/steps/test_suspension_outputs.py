@@ -1,4 +1,4 @@
-"""The outputs from which the WorkflowTemplate builds a Suspend node."""
+"""Tests of the step outputs from which the WorkflowTemplate builds an Argo Suspend node."""
 
 import io
 from datetime import timedelta
@@ -13,7 +13,7 @@ from tests.core.builders import NOON
 
 
 @pytest.mark.parametrize(("left", "suspend"), [(None, "indefinite"), (timedelta(days=7, seconds=0.2), "604801s")])
-def test_suspend_duration_is_rounded_up_and_reason_contains_no_argo_template(
+def test_suspend_duration_is_rounded_up_and_reason_contains_no_argo_template_expression(
     tmp_path: Path, left: timedelta | None, suspend: str
 ) -> None:
     wait = Wait("approval", "seen {{{workflow.uid}}}", key="spec:workers")
@@ -24,7 +24,9 @@ def test_suspend_duration_is_rounded_up_and_reason_contains_no_argo_template(
 
 
 @pytest.mark.parametrize("code", Exit)
-def test_only_a_final_exit_releases_the_approval_node(tmp_path: Path, code: Exit) -> None:
+def test_step_marks_the_approval_suspend_node_as_released_only_if_argo_will_not_retry_the_step(
+    tmp_path: Path, code: Exit
+) -> None:
     journal = Journal(io.StringIO(), outputs=tmp_path)
     journal.release("first")
     journal.end(NOON, Result(code, ""))

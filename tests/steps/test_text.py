@@ -57,7 +57,7 @@ def test_go_duration_is_parsed_to_seconds(text: str, seconds: float) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "5", "x", "10m0", "-5m", "1m " + "x" * 90])
-def test_invalid_go_duration_is_rejected_with_truncated_quote(text: str) -> None:
+def test_invalid_go_duration_is_rejected_and_the_error_quotes_at_most_40_characters(text: str) -> None:
     with pytest.raises(ValueError, match=f"^'{text[:40]}' is not a duration like 10m0s$"):
         go_seconds(text)
 
@@ -70,7 +70,7 @@ def test_duration_is_formatted_in_its_shortest_form(seconds: float, text: str) -
     assert format_duration(timedelta(seconds=seconds)) == text
 
 
-def test_a_login_is_split_from_its_url() -> None:
+def test_credentials_in_a_url_are_removed_and_returned_as_a_basic_auth_header() -> None:
     assert split_login("http://m%40e:a@b@[::1]:3128/x?y") == ("http://[::1]:3128/x?y", "Basic bUBlOmFAYg==")
     assert split_login("https://:token@host") == ("https://host", "Basic OnRva2Vu")
     assert split_login("https://token@host") == ("https://host", "Basic dG9rZW46")

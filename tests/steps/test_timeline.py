@@ -1,4 +1,7 @@
-"""Each attempt's log is stored with the run as a bounded timeline: whole if it fits, else its beginning and its end."""
+"""Tests of the timeline, a size-limited copy of each step attempt's log that is stored in the Workflow.
+
+A log that does not fit keeps its beginning and its end.
+"""
 
 import gzip
 import io
@@ -31,7 +34,7 @@ SIZES = st.integers(0, 200)
 SAID = (st.lists(SIZES, max_size=10) | st.lists(SIZES, min_size=20, max_size=60)).map(
     lambda sizes: [f"{number}: {'é' * size}" for number, size in enumerate(sizes)]
 )
-"""A strategy for lists of log lines, each of which fits into half of the smallest limit."""
+"""A Hypothesis strategy for lists of log lines, each at most half the size of the smallest timeline limit tested."""
 
 
 def told(limit: int, said: list[str]) -> list[str]:
@@ -77,7 +80,10 @@ def test_line_larger_than_the_limit_is_truncated() -> None:
 
 
 def test_head_and_tail_of_timeline_are_filled_to_the_last_byte() -> None:
-    """Head and tail get ten bytes each, including newlines. The rest is reserved for the omission marker."""
+    """With a limit of 60 bytes, the first and last lines get ten bytes each, including newlines.
+
+    The rest is reserved for the "lines left out" marker.
+    """
     assert told(60, ["123456789", "abc", "defgh", "x"]) == ["123456789", "… lines left out: 1 …", "defgh", "x"]
     assert told(60, ["123456789", "abc", "defgh", "x", "1234567"])[1:] == ["… lines left out: 2 …", "x", "1234567"]
     assert told(60, ["abcdefghijk", "é"]) == ["abcdef…", "é"]
@@ -137,7 +143,7 @@ def test_timeline_keeps_lines_when_stdout_fails(tmp_path: Path) -> None:
 
 
 def with_timelines(nodes: list[dict[str, Any]], *said: str | None) -> list[dict[str, Any]]:
-    """Add a timeline output to each attempt in a step's nodes. None adds no output."""
+    """Add a `timeline` output from `said` to each pod among a step's Argo nodes. A None in `said` adds no output."""
     pods = [node for node in nodes if node["type"] == "Pod"]
     for node, text in zip(pods, said, strict=True):
         node["outputs"]["parameters"] += [] if text is None else [{"name": "timeline", "value": text}]
@@ -185,7 +191,7 @@ def test_workflow_with_same_name_but_other_uid_gives_no_timeline() -> None:
 
 
 def test_timeline_is_read_from_compressed_nodes() -> None:
-    """Argo compresses the nodes above 1 MiB, which fifty attempts with a timeline each may reach."""
+    """Argo compresses `status.nodes` above 1 MiB, a size that fifty step attempts with a timeline each may reach."""
     run = a_run()
     run["status"]["compressedNodes"] = b64encode(
         gzip.compress(json.dumps(run["status"].pop("nodes")).encode())

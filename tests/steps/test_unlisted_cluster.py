@@ -1,4 +1,6 @@
-"""A Cluster that is not in rollout.yaml but shares a namespace with one that is: watched, without a Lease."""
+"""Tests that a Cluster missing from rollout.yaml is monitored without a Lease if it shares a namespace with a listed
+one.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -30,7 +32,7 @@ def only_another_cluster_is_listed(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.thorough
-def test_the_whole_run_succeeds_and_creates_no_lease() -> None:
+def test_watch_mode_run_for_a_cluster_missing_from_the_config_succeeds_without_creating_a_lease() -> None:
     cluster = Cluster("w", enforce=False)
     run = cluster.run(enforce="false")
     run.succeeded()
@@ -46,7 +48,7 @@ def test_a_budget_violation_is_reported_with_pause_commands() -> None:
     assert result.commands
 
 
-def test_a_stuck_machine_is_notified_once_and_never_remediated() -> None:
+def test_stuck_machine_causes_one_notification_and_is_never_remediated() -> None:
     sent: list[Message] = []
 
     class Receiver:
@@ -60,12 +62,12 @@ def test_a_stuck_machine_is_notified_once_and_never_remediated() -> None:
     assert [message.event for message in sent] == [Event.STARTED, Event.WAITING]
 
 
-def test_enforced_run_without_lease_permission_fails_and_grants_nothing() -> None:
+def test_enforce_mode_run_without_lease_permission_fails_and_grants_no_permit() -> None:
     cluster = Cluster("w")
     assert (cluster.run().exit, cluster.grants) == (Exit.FORBIDDEN, [])
 
 
-def test_a_role_without_any_lease_permission_is_an_error() -> None:
+def test_step_fails_as_forbidden_if_its_role_has_no_lease_permission_at_all() -> None:
     bench = Bench().roll()
     bench.simulation.revoked.add(("create", "leases"))
     assert bench.run().exit is Exit.FORBIDDEN

@@ -1,4 +1,4 @@
-"""Machines with a Talos API on loopback addresses: real sockets, mTLS, HTTP/2, roles; and some that misbehave."""
+"""Fake Talos API servers on loopback addresses, with real sockets, mTLS, HTTP/2 and roles, plus misbehaving servers."""
 
 import asyncio
 import socket
@@ -101,7 +101,10 @@ def machine_status(stage: int, *, ready: bool = False) -> Message:
 
 
 def context(pair: Pair, clients: Authority | None) -> ssl.SSLContext:
-    """The server's side of TLS; without `clients` it asks for no client certificate, as in maintenance mode."""
+    """Return a server TLS context.
+
+    Without `clients`, it asks for no client certificate, like Talos in maintenance mode.
+    """
     made = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     made.set_alpn_protocols(["h2"])
     with tempfile.NamedTemporaryFile() as file:
@@ -138,9 +141,9 @@ class Machines:
         self._await(start())
 
     def misbehave(self, address: str, act: RemediationRecord, tls: ssl.SSLContext | None = None) -> None:
-        """Serve raw connections at the address.
+        """Start a server at the address that passes each raw connection to `act` instead of speaking gRPC.
 
-        `act` gets each connection and an event that is set when the test ends.
+        `act` also gets an event that is set when the test ends.
         """
         listener = socket.create_server((address, self.port))
         self._listeners.append(listener)

@@ -1,4 +1,6 @@
-"""A cluster of machines on loopback addresses, its talosconfig in a folder, and our client for both."""
+"""Fixtures for the Talos client tests: fake machines on loopback addresses, a talosconfig, and a
+client that uses it.
+"""
 
 from asyncio import sslproto
 from collections.abc import Iterator
@@ -16,7 +18,7 @@ from tests.talos.apid import Apid, Machines, context
 from tests.talos.pki import NOW, Authority, talosconfig
 
 PATIENT = Limits(connect=5, handshake=5, call=5, machine=10, round=20)
-"""Timeouts that never expire, even on a busy host."""
+"""Talos client timeouts that are long enough never to expire in a test, even on a busy host."""
 QUICK = Limits(connect=0.3, handshake=0.3, call=0.6, machine=0.9, round=5)
 """Short timeouts for tests that expect one to expire."""
 
@@ -37,7 +39,7 @@ class Lab:
         return TalosClient(self.folder / "default.homelab", lambda: NOW, limits, self.machines.port)
 
     def machine(self, hostname: str, *addresses: str, member: int = 0xC1) -> Apid:
-        """A healthy machine that listens at these addresses, with a certificate for them."""
+        """Start and return a healthy fake machine that listens at the given addresses, with a certificate for them."""
         made = Apid(hostname, member)
         tls = context(self.authority.machine(*addresses), self.authority)
         for address in addresses:

@@ -1,4 +1,6 @@
-"""Certificate authorities and talosconfigs as Talos makes them: Ed25519, roles as Organizations, its own PEM label."""
+"""Test certificate authorities and talosconfigs in Talos's format: Ed25519 keys with Talos's PEM label, and roles in
+the Organization field.
+"""
 
 import base64
 import ipaddress
@@ -47,7 +49,7 @@ class Authority:
         self._identifier = x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier)
 
     def machine(self, *addresses: str, end: datetime = NOW + DAY, name: str = "") -> Pair:
-        """The certificate of a machine's apid, valid for these addresses."""
+        """Return a server certificate and key for a machine's Talos API (apid), valid for the given addresses."""
         names = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address(each)) for each in addresses])
         return self._issue(_name(NameOID.COMMON_NAME, name), NOW - 2 * DAY, end, names)
 
@@ -92,7 +94,7 @@ def _certificate(
 
 
 def document(ca: bytes, client: Pair) -> dict[str, object]:
-    """The mapping in a talosconfig, with a second context that is not the current one."""
+    """Return the contents of a talosconfig as a dict, with a second, unused context."""
     key = client.key.replace(PKCS8_LABEL, TALOS_LABEL)
     encoded = {name: base64.b64encode(pem).decode() for name, pem in (("ca", ca), ("crt", client.crt), ("key", key))}
     return {"context": "homelab", "contexts": {"other": {}, "homelab": {"endpoints": ["192.0.2.1"], **encoded}}}

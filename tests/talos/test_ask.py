@@ -36,13 +36,13 @@ def test_machines_report_identity_and_control_plane_machines_also_etcd(lab: Lab)
     assert [name for name, _ in worker.seen] == ["Hostname", "Version", "SystemStat", "Get"], "no etcd on a worker"
 
 
-def test_each_member_is_asked_for_its_own_list(lab: Lab) -> None:
+def test_etcd_member_list_is_requested_from_the_queried_member_itself_with_query_local(lab: Lab) -> None:
     machine = lab.machine("cp-1", "127.0.0.1")
     lab.client().ask([target("cp-1", "127.0.0.1")])
     assert [request.query_local for name, request in machine.seen if name == "EtcdMemberList"] == [True]
 
 
-def test_etcd_errors_alarms_and_learners_are_included_in_the_view(lab: Lab) -> None:
+def test_query_result_includes_etcd_errors_alarms_and_learners(lab: Lab) -> None:
     machine = lab.machine("cp-1", "127.0.0.1")
     status = talos.EtcdMemberStatus(member_id=0xC1, leader=0, is_learner=True, errors=["etcdserver: no leader"])
     alarms = [talos.EtcdMemberAlarm(member_id=0xC2, alarm=alarm) for alarm in (1, 2, 0, 9)]
@@ -59,7 +59,7 @@ def test_etcd_errors_alarms_and_learners_are_included_in_the_view(lab: Lab) -> N
 
 
 def test_long_strings_from_a_machine_are_truncated(lab: Lab) -> None:
-    """The strings are untrusted, and appear in messages and in the Argo UI."""
+    """Strings from a machine are truncated because they are untrusted and appear in messages and in the Argo UI."""
     machine = lab.machine("cp-1", "127.0.0.1")
     status = talos.EtcdMemberStatus(member_id=1, errors=["e" * 201, "e" * 200])
     rows = [talos.EtcdMember(id=1, hostname="h" * 254, peer_urls=["u" * 301, "u" * 300])]
@@ -92,7 +92,7 @@ def test_stage_numbers_map_to_talos_stage_names(lab: Lab, number: int, stage: st
     assert answer.ready is (stage == "running"), "in any other stage its word counts for nothing"
 
 
-def test_etcd_may_fail_while_the_machine_answers(lab: Lab) -> None:
+def test_failed_etcd_query_does_not_discard_the_machines_other_answers(lab: Lab) -> None:
     lab.machine("cp-1", "127.0.0.1").answers["EtcdMemberList"] = GRPCError(Status.UNAVAILABLE, "etcdserver: no leader")
     found = lab.client().ask([target("cp-1", "127.0.0.1")])
     assert isinstance(found.machines["uid-cp-1"], Answer)
@@ -119,7 +119,7 @@ def test_address_answered_by_another_machine_is_skipped(lab: Lab) -> None:
     assert [name for name, _ in holder.seen].count("EtcdStatus") == 1, "a stranger is not asked about etcd"
 
 
-def test_other_machine_at_every_address_is_reported_and_its_etcd_view_is_not_used(lab: Lab) -> None:
+def test_wrong_machine_answering_at_all_addresses_is_reported_and_its_etcd_status_is_ignored(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.2", "127.0.0.9", member=0xC2)
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.2")])
     answer = found.machines["uid-cp-1"]
@@ -139,7 +139,7 @@ def test_machine_is_unreachable_although_another_answers_at_its_virtual_address(
 
 
 @pytest.mark.thorough
-def test_machine_without_node_matches_a_host_that_is_no_other_machines_node(lab: Lab) -> None:
+def test_machine_without_a_node_is_matched_to_the_answering_host_that_belongs_to_no_other_machine(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.9", member=0xC2)
     lab.machine("cp-3", "127.0.0.3", member=0xC3)
     found = lab.client().ask([target("", "127.0.0.9", "127.0.0.3"), target("cp-2", "127.0.0.9")])

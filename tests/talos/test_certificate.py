@@ -34,7 +34,7 @@ WHOLE = TALOS.public_bytes(Encoding.DER)
 
 @pytest.mark.parametrize("kind", TYPES)
 def test_every_role_is_read_in_each_asn1_string_type(kind: _ASN1Type) -> None:
-    """An overlooked role could be os:admin."""
+    """Roles must be read in every ASN.1 string type, because an overlooked one could be os:admin."""
     roles = ["os:operator", "os:admin", "o" * 64]
     subject = name(*(x509.NameAttribute(ROLE, role, kind) for role in roles), x509.NameAttribute(NAME, "Zürich"))
     read = from_der(certificate(subject, name(x509.NameAttribute(COUNTRY, "CH"))).public_bytes(Encoding.DER))
@@ -58,7 +58,7 @@ def test_validity_dates_are_parsed_from_1950_to_2099(year: int) -> None:
 
 
 def test_first_certificate_of_a_pem_bundle_is_used() -> None:
-    """OpenSSL presents the first certificate."""
+    """The first certificate of a bundle is parsed, because that is the one that OpenSSL presents to the server."""
     first, second = (Authority().client([role]).crt for role in ("os:operator", "os:admin"))
     assert values(from_pem(b"a remark\n" + first + second).subject, "O") == ["os:operator"]
 
@@ -78,7 +78,7 @@ def test_truncated_certificate_raises_value_error() -> None:
 
 @pytest.mark.filterwarnings("ignore::UserWarning")  # cryptography reads some irregular certificates with a warning
 def test_corrupted_byte_raises_nothing_but_value_error() -> None:
-    """Unknown servers can send arbitrary bytes."""
+    """A corrupted certificate must raise only ValueError, because unknown servers can send arbitrary bytes."""
     for at in range(len(WHOLE)):
         for wrong in (0x00, 0x03, 0x30, 0x7F, 0x80, 0x84, 0xFF):
             with suppress(ValueError):

@@ -1,4 +1,4 @@
-"""The precondition `talos-config`, with the real talosctl and the simulator's objects."""
+"""Tests of the `talos-config` precondition, which validates each pool's Talos patches, using the real talosctl."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -21,12 +21,15 @@ from tests.status.world import parameters, poller, world
 from workflows.plan.preconditions import probed
 
 PLANTED = "hunter"
-"""Short enough that a YAML error quotes it whole, and spelt like a field."""
+"""A fake secret that must never appear in messages.
+
+It looks like a field name, and is short enough for a YAML error to quote it in full.
+"""
 
 
 @dataclass
 class Configured:
-    """The simulated API, where every pool has this bootstrap configuration."""
+    """A wrapper of the simulated API that gives every pool the Talos bootstrap configuration `spec`."""
 
     simulation: Simulation
     spec: Object
@@ -133,13 +136,13 @@ INVALID = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("case", HEALTHY)
-def test_a_healthy_configuration_passes(real: Path, case: str) -> None:
+def test_valid_talos_configuration_passes_the_precondition(real: Path, case: str) -> None:
     assert evaluated(context(real, **HEALTHY[case])) == []
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("expected", INVALID)
-def test_an_invalid_patch_fails_without_showing_a_value(
+def test_invalid_patch_fails_the_precondition_without_leaking_config_values(
     real: Path, expected: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     recording = script(tmp_path, f'echo "$@" >> {tmp_path}/argv; exec {real} "$@"')
@@ -153,7 +156,7 @@ def test_an_invalid_patch_fails_without_showing_a_value(
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("provider", ["talos", "talos-community"])
-def test_a_control_plane_is_rendered_as_one(real: Path, provider: str) -> None:
+def test_control_plane_patches_are_validated_against_a_control_plane_machine_config(real: Path, provider: str) -> None:
     etcd = "cluster: {etcd: {extraArgs: {a: b}}}"
     assert evaluated(context(real, provider, **strategic(etcd)), Scope.CONTROL_PLANE) == []
     (outcome,) = evaluated(context(real, provider, **strategic("machine: {instal: a}")), Scope.CONTROL_PLANE)
@@ -170,12 +173,14 @@ def test_a_control_plane_is_rendered_as_one(real: Path, provider: str) -> None:
         (operations(("test", "/cluster/clusterName", "homelab")), Status.SKIPPED),
     ],
 )
-def test_only_a_conclusive_rejection_fails(real: Path, spec: Object, status: Status) -> None:
+def test_precondition_fails_on_a_type_error_but_not_on_an_unknown_key_for_a_newer_talos(
+    real: Path, spec: Object, status: Status
+) -> None:
     assert [each.status for each in evaluated(context(real, **spec))] == [status]
 
 
 @pytest.mark.thorough
-def test_a_verdict_is_kept_until_the_content_changes(real: Path) -> None:
+def test_talosctl_validation_result_is_cached_until_the_configuration_changes(real: Path) -> None:
     first = context(real, **strategic(FINE))
     assert evaluated(first) == []
     same, other = context(None, **strategic(FINE)), context(None, **strategic(FINE, FINE))
@@ -196,7 +201,9 @@ def broken() -> Iterator[str]:
 
 
 @pytest.mark.parametrize("body", [None, *broken()])
-def test_a_missing_or_broken_talosctl_is_unknown_and_tried_again(body: str | None, tmp_path: Path) -> None:
+def test_missing_or_broken_talosctl_gives_status_unknown_and_validation_is_retried(
+    body: str | None, tmp_path: Path
+) -> None:
     found = context(script(tmp_path, body) if body else None, **strategic(FINE))
     (outcome,) = evaluated(found)
     assert outcome.status is Status.UNKNOWN
@@ -206,11 +213,13 @@ def test_a_missing_or_broken_talosctl_is_unknown_and_tried_again(body: str | Non
 
 
 @pytest.mark.parametrize("spec", [{"generateType": "none"}, {"generateType": "wroker"}, {"talosVersion": "latest"}])
-def test_a_spec_that_the_provider_rejects_fails_without_talosctl(spec: Object) -> None:
+def test_invalid_generate_type_or_talos_version_fails_the_precondition_without_talosctl(spec: Object) -> None:
     assert [each.status for each in evaluated(context(None, **spec))] == [Status.FAILED]
 
 
-def test_plan_evaluates_it_only_with_a_local_talosctl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_plan_evaluates_the_talos_config_precondition_only_if_talosctl_is_installed_locally(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     simulation = world("healthy")
     snapshot = poller(simulation).poll()
     assert Probe.TALOSCTL not in probed(simulation, parameters(), snapshot, applied=False).probed.outcomes

@@ -1,5 +1,5 @@
-"""A connection to an in-process server: it opens after the HTTP/2 greeting, never reconnects, and
-records why it ended.
+"""Tests that a Talos API connection opens only after the server's first HTTP/2 frame, never reconnects, and records why
+it ended.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 def connected(
     authority: Authority, act: RemediationRecord, poll: Poll, tls: bool = True, limits: Limits | None = None
 ) -> Connection:
-    """Run `poll` on a connection to a server that runs `act`, and return the connection."""
+    """Open a test server whose handler is `act`, run `poll` on a client connection to it, and return the connection."""
     ours = judged(FILE, talosconfig(authority).encode(), NOW).tls
     its: ssl.SSLContext | None = context(authority.machine(HOME), authority) if tls else None
 
@@ -78,7 +78,7 @@ def test_client_sends_preface_only_after_the_servers_settings_frame(authority: A
 
 
 def test_lost_connection_is_never_reopened(authority: Authority) -> None:
-    """Another machine may be at the address by then."""
+    """A lost connection is not reopened, because another machine may have taken over the address by then."""
 
     async def poll(connection: Connection) -> None:
         for error, text in ((ConnectionResetError, "^the connection ended$"), (NotSent, "^the connection was lost$")):

@@ -107,7 +107,7 @@ def test_error_text_from_machine_is_truncated_to_300_characters() -> None:
 
 
 @pytest.mark.parametrize("status", Status)
-def test_only_definite_grpc_rejections_count_as_refusal(status: Status) -> None:
+def test_only_permission_auth_unimplemented_and_precondition_grpc_errors_count_as_a_refusal(status: Status) -> None:
     no = {Status.PERMISSION_DENIED, Status.UNAUTHENTICATED, Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}
     assert refused(GRPCError(status)) is (status in no)
 

@@ -1,4 +1,6 @@
-"""Other servers at a machine's address are identified, and never mask that the machine is unreachable."""
+"""Tests that a server other than the expected Talos machine at one of its addresses is identified, and never hides that
+the machine is unreachable.
+"""
 
 import socket
 import ssl
@@ -18,7 +20,7 @@ from tests.talos.pki import DAY, NOW, Authority, talosconfig
 from tests.talos.test_no_answer import HOME, asked
 
 Place = Callable[[Lab, str], None]
-"""A function that starts a server at an address of the lab."""
+"""The type of a function that starts a fake server at a given loopback address."""
 
 
 # Foreign servers, each at an address
@@ -56,7 +58,9 @@ def another_cluster(lab: Lab, address: str) -> None:
 
 
 def maintenance(lab: Lab, address: str) -> None:
-    """Start a server like Talos in maintenance mode: an unnamed authority and the maintenance service's common name."""
+    """Start a server that imitates Talos in maintenance mode: its certificate has an empty issuer name and the common
+    name maintenance-service.talos.dev.
+    """
     pair = Authority(name="").machine(address, name="maintenance-service.talos.dev")
     lab.machines.serve(Apid("cp-1"), address, context(pair, None))
 
@@ -86,7 +90,9 @@ STRANGERS = [
 
 
 @pytest.mark.parametrize(("put", "seen"), STRANGERS)
-def test_foreign_server_is_classified_as_foreign_and_described(lab: Lab, put: Place, seen: str) -> None:
+def test_server_that_is_no_talos_machine_of_this_cluster_is_classified_as_foreign_and_described(
+    lab: Lab, put: Place, seen: str
+) -> None:
     put(lab, HOME)
     answer = asked(lab)
     assert seen in answer.text
@@ -122,8 +128,8 @@ def test_slow_foreign_server_does_not_use_up_the_timeout_for_other_addresses(lab
 
 
 def plain_maintenance(lab: Lab, address: str) -> None:
-    """Start a server with a Talos certificate that lacks the maintenance name, and that asks for no
-    client certificate.
+    """Start a server that asks for no client certificate, as in Talos maintenance mode, but whose certificate lacks the
+    maintenance service's common name.
     """
     lab.machines.serve(Apid("cp-1"), address, context(Authority().machine(address), None))
 
@@ -151,7 +157,7 @@ def test_no_request_is_sent_to_a_server_of_an_unknown_authority(lab: Lab, mutual
 
 
 @pytest.mark.thorough
-def test_hanging_server_of_unknown_authority_is_reported_as_ambiguous(lab: Lab) -> None:
+def test_hanging_server_with_unknown_ca_is_reported_as_maintenance_mode_or_another_clusters_machine(lab: Lab) -> None:
     """The server hangs after the handshake, so it is unknown whether it requires a client certificate."""
     tls = context(Authority().machine(HOME), None)
     lab.machines.misbehave(HOME, lambda secure, over: said(secure, over, b""), tls)
@@ -177,7 +183,7 @@ def test_a_client_certificate_of_another_authority_is_denied(lab: Lab) -> None:
 
 
 def test_a_client_certificate_that_has_expired_for_the_machine_is_denied(lab: Lab) -> None:
-    """Our clock is two days behind, or the machine's runs ahead."""
+    """The client certificate is valid by the client's clock but expired by the machine's, which is two days ahead."""
     old = lab.authority.client(["os:operator"], NOW - 9 * DAY, NOW - DAY)
     lab.file.write_text(talosconfig(lab.authority, client=old))
     at_home(lab)
@@ -188,7 +194,7 @@ def test_a_client_certificate_that_has_expired_for_the_machine_is_denied(lab: La
     assert says(answer.text, "machine's clock", "SSLV3_ALERT_CERTIFICATE_EXPIRED")
 
 
-def test_alert_before_server_certificate_is_classified_as_broken_not_denied(lab: Lab) -> None:
+def test_tls_alert_from_an_unverified_server_counts_as_an_invalid_response_not_as_access_denied(lab: Lab) -> None:
     """Any server can send an alert. Only a verified machine of this cluster can deny access."""
 
     def alert(plain: socket.socket, over: threading.Event) -> None:
@@ -258,7 +264,7 @@ def frames(text: str, seen: str, id: str) -> object:
         frames("000000 04 00 00000000 000001 ff 00 00000000 00", "UnknownFrameReceived", id="unknown"),
     ],
 )
-def test_machine_that_violates_http2_is_classified_as_broken(lab: Lab, said_first: bytes, seen: str) -> None:
+def test_http2_protocol_violation_is_classified_as_a_broken_response(lab: Lab, said_first: bytes, seen: str) -> None:
     after_tls(lab, lambda secure, over: said(secure, over, said_first))
     answer = asked(lab)
     assert answer.why is NoAnswer.BROKEN

@@ -72,8 +72,9 @@ def test_task_finished_before_timeout_returns_its_result_or_error() -> None:
 
 
 def test_socket_is_non_blocking_and_uses_the_family_of_its_address() -> None:
-    """In debug mode asyncio rejects a blocking socket, with which one powered-off machine would delay all other
-    queries.
+    """The test uses asyncio's debug mode, which rejects blocking sockets.
+
+    With a blocking socket, one powered-off machine would delay all other queries.
     """
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
@@ -95,7 +96,7 @@ def test_http2_authority_is_the_machines_address_and_port() -> None:
 
 
 def test_transport_errors_are_not_logged_by_asyncio(caplog: pytest.LogCaptureFixture) -> None:
-    """By default asyncio logs such an error with a traceback."""
+    """By default, asyncio would log a fatal transport error with a traceback."""
     with _runner() as runner:
         runner.get_loop().call_exception_handler({"message": "Fatal error on transport"})
     assert caplog.records == []

@@ -81,7 +81,7 @@ SERVER = "another TLS server, its certificate was issued by 'O=Example Inc.'"
         ("Example Inc.", "", None, (NoAnswer.FOREIGN, SERVER)),
     ],
 )
-def test_unknown_server_is_classified_by_certificate_and_client_certificate_request(
+def test_unknown_server_is_classified_by_its_certificate_and_whether_it_asks_for_a_client_certificate(
     issuer: str, name: str, wants: bool | None, found: tuple[NoAnswer, str] | None
 ) -> None:
     pem = Authority(name=issuer).machine(HOME, end=NOW + timedelta(days=1), name=name).crt

@@ -1,6 +1,6 @@
-"""Every reason why a machine gives no usable answer, over real sockets.
+"""Tests of every way in which a Talos query can fail, over real sockets.
 
-Each is bounded by a timeout, and none raises.
+Each failure is bounded by a timeout and is returned as a value, not raised.
 """
 
 import socket

@@ -1,4 +1,6 @@
-"""A reboot is a single request, whose outcome is refused, done or unknown."""
+"""Tests that a Talos reboot request is sent at most once, and is reported as accepted, refused or
+of unknown outcome.
+"""
 
 import socket
 import threading
@@ -33,7 +35,7 @@ def reboot(client: TalosClient, mode: RebootMode = RebootMode.POWERCYCLE) -> Non
 
 
 @pytest.mark.parametrize("mode", list(RebootMode))
-def test_a_reboot_is_sent_once_in_the_wanted_mode(lab: Lab, mode: RebootMode) -> None:
+def test_reboot_request_is_sent_once_with_the_requested_reboot_mode(lab: Lab, mode: RebootMode) -> None:
     machine = lab.machine("cp-1", HOME)
     reboot(lab.client(), mode)
     assert [name for name, _ in machine.seen] == ASKED
@@ -127,7 +129,9 @@ def test_missing_credential_raises_not_connected(lab: Lab) -> None:
 def test_reboot_is_not_sent_if_hostname_or_boot_time_changed(
     lab: Lab, hostname: str, boot_time: int, seen: str
 ) -> None:
-    """A virtual address has moved on, or the machine has just rebooted by itself."""
+    """The host name changes if a virtual IP has moved to another machine, and the boot time if the machine has just
+    rebooted.
+    """
     machine = lab.machine(hostname, HOME)
     machine.answers["SystemStat"] = talos.SystemStatResponse(messages=[stat(boot_time)])
     with pytest.raises(NotConnected, match=f"{HOME}: {seen}"):
@@ -162,7 +166,9 @@ async def cut(stream: object) -> None:
         (GRPCError(Status.INTERNAL, "x"), r"x \(INTERNAL\)"),
     ],
 )
-def test_lost_reboot_response_raises_unproven_and_is_not_retried(lab: Lab, answer: object, seen: str) -> None:
+def test_lost_reboot_response_is_reported_as_unknown_outcome_and_not_retried(
+    lab: Lab, answer: object, seen: str
+) -> None:
     machine = lab.machine("cp-1", HOME)
     machine.answers["Reboot"] = answer  # type: ignore[assignment]
     with pytest.raises(Unproven, match=f"whether it reboots is unknown: 127.0.0.1: {seen}" if answer is cut else seen):
@@ -171,7 +177,7 @@ def test_lost_reboot_response_raises_unproven_and_is_not_retried(lab: Lab, answe
 
 
 def test_connection_closed_before_http2_greeting_raises_not_connected(lab: Lab) -> None:
-    """The handshake alone proves nothing: the request waits for the greeting."""
+    """A successful TLS handshake is not enough: the reboot is sent only after the server's first HTTP/2 frame."""
     heard = []
 
     def die(plain: socket.socket, over: threading.Event) -> None:
@@ -185,7 +191,7 @@ def test_connection_closed_before_http2_greeting_raises_not_connected(lab: Lab) 
     assert len(heard) == 1, "nobody comes back"
 
 
-def test_after_a_signal_nothing_is_rebooted(lab: Lab) -> None:
+def test_reboot_is_not_sent_after_the_step_was_told_to_shut_down(lab: Lab) -> None:
     machine, stop = lab.machine("cp-1", HOME), threading.Event()
     client = TalosClient(lab.folder / "default.homelab", lambda: NOW, PATIENT, lab.machines.port, stop)
     with closing(client.connect(ITSELF)) as channel:
@@ -196,8 +202,10 @@ def test_after_a_signal_nothing_is_rebooted(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-def test_open_reboot_channel_stays_usable_across_other_queries(lab: Lab) -> None:
-    """Seconds of queries and polls, in other event loops, pass between opening the channel and using it."""
+def test_connection_opened_for_a_reboot_stays_usable_while_other_talos_queries_run(lab: Lab) -> None:
+    """In a real step, seconds of other queries and polls, in other event loops, pass between
+    connecting and rebooting.
+    """
     machine = lab.machine("cp-1", HOME)
     client = lab.client()
     with closing(client.connect(ITSELF)) as channel:
@@ -207,7 +215,7 @@ def test_open_reboot_channel_stays_usable_across_other_queries(lab: Lab) -> None
     assert machine.seen[-1][0] == "Reboot"
 
 
-def test_reboot_over_a_lost_connection_raises_unproven(lab: Lab) -> None:
+def test_reboot_over_a_lost_connection_is_reported_as_unknown_outcome(lab: Lab) -> None:
     """The request may have been sent, so a lost connection is not a refusal."""
     machine = lab.machine("cp-1", HOME)
     with closing(lab.client(QUICK).connect(ITSELF)) as channel:

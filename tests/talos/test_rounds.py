@@ -1,4 +1,6 @@
-"""The timeouts of a round of Talos queries, and which failure is reported when a machine fails at several addresses."""
+"""Tests of querying all machines over the Talos API: the timeouts, and which failure is reported when a machine fails
+at several addresses.
+"""
 
 import asyncio
 import socket
@@ -41,7 +43,9 @@ def port(silent: socket.socket) -> int:
         (replace(LONG, machine=0.1), "127.0.0.1: TLS handshake: no complete response within 0."),
     ],
 )
-def test_query_ends_at_the_round_or_per_machine_timeout(limits: Limits, text: str, port: int) -> None:
+def test_talos_query_ends_at_the_overall_timeout_or_the_per_machine_timeout(
+    limits: Limits, text: str, port: int
+) -> None:
     tls = ssl.create_default_context()
     wanted = [target("cp-1", HOME)]
     ((uid, found),) = asyncio.run(asyncio.wait_for(ask_all(wanted, tls, port, limits), 20)).items()
@@ -53,7 +57,7 @@ def test_query_ends_at_the_round_or_per_machine_timeout(limits: Limits, text: st
 
 
 @pytest.mark.thorough
-def test_call_and_certificate_probe_are_limited_to_the_machines_remaining_time(port: int) -> None:
+def test_talos_call_and_certificate_inspection_both_end_at_the_per_machine_deadline(port: int) -> None:
     first = Unanswered(NoAnswer.UNKNOWN_AUTHORITY, "first")
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)
     asked: Any = ASKED
@@ -72,7 +76,7 @@ def test_call_and_certificate_probe_are_limited_to_the_machines_remaining_time(p
 @pytest.mark.parametrize(
     ("why", "looked_at"), [(NoAnswer.UNKNOWN_AUTHORITY, True), (NoAnswer.UNREACHABLE, False), (NoAnswer.DENIED, False)]
 )
-def test_only_a_server_with_unknown_authority_is_probed_again(
+def test_second_connection_to_inspect_the_certificate_is_made_only_if_its_ca_is_unknown(
     why: NoAnswer, looked_at: bool, silent: socket.socket, port: int
 ) -> None:
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)
@@ -89,7 +93,7 @@ def test_only_a_server_with_unknown_authority_is_probed_again(
         assert looked_at
 
 
-def test_failures_at_several_addresses_are_ranked_from_denied_to_foreign() -> None:
+def test_most_informative_failure_is_reported_when_a_machine_fails_differently_at_several_addresses() -> None:
     told = ("DENIED", "UNKNOWN_AUTHORITY", "BROKEN", "UNREACHABLE", "NOT_ASKED", "FOREIGN")
     silences = [Unanswered(NoAnswer[name], name) for name in told]
     while silences:

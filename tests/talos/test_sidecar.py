@@ -1,4 +1,4 @@
-"""A step uses the talosctl that the sidecar copies only once the copy is complete."""
+"""Tests that a step runs the talosctl binary that a sidecar copies into its pod only once the copy is complete."""
 
 import shutil
 import threading
@@ -11,12 +11,12 @@ from guards.talos.sidecar import delivered
 from guards.talos.talosctl import Unavailable
 
 
-def test_a_missing_program_names_the_image_setting(tmp_path: Path) -> None:
+def test_error_for_missing_talosctl_names_the_preconditions_talosctl_image_setting(tmp_path: Path) -> None:
     with pytest.raises(Unavailable, match=r"set preconditions\.talosctl to an image"):
         delivered(tmp_path / "talosctl", threading.Event(), patience=0)()
 
 
-def test_a_stopped_step_does_not_wait(tmp_path: Path) -> None:
+def test_stopped_step_does_not_wait_for_the_sidecar_to_copy_talosctl(tmp_path: Path) -> None:
     stop = threading.Event()
     stop.set()
     with pytest.raises(Unavailable):
@@ -24,7 +24,9 @@ def test_a_stopped_step_does_not_wait(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_the_program_is_used_only_after_its_writer_has_closed_it(tool: Callable[[str], str], tmp_path: Path) -> None:
+def test_talosctl_is_used_only_after_the_sidecar_has_finished_copying_it(
+    tool: Callable[[str], str], tmp_path: Path
+) -> None:
     program = tmp_path / "talosctl"
     find = delivered(program, threading.Event(), patience=0)
     with Path(tool("talosctl")).open("rb") as source, program.open("wb") as copy:

@@ -127,7 +127,9 @@ def test_invalid_certificate_and_mismatched_or_encrypted_key_are_rejected(author
     assert said("key", encrypted(client)) == no_fit
 
 
-def test_client_certificate_validity_includes_start_and_excludes_end(authority: Authority, client: Pair) -> None:
+def test_client_certificate_is_valid_at_its_start_time_but_not_at_its_end_time(
+    authority: Authority, client: Pair
+) -> None:
     content, second = talosconfig(authority, client=client), timedelta(seconds=1)
     valid = "its client certificate is valid from 2026-01-01T00:00:00Z to 2026-02-01T00:00:00Z, expected one that is "
     assert refused(content, BEGIN - second) == f"{valid}valid now, 2025-12-31T23:59:59Z"

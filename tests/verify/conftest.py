@@ -1,6 +1,6 @@
-"""Fixtures for the programs built with the test cluster.
+"""Fixtures that locate the binaries built by `scripts/install --cluster`.
 
-Tests that use one are marked `cluster` and fail without it.
+Tests that use such a binary are marked `cluster` and fail if it is missing.
 """
 
 import shutil

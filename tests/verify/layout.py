@@ -21,7 +21,7 @@ _MARK = re.compile(r"(?:^|\s+)#([~^!]) ([\w.-]+)(?:: ?(.*?))?(?=\s+#[~^!] |$)")
 @dataclass
 class Twin:
     lines: dict[tuple[str, int], str] = field(default_factory=dict)
-    """The replacement lines, by path and line number."""
+    """The lines that this broken variant substitutes in the clean GitOps tree, by file path and line number."""
     expected: set[tuple[str, int]] = field(default_factory=set)
     files: set[str] = field(default_factory=set)
 
@@ -32,7 +32,7 @@ class Layout:
     files: dict[str, list[str]] = field(default_factory=dict)
     twins: dict[str, Twin] = field(default_factory=dict)
     known: set[tuple[str, str, int]] = field(default_factory=set)
-    """The rule, path and line of each finding in the clean tree."""
+    """The rule, path and line of each finding that `verify` is expected to report even for the unbroken tree."""
 
     def written(self, folder: Path, twin: str = "") -> Path:
         """Write the clean tree, or its broken variant `twin`, into the folder and return the folder."""

@@ -14,7 +14,9 @@ STRATEGY = {"v1beta2": ("rollout", "strategy"), "v1beta1": ("strategy",)}
 
 
 def documents() -> list[dict[str, Any]]:
-    """Return the objects of the layout parts, without their test marks."""
+    """Return the Kubernetes objects in the `layouts/*.part` fixture files listed in `PARTS`, without the test
+    annotations.
+    """
     lines = [line for part in PARTS for line in ["---", *(FOLDER / f"{part}.part").read_text().splitlines()]]
     text = "\n".join(line.split("  #~ ")[0].split("  #^ ")[0] for line in lines)
     return [each for each in yaml.safe_load_all(text) if each]

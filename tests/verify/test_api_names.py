@@ -31,7 +31,7 @@ WORKERS = "{template: {spec: {infrastructureRef: {%s: a}}}}"
         (f"{CORE}/v1beta2", "Cluster", "{controlPlaneRef: {apiVersion: a}}", True),
     ],
 )
-def test_misspelt_kind_or_field_of_wrong_api_version_is_malformed(
+def test_misspelt_kind_or_field_of_another_api_version_is_reported_as_malformed(
     version: str, kind: str, spec: str, wrong: bool, tmp_path: Path
 ) -> None:
     found = ruled(tmp_path, {"a.yaml": item(version, kind, "a", spec)}, misspelt)

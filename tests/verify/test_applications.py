@@ -73,7 +73,7 @@ def test_destination_determines_namespace_and_target_cluster(
 def test_recurse_include_and_exclude_select_the_files_of_a_folder(
     directory: str, expected: str, tmp_path: Path
 ) -> None:
-    """Unlike in a shell, `*` also matches across folders."""
+    """In an Application's `include` and `exclude` patterns, `*` also matches across folders, unlike in a shell."""
     tree = tree_of(tmp_path, f"source: {{path: lab, directory: {{{directory}}}}}", LAB)
     assert files_of(application(tree), tmp_path) == expected
     assert len(application(tree).objects) == len(expected.split())
@@ -112,7 +112,10 @@ def test_applications_sharing_a_folder_each_use_their_own_directory_options(tmp_
 def test_source_is_detected_as_kustomization_chart_or_plain_directory(
     options: str, there: dict[str, str], expected: str, tmp_path: Path
 ) -> None:
-    """The source's options decide. Without any, a kustomization precedes a chart, and a chart precedes plain files."""
+    """The Application's source options determine the source type.
+
+    Without any, a kustomization takes precedence over a chart, and a chart over plain files.
+    """
     tree = tree_of(tmp_path, f"source: {{path: lab, {options}}}", LAB | there)
     assert files_of(application(tree), tmp_path) == expected
     assert (f"{tmp_path}/lab" in tree.charts.used) == (expected == "Chart.yaml")
@@ -153,7 +156,7 @@ def test_files_come_from_source_sources_or_hydrator_and_external_ones_are_noted(
         ("path: lab", [], []),
     ],
 )
-def test_missing_path_is_an_error_only_at_head_of_this_repository(
+def test_missing_source_path_is_an_error_only_if_the_application_tracks_head_of_this_repository(
     source: str, rules: list[str], elsewhere: list[str], tmp_path: Path
 ) -> None:
     more = {
@@ -189,7 +192,7 @@ def shown(found: list[Finding], folder: Path) -> list[str]:
 
 
 @pytest.mark.parametrize("case", SAID)
-def test_plugins_jsonnet_misplaced_options_and_duplicates_are_reported_for_machine_sources(
+def test_plugin_jsonnet_misplaced_option_or_duplicate_is_reported_if_source_has_cluster_api_objects(
     case: str, tmp_path: Path
 ) -> None:
     options, files, expected = SAID[case]

@@ -67,10 +67,10 @@ def test_template_generates_expected_names_folders_and_destinations(case: str, t
     ],
 )
 @pytest.mark.parametrize("several", [True, False])
-def test_source_options_with_unresolved_values_are_reported_if_source_has_machines(
+def test_source_options_with_unresolved_variables_are_reported_if_source_has_cluster_api_objects(
     options: str, more: str, expected: list[str], several: bool, tmp_path: Path
 ) -> None:
-    """The source's objects are then validated without those options."""
+    """Source options that contain unresolved template variables are ignored when the source's objects are validated."""
     one = source("lab", options)
     template = f"{{metadata: {{name: x}}, spec: {{{f'sources: [{one}]' if several else f'source: {one}'}}}}}"
     files = {"lab/kustomization.yaml": "resources: [x.yaml]\n", "lab/x.yaml": POOL}
@@ -83,7 +83,7 @@ def test_source_options_with_unresolved_values_are_reported_if_source_has_machin
     assert [each.problems for each in made(harmless)] == [[]]
 
 
-def test_generated_application_is_an_argo_cd_application_located_in_the_sets_file(tmp_path: Path) -> None:
+def test_generated_application_is_attributed_to_the_file_of_its_applicationset(tmp_path: Path) -> None:
     template = f"{{metadata: {{namespace: argocd}}, spec: {{source: {source()}}}}}"
     (application,) = made(tree_of(tmp_path, "{clusters: {}}", template))
     assert application.by

@@ -1,4 +1,6 @@
-"""Which objects Applications, ApplicationSets, Flux and charts apply, and how unapplied objects are treated."""
+"""Tests of which objects `verify` finds applied by Argo CD, Flux and Helm charts, and how it treats files that none of
+them applies.
+"""
 
 import re
 from pathlib import Path
@@ -58,7 +60,9 @@ def test_changes_made_by_application_source_options_are_validated(
     assert said(written(tmp_path, KUSTOMIZED | config | {"apps/app.yaml": app})) == expected
 
 
-def test_error_in_unapplied_file_becomes_warning_once_an_application_applies_machines(tmp_path: Path) -> None:
+def test_error_in_an_unused_file_becomes_a_warning_if_an_application_deploys_other_cluster_files(
+    tmp_path: Path,
+) -> None:
     sample = CLUSTER.replace("homelab", "sample").replace("replicas: 3\n  version", "replicas: 1\n  version")
     files = KUSTOMIZED | {"samples/cluster.yaml": sample}
     assert said(written(tmp_path, files)) == {("control-plane-size", "error")}

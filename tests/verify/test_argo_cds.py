@@ -16,7 +16,7 @@ MACHINES = {side: CLUSTER.replace("homelab", side) for side in SIDES}
 
 
 def at(folder: Path, files: dict[str, str]) -> set[str]:
-    """The files in which a health check is wrong or missing."""
+    """Return the paths of the files in which `verify` finds an Argo CD health check wrong or missing."""
     found = ruled(folder, files, health)
     assert {str(each.level) for each in found} <= {"error"}
     return {each.place.path.removeprefix(f"{folder}/") for each in found}
@@ -68,7 +68,7 @@ def test_health_check_of_each_argo_cd_is_validated_separately(
     assert at(tmp_path, tree(wrong)) == {expected.format(wrong)}
 
 
-def test_every_argo_cd_must_be_correct_if_the_responsible_one_is_ambiguous(tmp_path: Path) -> None:
+def test_every_argo_cd_needs_the_health_check_if_it_is_unclear_which_one_deploys_the_cluster(tmp_path: Path) -> None:
     files = {"lab/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING}
     assert at(tmp_path, files) == {"b/cm.yaml"}
 
@@ -109,7 +109,7 @@ OPERATOR = (
 )
 
 
-def test_health_check_set_through_operator_applies_to_the_nearest_argo_cd(tmp_path: Path) -> None:
+def test_health_check_in_an_argocd_operator_resource_counts_only_for_the_instance_in_its_folder(tmp_path: Path) -> None:
     files = {f"{side}/x.yaml": MACHINES[side] for side in SIDES} | {f"{side}/cm.yaml": MISSING for side in SIDES}
     assert at(tmp_path, files | {"north/operator.yaml": OPERATOR}) == {"south/cm.yaml"}
 
@@ -131,14 +131,14 @@ def test_kustomize_build_options_come_from_the_responsible_argo_cd(tmp_path: Pat
     assert (found.place.path, str(found.level)) == (f"{tmp_path}/south/s/g.yaml", "warning")
 
 
-def test_sole_argocd_cm_applies_to_all_machines_wherever_it_is(tmp_path: Path) -> None:
+def test_only_argocd_cm_in_the_tree_is_checked_even_if_it_is_in_an_unrelated_folder(tmp_path: Path) -> None:
     files = {"lab/x.yaml": CLUSTER, "far/away/cm.yaml": MISSING}
     assert at(tmp_path, files) == {"far/away/cm.yaml"}
     others = {"lab/other.yaml": MISSING.replace("argocd-cm", "other"), "lab/s.yaml": MISSING.replace("ConfigMap", "X")}
     assert at(tmp_path, others) == {"far/away/cm.yaml"}
 
 
-def test_application_is_matched_to_argo_cd_by_its_own_path_not_its_parents(tmp_path: Path) -> None:
+def test_application_is_matched_to_an_argo_cd_by_its_own_file_path_not_its_parent_applications(tmp_path: Path) -> None:
     files = {"root.yaml": application("root", "path: apps", "    directory: {recurse: true}\n"), "lab/x.yaml": CLUSTER}
     files |= {"apps/north/x.yaml": application(), "argocd/north/cm.yaml": RIGHT, "argocd/south/cm.yaml": MISSING}
     assert at(tmp_path, files) == set()

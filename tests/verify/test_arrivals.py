@@ -1,5 +1,5 @@
-"""Applications and Flux Kustomizations as each cluster receives them: shared files, per-cluster
-patches and variables.
+"""Tests that `verify` evaluates shared Argo CD Applications and Flux Kustomizations once per target cluster, with that
+cluster's patches and variables.
 """
 
 from pathlib import Path
@@ -26,7 +26,10 @@ OTHER = {
 
 
 def overlays(kind: str, patched: str) -> dict[str, str]:
-    """Return the overlays of two clusters that share one base. The cluster `patched` patches it."""
+    """Return kustomize overlays for two clusters that share one base.
+
+    Only the cluster named `patched` patches the base.
+    """
     patch = f"patches: [{{target: {{kind: {kind}}}, patch: '- {OTHER[kind]}'}}]\n"
     return {
         f"clusters/{each}/kustomization.yaml": f"resources: [../../base]\n{patch if each == patched else ''}"
@@ -119,7 +122,9 @@ def test_application_not_listed_in_its_kustomization_is_ignored(tmp_path: Path) 
     ("kind", "group"),
     [("HelmChart", "helm.cattle.io"), ("GitRepo", "fleet.cattle.io"), ("ResourceSet", "fluxcd.controlplane.io")],
 )
-def test_unsupported_deployment_tools_give_an_unread_warning(kind: str, group: str, tmp_path: Path) -> None:
+def test_objects_of_unsupported_deployment_tools_give_a_warning_that_they_were_not_verified(
+    kind: str, group: str, tmp_path: Path
+) -> None:
     item = f"apiVersion: {group}/v1\nkind: {kind}\nmetadata: {{name: x}}\nspec: {{chart: machines}}\n"
     assert said(written(tmp_path, KUSTOMIZED | {"x.yaml": item})) == {("unread", "warning")}
 
@@ -146,7 +151,7 @@ def test_each_clusters_build_is_compared_with_its_own_previous_build(tmp_path: P
     assert said(tmp_path) == {("immutable", "error")}
 
 
-def test_applicationset_with_unknown_clusters_applies_each_folder_to_a_separate_cluster(tmp_path: Path) -> None:
+def test_applicationset_with_a_templated_destination_deploys_each_folder_to_a_separate_cluster(tmp_path: Path) -> None:
     files = {f"clusters/{each}/all.yaml": CLUSTER for each in CLUSTERS} | SETTINGS
     by = set_of("clusters: {}", "path: 'clusters/{{.name}}'\n      destination: {name: '{{.name}}'}")
     assert said(written(tmp_path, files | {"by.yaml": by})) == set()

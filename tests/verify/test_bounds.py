@@ -1,6 +1,6 @@
-"""Resource limits against trees crafted to exhaust CI: each limit is enforced and reported.
+"""Tests that `verify` enforces and reports its time, memory and size limits on repositories crafted to exhaust CI.
 
-The tests use smaller limits.
+The tests use smaller limits than production.
 """
 
 import os
@@ -74,7 +74,7 @@ def test_tree_exceeding_a_size_limit_exits_2(kind: str, tmp_path: Path, monkeypa
 
 @pytest.mark.thorough
 def test_verify_exits_2_at_its_time_limit(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """An alarm signal interrupts any work, including Python loops and expressions."""
+    """The time limit uses an alarm signal, so it also interrupts an endless Python loop."""
     written(tmp_path, KUSTOMIZED)
     seen: list[int] = []
 
@@ -120,7 +120,7 @@ def test_memory_limit_is_not_set_while_other_threads_run(monkeypatch: pytest.Mon
         assert resource.getrlimit(resource.RLIMIT_DATA) == before
 
 
-def test_plan_git_exits_2_at_the_same_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_plan_git_exits_2_when_it_exceeds_the_memory_limit_shared_with_verify(monkeypatch: pytest.MonkeyPatch) -> None:
     def greedy(*_: str) -> None:
         raise MemoryError
 
@@ -149,7 +149,7 @@ def test_excessive_nesting_built_by_patches_exits_2(tmp_path: Path, monkeypatch:
 
 
 def test_base_reached_by_a_million_paths_gives_a_bounded_number_of_findings(tmp_path: Path) -> None:
-    """Each level includes the next in two ways, giving 2**20 paths."""
+    """Each of 20 levels of kustomizations includes the next in two ways, giving 2**20 paths to the last base."""
     tree = {
         f"{name}{i}/kustomization.yaml": f"resources: [../a{i + 1}, ../b{i + 1}]\n" for i in range(20) for name in "ab"
     }
@@ -191,7 +191,9 @@ def test_release_name_cannot_inject_a_helm_option(name: str, helm: Path, tmp_pat
 def test_chart_with_symlink_out_of_the_tree_is_not_rendered(
     target: str, read: bool, helm: Path, tmp_path: Path
 ) -> None:
-    """helm follows links, and `.Files.Get` shows what it finds."""
+    """A chart with an outside symlink is not rendered, because helm follows links and `.Files.Get` could leak the
+    target.
+    """
     tree = written(tmp_path / "tree", CHART | {"values": "x", "../outside": "x"})
     os.symlink(target, tree / "chart/leak")
     found = [each.text for each in report(tree, helm=str(helm)).findings]

@@ -1,4 +1,6 @@
-"""The result of a build: its deduplicated parts, its problems, and the command suggested for each."""
+"""Tests of `Build`, the result of a kustomize build: merging sub-builds, recording problems, and the command suggested
+for each problem.
+"""
 
 import pytest
 
@@ -15,7 +17,7 @@ POOL = Object(written({"kind": "Pool", "metadata": {"name": "x"}}, HERE))
 
 
 def part(name: str) -> Build:
-    """Return a Build with one object, generator, move, folder, file and problem."""
+    """Return a sample `Build` for the folder `name`, with one entry in each of its collections."""
     build = Build(
         name, [POOL], [Object(POOL.root)], [Move(POOL, Node("lab", HERE))], folders={name}, files={f"{name}/x.yaml"}
     )
@@ -24,7 +26,7 @@ def part(name: str) -> Build:
 
 
 def test_base_included_twice_contributes_its_problems_once() -> None:
-    """Two folders use one base."""
+    """Two kustomizations include the same base, and a third includes both of them."""
     base, left, right, whole = (part(name) for name in ("base", "left", "right", "whole"))
     left.add(base)
     right.add(base)
@@ -39,7 +41,7 @@ def test_base_included_twice_contributes_its_problems_once() -> None:
 
 
 @pytest.mark.parametrize("partial", [(True, False), (False, True), (False, False), (True, True)])
-def test_a_build_is_partial_when_one_of_its_parts_is(partial: tuple[bool, bool]) -> None:
+def test_build_is_marked_incomplete_if_any_included_build_is_incomplete(partial: tuple[bool, bool]) -> None:
     whole, other = (Build("x", partial=each) for each in partial)
     whole.add(other)
     assert whole.partial is any(partial)
@@ -62,8 +64,10 @@ def test_build_error_suggests_kustomize_build_or_an_editor_command(place: Place,
 
 @pytest.mark.parametrize("prints", ["", "helm template lab"])
 @pytest.mark.parametrize("level", Level)
-def test_unread_finding_suggests_command_to_render_and_verify(level: Level, prints: str) -> None:
-    """A warning concerns external objects, which may include those missing here, so it marks the build as partial."""
+def test_finding_for_unverifiable_content_suggests_a_command_to_render_and_verify_it(level: Level, prints: str) -> None:
+    """An `unread` warning means that external objects were not loaded, so it marks the build as
+    incomplete (`partial`).
+    """
     build = Build("lab", prints=prints)
     build.unread(HERE, "is a chart", level)
     command = verify_what(prints or "kustomize build lab")
@@ -81,7 +85,9 @@ def test_unread_finding_suggests_command_to_render_and_verify(level: Level, prin
         (True, NoFit("two objects"), ["two objects", "the patch: two objects"]),
     ],
 )
-def test_missing_object_is_not_reported_for_a_partial_build(partial: bool, error: NoFit, said: list[str]) -> None:
+def test_missing_patch_target_is_not_reported_if_the_build_is_incomplete(
+    partial: bool, error: NoFit, said: list[str]
+) -> None:
     build = Build("lab", partial=partial)
     build.misfit(HERE, error)
     build.misfit(HERE, error, "the patch: ")

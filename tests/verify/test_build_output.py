@@ -112,7 +112,7 @@ def test_kustomization_builds_the_same_objects_as_kustomize(case: str, tmp_path:
 
 
 def test_application_overrides_are_merged_into_the_kustomization(tmp_path: Path) -> None:
-    """Lists are appended, mappings are merged, and all other values are replaced."""
+    """When an Application overrides a kustomization, lists are appended, mappings merged, and other values replaced."""
     own = f"patches: [{LABEL.format('x')}]\ncommonAnnotations: {{a: own, b: own}}\nnamespace: own\n"
     (more,) = documents(
         "patches: [{target: {kind: Pool}, patch: '- {op: add, path: /metadata/labels/b, value: more}'}]\n"

@@ -26,7 +26,7 @@ POOLS = ("workers", "storage")
         ("  template: {metadata: {a: b}}\n  x: 1\n", "  template: {metadata: {a: c}}\n  x: 2\n", "spec.x", 6),
     ],
 )
-def test_first_changed_immutable_field_is_reported_with_its_line(
+def test_first_changed_field_of_an_immutable_machine_template_is_reported_with_its_line(
     old: str, new: str, field: str, line: int, tmp_path: Path
 ) -> None:
     found = compared(tmp_path, {"x.yaml": HEAD + old}, {"x.yaml": HEAD + new})
@@ -79,8 +79,8 @@ def test_pools_that_roll_at_once_are_named_with_the_command_that_shows_the_chang
     assert {each.next for each in found} == {f"git diff HEAD -- {tmp_path}/x.yaml"}
 
 
-def test_rollout_after_date_moved_by_api_version_change_is_no_change(tmp_path: Path) -> None:
-    """Moving the field starts no rollout. A new date is reported at the field's new location."""
+def test_rollout_after_date_that_only_moves_to_its_v1beta2_field_does_not_count_as_a_rollout(tmp_path: Path) -> None:
+    """Moving `rolloutAfter` to `rollout.after` starts no rollout. A new date does, and is reported at the new field."""
     storage, workers = (part(name) for name in ("storage", "workers"))
     old = storage.replace("  strategy:", "  rolloutAfter: '2026-01-01T00:00:00Z'\n  strategy:")
     new = workers.replace("homelab-workers", "homelab-storage").replace(
@@ -93,7 +93,7 @@ def test_rollout_after_date_moved_by_api_version_change_is_no_change(tmp_path: P
 
 
 def test_file_is_compared_with_its_own_history_after_application_is_renamed(tmp_path: Path) -> None:
-    """Two sites have objects with the same name and different disks. Then their Applications are renamed."""
+    """Two clusters have templates with the same name but different disks, and both their Applications are renamed."""
     site = f"{HEAD}  disk: /dev/sd"
     files = {"a/x.yaml": f"{site}a\n", "b/x.yaml": f"{site}b\n"}
 

@@ -85,9 +85,9 @@ END"""
 
 
 def test_rendered_objects_are_located_at_line_1_of_their_template(tmp_path: Path) -> None:
-    """Output lines do not correspond to file lines.
+    """Rendered objects are reported at line 1 of their template, because helm's output lines do not match its lines.
 
-    An object without a source comment is located in the file that applies the chart.
+    An object without a `# Source:` comment is reported in the file that deploys the chart.
     """
     found = build(tmp_path, MANIFESTS)
     chart = f"{tmp_path}/chart"
@@ -124,7 +124,10 @@ OTHERS = "Error: found in Chart.yaml, but missing in charts/ directory: other"
 def test_render_failure_is_an_error_only_for_applied_chart_with_all_dependencies(
     does: str, release: Release | None, rule: str, command: str, said: str, tmp_path: Path
 ) -> None:
-    """Missing dependencies or values are no fault of the tree, but a chart that is applied as it is must render."""
+    """Missing chart dependencies, or missing values for an undeployed chart, give only a warning.
+
+    A deployed chart must render.
+    """
     found = build(tmp_path, does, release)
     place = AT.place if release else Place(f"{tmp_path}/chart/Chart.yaml", 1)
     (problem,) = found.problems
@@ -147,7 +150,7 @@ def test_helm_output_size_and_run_time_are_limited(tmp_path: Path, monkeypatch: 
 
 
 def test_invalid_utf8_in_helm_output_does_not_crash(tmp_path: Path) -> None:
-    """helm prints the name of a template as it is."""
+    """helm's output can be invalid UTF-8, because it prints template file names byte for byte."""
     found = build(tmp_path, r"printf '# Source: x/templates/\377.yaml\napiVersion: v1\nkind: Secret\n'")
     assert [each.kind for each in found.objects] == ["Secret"]
 

@@ -1,4 +1,4 @@
-"""`capi-rollout verify` as a person, a pipe and a CI see it."""
+"""Tests of the `capi-rollout verify` command: its output formats, exit codes and `--since` option."""
 
 import json
 from pathlib import Path
@@ -16,7 +16,7 @@ from workflows.verify.findings import RULES
 ROOT = Path(__file__).resolve().parents[2]
 GOLDEN = Path(__file__).parent / "golden"
 SEVERAL = ("waves.same", "max-surge.absent", "secret-build.options", "plaintext-secret")
-"""The broken variants of the layout `single` that are combined for the golden outputs."""
+"""The names of the deliberate faults applied to the fixture tree `single` to produce the golden outputs."""
 
 
 def run(*arguments: str) -> Result:
@@ -25,7 +25,7 @@ def run(*arguments: str) -> Result:
 
 @pytest.fixture
 def broken(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A tree with several faults, and a working folder above it."""
+    """Write a GitOps tree with several faults to `tree/`, then change to its parent folder and return that folder."""
     layout = LAYOUTS["single"]
     layout.written(tmp_path / "tree")
     for twin in SEVERAL:
@@ -108,7 +108,9 @@ def test_every_rule_is_documented() -> None:
 
 
 @pytest.mark.thorough
-def test_our_own_overlay_and_a_whole_export_have_no_errors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_finds_no_errors_in_this_repositorys_overlay_folder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(ROOT)
     result = run("overlay", "-o", "json")
     assert (result.exit_code, json.loads(result.stdout)["errors"]) == (0, 0)

@@ -1,4 +1,6 @@
-"""`verify` and `plan --git` read each supported control plane at its own paths, and name the others."""
+"""Tests that `verify` and `plan --git` read the fields of each supported control-plane kind, and report unsupported
+kinds.
+"""
 
 from pathlib import Path
 
@@ -63,15 +65,17 @@ def rules(folder: Path, text: str) -> set[str]:
         ("Template, name: metal}", "Template, name: gone}", {"reference"}),
     ],
 )
-def test_the_rules_apply_to_each_provider(text: str, old: str, new: str, expected: set[str], tmp_path: Path) -> None:
+def test_surge_size_and_reference_rules_apply_to_kubeadm_and_community_talos_control_planes(
+    text: str, old: str, new: str, expected: set[str], tmp_path: Path
+) -> None:
     assert rules(tmp_path, text.replace(old, new)) == expected
 
 
-def test_fields_of_another_api_version_are_malformed(tmp_path: Path) -> None:
+def test_v1beta1_fields_in_a_v1beta2_kubeadm_control_plane_are_reported_as_malformed(tmp_path: Path) -> None:
     assert "malformed" in rules(tmp_path, OLD_KUBEADM.replace(f"{GROUP}/v1beta1", f"{GROUP}/v1beta2"))
 
 
-def test_unsupported_control_plane_kind_is_reported_as_unread(tmp_path: Path) -> None:
+def test_unsupported_control_plane_kind_is_reported_as_not_verified(tmp_path: Path) -> None:
     text = KUBEADM.replace("KubeadmControlPlane", "RKE2ControlPlane").replace("maxSurge: 0", "maxSurge: 1")
     (found,) = judge(str(written(tmp_path, {"all.yaml": text}))).findings
     assert (found.rule, found.object) == ("unread", "RKE2ControlPlane cp")
@@ -94,7 +98,9 @@ AFTER = "after: '2026-01-01T00:00:00Z'"
     ],
     ids=lambda value: value[-12:],
 )  # fmt: skip
-def test_plan_names_the_field_that_replaces_machines(text: str, old: str, new: str, field: str, tmp_path: Path) -> None:
+def test_plan_names_the_changed_field_that_causes_machines_to_be_replaced(
+    text: str, old: str, new: str, field: str, tmp_path: Path
+) -> None:
     found = compare(tmp_path, {"all.yaml": text}, {"all.yaml": text.replace(old, new)})
     ((change,),) = found.rolled.values()
     assert [why.split()[0] for why in change.why] == [field]
@@ -114,7 +120,7 @@ def test_kubeadm_updates_coredns_without_replacing_machines(tmp_path: Path) -> N
     ],
     ids=["first machine", "certificates", "another schema"],
 )
-def test_change_whose_effect_depends_on_live_machines_is_reported_as_unread(
+def test_plan_reports_an_unknown_effect_for_a_change_that_depends_on_the_live_machines(
     before: str, after: str, tmp_path: Path
 ) -> None:
     found = of_files(compare(tmp_path, {"all.yaml": before}, {"all.yaml": after}))

@@ -31,13 +31,15 @@ def test_crlf_and_byte_order_mark_do_not_change_findings(mark: str, newline: str
 
 
 @pytest.mark.parametrize(("levels", "refused"), [(LEVELS, False), (LEVELS + 1, True), (100_000, True)])
-def test_nesting_has_a_limit(levels: int, refused: bool, tmp_path: Path) -> None:
+def test_yaml_nested_deeper_than_the_limit_is_reported_as_invalid(levels: int, refused: bool, tmp_path: Path) -> None:
     found = said(written(tmp_path, {"a.yaml": "[" * levels + "]" * levels}))
     assert found == ({("not-yaml", "error")} if refused else set())
 
 
 @pytest.mark.thorough
-def test_the_size_limit_holds_for_commits_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_file_size_limit_also_applies_to_files_read_from_git_commits(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(files, "LARGEST", len(CLUSTER))
     committed(written(tmp_path, {"all.yaml": CLUSTER}))
     committed(written(tmp_path, {"large.yaml": "#" * (len(CLUSTER) + 1)}))

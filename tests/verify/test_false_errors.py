@@ -1,4 +1,7 @@
-"""Trees that kustomize and Flux accept have no errors; what `verify` cannot follow is reported as `unread`."""
+"""Tests that `verify` reports no false errors for trees that kustomize and Flux accept.
+
+Content that it cannot evaluate is reported under the rule `unread`.
+"""
 
 from pathlib import Path
 
@@ -23,16 +26,16 @@ UNREAD = {("unread", "warning")}
         f"crds: ['{URL}']",
     ],
 )
-def test_a_file_given_by_url_is_not_read(content: str, tmp_path: Path) -> None:
+def test_file_referenced_by_url_is_not_fetched_and_gives_only_a_warning(content: str, tmp_path: Path) -> None:
     assert said(written(tmp_path, MACHINES | APP | {HERE: content})) == UNREAD
 
 
-def test_remote_patch_on_machines_is_an_unread_error(tmp_path: Path) -> None:
+def test_patch_from_a_url_on_cluster_api_objects_is_an_error_because_it_cannot_be_verified(tmp_path: Path) -> None:
     files = {"lab/kustomization.yaml": f"resources: [all.yaml]\npatches: [{{path: '{URL}'}}]"}
     assert said(written(tmp_path, MACHINES | files)) == {("unread", "error")}
 
 
-def test_folder_listed_under_generators_gives_only_an_unread_warning(tmp_path: Path) -> None:
+def test_folder_listed_under_generators_gives_only_a_warning_that_it_was_not_verified(tmp_path: Path) -> None:
     files = {
         HERE: "generators: [made]",
         "apps/app/made/kustomization.yaml": "resources: [map.yaml]",
@@ -48,7 +51,7 @@ def test_parent_kustomization_of_flux_decrypted_secrets_has_no_findings(content:
     assert said(written(tmp_path, MACHINES | APP | files)) == set()
 
 
-def test_references_that_kustomize_renames_are_not_dangling(tmp_path: Path) -> None:
+def test_references_renamed_by_kustomize_name_reference_config_are_not_reported_as_dangling(tmp_path: Path) -> None:
     files = {
         "lab/kustomization.yaml": "namePrefix: north-\nconfigurations: [names.yaml]\nresources: [all.yaml]",
         "lab/names.yaml": "nameReference: [{kind: Cluster, fieldSpecs: [{path: spec/clusterName}]}]",
@@ -68,7 +71,7 @@ def test_generator_files_of_root_kustomization_are_resolved_relative_to_it(
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("entry", ["../../../outside", "../../../gone.yaml", "link"])
-def test_a_base_outside_of_the_repository_is_one_finding(entry: str, tmp_path: Path) -> None:
+def test_kustomize_base_outside_the_repository_gives_exactly_one_build_error(entry: str, tmp_path: Path) -> None:
     written(tmp_path, {"outside/kustomization.yaml": "resources: []"})
     folder = written(tmp_path / "repository", MACHINES | APP | {HERE: f"resources: [{entry}]"})
     (folder / "apps/app/link").symlink_to(tmp_path / "outside")
@@ -77,7 +80,7 @@ def test_a_base_outside_of_the_repository_is_one_finding(entry: str, tmp_path: P
 
 
 @pytest.mark.parametrize("other", ["south/template.yaml", "north/flavor.yaml"])
-def test_each_clusterctl_template_is_verified_alone(other: str, tmp_path: Path) -> None:
+def test_each_clusterctl_template_is_verified_independently_of_the_others(other: str, tmp_path: Path) -> None:
     whole = unfolded(CLUSTER).replace("homelab", "${NAME}")
     control_plane = "---\n".join(each for each in whole.split("---\n") if "\nkind: MachineDeployment\n" not in each)
     files = {"north/template.yaml": control_plane.replace("sync-wave: '0'", "sync-wave: '-9'"), other: whole}

@@ -74,7 +74,7 @@ def test_file_is_read_as_text_up_to_the_size_limit(tmp_path: Path, monkeypatch: 
 def test_symlink_is_followed_only_to_a_readable_target_within_the_tree(
     target: str, why: str, repository: bool, tmp_path: Path
 ) -> None:
-    """Without a repository, the boundary is the folder being verified."""
+    """Outside a git repository, symlinks may not leave the folder being verified."""
     tree = written(tmp_path / "tree", {"a.yaml": "a: 1\n", "../outside.yaml": "", "../treehouse/x.yaml": ""})
     os.mkfifo(tree / "pipe")
     (tree / "latin").write_bytes(b"\xe4")
@@ -163,7 +163,7 @@ def test_file_is_hidden_only_if_a_parent_folder_starts_with_a_dot(path: str, hid
     assert is_hidden(path) is hidden
 
 
-def test_trail_lists_every_prefix_of_a_path() -> None:
+def test_trail_of_returns_a_path_and_all_its_parent_folders() -> None:
     assert trail_of("a/b/c") == ["a", "a/b", "a/b/c"]
 
 
@@ -180,5 +180,5 @@ def test_symlinked_folder_cannot_escape_a_tree_without_git(tmp_path: Path) -> No
     assert worktree.text(f"{tmp_path}/tree/link/b.yaml") is None
 
 
-def test_below_returns_only_paths_inside_the_folder() -> None:
+def test_below_function_keeps_only_the_paths_inside_the_given_folder() -> None:
     assert [below(folder, ["a/x", "ab/x"]) for folder in (".", "a")] == [["a/x", "ab/x"], ["a/x"]]

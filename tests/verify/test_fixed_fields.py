@@ -1,4 +1,4 @@
-"""Fields that are immutable once their object exists."""
+"""Tests that `verify` reports a commit that changes an immutable field of an existing Cluster API object."""
 
 from pathlib import Path
 
@@ -57,7 +57,9 @@ def test_change_to_immutable_field_is_reported_at_its_line(
 
 
 @pytest.mark.parametrize("field", ["controlPlaneRef", "infrastructureRef"])
-def test_cluster_reference_may_be_changed_but_not_removed(field: str, tmp_path: Path) -> None:
+def test_control_plane_ref_or_infrastructure_ref_of_a_cluster_may_be_changed_but_not_removed(
+    field: str, tmp_path: Path
+) -> None:
     head = "apiVersion: cluster.x-k8s.io/v1beta2\nkind: Cluster\nmetadata: {name: x}\nspec:\n  paused: false\n"
     one, two = (f"{head}  {field}: {{kind: A, name: {name}}}\n" for name in ("one", "two"))
     assert told(tmp_path, one, two) == []
@@ -82,7 +84,7 @@ def test_topology_cannot_be_added_to_or_removed_from_existing_cluster(tmp_path: 
 
 @pytest.mark.parametrize("text", [CLASS, OLD_CLASS], ids=["v1beta2", "v1beta1"])
 def test_cluster_class_cannot_change_the_kinds_of_its_templates(text: str, tmp_path: Path) -> None:
-    """The kind of a pool's bootstrap template may change."""
+    """Changing a template's kind is an error, except for the bootstrap template of a worker pool."""
     assert told(tmp_path, text, text.replace("TalosConfigTemplate", "OtherConfigTemplate")) == []
     assert told(tmp_path, text, text.replace("name: machines", "name: others")) == []
     other = text.replace("kind: MetalMachineTemplate", "kind: DevMachineTemplate")
@@ -116,7 +118,9 @@ LABELS = "  template:\n    metadata: {{labels: {{{0}}}}}\n"
 def test_changed_selector_must_match_the_existing_machines(
     had: str, old: str, new: str, lost: bool, tmp_path: Path
 ) -> None:
-    """The API server accepts such a change, and Cluster API would then create a second set of machines."""
+    """A selector that matches no existing Machine is an error: the API server accepts it, and Cluster API would create
+    a second set of machines.
+    """
 
     def pool(labels: str, selector: str) -> str:
         text = part("workers")

@@ -76,8 +76,8 @@ OURS: dict[str, tuple[str, str, bool]] = {
 
 
 @pytest.mark.parametrize("case", OURS)
-def test_source_is_matched_to_this_repository_by_name_path_or_url(case: str, tmp_path: Path) -> None:
-    """In these cases git has no remote URL to compare with."""
+def test_flux_source_is_matched_to_the_verified_repository_by_name_path_or_url(case: str, tmp_path: Path) -> None:
+    """The repository has no git remote here, so the match must be inferred from the Flux objects alone."""
     by, more, ours = OURS[case]
     tree = loaded(tmp_path, LAB | {"by/x.yaml": by, "by/more.yaml": more})
     found = next(each for each in made(tree) if each.label == "Kustomization x")
@@ -94,7 +94,9 @@ def test_source_is_matched_to_this_repository_by_name_path_or_url(case: str, tmp
         ("y", OTHER, False),
     ],
 )
-def test_source_url_decides_ownership_when_git_has_a_remote(name: str, url: str, ours: bool, tmp_path: Path) -> None:
+def test_flux_source_counts_as_the_verified_repository_only_if_its_url_matches_the_git_remote(
+    name: str, url: str, ours: bool, tmp_path: Path
+) -> None:
     by = flux("x", "./lab", source=source(name)) + repository(name, url) + repository("same", REPOSITORY)
     (found,) = made(loaded(tmp_path, LAB | {"by.yaml": by}, [REPOSITORY]))
     assert bool(found.builds) is ours
@@ -119,7 +121,9 @@ ELSEWHERE: dict[str, tuple[str, list[str], list[str]]] = {
 
 
 @pytest.mark.parametrize("case", ELSEWHERE)
-def test_missing_path_is_an_error_on_own_branch_and_otherwise_noted_as_external(case: str, tmp_path: Path) -> None:
+def test_missing_path_is_an_error_if_flux_tracks_a_branch_of_this_repository_else_noted_as_external(
+    case: str, tmp_path: Path
+) -> None:
     by, problems, elsewhere = ELSEWHERE[case]
     tree = loaded(tmp_path, LAB | {"by.yaml": by}, [REPOSITORY])
     assert shown(made(tree)[0].problems, tmp_path) == problems
@@ -179,8 +183,8 @@ def test_flux_names_patches_components_and_metadata_are_applied_to_the_build(
     assert (" ".join(shown_), found.problems) == (expected, [])
 
 
-def test_unread_finding_suggests_flux_build_command(tmp_path: Path) -> None:
-    """`kustomize build` would omit the changes that Flux adds to the kustomization."""
+def test_finding_for_an_unsupported_kustomize_feature_suggests_flux_build_command(tmp_path: Path) -> None:
+    """The finding suggests `flux build`, because `kustomize build` would omit the changes that Flux adds."""
     files = {"lab/kustomization.yaml": "resources: [a.yaml]\nvars: [{name: x}]\n", "lab/a.yaml": POOL}
     (found,) = made(loaded(tmp_path, files | {"by.yaml": flux("x", "./lab", ", namePrefix: a-")}))
     assert [f"flux build kustomization x --path {tmp_path}/lab >" in each.next for each in found.problems] == [True]

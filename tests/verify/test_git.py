@@ -25,7 +25,7 @@ def newer(pool: str, text: str = CLUSTER) -> str:
 
 @pytest.fixture
 def parted(tmp_path: Path) -> Path:
-    """A branch that changes one pool, while main has changed another one."""
+    """Return a git repository on a branch that changes one pool, while main has since changed another pool."""
     tree = committed(written(tmp_path / "parted", KUSTOMIZED))
     git(tree, "checkout", "-qb", "feature")
     committed(written(tree, {"lab/all.yaml": newer("workers")}))
@@ -65,7 +65,7 @@ def test_shallow_merge_commit_is_compared_with_its_parent_on_the_base_branch(par
 
 
 @pytest.mark.thorough
-def test_a_partial_clone_fetches_nothing_by_itself(
+def test_partial_clone_with_missing_blobs_exits_2_and_suggests_a_fetch_instead_of_fetching(
     parted: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     git(parted, "config", "uploadpack.allowFilter", "true")
@@ -78,7 +78,7 @@ def test_a_partial_clone_fetches_nothing_by_itself(
 
 
 @pytest.mark.thorough
-def test_a_submodule_is_compared_with_the_commit_it_was_at(tmp_path: Path) -> None:
+def test_change_in_a_submodule_is_compared_with_the_commit_that_the_parent_repository_recorded(tmp_path: Path) -> None:
     base = committed(written(tmp_path / "base", KUSTOMIZED))
     tree = written(tmp_path / "tree", {"x/kustomization.yaml": "resources: [../vendor/lab]\n"})
     git(tree, "init", "-q", "-b", "main")
@@ -94,7 +94,9 @@ def test_a_submodule_is_compared_with_the_commit_it_was_at(tmp_path: Path) -> No
 def test_git_dir_variables_set_for_hooks_do_not_redirect_verify(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """git passes the repository to its hooks in environment variables, relative to the folder where it starts them."""
+    """`verify` must ignore GIT_DIR and GIT_INDEX_FILE, which git sets for hooks relative to the
+    hook's starting folder.
+    """
     tree = committed(written(tmp_path / "tree", KUSTOMIZED))
     other = committed(written(tmp_path / "other", {"x": ""}))
     written(tree, {"lab/all.yaml": OTHER_DISK})
@@ -111,7 +113,9 @@ PWNED = "#!/bin/sh\ntouch {0}/pwned\ncat\n"
 @pytest.mark.thorough
 @pytest.mark.parametrize("setting", ["filter.x.clean", "filter.x=y.clean", "filter.x.process", "core.fsmonitor"])
 def test_filter_and_fsmonitor_programs_from_git_config_are_not_run(setting: str, tmp_path: Path) -> None:
-    """Attributes can come from a pull request, and the config from a checkout made by someone else."""
+    """`verify` must not run programs from git config: attributes can come from a pull request, and the config from a
+    checkout made by someone else.
+    """
     tree = committed(written(tmp_path / "tree", KUSTOMIZED))
     driver = setting.split(".")[1]
     (tree / "evil.sh").write_text(PWNED.format(tree))
@@ -127,7 +131,7 @@ def test_filter_and_fsmonitor_programs_from_git_config_are_not_run(setting: str,
 
 
 def test_repository_with_core_worktree_set_elsewhere_is_not_used(tmp_path: Path) -> None:
-    """Otherwise every file on the machine would count as inside the tree."""
+    """If `verify` honoured `core.worktree=/`, every file on the machine would count as part of the repository."""
     tree = committed(written(tmp_path / "tree", KUSTOMIZED))
     git(tree, "config", "core.worktree", "/")
     (tree / "x.yaml").symlink_to("/etc/passwd")
@@ -137,7 +141,7 @@ def test_repository_with_core_worktree_set_elsewhere_is_not_used(tmp_path: Path)
 
 
 @pytest.mark.thorough
-def test_git_ignored_files_are_skipped_unless_their_folder_is_given(tmp_path: Path) -> None:
+def test_git_ignored_files_are_skipped_unless_verify_is_run_on_their_ignored_folder(tmp_path: Path) -> None:
     secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: hunter2}\n"
     ignored = {"s.dec.yaml": secret, "built/all.yaml": secret + "---\n" + CLUSTER.replace("maxSurge: 0", "maxSurge: 1")}
     tree = committed(written(tmp_path, KUSTOMIZED | {".gitignore": "built/\n*.dec.yaml\n"}))
@@ -148,7 +152,9 @@ def test_git_ignored_files_are_skipped_unless_their_folder_is_given(tmp_path: Pa
 @pytest.mark.thorough
 @pytest.mark.parametrize("stored", [b"\0GITCRYPT\0\x12\x34", b"U2FsdGVkX18fooBarBaz"])
 def test_secret_stored_encrypted_in_git_is_not_reported_as_plaintext(stored: bytes, tmp_path: Path) -> None:
-    """git-crypt and transcrypt decrypt the file in the working tree of anyone who has the key."""
+    """With git-crypt or transcrypt, a Secret is plaintext in the working tree but encrypted in git, so it is no
+    finding.
+    """
     secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: hunter2}\n"
     tree = committed(written(tmp_path, KUSTOMIZED | {"s.yaml": secret}))
     assert said(tree) == {("plaintext-secret", "error")}
@@ -170,7 +176,7 @@ def test_since_value_that_is_not_a_commit_exits_2(parted: Path, monkeypatch: pyt
 def test_repository_of_another_user_suggests_working_safe_directory_command(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """In CI containers the checkout often belongs to another user."""
+    """In CI containers the checkout often belongs to another user, so git refuses it until `safe.directory` is set."""
     tree = committed(written(tmp_path, KUSTOMIZED))
     monkeypatch.setenv("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1")
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
@@ -185,7 +191,7 @@ def test_repository_of_another_user_suggests_working_safe_directory_command(
 
 @pytest.mark.thorough
 def test_suggested_diff_command_shows_the_offending_change(parted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The diff must not include changes made on the base branch."""
+    """The suggested `git diff` must not include changes made on the base branch."""
     written(parted, {"lab/all.yaml": OTHER_DISK})
     monkeypatch.chdir(parted)
     (found,) = report(Path("."), since="main").findings

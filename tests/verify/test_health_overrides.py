@@ -38,10 +38,12 @@ def test_flux_wait_or_health_checks_field_is_reported_at_its_line(field: str, tm
     assert {(each.object, line_of(each)) for each in found} == {("Kustomization a", f"  {field}")}
 
 
-def test_health_override_is_needed_only_if_workers_are_in_an_earlier_wave(tmp_path: Path) -> None:
-    """Objects in the same wave do not wait.
+def test_argo_cd_health_override_is_needed_only_if_workers_sync_in_a_wave_before_the_control_plane(
+    tmp_path: Path,
+) -> None:
+    """Argo CD waits for health only between sync waves, so objects in the same wave need no health override.
 
-    Without argocd-cm in the tree, the finding is a warning with a command to inspect it.
+    Without argocd-cm in the repository, the finding is a warning with a command to inspect that ConfigMap.
     """
     for workers, control_plane, count in (('"1"', '"1"', 0), ('"0"', '"0"', 0), ('"0"', '"1"', 2)):
         assert len(ruled(tmp_path, {"x.yaml": waves('"-1"', workers, control_plane)}, health)) == count

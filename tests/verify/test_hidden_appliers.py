@@ -1,4 +1,4 @@
-"""If unread files may contain Applications or Kustomizations, no manifest is treated as an unapplied sample."""
+"""Tests that `verify` treats no manifest as an unused sample while an unrendered chart or ResourceSet may deploy it."""
 
 from pathlib import Path
 
@@ -32,14 +32,16 @@ def charted(kind: str) -> dict[str, str]:
     ],
     ids=["chart", "chart of other things", "ResourceSet", "ResourceSet of other things"],
 )
-def test_errors_are_not_downgraded_if_unread_chart_or_resource_set_may_apply_the_file(
+def test_error_stays_an_error_if_an_unrendered_chart_or_resource_set_may_deploy_the_file(
     files: dict[str, str], level: str, tmp_path: Path
 ) -> None:
     found = told(written(tmp_path, files | {"lab/all.yaml": CLUSTER, "prod/all.yaml": ON_DELETE}), "strategy")
     assert {each for each, _ in found} == {level}
 
 
-def test_unapplied_file_gives_only_a_warning_once_the_chart_is_rendered(tmp_path: Path) -> None:
+def test_error_in_a_file_becomes_a_warning_once_rendering_the_chart_shows_that_nothing_deploys_it(
+    tmp_path: Path,
+) -> None:
     (helm := tmp_path / "helm").write_text("#!/bin/sh\n")
     helm.chmod(0o755)
     files = charted("Application") | {"lab/all.yaml": CLUSTER, "prod/all.yaml": ON_DELETE}
@@ -47,7 +49,7 @@ def test_unapplied_file_gives_only_a_warning_once_the_chart_is_rendered(tmp_path
 
 
 def test_two_applicationsets_with_different_cluster_selectors_are_no_duplicates(tmp_path: Path) -> None:
-    """Both sets use the same template, as for staging and production."""
+    """Two ApplicationSets deploy the same folder, one to the staging clusters and one to production."""
     files = {f"{env}.yaml": SET.replace("ENV", env) for env in ("staging", "prod")}
     assert ("twice", "error") not in said(written(tmp_path, files | {"machines/all.yaml": CLUSTER}))
 

@@ -22,14 +22,16 @@ RECURSING = application(more="    directory: {recurse: true}\n")
         (flux("lab", "lab"), ".github", False),
     ],
 )
-def test_a_hidden_folder_is_read_where_it_is_applied(by: str, folder: str, applied: bool, tmp_path: Path) -> None:
+def test_hidden_folder_is_verified_only_if_argo_cd_or_flux_would_apply_it(
+    by: str, folder: str, applied: bool, tmp_path: Path
+) -> None:
     written(tmp_path, {"by.yaml": by, "lab/a.yaml": MAP, f"lab/{folder}/all.yaml": SURGING})
     assert (SURGE in said(tmp_path)) is applied
     assert SURGE not in said(tmp_path, exclude=(f"lab/{folder}",))
 
 
 @pytest.mark.thorough
-def test_a_change_in_a_hidden_folder_is_compared_with_git(tmp_path: Path) -> None:
+def test_immutable_field_change_is_detected_in_a_hidden_folder_that_argo_cd_applies(tmp_path: Path) -> None:
     committed(written(tmp_path, {"by.yaml": RECURSING, "lab/a.yaml": MAP, "lab/.old/all.yaml": CLUSTER}))
     written(tmp_path, {"lab/.old/all.yaml": CLUSTER.replace("clusterName: homelab", "clusterName: other")})
     assert ("immutable", "error") in said(tmp_path)
@@ -93,7 +95,7 @@ def test_error_is_located_at_ignored_file_if_flux_generates_the_kustomization(tm
 
 
 @pytest.mark.thorough
-def test_git_ignored_folder_builds_when_given_explicitly(tmp_path: Path) -> None:
+def test_git_ignored_folder_has_no_build_error_when_verify_is_run_directly_on_it(tmp_path: Path) -> None:
     committed(written(tmp_path, KUSTOMIZED | {".gitignore": "lab/\n"}))
     assert ("build", "error") not in said(tmp_path / "lab")
 

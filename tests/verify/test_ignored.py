@@ -40,7 +40,9 @@ def test_last_matching_sourceignore_pattern_decides(
     assert "".join(each.name for each in found.objects) == applied
 
 
-def test_patched_ignore_field_applies_only_if_no_other_cluster_defines_the_source(tmp_path: Path) -> None:
+def test_patched_git_repository_ignore_field_is_used_only_if_no_other_cluster_defines_that_source(
+    tmp_path: Path,
+) -> None:
     source = repository("flux-system", REPOSITORY)
     patch = "{target: {kind: GitRepository}, patch: '- {op: add, path: /spec/ignore, value: a.yaml}'}"
     files = {"north/by.yaml": source + flux("x", "./lab"), "lab/a.yaml": THING}
@@ -58,7 +60,7 @@ def test_patched_ignore_field_applies_only_if_no_other_cluster_defines_the_sourc
         *("/*", "k/*", "k/lab/*", "k/lab/*/", "/*\n!/k", "*/", "k/*/old"),
     ],
 )
-def test_patterns_match_the_same_files_as_in_git(patterns: str, tmp_path: Path) -> None:
+def test_sourceignore_patterns_match_the_same_files_as_in_git(patterns: str, tmp_path: Path) -> None:
     paths = [f"k/lab/{name}.yaml" for name in ("a", "ab", "b", "#x", "!x", "old/c")]
     files = {path: THING.replace("x}", f"n{number}}}") for number, path in enumerate(paths)}
     files |= {".sourceignore": patterns, "by.yaml": repository("flux-system", REPOSITORY) + flux("x", "./k/lab")}

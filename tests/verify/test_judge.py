@@ -23,12 +23,14 @@ SAMPLE = {"samples/all.yaml": CLUSTER.replace("homelab", "sample")}
 def test_unreadable_file_is_an_error_only_if_it_may_be_applied(
     more: dict[str, str], level: str, tmp_path: Path
 ) -> None:
-    """An unreadable file that nothing references is an error, unless the tree is known to have unapplied files."""
+    """Invalid YAML is an error, unless the repository's Applications show that the file is never deployed."""
     assert ("not-yaml", level) in said(written(tmp_path, KUSTOMIZED | more))
     assert len([each for each in report(tmp_path).findings if each.rule == "not-yaml"]) == 1
 
 
-def test_fault_in_base_shared_with_a_sample_is_reported_once_as_error(tmp_path: Path) -> None:
+def test_fault_in_a_base_shared_by_a_deployed_and_an_unused_overlay_is_reported_once_as_an_error(
+    tmp_path: Path,
+) -> None:
     files = {"base/all.yaml": CLUSTER.replace('"0%"', "1"), "base/kustomization.yaml": "resources: [all.yaml]\n"}
     files |= {f"{each}/kustomization.yaml": "resources: [../base]\n" for each in ("lab", "sample")}
     (found,) = report(written(tmp_path, files | SETTINGS | {"by.yaml": application()})).findings
@@ -69,7 +71,7 @@ END
 
 
 @pytest.mark.thorough
-def test_chart_is_rendered_with_previous_values_only_if_something_changed(tmp_path: Path) -> None:
+def test_chart_is_rendered_again_with_the_committed_values_only_if_the_working_tree_has_changes(tmp_path: Path) -> None:
     helm = written(tmp_path, {"helm": HELM}) / "helm"
     helm.chmod(0o755)
     old = application(source="path: chart", more="    helm: {parameters: [{name: disk, value: sda}]}\n")

@@ -1,5 +1,5 @@
-"""Realistic GitOps layouts: clean ones give only their known findings, and each broken variant is reported at the
-broken line.
+"""Tests of `verify` on realistic GitOps repository fixtures: valid ones give only their expected findings, and each
+deliberately broken variant is reported at the broken line.
 """
 
 from collections.abc import Iterator
@@ -15,9 +15,9 @@ from workflows.verify.judge import NOBODY, judge
 
 
 def twins() -> Iterator[ParameterSet]:
-    """Yield each broken variant with every layout that has it.
+    """Yield a pytest parameter for each pair of a fixture repository (layout) and one of its broken variants.
 
-    One layout, in rotation, runs by default; the rest need --deep.
+    For each variant, one layout runs by default, chosen in rotation. The others need --deep.
     """
     for number, twin in enumerate(sorted({twin for layout in LAYOUTS.values() for twin in layout.twins})):
         names = [layout.name for layout in LAYOUTS.values() if twin in layout.twins]
@@ -32,7 +32,9 @@ def found(folder: Path, monkeypatch: pytest.MonkeyPatch, where: str = ".") -> tu
 
 
 @pytest.mark.parametrize("name", LAYOUTS)
-def test_clean_layout_gives_only_its_known_findings(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_valid_example_repository_gives_only_its_expected_findings(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     findings = found(LAYOUTS[name].written(tmp_path), monkeypatch)
     assert {(each.rule, each.place.path, each.place.line) for each in findings} == LAYOUTS[name].known
 
@@ -41,10 +43,10 @@ def test_clean_layout_gives_only_its_known_findings(name: str, tmp_path: Path, m
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=() if i % 3 == 0 else pytest.mark.deep) for i, name in enumerate(LAYOUTS)]
 )
-def test_unchanged_manifests_give_no_change_findings(
+def test_unchanged_manifests_give_no_immutable_field_or_parallel_rollout_findings(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """An unrelated file is added, so that everything is compared."""
+    """An unrelated file is added, because `verify` skips the comparison with git if nothing at all has changed."""
     committed(LAYOUTS[name].written(tmp_path))
     (tmp_path / "notes.yaml").write_text("a: 1\n")
     rules = {each.rule for each in found(tmp_path, monkeypatch)}
@@ -52,7 +54,7 @@ def test_unchanged_manifests_give_no_change_findings(
 
 
 @pytest.mark.parametrize("name", LAYOUTS)
-def test_each_layout_has_a_broken_variant_for_every_rule(name: str) -> None:
+def test_each_example_repository_has_a_broken_variant_for_every_verify_rule(name: str) -> None:
     assert {twin.partition(".")[0] for twin in LAYOUTS[name].twins} == RULES.keys()
 
 
@@ -71,7 +73,10 @@ NEXT = {
     "unread": VERIFY,
     "unread.class": "capi-rollout plan --cluster ",
 }
-"""The prefix of the suggested command, by rule or broken variant. The default command opens the file in an editor."""
+"""The expected start of the command that a finding suggests, by rule or broken variant.
+
+Others suggest an editor command.
+"""
 WARNINGS = {
     "health-check",
     "secret-build.unseen",

@@ -1,5 +1,6 @@
-"""Patterns from real repositories, each added to a valid cluster: a pass means that they were checked, and an error is
-real.
+"""Tests of `verify` on patterns from real GitOps repositories, each added to a valid cluster.
+
+A pattern must not pass unchecked, and must not cause a false error.
 """
 
 from pathlib import Path
@@ -120,7 +121,7 @@ CHARTED = application(source="path: chart", more="    helm: {valueFiles: [FILE],
 def test_missing_or_external_helm_values_file_is_reported(
     by: str, file: str, may_lack: bool, told: int, tmp_path: Path
 ) -> None:
-    """Without those values, the rendered chart differs from what is applied."""
+    """A values file that cannot be read is reported, because the rendered chart would differ from the deployed one."""
     by = by.replace("FILE", file).replace("MAY", str(may_lack))
     found = report(written(tmp_path, {"chart/Chart.yaml": "name: x\n", "chart/empty.yaml": "", "by.yaml": by})).findings
     assert sum(f"values of {file}" in each.text and "manifest" in each.next for each in found) == told

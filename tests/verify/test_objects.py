@@ -1,4 +1,4 @@
-"""A manifest object in the tree: its name, its kind and the locations of its fields."""
+"""Tests of `Object`, a parsed Kubernetes manifest: its name, its kind and the source lines of its fields."""
 
 from typing import Any
 

@@ -53,7 +53,7 @@ def test_missing_or_ineffective_mutex_is_reported_at_its_field(
     assert found.next == "capi-rollout export"
 
 
-def test_other_workflow_templates_need_no_lock(tmp_path: Path) -> None:
+def test_unrelated_workflow_templates_are_not_required_to_have_a_mutex(tmp_path: Path) -> None:
     other = "apiVersion: argoproj.io/v1alpha1\nkind: WorkflowTemplate\nmetadata: {name: backup}\nspec: {}\n"
     like_it = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: capi-rollout-orchestrator}\n"
     assert told(written(tmp_path, {"x.yaml": f"{OURS}---\n{other}---\n{like_it}"}), "lock") == []
@@ -84,7 +84,9 @@ def test_machine_deployment_event_is_an_error_only_if_it_triggers_the_orchestrat
 
 
 def test_sensor_is_matched_to_the_event_source_of_its_own_cluster(tmp_path: Path) -> None:
-    """Both clusters use the same names, but only one EventSource watches MachineDeployments."""
+    """Two clusters have Sensors and EventSources with the same names, but only one EventSource watches
+    MachineDeployments.
+    """
     both = {"north": OURS, "south": OURS.replace("resource: taloscontrolplanes", "resource: machinedeployments")}
     files = {f"{side}/argo.yaml": text for side, text in both.items()}
     assert {each.place.path for each in ruled(tmp_path, files, md_upsert)} == {f"{tmp_path}/south/argo.yaml"}
@@ -97,7 +99,9 @@ def test_sensor_is_matched_to_the_event_source_of_its_own_cluster(tmp_path: Path
         ("  dependencies:\n", "  dependencies:\n    - {name: md, eventSourceName: of-another-tree, eventName: md-upsert}\n", "Sensor"),
     ],
 )  # fmt: skip
-def test_legacy_md_upsert_event_is_reported_at_its_line(old: str, new: str, kind: str, tmp_path: Path) -> None:
+def test_obsolete_md_upsert_event_in_an_event_source_or_sensor_is_reported_at_its_line(
+    old: str, new: str, kind: str, tmp_path: Path
+) -> None:
     (found,) = ruled(tmp_path, {"argo.yaml": OURS.replace(old, new)}, md_upsert)
     assert (found.object, found.next) == (f"{kind} argo/capi-rollout", "capi-rollout export")
     assert "md-upsert" in line_of(found)

@@ -34,7 +34,7 @@ def waves(template: str, workers: str, control_plane: str) -> str:
 def test_sync_waves_must_order_templates_then_workers_then_control_plane(
     template: str, workers: str, control_plane: str, lines: list[str], tmp_path: Path
 ) -> None:
-    """Each wave must also be an integer, written as a string."""
+    """Besides being in order, each sync-wave annotation must be an integer written as a string."""
     found = told(written(tmp_path, SETTINGS | {"x.yaml": waves(template, workers, control_plane)}), "waves")
     assert [(level, line.rpartition(": ")[2].rstrip("}")) for level, line in found] == [
         ("error", line) for line in lines
@@ -61,22 +61,26 @@ def test_sync_waves_are_ignored_under_flux(tmp_path: Path) -> None:
     assert ruled(tmp_path, files | {"by.yaml": flux("x", "./lab")}, order) == []
 
 
-def test_control_plane_is_ordered_only_against_pools_of_the_same_application(tmp_path: Path) -> None:
-    """Another Application may add a pool. That is reported only if the control plane's own Application has no pool."""
+def test_control_plane_sync_wave_is_compared_only_with_pools_of_the_same_application(tmp_path: Path) -> None:
+    """A worker pool in another Application is reported only if the control plane's own Application
+    has no worker pool.
+    """
     files = {"a/x.yaml": part("config", "workers", "control-plane"), "b/x.yaml": part("config", "storage")}
     files["by.yaml"] = application("a", "path: a") + application("b", "path: b")
     assert ruled(tmp_path, files, order) == []
 
 
-def test_pool_without_cluster_name_is_ordered_against_the_control_plane(tmp_path: Path) -> None:
+def test_sync_wave_of_a_pool_without_cluster_name_is_still_compared_with_the_control_planes(tmp_path: Path) -> None:
     text = waves('"-2"', '"1"', '"0"').replace("\n  clusterName: homelab\n", "\n")
     assert [each.object for each in ruled(tmp_path, {"x.yaml": text}, order)] == [
         "TalosControlPlane default/homelab-cp"
     ] * 2
 
 
-def test_template_found_only_in_other_clusters_gives_one_finding(tmp_path: Path) -> None:
-    """The tree has no such template for the pool's own cluster."""
+def test_pool_whose_config_template_is_deployed_only_to_other_clusters_gives_one_ordering_finding(
+    tmp_path: Path,
+) -> None:
+    """The pool's TalosConfigTemplate is deployed to two other clusters, but not to the cluster that gets the pool."""
     template, workers = part("config"), part("workers")
     files = {"a/t.yaml": template, "b/t.yaml": template, "c/w.yaml": workers}
     files["by.yaml"] = "".join(application(each, f"path: {each}", destination=f"name: {each}") for each in "abc")
@@ -91,7 +95,7 @@ def test_workers_and_control_plane_in_separate_applications_give_a_warning(tmp_p
 
 
 def test_workers_and_control_plane_in_separate_kustomizations_are_reported_as_unordered(tmp_path: Path) -> None:
-    """Nothing in the tree applies the two kustomizations."""
+    """The two kustomizations are standalone: no Argo CD Application or Flux Kustomization applies them."""
     files = {
         f"{at}/{name}": text
         for at, file in (("a", HEAD), ("b", CONTROL_PLANE))
@@ -102,14 +106,14 @@ def test_workers_and_control_plane_in_separate_kustomizations_are_reported_as_un
     assert all(f"{tmp_path}/{at}" in found[0].text for at in "ab")
 
 
-def test_flux_and_argo_cd_do_not_wait_for_each_other(tmp_path: Path) -> None:
+def test_workers_deployed_by_flux_and_control_plane_by_argo_cd_give_an_ordering_warning(tmp_path: Path) -> None:
     files = {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": flux("a", "./a") + application("b", "path: b")}
     found = ruled(tmp_path, files, order)
     assert {str(each.level) for each in found} == {"warning"}
     assert all("Application b" in each.text and "Kustomization a" in each.text for each in found)
 
 
-def test_pools_of_another_cluster_are_not_ordered_against_this_control_plane(tmp_path: Path) -> None:
+def test_sync_waves_of_another_clusters_pools_are_not_compared_with_the_control_planes(tmp_path: Path) -> None:
     """A control plane's cluster is identified by its label, or by the Cluster that refers to it."""
     other = part("workers").replace("homelab", "other").replace('sync-wave: "-1"', 'sync-wave: "5"')
     for text in (CLUSTER, CLUSTER.replace("  labels: {cluster.x-k8s.io/cluster-name: homelab}\n", "")):

@@ -1,4 +1,6 @@
-"""Patches of a pool, its ServerClass and its Servers, applied in their real order: in verify and in plan --git."""
+"""Tests that `verify` and `plan --git` apply the Talos config patches of a pool, its Sidero ServerClass and its Servers
+in the real order.
+"""
 
 from pathlib import Path
 from typing import Any
@@ -68,7 +70,7 @@ def found(folder: Path, objects: list[Spec]) -> set[tuple[str, str]]:
         ("v1.11", ({}, {"strategicPatches": ["machine: {instal: {}}"]}, {}), "ServerClass"),
     ],
 )
-def test_the_object_whose_patch_talos_refuses_is_named(
+def test_finding_names_the_control_plane_server_class_or_server_whose_patch_talos_would_reject(
     talos: str | None, specs: tuple[Spec, Spec, Spec], culprit: str | None, tmp_path: Path
 ) -> None:
     config, server_class, server = specs
@@ -77,7 +79,7 @@ def test_the_object_whose_patch_talos_refuses_is_named(
 
 
 @pytest.mark.parametrize(("labels", "level"), [({"pool": "new"}, "error"), ({"pool": "old"}, None), ({}, "warning")])
-def test_a_server_is_checked_against_the_pools_that_can_take_it(
+def test_sidero_server_patches_are_validated_against_the_pools_whose_server_class_selects_it(
     labels: Spec, level: str | None, tmp_path: Path
 ) -> None:
     pools = [*pool("old", {"talosVersion": "v1.11"}, JSON6902), *pool("new", {"talosVersion": "v1.12"}, {})]

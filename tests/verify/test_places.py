@@ -30,7 +30,9 @@ def test_repository_path_resolves_when_verifying_root_subfolder_or_parent(tmp_pa
 
 
 def test_folder_is_resolved_by_path_suffix_if_unambiguous(tmp_path: Path) -> None:
-    """The tree may be a copy without its parent folders, or lie below a folder that the repository does not have."""
+    """Suffix matching is needed because the verified folder may be a partial copy of the repository, or be nested
+    deeper.
+    """
     paths = [f"{tmp_path}/{each}/x.yaml" for each in ("in/a/lab", "in/b/lab", "in/b/deep")]
     places = Places(f"{tmp_path}/", paths, None, ())
     assert [places.find(each) for each in ("lab", "a/lab", "deep/", "eep", "gone")] == [
@@ -77,7 +79,7 @@ def test_path_is_reported_missing_only_if_repository_root_is_known(tmp_path: Pat
 def test_generator_wildcard_matches_one_segment_for_folders_and_any_depth_for_files(
     pattern: str, folders: list[str], files: list[str]
 ) -> None:
-    """Argo CD delegates file patterns to git."""
+    """File patterns match across folders because Argo CD passes them to git."""
     paths = ["a", "aXb", "a/b", "b/c", "a/b/c", "a" * 250]
     places = Places("/r", [f"/r/{each}/x" for each in paths], "/r", ())
     assert [path for path, _ in places.matching(pattern)] == sorted(folders)
@@ -91,10 +93,10 @@ SOURCE = (
 
 
 @pytest.mark.thorough
-def test_a_path_that_this_repository_does_not_have_is_an_error(tmp_path: Path) -> None:
-    """Argo CD and Flux fail on such a path.
+def test_application_or_flux_path_missing_from_the_verified_repository_is_an_error(tmp_path: Path) -> None:
+    """A source path that does not exist is an error, because Argo CD and Flux fail on it.
 
-    If it may exist in another commit or repository, the finding is a warning.
+    If it may exist in another commit or repository, the finding is only a warning.
     """
     tree = committed(written(tmp_path, KUSTOMIZED | {"docs/x.txt": ""}))
     git(tree, "remote", "add", "origin", REPOSITORY.removesuffix(".git"))

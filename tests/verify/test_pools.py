@@ -9,7 +9,7 @@ from workflows.verify.rules.pools import pools
 
 WORKERS = "MachineDeployment default/homelab-workers"
 STORAGE = "MachineDeployment default/homelab-storage"
-"""A MachineDeployment that uses the v1beta1 fields."""
+"""The display name of the test cluster's MachineDeployment that uses the v1beta1 fields."""
 CONTROL_PLANE = "TalosControlPlane default/homelab-cp"
 
 
@@ -99,7 +99,7 @@ ITS_CONTROL_PLANE, ITS_POOL = "TalosControlPlane default/lab-control-plane", "Ma
         (f"metal, {OWN}", "surging, name: own", ITS_POOL, "# of the class"),
     ],
 )
-def test_topology_pool_is_reported_by_its_generated_name_at_the_defining_line(
+def test_finding_for_a_cluster_class_pool_uses_its_generated_name_and_the_line_that_sets_the_value(
     old: str, new: str, of: str, line: str, tmp_path: Path
 ) -> None:
     assert old in OF_A_CLASS

@@ -98,7 +98,7 @@ def test_invalid_variable_syntax_is_a_build_error_only_with_substitution_enabled
     assert said(written(tmp_path, files | {"lab/all.yaml": CLUSTER + off})) == set()
 
 
-def test_variables_from_unread_source_stay_unresolved_and_are_tracked_for_validated_kinds() -> None:
+def test_variables_from_an_unreadable_secret_stay_unresolved_and_are_recorded_for_cluster_api_objects() -> None:
     (entry,) = documents("{kind: Secret, name: s}", "f")
     (known,) = documents("spec: {postBuild: {substitute: {A: x}}}", "f")
     (pool, other) = documents(
@@ -133,7 +133,9 @@ def test_substitution_can_be_disabled_by_label_or_annotation(metadata: str, vari
 
 
 def test_block_scalar_keeps_its_style_and_line_after_substitution() -> None:
-    """Talos patches are block scalars, and their findings need line numbers."""
+    """Block scalars keep their line numbers because Talos patches are written that way, and findings in them need a
+    line.
+    """
     by, item = documents("spec: {postBuild: {substitute: {A: b}}}\n---\nkind: X\na: |\n  x: ${A}\n", "f")
     node = Variables(by).put_into(Object(item)).root.at("a")
     assert node
@@ -163,7 +165,7 @@ def test_inline_substitute_overrides_substitute_from() -> None:
 def test_unset_variable_without_default_is_a_build_finding(
     value: str, source: str, unset: bool, path: str, level: str, tmp_path: Path
 ) -> None:
-    """The finding is an error only if it prevents machines or the orchestrator from being applied."""
+    """An unset variable is an error only if it blocks applying Cluster API or orchestrator objects, else a warning."""
     board = f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: board}}\ndata: {{a: '{value}'}}\n"
     by = flux("x", path, f", postBuild: {{substitute: {{A: b}}{source}}}") + flux("y", "lab") * (path != "lab")
     files = {"lab/all.yaml": CLUSTER, f"{path}/board.yaml": board, "flux.yaml": by}

@@ -1,4 +1,4 @@
-"""A renamed pool is deleted under its old name, with all its machines."""
+"""Tests that `verify` warns when renaming a MachineDeployment makes Argo CD or Flux prune the old one."""
 
 from pathlib import Path
 
@@ -22,7 +22,9 @@ def said(folder: Path, by: str, before: str, after: str) -> list[tuple[str, str,
 
 
 @pytest.mark.parametrize(("by", "line", "effect"), [(ARGO, "prune: true", OWNED), (FLUX, "prune: true}", DELETED)])
-def test_flux_prunes_a_pool_and_argo_cd_leaves_it_behind(by: str, line: str, effect: str, tmp_path: Path) -> None:
+def test_renamed_pool_gives_a_warning_that_flux_deletes_the_old_one_or_argo_cd_leaves_it_behind(
+    by: str, line: str, effect: str, tmp_path: Path
+) -> None:
     assert RENAMED != CLUSTER
     text = f"no longer applies MachineDeployment default/homelab-workers, {effect}"
     assert said(tmp_path, by, CLUSTER, RENAMED) == [("warning", line, text)]

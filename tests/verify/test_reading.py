@@ -55,7 +55,7 @@ def test_arbitrary_file_content_does_not_crash_verify(name: str, content: bytes,
     ],
 )
 def test_path_with_nul_character_is_a_build_finding(text: str, tmp_path: Path) -> None:
-    """The operating system and Python reject NUL in file names."""
+    """A NUL in a path must give a finding and not a crash, although the operating system and Python reject it."""
     (tmp_path / "kustomization.yaml").write_text(text)
     (found,) = judge(str(tmp_path)).findings
     assert (found.rule, "a\N{SYMBOL FOR NULL}b" in found.text) == ("build", True)
@@ -90,7 +90,7 @@ def test_json_manifests_are_read_and_other_json_files_are_skipped(text: str, tmp
 def test_unrendered_template_is_a_warning_unless_a_kustomization_lists_it(
     text: str, level: str, tmp_path: Path
 ) -> None:
-    """Such templates come from Ansible, helmfile or clusterctl. kustomize fails on an unrendered one."""
+    """Unrendered Ansible, helmfile or clusterctl templates are tolerated, but kustomize fails if it has to read one."""
     (tmp_path / "x.yaml").write_text(text)
     assert [(each.rule, str(each.level)) for each in judge(str(tmp_path)).findings] == [("not-yaml", level)]
     (tmp_path / "kustomization.yaml").write_text("resources: [x.yaml]\n")

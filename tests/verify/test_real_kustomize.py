@@ -29,7 +29,7 @@ pytestmark = pytest.mark.cluster("tools")
 SEEDS = 300
 BATCH = 30
 OURS = ("x-k8s.io", "sidero.dev")
-"""The API groups of the custom resources that are compared.
+"""The API group suffixes of the objects that are compared between `verify`'s build and real kustomize's.
 
 Other kinds have merge keys, templates and selectors that `verify` does not follow, and it validates none of them. The
 content hash in the names of generated ConfigMaps is not computed either.
@@ -118,7 +118,7 @@ def judged_alike(seed: int, program: Callable[[str], str], tmp_path_factory: pyt
 
 
 def said(folder: Path) -> list[tuple[str, str, str, str]]:
-    """Return the findings of the rules about applied objects, without their locations."""
+    """Return `verify`'s findings for the folder, without locations and without the rules about files and builds."""
     names = {"build", "unread", "namespace", "not-yaml", "plaintext-secret", "unlisted"}
     found = [each for each in judge(str(folder)).findings if each.rule not in names]
     return sorted((each.rule, str(each.level), each.object, _placeless(each.text)) for each in found)
@@ -128,8 +128,8 @@ def _placeless(text: str) -> str:
     return " ".join(word for word in text.split() if ".yaml:" not in word)
 
 
-def test_the_random_clusters_break_many_rules(tmp_path: Path) -> None:
-    """Comparing trees that never have findings would prove nothing."""
+def test_randomly_generated_test_trees_trigger_many_different_verify_rules(tmp_path: Path) -> None:
+    """The comparison with real kustomize would prove nothing if the random trees never had findings."""
     folders = [write(machines.tree(seed), tmp_path / str(seed)) for seed in range(60)]
     rules = {each[0] for folder in folders for each in said(folder)}
     assert rules >= {

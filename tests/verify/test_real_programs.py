@@ -80,7 +80,7 @@ def test_chart_finding_is_reported_at_its_template_file(program: Callable[[str],
 def test_chart_that_fails_to_render_is_a_build_error_only_if_applied(
     program: Callable[[str], str], tmp_path: Path
 ) -> None:
-    """An unapplied chart is assumed to lack values that are supplied elsewhere."""
+    """A chart that nothing deploys gets only a warning, because its missing values may be supplied elsewhere."""
     bad = CHART | {"charts/lab/templates/bad.yaml": "{{ required `a name` .Values.name }}\n"}
     alone = report(written(tmp_path / "alone", bad), helm=program("helm")).findings
     assert [(each.rule, str(each.level), "a name" in each.text) for each in alone] == [("unread", "warning", True)]
@@ -106,7 +106,7 @@ def test_helm_fetches_no_remote_schema_and_runs_within_the_memory_limit(
 def test_missing_chart_dependency_is_not_fetched_and_gives_a_warning(
     program: Callable[[str], str], tmp_path: Path
 ) -> None:
-    """Most charts in a GitOps repository only wrap another chart."""
+    """A missing dependency is only a warning, because most charts in a GitOps repository just wrap a remote chart."""
     needs = "dependencies: [{name: other, version: 1.0.0, repository: 'https://charts.example.org'}]\n"
     tree = written(tmp_path, KUSTOMIZED | {"charts/x/Chart.yaml": CHART["charts/lab/Chart.yaml"] + needs})
     (found,) = report(tree, helm=program("helm")).findings

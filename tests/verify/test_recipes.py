@@ -24,7 +24,7 @@ PAGE = (ROOT / "docs/pull-requests.md").read_text()
 
 
 def action(folder: Path, program: Path, modules: str = "", **inputs: str) -> subprocess.CompletedProcess[str]:
-    """Run the action's last step as the runner does, in bash with -e and -o pipefail."""
+    """Run the last step of the project's GitHub Action as a runner does, in bash with -e and -o pipefail."""
     step = ACTION["runs"]["steps"][-1]
     defaults = {name: str(about["default"]) for name, about in ACTION["inputs"].items()} | {"since": ""}  # on a push
     given = {f"inputs.{name}": text for name, text in (defaults | inputs).items()}
@@ -62,7 +62,9 @@ def verified(told: str) -> Result:
 BAD = CLUSTER.replace("replicas: 3\n  version", "replicas: 1\n  version")
 
 
-def test_the_action_annotates_and_fails(tmp_path: Path, teller: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_github_action_prints_error_annotations_and_fails_when_verify_finds_errors(
+    tmp_path: Path, teller: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(written(tmp_path, KUSTOMIZED))
     step = action(tmp_path, teller)
     assert (step.returncode, verified(step.stdout).exit_code) == (3, 0), "the step ends as its program does"
@@ -72,7 +74,7 @@ def test_the_action_annotates_and_fails(tmp_path: Path, teller: Path, monkeypatc
 
 
 @pytest.mark.thorough
-def test_action_compares_with_a_branch_and_fails_if_it_is_missing(
+def test_github_action_compares_with_the_since_branch_and_fails_if_that_branch_is_missing(
     tmp_path: Path, teller: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tree = committed(written(tmp_path, KUSTOMIZED))
@@ -96,7 +98,9 @@ def test_action_passes_exclude_format_and_output_inputs(
 
 
 def test_since_input_defaults_to_the_base_branch_of_the_pull_request() -> None:
-    """A runner's checkout is clean, so a comparison with HEAD would always pass."""
+    """The default is not HEAD, because a CI checkout has no uncommitted changes and that comparison
+    would always pass.
+    """
     default = ACTION["inputs"]["since"]["default"]
     assert default == "${{ github.base_ref && format('origin/{0}', github.base_ref) || '' }}"
 
@@ -116,7 +120,9 @@ def test_pre_commit_hook_verifies_the_whole_tree() -> None:
 
 
 def test_action_never_imports_python_modules_from_the_checkout() -> None:
-    """Steps start in the checkout, which may hold a `pip.py`."""
+    """The GitHub Action must run `python -P`, because its steps start in the checkout, which may hold a malicious
+    `pip.py`.
+    """
     scripts = "\n".join(step.get("run", "") for step in ACTION["runs"]["steps"])
     assert set(re.findall(r'(?:python|"\$PYTHON") (-\S+)', scripts)) == {"-P"}
 
@@ -128,17 +134,19 @@ def test_action_does_not_modify_the_jobs_python_environment() -> None:
     assert install["env"]["TARGET"] == verify["env"]["PYTHONPATH"]
 
 
-def test_the_documented_workflows_may_check_out_a_private_repository() -> None:
-    """In GitHub Actions, naming one permission sets all others to none."""
+def test_documented_github_workflows_grant_contents_read_so_private_repositories_can_be_checked_out() -> None:
+    """The examples must list `contents: read`, because in GitHub Actions naming one permission sets
+    all others to none.
+    """
     blocks = [yaml.safe_load(text) for text in re.findall(r"```yaml\n(on:.*?)```", PAGE, re.DOTALL)]
     assert {each["permissions"].get("contents") for each in blocks if "permissions" in each} == {"read"}
 
 
 @pytest.mark.thorough
 def test_action_does_not_run_packages_planted_in_the_verified_tree(tmp_path: Path) -> None:
-    """A pull request may contain packages named like ours.
+    """A pull request may contain packages named `workflows` or `guards`, which the GitHub Action must not import.
 
-    The pre-commit hook starts the same way, and does not install Hera.
+    Hera is made unavailable too, because the pre-commit hook uses the same command and does not install it.
     """
     evil = {f"{name}/__init__.py": "open('pwned', 'w')\n" for name in ("workflows", "guards", "typer", "yaml")}
     tree = written(tmp_path / "tree", KUSTOMIZED | evil | {"lab/all.yaml": BAD})
@@ -149,7 +157,7 @@ def test_action_does_not_run_packages_planted_in_the_verified_tree(tmp_path: Pat
 
 
 def test_pre_commit_hook_needs_only_the_projects_base_dependencies() -> None:
-    """pre-commit installs the project without its extras."""
+    """The hook cannot use optional dependencies, because pre-commit installs the project without its extras."""
     needed = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
     assert {"typer", "rich", "PyYAML"} <= {each.partition(">")[0] for each in needed}
     assert "additional_dependencies" not in HOOK

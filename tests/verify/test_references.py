@@ -94,7 +94,7 @@ def test_dangling_reference_lists_at_most_four_alternatives(tmp_path: Path) -> N
     [("clusterName: a", "b", "a"), ("replicas: 1", "b", "b"), ("replicas: 1", "''", "")],
     ids=["field", "label", "neither"],
 )
-def test_an_object_belongs_to_the_cluster_that_its_field_names_or_else_its_label(
+def test_cluster_of_an_object_comes_from_spec_cluster_name_or_else_from_its_cluster_name_label(
     spec: str, label: str, name: str, tmp_path: Path
 ) -> None:
     text = f"kind: X\napiVersion: x/v1\nmetadata: {{labels: {{cluster.x-k8s.io/cluster-name: {label}}}}}\nspec: {{{spec}}}\n"

@@ -52,7 +52,7 @@ def test_empty_kustomization_namespace_changes_nothing(tmp_path: Path) -> None:
     ],
 )
 @pytest.mark.parametrize("file", [True, False])
-def test_replacements_that_target_no_machine_object_give_no_finding(
+def test_kustomize_replacements_that_target_no_cluster_api_object_give_no_finding(
     targets: str, level: str, file: bool, tmp_path: Path
 ) -> None:
     entry = f"source: {{kind: Cluster, fieldPath: metadata.name}}\ntargets: [{targets}]\n"
@@ -70,10 +70,13 @@ def test_replacements_that_target_no_machine_object_give_no_finding(
         ("by.yaml", "${{EDITOR:-vi}} +10 '{0}/by.yaml'"),
     ],
 )
-def test_suggested_command_is_kustomize_build_or_editor_for_application_overrides(
+def test_build_error_suggests_kustomize_build_unless_it_is_in_an_applications_overrides(
     place: str, command: str, tmp_path: Path
 ) -> None:
-    """A folder of patches cannot be built, and an Application's overrides are not part of the folder's own build."""
+    """The suggested command builds the kustomization's folder, not a subfolder of patches.
+
+    For an error in an Application's overrides it opens an editor, because `kustomize build` would not include them.
+    """
     text = "resources: [all.yaml{0}]\npatches: [{{path: patches/p.yaml}}]\n"
     patch = MACHINES if place != "lab/patches/p.yaml" else MACHINES.replace("workers", "nobody")
     files = KUSTOMIZED | {"lab/patches/p.yaml": patch}
@@ -95,7 +98,10 @@ def test_suggested_command_is_kustomize_build_or_editor_for_application_override
     ],
 )
 def test_patch_for_missing_object_is_allowed_if_kustomization_has_remote_resources(patch: str, tmp_path: Path) -> None:
-    """Argo CD is commonly installed this way: remote release manifests, patched with local settings."""
+    """The patch target may be in the remote resources.
+
+    Argo CD is commonly installed as remote manifests with local patches.
+    """
     remote = "resources: [all.yaml, 'https://example.org/install.yaml']\n"
     files = {"lab/p.yaml": SETTINGS["argocd/cm.yaml"].replace(", namespace: argocd", "")}
     files["lab/kustomization.yaml"] = f"{remote}{patch}\n"

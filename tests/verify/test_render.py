@@ -1,4 +1,4 @@
-"""The exact output of every report format. Three of the formats are read by programs."""
+"""Tests of the exact output of `verify` in each format: table, GitHub annotations, JSON and SARIF."""
 
 import json
 from dataclasses import replace

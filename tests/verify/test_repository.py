@@ -45,7 +45,7 @@ def tree(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_commit_is_listed_and_read_like_its_working_tree(
     opened: Opened, tree: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Submodules are included. Hidden folders are skipped unless they are requested directly."""
+    """The files of a commit include those of submodules. Hidden folders are skipped unless they are listed directly."""
     monkeypatch.chdir(tree.parent)
     commit = Commit(opened("tree"), "HEAD")
     lab = ["lab/all.yaml", "lab/link.yaml", "lab/x/y.yml"]
@@ -122,7 +122,10 @@ def test_missing_commit_is_reported_with_fetch_command(
 
 @pytest.mark.thorough
 def test_branch_is_compared_with_its_merge_base(opened: Opened, tmp_path: Path) -> None:
-    """A parent of HEAD is used directly, but a "parent" line quoted in the commit message must not count as one."""
+    """If the base commit is a parent of HEAD, it is used as the merge base without a search.
+
+    A "parent" line quoted in the commit message must not be mistaken for a real parent.
+    """
     committed(written(tmp_path, {"x": ""}))
     began = git(tmp_path, "rev-parse", "HEAD").strip()
     other = git(tmp_path, "commit-tree", "-p", began, "-m", "other", "HEAD^{tree}").strip()
@@ -136,9 +139,9 @@ def test_branch_is_compared_with_its_merge_base(opened: Opened, tmp_path: Path) 
 def test_git_config_from_environment_is_kept_when_filters_are_disabled(
     opened: Opened, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """CI may set safe.directory this way to read another user's checkout.
+    """CI may set safe.directory through GIT_CONFIG_* variables to read another user's checkout.
 
-    `verify` adds settings that disable filter programs.
+    Those variables must survive when `verify` adds its own settings to disable git filter programs.
     """
     tree = committed(written(tmp_path, {"x.yaml": "a: 1\n", "y.yaml": ""}))
     git(tree, "config", "filter.x.clean", "false")
@@ -162,7 +165,7 @@ def test_git_failure_is_reported_as_a_one_line_error(tree: Path, monkeypatch: py
 def test_corrupt_git_object_raises_without_leaking_gits_stderr(
     opened: Opened, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """git would otherwise print its own error to the terminal."""
+    """git's stderr must be captured, or git would print its own error about the corrupt object to the terminal."""
     committed(written(tmp_path, {"x": "a"}))
     known = opened(tmp_path)
     id = known.tree("HEAD")["x"].id

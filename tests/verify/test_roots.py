@@ -1,4 +1,6 @@
-"""Following nested Applications and Kustomizations from their roots down to the cluster that each one targets."""
+"""Tests that `verify` follows nested Applications and Flux Kustomizations from the top level down to each one's target
+cluster.
+"""
 
 from pathlib import Path
 
@@ -29,12 +31,16 @@ from workflows.yamls.reading import TooMany
         ("helm.fluxcd.io/v1", "HelmRelease", False),
     ],
 )
-def test_only_argo_cd_and_flux_deployment_kinds_count_as_appliers(version: str, kind: str, expected: bool) -> None:
+def test_only_application_applicationset_flux_kustomization_and_helm_release_count_as_deploying_kinds(
+    version: str, kind: str, expected: bool
+) -> None:
     assert arrivals.is_applier(Object(node({"apiVersion": version, "kind": kind}, Place("f", 1)))) is expected
 
 
 def found(tree: Tree, folder: Path) -> list[str]:
-    """Return each applier's name, target cluster and root folder."""
+    """Return one line per Application or Flux Kustomization: its name, target cluster and top-level
+    ancestor's folder.
+    """
     return sorted(
         " ".join([each.by.name, *each.realm.split(), "<", each.home])
         .replace(f"{folder}/", "")
@@ -97,7 +103,9 @@ TREES: dict[str, tuple[dict[str, str], list[str]]] = {
 
 
 @pytest.mark.parametrize("case", TREES)
-def test_each_applier_is_found_once_per_path_into_a_cluster(case: str, tmp_path: Path) -> None:
+def test_nested_application_or_kustomization_is_listed_once_for_each_way_that_it_reaches_a_cluster(
+    case: str, tmp_path: Path
+) -> None:
     files, expected = TREES[case]
     assert found(loaded(tmp_path, files | {"lab/a.yaml": THING}), tmp_path) == expected
 
@@ -112,7 +120,7 @@ def test_external_chart_shared_by_two_clusters_is_noted_once(tmp_path: Path) -> 
 
 
 def test_tree_can_be_loaded_from_the_current_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """All paths are relative to the current directory."""
+    """When the tree is loaded from `.`, all its file paths are relative to the current directory."""
     files = {"a.yaml": THING, "lab/b.yaml": THING.replace("x}", "b}")}
     by = application("x", "path: .", "    directory: {recurse: true}\n") + application("y") + flux("z", "./")
     loaded(tmp_path, files | {"by/x.yaml": by})
@@ -142,10 +150,10 @@ NAMING = {
 
 
 @pytest.mark.parametrize("case", NAMING)
-def test_unknown_url_is_another_repository_only_if_a_manifest_uses_the_git_remote(case: str, tmp_path: Path) -> None:
-    """Otherwise the manifests may refer to this repository by a URL that git does not have, such as a mirror or a
-    proxy.
-    """
+def test_unknown_repo_url_counts_as_external_only_if_another_manifest_uses_the_git_remote_url(
+    case: str, tmp_path: Path
+) -> None:
+    """If no manifest uses the git remote's URL, an unknown URL may be a mirror or proxy of this repository."""
     version, kind, spec, ours = NAMING[case]
     more = f"---\napiVersion: {version}\nkind: {kind}\nmetadata: {{name: other}}\nspec: {{{spec}}}\n"
     by = application("x").replace(REPOSITORY, "https://mirror.example.org/lab") + more
@@ -177,8 +185,10 @@ def test_substitute_from_resolves_to_the_nearest_config_map(
     assert applier.objects[0].root.text("data", "a") == (expected or "${A}")
 
 
-def test_config_map_applied_with_the_kustomization_takes_precedence(tmp_path: Path) -> None:
-    """Each cluster patches the variables of one base."""
+def test_substitute_from_prefers_the_config_map_that_is_built_together_with_the_flux_kustomization(
+    tmp_path: Path,
+) -> None:
+    """Two cluster overlays patch a shared base's ConfigMap of variables, and each must get its own value."""
     files = {"base/v.yaml": CONFIG.format("", 0), "base/x.yaml": flux("x", "./lab", FROM)}
     files |= {
         "base/kustomization.yaml": "resources: [v.yaml, x.yaml]\n",

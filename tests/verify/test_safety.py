@@ -27,7 +27,7 @@ def bomb(levels: int = 9) -> str:
 
 
 def test_yaml_alias_bomb_is_rejected() -> None:
-    """The bomb is small enough to be parsed fully if the limit were missing."""
+    """The test's alias bomb is small enough that the test would fail, not hang, if the expansion limit were missing."""
     with pytest.raises(NotYaml):
         list(documents(bomb(6), "f"))
     assert len(list(documents(bomb(4), "f"))) == 1
@@ -44,7 +44,7 @@ def test_extreme_nesting_is_an_error_and_no_crash(text: str, tmp_path: Path) -> 
     "entry", ["resources: [../../outside/private.yaml]", "patches: [{path: ../../outside/private.yaml}]"]
 )
 def test_no_kustomization_reads_outside_of_the_repository(entry: str, tmp_path: Path) -> None:
-    """The restriction holds even if Argo CD sets `--load-restrictor LoadRestrictionsNone`."""
+    """Files outside the repository are never read, even if Argo CD sets `--load-restrictor LoadRestrictionsNone`."""
     written(tmp_path, {"outside/private.yaml": PRIVATE})
     options = {
         "argocd/cm.yaml": SETTINGS["argocd/cm.yaml"]
@@ -102,7 +102,7 @@ def test_hostile_names_cannot_forge_output_lines_or_emit_control_characters(
 def test_suggested_commands_are_safe_to_paste_despite_hostile_names(
     hostile: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """bash runs each command, with fake programs that only record their arguments."""
+    """Each suggested command is run in bash, with fake programs that only record their arguments."""
     bin_ = hostile / ".bin"
     bin_.mkdir()
     for name in ("sops", "vi", "kubectl", "git", "kustomize", "python"):
@@ -139,7 +139,7 @@ def test_quoted_word_round_trips_through_bash(name: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["--all", "x;y", "a b", "", "-", "x" * 300])
-def test_unsafe_name_is_replaced_by_a_placeholder(text: str) -> None:
+def test_name_that_is_unsafe_in_a_shell_command_is_replaced_by_a_placeholder(text: str) -> None:
     assert shell.name(text, "NAME") == "NAME"
 
 

@@ -1,6 +1,6 @@
-"""Encrypted Secrets must be decrypted by the tool that applies them.
+"""Tests that `verify` reports an encrypted Secret that Argo CD or Flux would apply without decrypting it.
 
-Otherwise a finding gives the location and the fix.
+The finding gives the location and the fix.
 """
 
 from pathlib import Path
@@ -109,13 +109,16 @@ def test_secret_that_would_not_be_decrypted_is_reported(
 def test_ksops_requires_plugin_and_exec_flags_in_argo_cd_build_options(
     options: str, expected: tuple[str, Level, str] | None, tmp_path: Path
 ) -> None:
-    """Without the flags the Secrets are silently omitted. The suggested command shows whether they are generated."""
+    """Without `--enable-alpha-plugins --enable-exec`, the ksops Secrets are silently omitted from the build.
+
+    The suggested command shows whether they are generated.
+    """
     found = ruled(tmp_path, LISTED | {"cm.yaml": f"{options}\n"}, build)
     assert [(each.object, each.level, line_of(each)) for each in found] == ([expected] if expected else [])
     command = f"kustomize build --enable-alpha-plugins --enable-exec {tmp_path}/lab | grep -A3 'kind: Secret'"
     assert {each.next for each in found} <= {command}
 
 
-def test_generator_without_function_annotation_needs_no_build_flags(tmp_path: Path) -> None:
+def test_ksops_generator_without_the_function_annotation_needs_no_kustomize_build_flags(tmp_path: Path) -> None:
     plain = LISTED["lab/g.yaml"].replace("config.kubernetes.io/function", "note")
     assert ruled(tmp_path, LISTED | {"lab/g.yaml": plain}, build) == []

@@ -37,9 +37,9 @@ def test_plaintext_secret_is_found_in_every_form_without_printing_its_value(way:
 
 
 def test_suggested_sops_command_encrypts_only_data_or_edits_an_encrypted_file(tmp_path: Path) -> None:
-    """Kind and name stay readable.
+    """The suggested sops command encrypts only the data, so that the Secret's kind and name stay readable.
 
-    A plaintext value in an encrypted file must be removed and added again through sops.
+    A plaintext value in an already encrypted file must be removed and added again through sops.
     """
     tree = written(
         tmp_path, KUSTOMIZED | {"s.yaml": PLAIN, "t.yaml": PLAIN.replace("name: s", "name: t") + "sops: {}\n"}
@@ -99,7 +99,7 @@ OF_ARGO_CD = "options: {labels: {argocd.argoproj.io/secret-type: cluster}}"
 def test_secret_generator_values_are_parsed_as_kustomize_reads_them(
     entry: str, text: str, secret: bool, tmp_path: Path
 ) -> None:
-    """A base64 key ends with `=`, and must not be mistaken for a variable without a value."""
+    """A base64 secret that ends with `=` must not be mistaken for a variable with an empty value."""
     files = {"kustomization.yaml": f"secretGenerator: [{{name: s, {entry}}}]\n", "file": text}
     assert len(ruled(tmp_path, files, plaintext)) == secret
 

@@ -10,7 +10,9 @@ from workflows.verify.rules.plaintext import OPEN_TO_ARGO_CD
 
 FOUND = {("plaintext-secret", "error")}
 STILL = {("secret-build", "warning")}
-"""The finding for an encrypted file that kustomize does not decrypt. It is a warning because Flux may apply it."""
+"""The expected finding for a sops-encrypted generator input: only a warning, because Flux may decrypt it although
+kustomize does not.
+"""
 CERTIFICATE = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"
 
 
@@ -81,7 +83,7 @@ KEYS = (
     *("enableLfs", "enableOCI", "proxy", "noProxy", "insecureOCIForceHttp", "forceHttpBasicAuth", "githubAppID"),
     *("githubAppInstallationID", "githubAppEnterpriseBaseUrl", "useAzureWorkloadIdentity"),
 )
-"""An independent copy of Argo CD's non-sensitive keys, because a misspelt key would cause false findings."""
+"""The non-sensitive keys of Argo CD Secrets, listed again here to catch a misspelt key in `verify`'s own list."""
 GENERATOR = "resources: [all.yaml]\nsecretGenerator:\n- name: s\n  {0}\n"
 
 

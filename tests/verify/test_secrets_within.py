@@ -1,4 +1,4 @@
-"""Secrets within templates of charts, and manifests within Secrets."""
+"""Tests of plaintext detection for Secrets in Helm chart templates, and for Secrets that contain manifests."""
 
 import json
 from pathlib import Path
@@ -36,7 +36,7 @@ stringData:
         ("Opaque", MAP, 1),
     ],
 )
-def test_resource_set_secret_is_reported_unless_it_holds_only_harmless_manifests(
+def test_cluster_resource_set_secret_is_reported_as_plaintext_unless_it_holds_only_harmless_manifests(
     type_: str, held: str, count: int, tmp_path: Path
 ) -> None:
     written = {"s.yaml": f"{SECRET}type: {type_}\nstringData: {{a: {json.dumps(held)}}}\n"}
@@ -45,7 +45,7 @@ def test_resource_set_secret_is_reported_unless_it_holds_only_harmless_manifests
     assert len(ruled(tmp_path / "generated", generated, plaintext)) == count
 
 
-def test_each_file_of_a_resource_set_secret_is_checked_separately(tmp_path: Path) -> None:
+def test_each_file_of_a_cluster_resource_set_secret_is_checked_for_plaintext_separately(tmp_path: Path) -> None:
     generator = f"secretGenerator: [{{name: s, type: {RESOURCE_SET}, files: [a, b]}}]\n"
     (found,) = ruled(tmp_path, {"kustomization.yaml": generator, "a": MAP, "b": "hunter2"}, plaintext)
     assert found.text.startswith("b ")

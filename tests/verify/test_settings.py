@@ -86,7 +86,9 @@ def test_file_arguments_are_validated_in_context_and_only_their_findings_are_sho
 
 
 @pytest.mark.parametrize("name", ["README.md", ".github/x.yaml", "chart/templates/x.yaml", "package.json"])
-def test_only_non_manifest_file_arguments_exit_2(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_exits_2_if_none_of_its_file_arguments_is_a_manifest(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     written(tmp_path, KUSTOMIZED | {name: "{}\n", "chart/Chart.yaml": "name: x\n"})
     result = run(tmp_path, monkeypatch, name)
     assert (result.exit_code, f"{name}: not a YAML file" in result.stderr) == (2, True)
@@ -95,13 +97,13 @@ def test_only_non_manifest_file_arguments_exit_2(name: str, tmp_path: Path, monk
 
 
 def test_excluded_file_as_argument_exits_0(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """pre-commit may pass such a file."""
+    """Passing an excluded file is not an error, because pre-commit may do so."""
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN, FILE: "exclude: [samples]\n"})
     assert run(tmp_path, monkeypatch, "samples/cluster.yaml").exit_code == 0
 
 
 def test_excluding_every_file_exits_2(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The suggested command points to the cause of the exclusion."""
+    """The suggested command depends on what excluded the files: the `--exclude` flag or the settings file."""
     written(tmp_path, KUSTOMIZED)
     asked = run(tmp_path, monkeypatch, ".", "--exclude", "*")
     assert (asked.exit_code, "all 3 YAML files are excluded" in asked.stderr) == (2, True)
@@ -126,7 +128,7 @@ def test_several_folders_or_outside_or_missing_file_arguments_exit_2(
     assert (result.exit_code, said in result.stderr, "Next: " in result.stderr) == (2, True, True), result.stderr
 
 
-def test_tree_with_only_hidden_folders_exits_2_and_suggested_find_skips_them(
+def test_tree_with_manifests_only_in_hidden_folders_exits_2_and_suggests_a_find_command(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     written(tmp_path, {".archive/x.yaml": CLUSTER})

@@ -24,7 +24,7 @@ def test_path_starting_with_dash_or_plus_is_prefixed_with_dot_slash(text: str, p
     assert shell.path(text) == path
 
 
-def test_invalid_name_is_replaced_by_a_placeholder() -> None:
+def test_invalid_kubernetes_name_is_replaced_by_a_placeholder_in_suggested_commands() -> None:
     assert [shell.name(text) for text in ("lab", "a.b-1", "a b", "-x")] == ["lab", "a.b-1", "NAME", "NAME"]
     assert shell.name("$(x)", "NAMESPACE") == "NAMESPACE"
 

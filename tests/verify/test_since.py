@@ -47,7 +47,9 @@ def test_tree_without_git_exits_2_only_if_since_is_given(tmp_path: Path, monkeyp
     assert run(tmp_path, monkeypatch, "--since", "HEAD").exit_code == 2
 
 
-def test_error_finding_takes_precedence_over_missing_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_error_finding_gives_exit_code_3_even_if_the_since_commit_is_missing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     written(tmp_path, KUSTOMIZED | {"lab/more.yaml": "a: 1\na: 2\n"})
     assert run(tmp_path, monkeypatch, "--since", "gone").exit_code == 3
 
@@ -68,7 +70,7 @@ def test_same_named_clusters_in_two_folders_are_not_compared_with_each_other(tmp
 
 
 @pytest.mark.thorough
-def test_a_file_that_moves_is_still_compared(tmp_path: Path) -> None:
+def test_immutable_field_change_is_detected_when_the_object_moves_to_another_file(tmp_path: Path) -> None:
     committed(written(tmp_path, KUSTOMIZED))
     written(
         tmp_path,
@@ -118,7 +120,7 @@ def test_mutable_fields_of_metal3_machine_template_may_change(
         ("url: a}, more: x", "url: a}", {("immutable", "error")}),
     ],
 )
-def test_null_equals_absent_and_any_other_difference_is_a_change(
+def test_null_and_absent_fields_are_equal_but_any_other_template_difference_is_an_immutable_change(
     old: str, new: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     before, after = ({"m.yaml": METAL3.replace("url: a}", each)} for each in (old, new))

@@ -1,5 +1,5 @@
-"""Two management clusters in one tree: objects applied to one are no duplicates of the other's, wherever their roots
-are.
+"""Tests of how `verify` infers that one repository serves two management clusters, so that equal objects in both are
+not reported as duplicates.
 """
 
 from pathlib import Path
@@ -29,7 +29,7 @@ def twice(folder: Path) -> bool:
 
 
 def roots(kind: str, path: str = "clusters/{0}", name: str = "{0}") -> dict[str, str]:
-    """Return one root Application or Kustomization file per cluster, all in one folder."""
+    """Return files with one top-level Application or Flux Kustomization per cluster, all in the folder `roots`."""
     make = {"argo": lambda name, path: application(name, f"path: {path}"), "flux": lambda name, path: flux(name, path)}
     return {f"roots/{each}.yaml": make[kind](name.format(each), path.format(each)) for each in SIDES}
 
@@ -48,7 +48,7 @@ def roots(kind: str, path: str = "clusters/{0}", name: str = "{0}") -> dict[str,
     ],
     ids=["cluster", "a-pool-that-kept-its-name", "argo-cd", "other-settings", "orchestrator", "application", "flux"],
 )
-def test_sibling_roots_target_two_clusters_if_both_define_a_per_cluster_singleton(
+def test_top_level_applications_imply_two_clusters_if_both_deploy_an_object_that_is_unique_per_cluster(
     kind: str, each: str, more: dict[str, str], expected: bool, tmp_path: Path
 ) -> None:
     files = {f"clusters/{side}/all.yaml": each for side in SIDES}
@@ -56,13 +56,15 @@ def test_sibling_roots_target_two_clusters_if_both_define_a_per_cluster_singleto
 
 
 @pytest.mark.parametrize("kind", ["argo", "flux"])
-def test_same_named_roots_in_one_folder_target_two_clusters(kind: str, tmp_path: Path) -> None:
+def test_two_top_level_applications_with_the_same_name_in_one_folder_imply_two_clusters(
+    kind: str, tmp_path: Path
+) -> None:
     files = {f"clusters/{side}/all.yaml": POOL for side in SIDES}
     assert not twice(written(tmp_path, roots(kind, name="root") | files))
 
 
-def test_folder_applied_by_two_roots_is_a_duplicate(tmp_path: Path) -> None:
-    """The finding also applies if one root takes only part of the folder, or the roots are in different folders."""
+def test_folder_deployed_by_two_top_level_applications_is_reported_as_a_duplicate(tmp_path: Path) -> None:
+    """A folder deployed by two top-level Applications is a duplicate, even if they are defined in different folders."""
     assert twice(written(tmp_path, KUSTOMIZED | roots("argo", "lab")))
     files = {"clusters/north/all.yaml": CLUSTER} | roots("argo", "clusters/north")
     assert twice(written(tmp_path / "part", files))
@@ -70,14 +72,14 @@ def test_folder_applied_by_two_roots_is_a_duplicate(tmp_path: Path) -> None:
     assert twice(written(tmp_path / "aside", KUSTOMIZED | aside))
 
 
-def test_two_overlays_of_one_base_target_two_clusters(tmp_path: Path) -> None:
+def test_two_overlays_of_one_base_imply_two_clusters_and_are_not_reported_as_duplicates(tmp_path: Path) -> None:
     base = {"base/all.yaml": CLUSTER, "base/kustomization.yaml": "resources: [all.yaml]\n"}
     overlays = {f"clusters/{side}/kustomization.yaml": "resources: [../../base]\n" for side in SIDES}
     assert not twice(written(tmp_path, base | overlays | roots("argo")))
 
 
-def test_roots_in_one_file_target_one_cluster(tmp_path: Path) -> None:
-    """The same holds for the roots in one kustomization, which is applied as a whole."""
+def test_top_level_applications_in_one_file_are_assumed_to_target_the_same_cluster(tmp_path: Path) -> None:
+    """Top-level Applications listed in one kustomization also target one cluster, because it is applied as a whole."""
     both = "".join(roots("argo").values())
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES}
     assert twice(written(tmp_path, files | {"roots.yaml": both}))
@@ -85,12 +87,12 @@ def test_roots_in_one_file_target_one_cluster(tmp_path: Path) -> None:
     assert twice(written(tmp_path / "listed", files | roots("argo") | listed))
 
 
-def test_applications_under_one_root_target_one_cluster(tmp_path: Path) -> None:
+def test_applications_with_the_same_parent_application_are_assumed_to_target_the_same_cluster(tmp_path: Path) -> None:
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES} | {"root.yaml": application("root", "path: roots")}
     assert twice(written(tmp_path, files | roots("argo")))
 
 
-def test_roots_in_two_folders_that_define_the_same_cluster_are_no_duplicates(tmp_path: Path) -> None:
+def test_top_level_applications_in_separate_folders_may_deploy_equally_named_clusters(tmp_path: Path) -> None:
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES}
     files |= {f"{side}/root.yaml": application(side, f"path: clusters/{side}") for side in SIDES}
     assert not twice(written(tmp_path, files))
@@ -101,7 +103,7 @@ SHARED = {"shared/all.yaml": TEMPLATE}
 
 @pytest.mark.thorough
 def test_folder_shared_by_two_clusters_is_applied_once_to_each(tmp_path: Path) -> None:
-    """Each root file is assigned to the first cluster that has none of its objects yet."""
+    """Each top-level Application file is assigned to the first management cluster that has none of its objects yet."""
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES} | SHARED | roots("argo")
     files |= {f"roots/{side}-more.yaml": application(f"{side}-more", "path: shared") for side in SIDES}
     assert not twice(written(tmp_path, files))
@@ -113,7 +115,7 @@ def test_folder_shared_by_two_clusters_is_applied_once_to_each(tmp_path: Path) -
 
 
 def test_suspended_kustomization_does_not_imply_a_second_cluster(tmp_path: Path) -> None:
-    """The suspended Kustomization is being replaced by its sibling."""
+    """A suspended Flux Kustomization is assumed to be superseded by the one beside it, in the same cluster."""
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES}
     by = {
         "roots/a.yaml": flux("a", "./clusters/north", ", suspend: true"),
@@ -123,7 +125,7 @@ def test_suspended_kustomization_does_not_imply_a_second_cluster(tmp_path: Path)
     assert {each.realm for each in tree.appliers if each.by} == {" "}
 
 
-def test_adding_a_second_cluster_gives_no_change_findings_for_the_first(tmp_path: Path) -> None:
+def test_adding_a_second_cluster_causes_no_immutable_field_findings_for_the_first(tmp_path: Path) -> None:
     """Each cluster's objects are compared with their own previous versions."""
     machines = "apiVersion: infrastructure.cluster.x-k8s.io/v1alpha3\nkind: MetalMachineTemplate\nmetadata: {{name: x}}\nspec: {{a: {0}}}\n"
     base = {"base/x.yaml": machines.format(1) + f"---\n{SETTINGS}", "base/kustomization.yaml": "resources: [x.yaml]\n"}
@@ -141,14 +143,14 @@ def test_adding_a_second_cluster_gives_no_change_findings_for_the_first(tmp_path
     assert (found.rule, found.place.path) == ("immutable", f"{tmp_path}/clusters/south/kustomization.yaml")
 
 
-def test_roots_that_include_different_files_of_one_folder_target_two_clusters(tmp_path: Path) -> None:
+def test_top_level_applications_that_include_different_files_of_one_folder_imply_two_clusters(tmp_path: Path) -> None:
     files = {f"clusters/{side}.yaml": CLUSTER for side in SIDES}
     only = "    directory: {{include: {0}.yaml}}\n"
     files |= {f"roots/{side}.yaml": application(side, "path: clusters", only.format(side)) for side in SIDES}
     assert not twice(written(tmp_path, files))
 
 
-def test_root_also_applied_by_another_root_is_a_duplicate_only_under_another_name(tmp_path: Path) -> None:
+def test_top_level_application_redefined_by_a_parent_is_a_duplicate_only_if_the_names_differ(tmp_path: Path) -> None:
     files = {"roots/a.yaml": application("lab"), "roots/b.yaml": application("b", "path: apps")}
     assert not twice(written(tmp_path, KUSTOMIZED | files | {"apps/x.yaml": application("lab")}))
     assert twice(written(tmp_path, {"apps/x.yaml": application("other")}))

@@ -32,7 +32,7 @@ def problems(sources: Sources) -> list[tuple[int, str, str]]:
 def test_yaml_error_is_a_warning_only_on_a_line_with_template_syntax(
     text: str, line: int, level: str, tmp_path: Path
 ) -> None:
-    """A template is rendered before it is applied, but an error on another line remains an error."""
+    """A YAML error on a line with `{{ }}` may vanish when the template is rendered. One on another line will not."""
     sources = Sources(Worktree())
     path = f"{written(tmp_path, {'x.yaml': text})}/x.yaml"
     assert sources.documents(path) == sources.documents(path) == []
@@ -75,7 +75,7 @@ def test_unreadable_json_file_is_treated_as_a_manifest_and_reported(tmp_path: Pa
 
 
 def test_json_file_indented_with_tabs_is_parsed(tmp_path: Path) -> None:
-    """YAML forbids tabs as indentation, but Argo CD reads such a file."""
+    """A JSON file indented with tabs must be parsed: YAML forbids such indentation, but Argo CD accepts it."""
     written(tmp_path, {"x.json": '\t{\n\t\t"a": 1\n\t}\n'})
     (found,) = Sources(Worktree()).documents(f"{tmp_path}/x.json") or []
     assert found.plain() == {"a": 1}
@@ -101,7 +101,7 @@ def test_excessive_nesting_is_reported_at_the_line_where_it_begins() -> None:
 def test_kustomization_files_of_a_folder_are_found_under_every_valid_name(
     files: dict[str, str], found: dict[str, object], tmp_path: Path
 ) -> None:
-    """A Flux Kustomization in a file of such a name is a resource, and does not count."""
+    """A file named kustomization.yaml that holds a Flux Kustomization is a resource, not a kustomize file."""
     sources = Sources(Worktree())
     seen = sources.kustomizations(str(written(tmp_path, files)))
     assert {Path(path).name: content.plain() for path, content in seen.items()} == found

@@ -22,7 +22,7 @@ def tree(tmp_path: Path, text: str) -> Path:
 
 
 def patched(entries: str) -> str:
-    """Return the cluster's manifests with these strategic patches for the workers."""
+    """Return the test cluster's manifests with the workers' `strategicPatches` replaced by `entries`."""
     old = re.search(r"      strategicPatches:\n.*\n.*\n", CLUSTER)
     assert old is not None
     return CLUSTER.replace(old[0], f"      strategicPatches:\n{entries}")
@@ -78,7 +78,7 @@ def test_strategic_patch_entry_must_be_a_non_empty_string(entries: str, text: st
 
 
 @pytest.mark.parametrize("which", ["controlplane", "init"])
-def test_patches_of_the_control_plane_are_read_too(which: str, tmp_path: Path) -> None:
+def test_invalid_talos_patch_in_the_control_plane_config_is_reported(which: str, tmp_path: Path) -> None:
     text = CLUSTER.replace(
         "controlplane: {generateType: controlplane,", f"{which}: {{configPatches: [{{op: remove, path: /machine}}],"
     )
@@ -157,10 +157,10 @@ def test_version_compatibility_table_matches_the_talos_source(go_module: Callabl
         ("name: homelab}}}", "name: gone}}}", {("reference", "error")}),
     ],
 )
-def test_community_talos_providers_are_validated_by_the_same_rules(
+def test_surge_size_and_reference_rules_also_apply_to_the_community_talos_providers(
     old: str, new: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
-    """At v1beta1, TalosControlPlane and TalosConfigTemplate use other paths for the machines, and references have no
+    """The community providers use v1beta1, where the machine template is at another path and references have no
     version.
     """
     text = CLUSTER.replace("cluster.x-k8s.io/v1alpha3\nkind: Talos", "cluster.x-k8s.io/v1beta1\nkind: Talos").replace(
@@ -183,7 +183,7 @@ def test_unknown_talos_control_plane_api_version_is_malformed(version: str, tmp_
 
 
 def test_pool_version_is_checked_against_the_talos_config_of_its_own_cluster(tmp_path: Path) -> None:
-    """In a fleet, all clusters use the same object names."""
+    """Two clusters use the same object names but different Talos versions, as is common in a fleet."""
     older = CLUSTER.replace("talosVersion: v1.13", "talosVersion: v1.12")
     names = ("south", "north")
     apps = "".join(application(name, f"path: {name}", destination=f"name: {name}") for name in names)

@@ -35,10 +35,10 @@ def test_invalid_talos_version_is_reported_at_its_line(tmp_path: Path) -> None:
     assert found.text == "talosVersion is 'latest', expected one like v1.13"
 
 
-def test_template_found_only_in_other_clusters_gives_one_version_finding(tmp_path: Path) -> None:
-    """The tree has no template for the pool's own cluster, and the two in other clusters would give the same finding
-    twice.
-    """
+def test_pool_whose_config_template_is_deployed_only_to_other_clusters_gives_one_version_finding(
+    tmp_path: Path,
+) -> None:
+    """The pool's TalosConfigTemplate exists only in two other clusters, which must not cause the same finding twice."""
     template, workers = (next(each for each in CLUSTER.split("---\n") if kind in each) for kind in KINDS)
     files = {"a/t.yaml": template, "b/t.yaml": template, "c/w.yaml": workers.replace("v1.36.1", "v1.30.1")}
     files["by.yaml"] = "".join(application(each, f"path: {each}", destination=f"name: {each}") for each in "abc")
@@ -46,7 +46,9 @@ def test_template_found_only_in_other_clusters_gives_one_version_finding(tmp_pat
 
 
 def test_patch_with_invalid_yaml_is_reported_in_full_and_hides_no_other_finding(tmp_path: Path) -> None:
-    """The valid patch after it gives no finding, and an unreadable document in the same file is still reported."""
+    """A valid Talos patch after the invalid one gives no finding, and invalid YAML later in the
+    file is still reported.
+    """
     entries = "        - |\n          machine: {'a;b': 1, 'a;b': 2}\n        - |\n          machine: {}\n"
     found = report(tree(tmp_path, f"{patched(entries)}---\na: 1\na: 2\n")).findings
     assert [(each.rule, each.text.partition(": ")[2]) for each in found] == [

@@ -47,7 +47,7 @@ spec:
         templateRef: {{apiVersion: {METAL}, kind: MetalMachineTemplate, name: machines}}
       rollout: {{strategy: {{rollingUpdate: {{maxSurge: 0, maxUnavailable: 1}}}}}}
 """
-"""A v1beta2 ClusterClass in which each line that a test changes occurs once."""
+"""A v1beta2 ClusterClass manifest that tests modify by string replacement."""
 OLD_CLASS = f"""\
 ---
 apiVersion: cluster.x-k8s.io/v1beta1
@@ -143,7 +143,7 @@ MATCHES = "definitions: [{{selector: {{matchResources: {{{0}}}}}}}]"
         ({"class.yaml": CLASS + PATCH.format(MATCHES.format("infrastructureCluster: true, controlPlane: true"))}, "may change templates"),
     ],
 )  # fmt: skip
-def test_missing_class_or_class_patches_give_unread_warning_with_reason(
+def test_missing_cluster_class_or_one_with_patches_gives_a_warning_that_explains_what_is_not_verified(
     change: dict[str, str], why: str, tmp_path: Path
 ) -> None:
     found = ruled(tmp_path, TREE | change, unread)
@@ -238,7 +238,7 @@ def test_template_talos_version_must_support_the_clusters_kubernetes_version(tmp
     assert {line_of(each).strip() for each in found} == {"version: v1.28.0"}
 
 
-def test_the_patches_of_a_control_plane_template_are_read(tmp_path: Path) -> None:
+def test_invalid_talos_patch_in_a_control_plane_template_is_reported(tmp_path: Path) -> None:
     wrong = changed(
         "cp.yaml", "          talosVersion", "          strategicPatches: ['machin: {a: b}']\n          talosVersion"
     )
@@ -304,7 +304,9 @@ def test_unchanged_rollout_date_or_sequential_upgrade_is_no_parallel_rollout(tmp
 
 
 def test_change_to_mutable_template_field_still_rolls_out_all_pools_of_a_class(tmp_path: Path) -> None:
-    """Metal3 allows nodeReuse to change, and Cluster API then creates new copies of the template."""
+    """Metal3 allows `nodeReuse` to change in place, but Cluster API then copies the template anew, which starts a
+    rollout.
+    """
     metal3 = {path: text.replace("MetalMachineTemplate", "Metal3MachineTemplate") for path, text in TREE.items()}
     metal3["machines.yaml"] = metal3["machines.yaml"].replace("spec: {template", "spec: {nodeReuse: false, template")
     after = {"machines.yaml": metal3["machines.yaml"].replace("false", "true")}
@@ -312,7 +314,7 @@ def test_change_to_mutable_template_field_still_rolls_out_all_pools_of_a_class(t
 
 
 @pytest.mark.thorough
-def test_a_template_of_a_class_is_immutable_like_any_other(tmp_path: Path) -> None:
+def test_changing_the_spec_of_a_cluster_class_template_is_an_immutable_field_error(tmp_path: Path) -> None:
     for name, old, new in (("config", "v1.13", "v1.12"), ("machines", "sda", "sdb"), ("cp", "v1.13", "v1.12")):
         (found,) = compared(tmp_path, TREE, changed(f"{name}.yaml", old, new))
         assert (found.rule, found.place.path) == ("immutable", f"{tmp_path}/{name}.yaml")

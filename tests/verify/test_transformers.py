@@ -44,7 +44,7 @@ def test_generated_config_map_has_the_expected_name_and_data(
     assert made.names == ((given.get("namespace", ""), "x"),)
 
 
-def test_generated_object_is_located_at_its_generator_entry() -> None:
+def test_generated_object_has_the_file_and_line_of_its_generator_entry() -> None:
     made = generators.generated("ConfigMap", entry({"name": "x", "literals": ["a=b"]}), None)
     assert [made.place(*path) for path in ((), ("data",), ("data", "a"), ("metadata", "name"))] == [THERE] * 4
 
@@ -105,7 +105,7 @@ def test_duplicate_object_is_kept_once_and_reported_with_first_location() -> Non
         (item("ClusterRole", version="rbac.authorization.k8s.io/v1"), {"name": "x"}, False),
     ],
 )
-def test_namespace_transformer_sets_namespace_and_records_overridden_ones(
+def test_namespace_transformer_sets_the_namespace_and_records_objects_whose_namespace_it_overrode(
     thing: Object, after: dict[str, str], told: bool
 ) -> None:
     (found,), moves = transforms.moved([thing], Node("lab", THERE))
@@ -191,7 +191,7 @@ def test_patch_without_target_must_identify_an_existing_object(patch: Any, why: 
 
 
 def test_json_patch_changes_only_the_targeted_objects() -> None:
-    """Annotation values become strings, as after a merge patch."""
+    """A JSON patch converts annotation values to strings, as a merge patch does."""
     things = [item("Pool"), item("Third")]
     patch = entry([{"op": "add", "path": "/metadata/annotations", "value": {"a": 5}}])
     found = transforms.patched(things, entry({"kind": "Pool"}), patch)
@@ -200,7 +200,9 @@ def test_json_patch_changes_only_the_targeted_objects() -> None:
 
 
 @pytest.mark.parametrize(("target", "labels"), [(None, {"b": 5}), ({"kind": "Pool"}, {"b": "5"})])
-def test_merge_patch_makes_annotations_strings_and_labels_only_with_a_target(target: Any, labels: Any) -> None:
+def test_merge_patch_always_converts_annotation_values_to_strings_but_labels_only_if_it_has_a_target(
+    target: Any, labels: Any
+) -> None:
     patch = entry(
         {"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "x", "annotations": {"a": 5}, "labels": {"b": 5}}}
     )
@@ -209,7 +211,9 @@ def test_merge_patch_makes_annotations_strings_and_labels_only_with_a_target(tar
 
 
 def test_patch_for_a_previous_name_shared_by_two_objects_is_ambiguous() -> None:
-    """Two overlays each add a different prefix to one base."""
+    """Two objects had the same name before two overlays gave them different prefixes, so a patch for that name is
+    ambiguous.
+    """
     things = [transforms.renamed(item("Pool"), prefix, "") for prefix in ("a-", "b-")]
     with pytest.raises(NoFit, match="2 objects are meant by Pool x"):
         transforms.patched(things, None, entry({"apiVersion": "v1", "kind": "Pool", "metadata": {"name": "x"}}))

@@ -43,7 +43,9 @@ FILES = {
 }
 LAB = {"lab/kustomization.yaml", "lab/w.yaml", "base/kustomization.yaml", "base/b.yaml"}
 Row = tuple[str, bool, list[str], set[str]]
-"""An applier's label, whether it is applied, its object names and its files."""
+"""A summary of one group of files that is deployed together: its label, whether anything deploys it, its object names
+and its files.
+"""
 
 
 @pytest.fixture
@@ -65,10 +67,13 @@ def unnamed(reached: bool) -> list[Row]:
     ]
 
 
-def test_every_folder_counts_as_applied_if_no_application_applies_machines(
+def test_every_folder_counts_as_deployed_if_no_application_deploys_cluster_api_objects(
     loaded: Callable[[dict[str, str]], Tree],
 ) -> None:
-    """The exceptions are unrendered templates, library charts, and folders that others include."""
+    """Unrendered templates never count as deployed.
+
+    Library charts and folders that others include are not listed separately.
+    """
     tree = loaded(FILES)
     assert rows(tree) == [
         ("kustomization apps", True, [], {"apps/kustomization.yaml"}),
@@ -80,10 +85,10 @@ def test_every_folder_counts_as_applied_if_no_application_applies_machines(
     assert [tree.governed(path) for path in ("lab/more/unlisted.yaml", "samples/s.yaml")] == [True, False]
 
 
-def test_unreferenced_folders_count_as_unapplied_once_an_application_applies_machines(
+def test_unreferenced_folders_count_as_unused_once_an_application_deploys_cluster_api_objects(
     loaded: Callable[[dict[str, str]], Tree],
 ) -> None:
-    """The root folder counts as applied, because it is bootstrapped manually."""
+    """The folder that holds the top-level Application still counts as deployed, because it is bootstrapped manually."""
     begins = {"apps/kustomization.yaml": "resources: [lab.yaml]\n", "apps/lab.yaml": application()}
     tree = loaded(FILES | begins)
     assert rows(tree) == [
@@ -95,7 +100,9 @@ def test_unreferenced_folders_count_as_unapplied_once_an_application_applies_mac
     assert [(each.reached, len(each.subjects), len(each.appliers)) for each in parts] == [(True, 2, 6), (False, 4, 6)]
 
 
-def test_the_top_of_a_tree_may_be_a_kustomization(loaded: Callable[[dict[str, str]], Tree]) -> None:
+def test_kustomization_in_the_top_folder_is_loaded_and_covers_its_subfolders(
+    loaded: Callable[[dict[str, str]], Tree],
+) -> None:
     tree = loaded({"kustomization.yaml": "resources: [w.yaml]\n", "w.yaml": pool("w"), "x/unlisted.yaml": pool("x")})
     assert rows(tree) == [("kustomization .", True, ["w"], {"kustomization.yaml", "w.yaml"})]
     assert tree.governed("x/unlisted.yaml")
@@ -145,14 +152,14 @@ def test_folders_above_lists_parents_up_to_the_top_of_the_tree(path: str, top: s
     assert list(islice(folders_above(path, top), 9)) == folders
 
 
-def test_setting_is_found_at_any_depth_in_any_document() -> None:
+def test_settings_of_finds_a_key_at_any_depth_in_any_yaml_document() -> None:
     text = "configs: {cm: {a: 1}}\n---\n- patch: [{a: 2}]\n- a: {a: 3}\n---\nb: a\n"
     found = [each.plain() for each in settings_of(list(documents(text, "values.yaml")), "a")]
     assert found == [1, 2, {"a": 3}, 3]
 
 
-def test_reference_resolves_within_its_own_applier_before_others() -> None:
-    """An unapplied object can satisfy only the references of other unapplied objects."""
+def test_reference_resolves_to_an_object_deployed_together_with_it_before_any_other() -> None:
+    """An object that nothing deploys can satisfy only references from other objects that nothing deploys."""
 
     def applier(name: str, *kinds: str, reached: bool = True) -> Applier:
         items = [Object(node({"kind": kind, "metadata": {"name": "x"}}, Place(name, 1))) for kind in kinds]

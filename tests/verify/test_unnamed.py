@@ -1,4 +1,7 @@
-"""Grouping files that no object in the tree references, and that may be applied manually or from another repository."""
+"""Tests of how `verify` groups files that no Application or kustomization references.
+
+Such files may be applied manually or from another repository.
+"""
 
 from pathlib import Path
 
@@ -33,7 +36,9 @@ TREES: dict[str, tuple[dict[str, str], dict[str, str]]] = {
 
 
 @pytest.mark.parametrize("case", TREES)
-def test_folders_that_define_the_same_machines_are_treated_as_separate_groups(case: str, tmp_path: Path) -> None:
+def test_unreferenced_folders_that_define_the_same_cluster_api_object_are_verified_separately(
+    case: str, tmp_path: Path
+) -> None:
     files, expected = TREES[case]
     appliers = loaded(tmp_path, files).appliers
     found = {each.label.removeprefix("folder "): " ".join(sorted(each.files)) for each in appliers}
@@ -52,7 +57,7 @@ def test_objects_annotated_as_local_config_are_left_out(mark: str, there: int, t
     assert len(applier.objects) == there
 
 
-def test_object_without_namespace_gets_its_appliers_namespace() -> None:
+def test_object_without_namespace_gets_the_destination_namespace_of_its_application() -> None:
     applier = Applier("x", Engine.ARGO_CD, [], namespace="there")
     head = {"apiVersion": "apps/v1", "kind": "X"}
     items = [

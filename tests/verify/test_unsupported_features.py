@@ -44,7 +44,7 @@ ANY_FIELD = "may change any field of MachineDeployment w"
         ("openapi: {path: w.yaml}\npatchesStrategicMerge: [w.yaml]", 2, "with a schema of their own, patches may merge lists of MachineDeployment w"),
     ],
 )  # fmt: skip
-def test_unsupported_feature_is_an_error_only_if_it_may_change_a_machine(
+def test_unsupported_kustomize_feature_is_an_error_only_if_it_may_change_a_cluster_api_object(
     text: str, line: int, said: str, tmp_path: Path
 ) -> None:
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources: [w.yaml]\n{text}"})
@@ -54,14 +54,18 @@ def test_unsupported_feature_is_an_error_only_if_it_may_change_a_machine(
     assert others.problems == [], "none of its objects is judged"
 
 
-def test_an_overlay_inherits_the_configurations_of_its_base(tmp_path: Path) -> None:
+def test_name_prefix_in_an_overlay_is_reported_as_unsupported_if_its_base_has_custom_configurations(
+    tmp_path: Path,
+) -> None:
     base = {f"base/{name}": text for name, text in FILES.items()}
     base["base/kustomization.yaml"] = "resources: [w.yaml]\nconfigurations: [of-references.yaml]\n"
     build = built(tmp_path, base | {"kustomization.yaml": "resources: [base]\nnamePrefix: a-\n"})
     assert [each.text for each in build.problems] == [f"with `configurations`, namePrefix {ANY_FIELD}"]
 
 
-def test_every_transformer_affected_by_configurations_is_reported(tmp_path: Path) -> None:
+def test_every_transformer_affected_by_custom_kustomize_configurations_is_reported_as_unsupported(
+    tmp_path: Path,
+) -> None:
     own = "configurations: [of-replicas.yaml, of-labels.yaml]\ncrds: [w.yaml]\n"
     turned = "replicas: [{name: w, count: 1}]\nnamePrefix: a-\nlabels: [{pairs: {a: b}}]\nnamespace: lab\n"
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources: [w.yaml]\n{own}{turned}"})
@@ -76,7 +80,7 @@ def test_helm_charts_in_a_kustomization_give_a_warning(key: str, tmp_path: Path)
 
 
 @pytest.mark.parametrize("base", ["https://example.org/x.yaml", "example.org/lab?ref=v1", "git@example.org:lab.git"])
-def test_remote_resource_gives_a_warning_and_a_partial_build(base: str, tmp_path: Path) -> None:
+def test_remote_resource_gives_a_warning_and_marks_the_build_as_incomplete(base: str, tmp_path: Path) -> None:
     build = built(tmp_path, FILES | {"kustomization.yaml": f"resources:\n- x.yaml\n- {base}"})
     found = [(each.rule, str(each.level), each.place.line, each.text) for each in build.problems]
     assert found == [("unread", "warning", 3, f"{base} is not on this disk; its objects are not verified")]

@@ -47,7 +47,7 @@ def test_lookup_of_absent_or_wrongly_typed_value_returns_empty() -> None:
     ]
 
 
-def test_nodes_built_from_plain_data_share_one_location() -> None:
+def test_yaml_nodes_built_from_python_data_all_get_the_given_file_and_line() -> None:
     node = written({"a": [1, {"b": "x"}], "c": None}, HERE)
     assert node.plain() == {"a": [1, {"b": "x"}], "c": None}
     inner = node.at("a", 1, "b")
@@ -55,13 +55,13 @@ def test_nodes_built_from_plain_data_share_one_location() -> None:
     assert {node.place, node.entries()["c"].place, inner.place} == {HERE}
 
 
-def test_nearest_returns_deepest_existing_node_and_remaining_path() -> None:
+def test_nearest_returns_the_deepest_existing_yaml_node_on_a_path_and_the_rest_of_the_path() -> None:
     found, rest = NODE.nearest("a", "b", 2, "d", "e")
     assert (found.plain(), rest) == ({"c": 1}, ("d", "e"))
     assert NODE.nearest("a", "b", 0)[1] == ()
 
 
-def test_mapping_over_scalars_reuses_unchanged_nodes() -> None:
+def test_transforming_the_scalars_of_a_yaml_tree_reuses_its_unchanged_nodes() -> None:
     def louder(node: Node) -> Node:
         return Node("X", node.place) if node.value == "x" else node
 

@@ -1,4 +1,6 @@
-"""Miscellaneous cases, each a single edit to a clean tree, and their findings."""
+"""Tests of `verify` on small edits to valid example repositories, and on rollout strategies set
+through a ClusterClass.
+"""
 
 from pathlib import Path
 
@@ -39,7 +41,7 @@ GENERATED = (
         ),
     ],
 )
-def test_single_edit_to_a_clean_layout_gives_the_expected_findings(
+def test_single_edit_to_a_valid_example_repository_gives_the_expected_findings(
     name: str,
     edits: dict[str, tuple[str, str]],
     expected: set[tuple[str, str]],

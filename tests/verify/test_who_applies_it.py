@@ -1,4 +1,6 @@
-"""Rules about how objects are applied: forced namespaces, and unlisted, duplicate or external objects."""
+"""Tests of the `verify` rules about how objects are deployed: overridden namespaces, files missing from a
+kustomization, duplicates and external sources.
+"""
 
 from pathlib import Path
 
@@ -21,7 +23,7 @@ OTHER = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: {0}, namespace
     ],
     ids=["somebody's", "the-orchestrator's", "a-cluster", "there-already"],
 )
-def test_forced_namespace_is_an_error_only_for_cluster_and_orchestrator_objects(
+def test_namespace_overridden_by_kustomize_is_an_error_only_for_cluster_api_and_orchestrator_objects(
     item: str, expected: list[tuple[str, str]], tmp_path: Path
 ) -> None:
     files = {"x/kustomization.yaml": "resources: [x.yaml]\nnamespace: b\n", "x/x.yaml": item}
@@ -41,7 +43,7 @@ def test_forced_namespace_is_an_error_only_for_cluster_and_orchestrator_objects(
     ],
     ids=["somebody's", "a-cluster", "of-a-component"],
 )
-def test_unlisted_cluster_object_gives_a_warning_except_in_a_component(
+def test_cluster_file_missing_from_its_kustomization_gives_a_warning_except_in_a_kustomize_component(
     folder: str, item: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     files = KUSTOMIZED | {"part/kustomization.yaml": folder, "part/all.yaml": OTHER.format("y"), "part/z.yaml": item}
@@ -57,7 +59,7 @@ def test_unlisted_cluster_object_gives_a_warning_except_in_a_component(
         ({"by.yaml": flux("x", "./lab", source="kind: OCIRepository, name: x") + flux("y", "./gone")}, "flux "),
     ],
 )
-def test_external_class_or_source_gives_warning_with_command_to_inspect_it(
+def test_cluster_class_or_source_outside_the_repository_gives_a_warning_with_a_command_to_inspect_it(
     files: dict[str, str], command: str, tmp_path: Path
 ) -> None:
     (found,) = (each for each in report(written(tmp_path, KUSTOMIZED | files)).findings if each.rule == "unread")
@@ -84,7 +86,7 @@ def test_unrendered_templates_with_a_variable_name_are_no_duplicates(tmp_path: P
     assert told(written(tmp_path, {"a.yaml": template, "b.yaml": template}), "twice") == []
 
 
-def test_unlisted_file_finding_names_the_nearest_kustomization(tmp_path: Path) -> None:
+def test_warning_for_a_file_that_no_kustomization_lists_names_the_nearest_kustomization(tmp_path: Path) -> None:
     files = KUSTOMIZED | {"lab/parts/deep/z.yaml": CLASSY, "lab/parts/kustomization.yaml": "resources: [y.yaml]\n"}
     (found,) = texts(written(tmp_path, files | {"lab/parts/y.yaml": OTHER.format("y")}), "unlisted")
     assert f"expected in `resources` of {tmp_path}/lab/parts:" in found

@@ -52,12 +52,12 @@ def test_value_that_does_not_match_its_tag_is_rejected(text: str, kind: str) -> 
     assert refused(f"a: 1\nb: !!{kind} {text}") == (2, f"{text.strip(chr(39))!r} is not a valid {kind}")
 
 
-def test_only_the_beginning_of_a_wrong_value_is_quoted() -> None:
+def test_error_for_a_value_that_does_not_match_its_tag_quotes_only_the_first_40_characters() -> None:
     assert refused(f"!!int {'x' * 50}") == (1, f"'{'x' * 40}' is not a valid int")
 
 
 def test_value_is_located_at_the_line_of_its_key_or_list_item() -> None:
-    """Line numbers are offset by the lines before the text, as for a patch embedded in a manifest."""
+    """The `before` argument offsets all line numbers, as is needed for a patch embedded in a manifest."""
     node = one("a:\n  'x'\nb:\n- 1\n-\n  - 2\nc: &c\n  d: 1\ne:\n  *c\n", before=10)
     paths: list[tuple[str | int, ...]] = [("a",), ("b",), ("b", 0), ("b", 1), ("b", 1, 0), ("c", "d"), ("e",)]
     found = [node.nearest(*path)[0].place.line for path in paths]

@@ -22,7 +22,7 @@ REPOSITORY = "https://git.example.org/lab.git"
 
 
 def part(*names: str) -> str:
-    """Return the named layout parts as YAML, without their test marks."""
+    """Return the named `layouts/*.part` fixture files as one YAML text, without their test annotations."""
     lines = [line for name in names for line in ["---", *(FOLDER / f"{name}.part").read_text().splitlines()]]
     return "\n".join(line.split("  #~ ")[0].split("  #^ ")[0] for line in lines) + "\n"
 
@@ -75,16 +75,16 @@ def committed(folder: Path) -> Path:
 
 
 def loaded(folder: Path, files: dict[str, str], remotes: Iterable[str] = (), helm: Path | None = None) -> Tree:
-    """Write the files and load them as a Tree with its appliers.
+    """Write the files into the folder and load them as a `Tree`, resolving its Applications and Kustomizations.
 
-    With `remotes`, treat it as a repository with those URLs.
+    With `remotes`, the folder is treated as a git repository with those remote URLs.
     """
     top = str(folder) if remotes else None
     return load(Sources(Worktree()), str(written(folder, files)), top, set(remotes), str(helm) if helm else None)
 
 
 def ruled(folder: Path, files: dict[str, str], rule: Rule) -> list[Finding]:
-    """Return one rule's findings for these files, asserting that their rule ids are in the catalogue."""
+    """Write the files and return the findings of one `verify` rule, asserting that each has a known rule ID."""
     found = list(rule(loaded(folder, files)))
     assert {each.rule for each in found} <= RULES.keys()
     return found

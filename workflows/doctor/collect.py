@@ -59,7 +59,7 @@ T = TypeVar("T")
 
 
 def look(client: Client, site: Site) -> Facts:
-    """Collect all facts from the cluster.
+    """Query the management cluster for all the data that the `doctor` checks need.
 
     Raise KubeError if an initial discovery request, which any API server answers, fails.
     """
@@ -120,8 +120,9 @@ def _served(site: Site) -> set[Kind]:
 
 
 def _control_planes(site: Site, found: Iterable[Object | KubeError]) -> set[tuple[Kind, str, str]]:
-    """Return the list queries for each Cluster's live and configured control-plane kinds, in every
-    supported version.
+    """Return the (kind, namespace, label selector) queries that list each Cluster's control plane.
+
+    They cover the configured kind and the kind that the Cluster actually references, in every supported API version.
     """
     lists = set()
     for cluster, live in zip(site.clusters, found, strict=True):
@@ -183,16 +184,19 @@ def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
 
 
 def trigger_parts(site: Site) -> list[tuple[Kind, str]]:
-    """Return the kind and name of each Sensor and EventSource.
+    """Return the kind and name of each Argo Events Sensor and EventSource that should exist.
 
-    The first of each is included even if none is exported.
+    The default Sensor and EventSource names are always included, even if `export` generates neither.
     """
     found = dict.fromkeys([(SENSOR.name, TRIGGER), *names(site), (EVENT_SOURCE.name, TRIGGER)])
     return [(SENSOR if kind == SENSOR.name else EVENT_SOURCE, name) for kind, name in found]
 
 
 def references(site: Site) -> dict[tuple[Kind, str, str, str], str]:
-    """Return (kind, namespace, name, template) -> the name of a hook that refers to it."""
+    """Map each Argo template that a hook references by `templateRef` to that hook's name.
+
+    Keys are (kind, namespace, name, template).
+    """
     places = {True: (CLUSTER_TEMPLATE, EVERYWHERE), False: (WORKFLOW_TEMPLATE_KIND, site.argo.namespace)}
     return {
         (*places[ref.cluster_scope], ref.name, ref.template): hook.name
@@ -208,7 +212,9 @@ def accounts(site: Site) -> tuple[str, ...]:
 
 
 def _denied(client: Client, site: Site, account: str) -> list[str]:
-    """Return the exported permissions that the ServiceAccount lacks."""
+    """Return the RBAC permissions that the generated Roles should grant this ServiceAccount, but that it lacks in the
+    cluster.
+    """
     who = client.reviews_of(f"{site.argo.namespace}:{account}")
     return [
         missing

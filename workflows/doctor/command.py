@@ -1,4 +1,4 @@
-"""`capi-rollout doctor`: flags in, text and exit code out."""
+"""The `capi-rollout doctor` command: it runs the installation checks, prints the results and sets the exit code."""
 
 import shutil
 from typing import Annotated

@@ -84,7 +84,11 @@ def _own_namespace(deployment: Object) -> str:
 
 
 def option(deployment: Object, name: str, *, switch: bool = False, image: str = IMAGE) -> str:
-    """Return the last value of a flag, else that of its ARGO_ variable, else ""."""
+    """Return the value of a controller's command-line flag `--NAME`, falling back to the environment variable
+    ARGO_NAME, then to "".
+
+    If the flag is repeated, the last value wins.
+    """
     container = container_of(deployment, image) or {}
     words = [*texts(container, "command"), *texts(container, "args")]
     value = None

@@ -30,17 +30,21 @@ class Facts:
     now: datetime
     context: str
     overruled: tuple[str, ...]
-    """Current contexts of later kubeconfig files, which the first file overrides."""
+    """The `current-context` values of later files in $KUBECONFIG, which are ignored because the first file sets its
+    own.
+    """
     served: Mapping[Kind, str | KubeError]
-    """Kind -> the version at which it is read."""
+    """The API version at which the server serves each kind, or the discovery error."""
     single: Mapping[tuple[Kind, str, str], Object | KubeError]
-    """(kind, namespace, name) -> the object."""
+    """Individually fetched objects, or the error from fetching them, keyed by (kind, namespace, name)."""
     many: Mapping[tuple[Kind, str], list[Object] | KubeError]
-    """(kind, namespace) -> all objects there."""
+    """The results of list requests, or their errors, keyed by (kind, namespace)."""
     denied: Mapping[str, list[str] | KubeError]
-    """ServiceAccount -> the required permissions that it lacks."""
+    """The required RBAC permissions that each ServiceAccount lacks, keyed by its name."""
     proofs: Mapping[tuple[str, str], Proof | KubeError]
-    """(namespace, name) of an enforced Cluster -> the result of probing its gate."""
+    """The result of a dry-run test of the admission gate for each Cluster in enforce mode, keyed by
+    (namespace, name).
+    """
 
     @property
     def adapters(self) -> tuple[Adapter, ...]:
@@ -49,7 +53,9 @@ class Facts:
 
     health_checks: tuple[Tried, ...] = ()
     protections: Mapping[tuple[str, str], Proof | KubeError] = field(default_factory=dict)
-    """As `proofs`, for the policy of `protect`."""
+    """The result of a dry-run test of the pool deletion protection for each Cluster with `protect: true`, keyed by
+    (namespace, name).
+    """
 
     def proof(self, cluster: Cluster) -> Proof:
         return _had(self.proofs[cluster.namespace, cluster.name])

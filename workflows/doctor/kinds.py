@@ -1,4 +1,7 @@
-"""Additional kinds that `doctor` and `init` read with the user's credentials. The workflow's pods never read them."""
+"""Kubernetes kinds that only the `doctor` and `init` commands read, with the user's credentials.
+
+The workflow's pods never read them.
+"""
 
 from guards.kube.access import ARGO, Kind
 from workflows.manifests.applied import CONFIG_MAP

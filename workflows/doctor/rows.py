@@ -16,7 +16,10 @@ class Row:
     mark: Mark
     seen: str
     next: str = ""
-    """The command to run next. If empty, the check's own inspection command is shown."""
+    """The command that the user should run to fix or inspect the problem.
+
+    If empty, the check's default inspection command is shown.
+    """
 
 
 def good(seen: str) -> Row:

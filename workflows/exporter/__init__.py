@@ -1,4 +1,4 @@
-"""Write the overlay of a Site, or compare it with the files on disk."""
+"""Generation of the kustomize overlay from rollout.yaml, and its comparison with the files on disk."""
 
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -10,7 +10,10 @@ __all__ = ["Exported", "HandWritten", "OtherImage", "Todo", "Unreadable", "Unwri
 
 
 def __getattr__(name: str) -> Any:
-    """Import on first use: Hera takes a second to load, and most commands do not need it."""
+    """Import a public name of this package on first use.
+
+    Hera takes a second to load, and most commands do not need it.
+    """
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return getattr(import_module("workflows.exporter.files"), name)

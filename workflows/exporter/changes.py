@@ -31,7 +31,9 @@ class Change:
         return "delete" if self.new is None else "update"
 
     def against(self, saved: str | None) -> "Change":
-        """Return this change relative to the file on disk, preserving its line endings and byte order mark."""
+        """Return this change rebased on `saved`, the file's text on disk, so that the new text keeps its line endings
+        and byte order mark.
+        """
         if saved is None or self.new is None:
             return Change(self.path, saved, self.new)
         new = self.new.replace("\n", "\r\n") if saved.partition("\n")[0].endswith("\r") else self.new

@@ -16,11 +16,15 @@ _UNBOUND = {
     policy_name(""): "A cluster leaves enforce mode. Once its binding is deleted, all its held pools roll out at once.",
     protection.policy_name(""): "The pools of a cluster are no longer protected.",
 }
-"""Prefix of a binding's name -> the effect of its removal."""
+"""The warning to print when an export removes an admission policy binding, keyed by the prefix of
+the binding's name.
+"""
 
 
 def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
-    """Yield the notes for an export into `root`."""
+    """Yield the notes to print after an export: manual kubectl steps that `changes` require, and likely typos in pool
+    names.
+    """
     for change in changes:
         if change.path.name == CRD_FILE and change.old is None:
             yield (
@@ -55,9 +59,9 @@ def _unknown_workers(site: Site) -> Iterator[str]:
 
 
 def _misspelt_exemptions(site: Site) -> Iterator[str]:
-    """Yield a note for each exempt name that resembles a listed worker pool.
+    """Yield a "did you mean" note for each name under `exempt` that is not a configured worker pool but resembles one.
 
-    It is no error, because the user's own files may define `workers-b` beside a listed `workers-a`.
+    It is no error, because the user's own files may define `workers-b` beside a configured `workers-a`.
     """
     for cluster in site.clusters:
         known, exempt = [pool.name for pool in cluster.workers], cluster.exempt.machine_deployments

@@ -18,7 +18,10 @@ from workflows.yamls.located import Place
 from workflows.yamls.reading import NotYaml
 
 MAX_POOL_BYTES = MIB
-"""Size limit for a pool's patches: that of the Secret that stores a machine's configuration."""
+"""Maximum total size of a pool's Talos patches.
+
+It equals the size limit of the Secret that stores a machine's configuration.
+"""
 ANNOTATION_BYTES = 256 * 1024
 """Kubernetes' size limit for annotations, into which client-side apply copies the whole object."""
 
@@ -36,7 +39,10 @@ class BadPatches(SiteError):
 
 @dataclass(slots=True)
 class _Findings:
-    """Errors and warnings, each mapped to the pools it applies to, because pools share the patches of `defaults`."""
+    """Errors and warnings about Talos patches.
+
+    Each message maps to the names of the affected pools, because pools can share a patch.
+    """
 
     errors: dict[str, list[str]] = field(default_factory=dict)
     warnings: dict[str, list[str]] = field(default_factory=dict)
@@ -53,7 +59,10 @@ class _Patched:
 
 
 def check_patches(site: Site, exported: ExportedPatches, only: str | None = None) -> tuple[list[str], str]:
-    """Return warnings, and how the patches were validated ("" if there are none). Raises BadPatches."""
+    """Validate the Talos patches of the exported pools, and raise BadPatches if any has an error.
+
+    Return the warnings, and a message on whether talosctl validated the patches ("" if there are no patches).
+    """
     pools = [
         _Patched(cluster, pool, list(_sources(site, cluster, pool)))
         for cluster in site.clusters
@@ -119,9 +128,9 @@ def _check_spelling(patched: _Patched, found: _Findings) -> None:
 
 
 def _check_boms(patched: _Patched, exported: ExportedPatches, found: _Findings) -> None:
-    """Report patch files whose byte order mark is dropped.
+    """Report Talos patch files that start with a byte order mark, which `export` strips.
 
-    Earlier releases exported it, so dropping it can replace machines.
+    Earlier releases kept the mark, so stripping it can change a pool's spec and replace its machines.
     """
     keep = f"add `{KEEP_BOM}: true` beside `file`"
     for source in (each for each in patched.sources if each.dropped_bom):

@@ -19,7 +19,9 @@ def pools(site: Site) -> list[str]:
 
 
 def of_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
-    """Yield the changes, narrowed to this pool's documents."""
+    """Yield the file changes reduced to the YAML documents of one pool, leaving the other pools' documents as they are
+    on disk.
+    """
     for change in changes:
         if change.path.name in CLUSTER_FILES and change.new is not None:
             wanted = _documents(change.new)
@@ -30,7 +32,9 @@ def of_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
 
 
 def patches_in(text: str, pool: str) -> list[str] | None:
-    """Return a pool's Talos patches in an exported file of templates or of a control plane; None if it is absent."""
+    """Return a pool's Talos patches from the text of a generated TalosConfigTemplate or TalosControlPlane file, or None
+    if the pool is not in it.
+    """
     document = _documents(text).get(pool)
     if document is None:
         return None

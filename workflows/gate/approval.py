@@ -1,4 +1,6 @@
-"""Approval of the spec that a suspended run is waiting on, by resuming the run as `argo resume` does."""
+"""The logic of the `approve` command: resume a run that is waiting for a person to approve its rollout, as `argo
+resume` does.
+"""
 
 import base64
 import gzip
@@ -21,7 +23,11 @@ from workflows.terminal.problem import Problem
 
 
 def approve(cluster: ManagementCluster, now: Situation, spec: str | None, by: str) -> Suspension:
-    """Resume the active run and return what it was waiting for. Raises Problem unless that is the current spec."""
+    """Resume the run that is waiting for approval, and return its approval request.
+
+    Raise Problem if no run is waiting, or if the spec to approve differs from `spec` or from the cluster's current
+    spec.
+    """
     snapshot, run = now.poll.snapshot, now.live
     explain = ours("explain", snapshot)
     if run and run.suspended_in_argo:

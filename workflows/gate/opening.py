@@ -1,6 +1,6 @@
-"""Decide which overrides `gate open` writes and what they risk.
+"""The overrides that `gate open` writes to let a machine or pool bypass the gate, and the warnings about their risks.
 
-A reason to withhold a permit does not block an override.
+Conditions under which a run would withhold a permit do not block an override.
 """
 
 from collections.abc import Iterator
@@ -32,11 +32,13 @@ from workflows.yamls.hints import did_you_mean
 
 @dataclass(frozen=True, slots=True)
 class Opening:
-    """The overrides for one `gate open`."""
+    """The planned result of one `gate open` command: the objects to let through the gate, the expected effect and the
+    risks.
+    """
 
     pool: Pool
     targets: tuple[Permit, ...]
-    """The objects to override. A target that is a whole pool has no UID."""
+    """The Machines, MachineSets or pool to let through the gate. A target that is a whole pool has no UID."""
     effect: str
     warnings: tuple[str, ...]
     quorum_risk: str
@@ -65,7 +67,10 @@ def for_pool(poll: Poll, name: str) -> Opening:
 
 
 def for_machine(poll: Poll, name: str) -> Opening:
-    """Return the overrides for one Machine. Raises Problem if they would do nothing, or would remove another worker."""
+    """Return the gate overrides that allow the removal of the named Machine.
+
+    Raise Problem if they would have no effect, or if Cluster API would remove a different worker.
+    """
     machine, pool = _find(poll, name)
     _refuse_if_exempt(poll, pool, pool.name)
     pending = removals(poll, pool)

@@ -1,4 +1,6 @@
-"""The status fields that `gate open` and `gate close` write."""
+"""The updates that `gate open` and `gate close` make to a RolloutPermit's status: overrides, revoked permits and their
+history.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -36,10 +38,10 @@ def opened(gate: Gate, targets: tuple[Permit, ...], author: Author) -> Object:
 
 
 def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release_sets: bool) -> Object:
-    """Return the RolloutPermit without overrides, and with the `abandoned` permits revoked.
+    """Return the RolloutPermit with all overrides removed and the `abandoned` permits revoked.
 
-    `release_sets` also clears `currentSets`, which rejects the MachineSet of a new spec.
-    A one-machine override becomes a revoked permit, so that a run still counts a write it has just admitted.
+    `release_sets` also clears `status.currentSets`, which makes the gate reject the MachineSet of a newer spec. A
+    one-machine override is kept as a revoked permit, so that a run still counts a removal that it has just admitted.
     """
     overrides = [each.as_permit for each in gate.overrides]
     single = [each for each in overrides if each.uid and each.kind in (MACHINE, MACHINE_SET)]

@@ -1,4 +1,6 @@
-"""Decide whether a Cluster is supported and can be gated, and which edits its manifests need. Pure."""
+"""Advice for `init`, computed without I/O: whether a Cluster is supported and can be gated, and which edits its
+manifests need.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -41,7 +43,9 @@ def _unsupported(cluster: Object) -> str:
 
 
 def workers_only(cluster: Object, *, enforce: bool) -> str:
-    """Return the note for a Cluster whose control plane has no adapter."""
+    """Return the note that only a Cluster's workers can be rolled out, because its control-plane
+    kind is unsupported.
+    """
     where = f"{text(cluster, 'metadata', 'namespace')}/{text(cluster, 'metadata', 'name')}"
     submit = f"capi-rollout submit --cluster {where} --scope workers"
     mode = "enforce" if enforce else "watch"
@@ -51,7 +55,7 @@ def workers_only(cluster: Object, *, enforce: bool) -> str:
 def gating(
     adapter: Adapter, control_plane: Object, machines: list[Object], controllers: list[Object], has_policies: bool
 ) -> tuple[bool, list[str]]:
-    """Return whether to enforce, with the reasons against it or the facts that could not be verified."""
+    """Return whether the Cluster can use enforce mode, and notes on why it cannot or on what could not be verified."""
     rows = list(provider_rows(adapter, machines, controllers))
     against = [row.seen for row in rows if row.mark is Mark.BAD]
     if not has_policies:
@@ -77,7 +81,10 @@ def service_account(adapter: Adapter, controllers: list[Object]) -> str | None:
 def strategy_edits(
     cluster: Object, pool: Object, adapter: Adapter | None = None, *, enforce: bool = False
 ) -> Iterator[str]:
-    """Yield the YAML that a pool needs if a run would refuse its strategy. `adapter` is given for a control plane."""
+    """Yield instructions, with the YAML to apply, for fixing a pool whose rollout strategy a run would reject.
+
+    Pass `adapter` if the pool is a control plane.
+    """
     version = text(pool, "apiVersion").rpartition("/")[2]
     scope: Role
     if adapter:

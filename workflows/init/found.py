@@ -35,9 +35,15 @@ class Cluster:
     """Notes on why the Cluster is unsupported or cannot be gated, and on the edits that its manifests need."""
     provider: str = registry.DEFAULT
     service_account: str | None = None
-    """The provider's ServiceAccount, if the gate needs it and it differs from the default. Otherwise None."""
+    """The control-plane provider's ServiceAccount, if the gate needs it and it differs from the default.
+
+    Otherwise None.
+    """
     talos: talosctl.Release = talosctl.TESTED
-    """Its newest Talos version, if it uses Talos."""
+    """The newest Talos version of this Cluster, used to choose the talosctl image tag.
+
+    Ignored if it does not use Talos.
+    """
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
@@ -102,7 +108,11 @@ def _cluster(
 
 
 def _control_plane(cluster: Object, listed: Callable[[Kind], list[Object]]) -> tuple[Adapter | None, Object]:
-    """Return the adapter of the preferred version that is served, and the control plane or {}."""
+    """Return the provider adapter for the Cluster's control plane, at the preferred served API version, and the
+    control-plane object.
+
+    The adapter is None for an unsupported kind, and the object is {} if it is not found.
+    """
     named = reference(cluster, "spec", "controlPlaneRef")
     if not (adapters := registry.of_kind(named.kind)):
         return None, {}
@@ -112,7 +122,10 @@ def _control_plane(cluster: Object, listed: Callable[[Kind], list[Object]]) -> t
 
 
 def runs(client: Client, controllers: list[Object], namespace: str | None) -> Runs:
-    """Detect Argo's settings. `namespace` is the user's choice, if any."""
+    """Detect the namespace, Argo instance ID and EventBus that runs should use.
+
+    `namespace`, if given, overrides the detected one.
+    """
     serving = {each for each in _workflow_controllers(client, controllers) if namespace in (None, each[0] or namespace)}
     notes = []
     if not _serves(client, WORKFLOW):
@@ -151,7 +164,9 @@ def _config_map(client: Client, deployment: Object) -> Object:
 
 
 def _event_bus(client: Client, namespace: str) -> tuple[str | None, str]:
-    """Return the name of an EventBus, and the explanation for when there is none."""
+    """Return the name of an EventBus in the namespace, preferring `default`, or None; and the message to show if it is
+    None.
+    """
     try:
         found = client.list(EVENT_BUS, namespace, "", lambda each: text(each, "metadata", "name"))
     except NotServed:

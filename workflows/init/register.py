@@ -1,4 +1,6 @@
-"""Register the RolloutPermit CRD ahead of the export: kubectl cannot create a CRD and its objects in one apply."""
+"""Installation of the RolloutPermit CRD by `init`, before the other manifests: kubectl cannot create a CRD and its
+objects in one apply.
+"""
 
 import json
 from contextlib import suppress
@@ -17,7 +19,9 @@ POLLS, INTERVAL = 120, 0.5
 
 
 def is_established(client: Client) -> bool:
-    """Return whether RolloutPermits can be created. kubectl uses discovery, which lags behind the condition."""
+    """Return whether the RolloutPermit CRD is Established and appears in API discovery, which kubectl relies on and
+    which can lag behind.
+    """
     try:
         found = client.get(CRD, EVERYWHERE, crd.NAME)
         client.discovered(ROLLOUT_PERMIT.group, ROLLOUT_PERMIT.name)

@@ -1,1 +1,3 @@
-"""The public Python API beyond `Site`, `export` and the dict builders, and its reference page."""
+"""The part of the public Python API that submits runs and builds Hera objects, and the generator of
+the API reference.
+"""

@@ -25,7 +25,9 @@ def python_api(page: str) -> str:
 
 
 def _rank(name: str, value: Any) -> int:
-    """Order the entries: Site, functions, results, exceptions."""
+    """Return the sort key of an entry in the API reference: config classes and their methods first, then functions,
+    results and exceptions.
+    """
     if not inspect.isclass(value):
         return 0 if "." in name else 1
     return 3 if issubclass(value, Exception) else 2 if is_dataclass(value) else 0

@@ -65,7 +65,7 @@ class Run:
     namespace: str
     """The namespace of the Workflow."""
     server: str
-    """The URL of the Kubernetes API server or Argo Server that accepted it."""
+    """The URL of the Kubernetes API server or Argo Server that accepted the Workflow."""
     dry_run: bool
     """Whether the server only validated the Workflow."""
     manifest: dict[str, Any] = field(repr=False, compare=False)
@@ -75,7 +75,7 @@ class Run:
 
 @dataclass(frozen=True)
 class RunResult:
-    """The result of a finished run. It is true only if the run succeeded."""
+    """The result of a finished run. In a boolean context it is true only if the run succeeded."""
 
     exit_code: int
     """The run's exit code: 0 for success, 1 if the outcome is unknown, 3 if a rule failed it, 4 for a timeout."""

@@ -26,14 +26,16 @@ class RunStatus(Document):
     namespace: str
     scope: str
     by_change: bool
-    """True if the trigger or the periodic resync started the run."""
+    """True if the run was started automatically by a control-plane change, through Argo Events or
+    the periodic resync.
+    """
     creator: str
     """Who submitted the run; empty if unknown."""
     phase: str
     step: str
     created_at: datetime
     began_at: datetime | None
-    """When the run left the queue."""
+    """When the run stopped waiting in Argo's queue and began to execute; null until then."""
     ended_at: datetime | None
     looked_at: datetime | None
     """When the run last renewed the Lease; null if it does not hold it."""
@@ -44,14 +46,16 @@ class RunStatus(Document):
     sentence: str
     """Status message: the result, or why the run has not started."""
     reason: str = ""
-    """`sentence` without the commands."""
+    """The run's status message (`sentence`) without the shell commands that pause the rollout."""
     updated: int = 0
     """Number of machines updated in place during the run."""
     commands: tuple[str, ...] = ()
     """Shell commands that would have paused the rollout when the run ended."""
     suspended_for: SuspendedFor | None = None
-    """Why the run is suspended; null if it is not. manual: Argo's Suspend; check: it released the fleet's semaphore
-    while a check fails.
+    """Why the run is suspended; null if it is not.
+
+    `manual` means that a user suspended the Workflow in Argo. `check` means that a health check is failing, and the run
+    has released the fleet's semaphore meanwhile.
     """
 
 
@@ -78,7 +82,10 @@ class MachineStatus(Document):
     usual_seconds: int | None
     """Typical duration of this phase for other machines of the pool."""
     delay: Delay
-    """slow: much longer than usual; stalled: no progress for stuckAfter."""
+    """Whether the machine is behind schedule.
+
+    `slow`: its phase is taking much longer than usual. `stalled`: it has made no progress for `stuckAfter`.
+    """
     waits_for: str
 
 
@@ -87,7 +94,7 @@ class TimeLeft(Document):
     machines: int
     """Number of replacements that the estimate is based on."""
     source: Source
-    """The rollout in which they were measured."""
+    """The rollout whose machine replacement times the estimate is based on."""
 
 
 class Status(Document):

@@ -1,4 +1,6 @@
-"""The gate's current effect on each pool. The core's plan, by contrast, covers only what a run would permit."""
+"""Queries on whether the admission gate currently blocks, permits or is overridden for each pool, whatever a run would
+permit next.
+"""
 
 from enum import StrEnum
 

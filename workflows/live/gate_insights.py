@@ -1,4 +1,6 @@
-"""Insights for enforce mode: the core's gate findings, and the problems that arise while no run is active."""
+"""The notices that `status` shows in enforce mode: why the gate holds each pool, and the problems that arise while no
+run is active.
+"""
 
 import re
 from collections.abc import Iterator
@@ -27,14 +29,14 @@ from workflows.terminal.program import OWN_COMMAND
 NEEDS_OPERATOR = FINAL | {"scope", "delete-machine", "manual-delete", "override", "unused-permit"}
 _SHOWN_ELSEWHERE = ("override", "replacement", "suspended")
 _COMMAND = re.compile(rf"(?:(?:kubectl|talosctl) |{OWN_COMMAND})[^;'\"]+?(?=(?:(?:;|, or )[^'\"]*)?$)")
-"""Regex for a command in a finding's text.
+"""Regex that extracts a suggested kubectl, talosctl or capi-rollout command from a rule's message.
 
-It never matches before a quote, which excludes text quoted from an annotation.
+It never matches before a quotation mark, so text quoted from an annotation is not mistaken for a command.
 """
 
 
 def gate_health(now: Situation) -> Iterator[Insight]:
-    """Yield insights about a gate that is down, misconfigured or unverified."""
+    """Yield `status` notices if the admission gate is not enforcing, is misconfigured or could not be tested."""
     snapshot = now.poll.snapshot
     if now.mode.warning:
         yield Insight(level=Level.WARNING, rule="gate", what=now.mode.warning, commands=(DOCTOR,))
@@ -52,7 +54,10 @@ def gate_health(now: Situation) -> Iterator[Insight]:
 
 
 def gate_insights(now: Situation, poll: Poll) -> Iterator[Insight]:
-    """Yield insights on what is held, why, and what goes next. `poll` must have the scope of the relevant run."""
+    """Yield `status` notices on which pools the gate holds, why, and which machine is removed next.
+
+    `poll` must be limited to the scope (control plane, workers or both) of the run being described.
+    """
     yield from _overrides(poll)
     if is_gated(poll.snapshot):
         yield from _of_live_gate(now, poll)
@@ -95,9 +100,10 @@ def _of_finding(finding: Finding) -> Insight:
 
 
 def _wrong_strategy(poll: Poll, turn: Turn, finding: Finding) -> Iterator[Insight]:
-    """Warn about a pool skipped for its strategy while other pools roll out.
+    """Warn that runs skip a pool because of its unsupported rollout strategy, as long as other pools still have to roll
+    out.
 
-    After that, preflight's refusal is shown instead.
+    Once they are done, `status` shows the preflight failure for this pool.
     """
     if turn.pool in poll.parked:
         impact = "A run rolls out the other pools, then fails. Correct the strategy, or list the pool under `exempt`."

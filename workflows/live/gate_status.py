@@ -18,15 +18,15 @@ class NextRemoval(Document):
     kind: str
     pool: str
     machines: tuple[str, ...]
-    """The machines expected to be removed; empty if only an unfilled replica is dropped."""
+    """The machines expected to be removed; empty if the pool only scales down a replica that has no machine."""
     state: Admission
     rule: str
-    """The rule that withholds the permit; empty if a run grants it."""
+    """ID of the rule that withholds the permit for this removal; empty if a run would grant it."""
     reason: str
 
 
 class OverrideStatus(Document):
-    """An override that can still admit a removal."""
+    """A manual override from `gate open` that can still let a machine's removal through the gate."""
 
     kind: str
     name: str
@@ -36,15 +36,20 @@ class OverrideStatus(Document):
 
 
 class ReplacementStatus(Document):
-    """An open replacement: one replica, from its permit until its successor has passed the soak time and checks."""
+    """An unfinished machine replacement.
+
+    It lasts from the permit until the new machine has passed the soak time and health checks.
+    """
 
     name: str
-    """The key of its record in the RolloutPermit; usually the Machine that is replaced."""
+    """The key of this replacement's record in the RolloutPermit; usually the name of the Machine being replaced."""
     pool: str
-    """control-plane, or workers/NAME."""
+    """The pool of the replaced machine: `control-plane` or `workers/NAME`."""
     cause: str
-    """How it began: permit; unpermitted, such as an override or a manual delete; or inferred, if no run saw the
-    departure.
+    """How the replacement began.
+
+    `permit`: a run permitted it. `unpermitted`: without a permit, such as by an override or a manual delete.
+    `inferred`: no run saw the old machine leave.
     """
     opened_at: datetime
     departed_at: datetime | None
@@ -53,11 +58,14 @@ class ReplacementStatus(Document):
     """Name of the new Machine; empty until there is one."""
     in_place: bool
     scale_down: bool
-    """True if the replica was removed, so that there is no successor."""
+    """True if the pool was scaled down, so that no new machine replaces the old one."""
     available_at: datetime | None
-    """When the successor became available, which starts the soak time and stableFor."""
+    """When the new machine became available. The soak time and the health checks' `stableFor` periods start then."""
     waiting_for: str
-    """Human-readable reason why it is still open. A check is marked as failing only while a run evaluates it."""
+    """Human-readable reason why the replacement is not finished.
+
+    A health check is shown as failing only while a run evaluates it.
+    """
 
 
 class GateStatus(Document):
@@ -70,11 +78,14 @@ class GateStatus(Document):
     """The next removal of each pool, in rollout order; empty while the gate is down."""
     overrides: tuple[OverrideStatus, ...]
     replacements: tuple[ReplacementStatus, ...] = ()
-    """The open replacements, oldest first. The rollout is not complete while there is one."""
+    """The unfinished machine replacements, oldest first. The rollout is not complete while there is one."""
 
 
 def gate_status(now: Situation, poll: Poll) -> GateStatus | None:
-    """Return the gate's status, or None in watch mode. `poll` must have the scope of the relevant run."""
+    """Return the gate's status, or None in watch mode.
+
+    `poll` must be limited to the scope (control plane, workers or both) of the run being described.
+    """
     if now.proof is None:
         return None
     overrides = active_overrides(poll.snapshot)

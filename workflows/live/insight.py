@@ -1,4 +1,6 @@
-"""An insight: one thing that needs an operator's attention, with the commands to run."""
+"""The model of a notice that `status` shows: one condition that needs an operator's attention, with the commands to
+run.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -36,7 +38,7 @@ class Insight(BaseModel):
     commands: tuple[str, ...] = ()
     """Commands to run next."""
     logged: bool = Field(default=False, exclude=True)
-    """True if the step's status message already contains `what`."""
+    """True if the run's own status message already reports this condition, so it need not be shown twice."""
 
 
 def worst_first(found: Iterable[Insight]) -> tuple[Insight, ...]:

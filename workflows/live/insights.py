@@ -1,6 +1,6 @@
-"""The insights that `status` shows: each problem, its start, its impact and the commands to run.
+"""The notices that `status` shows: each problem, when it began, its impact and the commands to run.
 
-Rule findings use the same text as a run's log.
+Rule violations use the same text as a run's log.
 """
 
 from collections.abc import Callable, Iterator
@@ -36,14 +36,15 @@ UNWATCHED = timedelta(minutes=2)
 It renews every 15 s, but its pod may restart.
 """
 SETTLES = timedelta(minutes=1)
-"""Grace period after a machine's Ready condition changes.
+"""Time after a change of a machine's Ready condition during which a blocked control plane is not yet reported as a
+problem.
 
 The Talos provider finds a new etcd member up to 30 s after its Node is Ready.
 """
 
 
 def insights(now: Situation) -> tuple[Insight, ...]:
-    """Return all insights, most severe first."""
+    """Return all the errors, warnings and notes that `status` shows for the cluster, most severe first."""
     return worst_first(insight for source in SOURCES for insight in source(now))
 
 
@@ -122,9 +123,9 @@ def held_up(now: Situation) -> Iterator[Insight]:
 
 
 def _blocked(now: Situation) -> Iterator[Insight]:
-    """Yield the reason why a controller cannot create a machine.
+    """Yield a notice for each pool whose controller is blocked from creating a machine.
 
-    It is informational while the control plane is rolling out.
+    It is a warning, unless the block is an expected effect of a control-plane rollout in progress.
     """
     snapshot = now.poll.snapshot
     control_plane_moves = any(phase(m) is not Phase.DONE for m in snapshot.machines_of(Scope.CONTROL_PLANE))
@@ -202,8 +203,9 @@ def _unwatched(now: Situation) -> Iterator[Insight]:
 
 
 def _unwatched_since(now: Situation) -> datetime | None:
-    """Estimate since when the rollout is unmonitored: its oldest visible change, or the last run's end if that is
-    later.
+    """Estimate when machines began to be replaced with no run monitoring them.
+
+    This is the rollout's earliest visible Machine deletion or creation, or the last run's end if that is later.
     """
     signs = []
     for pool in moving(now.poll.snapshot):
@@ -220,7 +222,9 @@ def _age(now: Situation, instant: datetime) -> timedelta:
 
 
 def in_the_queue(now: Situation) -> Iterator[Insight]:
-    """Yield insights for runs that Argo has not started or that wait for the fleet's semaphore."""
+    """Yield `status` notices for runs that are waiting to start: pending in Argo, behind another run, or at the limit
+    of concurrent clusters.
+    """
     if now.live and now.live.in_queue:
         yield Insight(
             level=Level.INFO,
@@ -266,7 +270,9 @@ def _acts(now: Situation) -> Iterator[Insight]:
 
 
 def in_passing(now: Situation) -> Iterator[Insight]:
-    """Yield the informational findings that a run also logs."""
+    """Yield `status` notices for the non-fatal remarks that a run writes to its log, except those that `status` shows
+    elsewhere.
+    """
     shown = {*findings(now.poll), *_held_deletions(now)}
     for finding in remarks(now.poll):
         if finding not in shown and finding.rule not in ("paused", "newest-spec"):  # shown above, or only logged
@@ -291,8 +297,8 @@ def _unreachable(now: Situation) -> Iterator[Insight]:
 
 
 def unread(now: Situation) -> Iterator[Insight]:
-    """Yield insights on what the status omits: unreadable data, an unsupported control plane, and ClusterClass pools
-    that get the new version later.
+    """Yield notices on what the `status` output omits: data that could not be read, an unsupported control plane, and
+    ClusterClass pools that get the new version later.
     """
     for pool in (each for each in now.poll.pools if each.pending and not is_outdated(now.poll.snapshot, each)):
         impact = f"Its machines ({pool.replicas}) will be replaced too, and are not counted yet."

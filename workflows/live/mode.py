@@ -1,4 +1,4 @@
-"""Find out from the management cluster whether a Cluster is enforced, and whether its gate is live."""
+"""Detection of whether a Cluster is in enforce mode, and a dry-run test of whether its admission gate is enforcing."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -16,11 +16,14 @@ from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.manifests.applied import applied_values, config_maps_in
 
 PROBES = 3
-"""Number of probe attempts, because a run may write the RolloutPermit during a probe."""
+"""Maximum number of attempts at the gate's dry-run test, which can conflict with a run's write to the RolloutPermit."""
 _APPLIED = {"clusterName", "enforce", "workerOrder", "checks", "canary", "exempt", "controlPlaneProvider", "syncPeriod"}
 _APPLIED |= {"preconditions", "waive"}
 Probe = Callable[[ManagementCluster, Gate], str | None]
-"""Returns why a policy is not in effect, or None."""
+"""A function that tests an admission policy with a dry run.
+
+It returns why the policy is not in effect, or None if it is.
+"""
 
 
 class Liveness(StrEnum):
@@ -46,11 +49,20 @@ class Mode:
     warning: str = ""
     """A warning if the mode's configuration is inconsistent or unreadable. Otherwise empty."""
     checks: str = ""
-    """The run parameter `checks`, taken only from the applied WorkflowTemplate."""
+    """The encoded health checks from the installed WorkflowTemplate's `checks` parameter.
+
+    Empty if the template could not be read.
+    """
     provider: str = ""
-    """The `controlPlaneProvider` of the Cluster's runs. Empty to keep the one in the parameters."""
+    """The `controlPlaneProvider` from the installed WorkflowTemplate.
+
+    Empty if the template could not be read; the caller's value then applies.
+    """
     from_template: bool = False
-    """True if the applied WorkflowTemplate was read, so that `checks` and the fields below come from it."""
+    """True if the installed WorkflowTemplate could be read.
+
+    Only then does `applied_to` override settings such as `checks`, `canary` and `exempt`.
+    """
     canary: str = ""
     exempt: tuple[str, ...] = ()
     sync_period: timedelta = timedelta(0)

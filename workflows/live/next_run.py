@@ -18,6 +18,6 @@ def submit_command(now: Situation, scope: Scope = Scope.ALL) -> str:
 
 
 def unacknowledged(now: Situation) -> list[Finding]:
-    """Return the failures that block a new run, ignoring any `acknowledge` that the last run's parameters contain."""
+    """Return the earlier run's failures that would block a new run unless it is submitted with `--acknowledge`."""
     asked = now.poll.parameters.model_copy(update={"acknowledge": False})
     return list(last_run(replace(now.poll, parameters=asked), now.ledger))

@@ -138,6 +138,9 @@ def _summary(workflow: Object) -> str:
 
 
 def reports(workflow: Object) -> list[dict[str, Any]]:
-    """Return the attempts of the exit handler, oldest first. The Retry node above them lacks their message."""
+    """Return the Argo nodes of each attempt of the `report` exit handler, oldest first.
+
+    Their parent Retry node is omitted, because it lacks their message.
+    """
     nodes = (node for node in nodes_of(workflow) if text(node, "templateName") == REPORT)
     return oldest_first(node for node in nodes if text(node, "type") != "Retry")

@@ -139,13 +139,17 @@ def delay(machine: Machine, poll: Poll, usual: timedelta | None) -> Delay:
 
 
 def _expected_wait(machine: Machine, poll: Poll) -> timedelta:
-    """Return the pool's minReadySeconds for a machine that waits for nothing else."""
+    """Return the extra time before a machine counts as stalled: its pool's minReadySeconds if it is only waiting that
+    out, else zero.
+    """
     pools = poll.snapshot.pools_of(machine.scope) if is_available(machine) else ()
     return next((pool.min_ready for pool in pools if pool.name == machine.pool), timedelta(0))
 
 
 def _still(machine: Machine, poll: Poll) -> timedelta | None:
-    """Return the time since the machine's latest milestone, or None if reaching it was not observed."""
+    """Return the time since the machine last advanced in its lifecycle, or None if no advance was seen since polling
+    began.
+    """
     reached = poll.memory.milestones.get(machine.uid)
     return poll.now - reached.at if reached and reached.at > poll.memory.started_at else None
 
@@ -160,9 +164,9 @@ class Left:
 
 
 def time_left(poll: Poll, usual: Paces) -> Left | None:
-    """Estimate the remaining time, or return None if nothing is left or it is unknown.
+    """Estimate the rollout's remaining time, or return None if nothing is left or the time is unknown.
 
-    Pools roll out in parallel unless gated.
+    Pools roll out in parallel, unless the gate puts them in order.
     """
     found = {pool: _left(poll, usual, pool) for pool in poll.snapshot.pools if _is_unfinished(poll.snapshot, pool)}
     if is_gated(poll.snapshot):

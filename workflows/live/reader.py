@@ -1,4 +1,4 @@
-"""Connect a command to the live state of one cluster."""
+"""Construction of the Reader through which CLI commands poll one cluster's live state."""
 
 import sys
 from typing import TYPE_CHECKING

@@ -1,6 +1,6 @@
-"""The open replacements as the CLI reports them.
+"""Reporting of unfinished machine replacements in the CLI.
 
-It evaluates no health checks, so only a run can determine that one has passed.
+The CLI evaluates no health checks here, so only a run can determine that a replacement has passed its checks.
 """
 
 from collections.abc import Iterator
@@ -21,9 +21,10 @@ from workflows.live.situation import Situation
 
 
 def replacements_of(now: Situation) -> tuple[Replacement, ...]:
-    """Return the open replacements, oldest first.
+    """Return the unfinished machine replacements, oldest first.
 
-    The stored records take precedence while a run maintains them, and where its soak times and checks are unknown.
+    They are inferred from the cluster's state. The records in the RolloutPermit take precedence while a run maintains
+    them, or if the CLI could not read the configured soak times and checks.
     """
     found = {each.name: each for each in open_replacements(now.poll)}
     if now.is_supervised or not now.mode.from_template:
@@ -39,29 +40,40 @@ def _stored(poll: Poll) -> list[Replacement]:
 
 
 def _as_stored(poll: Poll, record: Replacement) -> Replacement | None:
-    """Return the stored version of this record, or None if there is none or another of its machines has left since."""
+    """Return this replacement's record as stored in the RolloutPermit, or None if there is none or it names a different
+    removed machine.
+    """
     return next((each for each in _stored(poll) if (each.name, each.departed) == (record.name, record.departed)), None)
 
 
 def describe(record: Replacement) -> str:
-    """Describe an open replacement and what it waits for, without a final full stop."""
+    """Return a sentence, without a final full stop, that names an unfinished machine replacement and what it is waiting
+    for.
+    """
     name = str(record)
     return f"{name[0].upper()}{name[1:]} is open, and waits for {record.waiting_for}"
 
 
 def close_commands(poll: Poll, record: Replacement) -> tuple[str, ...]:
-    """Return the command that closes a record; none if the next poll would infer the record again."""
+    """Return the kubectl command that marks a machine replacement as finished by deleting its record from the
+    RolloutPermit.
+
+    Return no command if the record is not stored there, because the next poll would infer it again.
+    """
     return (commands.close(poll, record.name),) if _as_stored(poll, record) else ()
 
 
 def holding_back(poll: Poll, turn: Turn) -> Replacement | None:
-    """Return the replacement that must close before the turn's next removal, if no stored wait reveals that."""
+    """Return the unfinished machine replacement that blocks the pool's next removal, or None.
+
+    This covers the case in which the run's stored waits do not show the block.
+    """
     removals = (each for each in turn.allowed if each.loss is not Loss.NOTHING)
     return next((record for each in removals for record in holding(poll, turn.pool, each)), None)
 
 
 def left_open(now: Situation) -> Iterator[Insight]:
-    """Yield the open replacements while no run is active."""
+    """Yield a `status` notice for each machine replacement that is unfinished while no run is active."""
     poll = now.poll
     for record in (each for each in replacements_of(now) if each.departed_at and now.live is None):
         stored, close = _as_stored(poll, record), close_commands(poll, record)

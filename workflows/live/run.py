@@ -23,9 +23,12 @@ from workflows.terminal.person import SUBMITTED_BY
 STARTING = ("ContainerCreating", "PodInitializing")
 """Pod waiting reasons that are normal for a second or two while a step starts."""
 ESSENTIAL = (*STEPS, CONCLUDE, REPORT)
-"""The steps that a run cannot do without. If one's pod cannot start, the exit handler's probably cannot either."""
+"""The names of the Workflow steps that a run cannot do without.
+
+If the pod of one cannot start, the exit handler's pod probably cannot either.
+"""
 HOOK = re.compile(rf"\]\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
-"""Regex that extracts a hook's phase and name from a node's path."""
+"""Regex that extracts a hook's phase and name from the full name of a node in an Argo Workflow's status."""
 CREATOR = tuple(f"workflows.argoproj.io/creator{by}" for by in ("-preferred-username", "-email", ""))
 """Labels in which the Argo Server records the submitting user, most readable first."""
 
@@ -52,7 +55,7 @@ class Run:
     """The user who submitted the run. Empty if unknown."""
     created_at: datetime
     began_at: datetime | None
-    """The time when the run left the queue."""
+    """The time when the run stopped waiting in Argo's queue and began to execute, or None if it has not yet."""
     ended_at: datetime | None
     phase: str
     """The Workflow's Argo phase. It is also "Pending" if Argo has not processed it yet."""
@@ -74,9 +77,12 @@ class Run:
     suspended_in_argo: bool = False
     """True if `spec.suspend` is set. This is independent of `suspension`, a wait that the run itself requested."""
     shutdown: str = ""
-    """`spec.shutdown`: Stop or Terminate."""
+    """The Workflow's `spec.shutdown`: Stop or Terminate, or empty if no shutdown was requested."""
     cannot_start: bool = False
-    """True if the pod of an essential step cannot start, as opposed to that of a hook or a round."""
+    """True if the pod of a step that the run cannot do without fails to start.
+
+    Hook pods and per-machine progress pods do not count.
+    """
 
     @property
     def live(self) -> bool:
@@ -84,14 +90,16 @@ class Run:
 
     @property
     def has_pod(self) -> bool:
-        """Whether a pod keeps running for the run. False during a wait under an earlier release's WorkflowTemplate."""
+        """True unless the run is suspended with no pod monitoring the cluster, which happens with WorkflowTemplates
+        from earlier releases.
+        """
         return self.suspension is None or self.suspension.watched
 
     @property
     def suspended_for(self) -> SuspendedFor | None:
-        """The reason why the run is suspended, or None.
+        """The reason why the run is suspended, or None if it is not.
 
-        A wait for a check differs from one for a window only by its rule ID.
+        A wait for a health check is distinguished from one for a maintenance window only by the rule ID in its message.
         """
         if self.suspended_in_argo:
             return SuspendedFor.MANUAL
@@ -146,9 +154,10 @@ def _why(node: Object) -> str:
 
 
 def _creator(workflow: Object) -> str:
-    """Return who submitted the run.
+    """Return the user who submitted the run, or "" if unknown.
 
-    The Argo Server's labels take precedence, because a run resubmitted there keeps the CLI's annotation.
+    The Argo Server's creator labels take precedence over the CLI's annotation, because a run resubmitted in Argo keeps
+    the original annotation.
     """
     named = (*(label(workflow, key) for key in CREATOR), annotation(workflow, SUBMITTED_BY))
     return printable(next(filter(None, named), ""), 63)

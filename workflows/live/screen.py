@@ -19,7 +19,7 @@ Styled = tuple[str, str]
 COMMAND = "cyan"
 """The terminal style of a command line."""
 QUEUED = 3
-"""Maximum number of rows for machines that are only waiting to be replaced."""
+"""Maximum number of not-yet-started machines that `status` lists; the rest are only counted."""
 MARKS = {Level.ERROR: ("✖", "bold red"), Level.WARNING: ("⚠", "yellow"), Level.INFO: ("•", "")}
 
 
@@ -73,7 +73,10 @@ def starter(run: RunStatus) -> str:
 
 
 def last_word(reason: str) -> str:
-    """Shorten a finished run's reason. Its commands are not shown: other pools may be moving by now."""
+    """Return a finished run's status message, cut to 300 characters for display.
+
+    The run's pause commands are left out, because other pools may be rolling out by now.
+    """
     return printable(reason, 300)
 
 

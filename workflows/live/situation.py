@@ -28,7 +28,7 @@ from workflows.live.progress import Paces, paces
 from workflows.live.run import Run, read_run
 
 PROOF_LASTS = timedelta(seconds=30)
-"""Minimum interval at which `watch` probes a live gate."""
+"""How long a successful dry-run test of the admission gate is reused before the `watch` command repeats it."""
 
 
 def labels_of(parameters: Parameters) -> str:
@@ -66,14 +66,16 @@ class Situation:
     """The runs that wait behind `run`."""
     mode: Mode = field(default_factory=Mode)
     proof: Proof | None = None
-    """The result of probing the gate, or None in watch mode.
+    """The result of the admission gate's dry-run test, or None in watch mode.
 
-    A gate that is down is also `missing` in the snapshot, so that no rule relies on it.
+    A gate that is not enforcing is also marked `missing` in the snapshot, so that no rule relies on it.
     """
 
     @cached_property
     def in_run_scope(self) -> Poll:
-        """The poll with the active run's scope, which decides the pools that get permits."""
+        """This poll, limited to the active run's scope (control plane or workers), because only the pools in that scope
+        get permits.
+        """
         if self.live is None or self.live.scope not in SCOPES:
             return self.poll
         return replace(self.poll, parameters=self.poll.parameters.model_copy(update={"scope": Scope(self.live.scope)}))
@@ -85,7 +87,7 @@ class Situation:
 
     @property
     def is_supervised(self) -> bool:
-        """Whether the active run has started a step that stores its progress."""
+        """True if the active run has started supervising the rollout and stores its progress in the Lease."""
         return self.live is not None and is_under_way(self.ledger, self.live.uid)
 
     @cached_property
@@ -103,7 +105,10 @@ class Reader:
 
     cluster: ManagementCluster
     poller: Poller
-    """The poller of the selected Cluster. Budgets and timeouts are taken from its latest run."""
+    """The poller that reads the selected Cluster's Cluster API objects.
+
+    Budgets and timeouts are taken from the Cluster's latest run.
+    """
     namespace: str
     """The namespace of the Workflows."""
     name: str = ""
@@ -206,11 +211,11 @@ def _memory(snapshot: Snapshot, ledger: LeaseState, watcher: Watcher | None, run
 
 
 def _pinned_anew(memory: RunState, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> RunState:
-    """Update the pinned pools: re-pin each once all its replicas are Ready.
+    """Return the run state with a refreshed baseline (pinned spec) for each pool whose replicas are all Ready.
 
     Until then, machines of a new or scaled-up pool may be down. A run would end on such a change, but the CLI keeps
-    watching. At the `first` poll no pool counts as new, because the state may come from a run that pinned only its own
-    scope.
+    watching. At the `first` poll no pool counts as new, because the state may come from a run that recorded only the
+    pools in its own scope.
     """
     if first:
         pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).memory.pinned
@@ -220,7 +225,10 @@ def _pinned_anew(memory: RunState, snapshot: Snapshot, parameters: Parameters, *
 
 
 def _with_templates(memory: RunState, snapshot: Snapshot, ledger: LeaseState, run: Run | None) -> RunState:
-    """Pin the templates that the active run began with. A run that has yet to begin pins the current ones."""
+    """Return the run state with each pool's baseline machine template set to the one that the active run started with.
+
+    If no run has started, the pools' current templates are used.
+    """
     if snapshot.gate is None:
         return memory
     templates = {pool.uid: pool.template for pool in snapshot.pools}
@@ -231,7 +239,11 @@ def _with_templates(memory: RunState, snapshot: Snapshot, ledger: LeaseState, ru
 
 
 def _with_waits(memory: RunState, ledger: LeaseState, run: Run | None) -> RunState:
-    """Copy the deliberate waits from the active run's state, because only its pods can evaluate all of them."""
+    """Return the CLI's run state with the waits (soak time, health checks, approval, windows) that the active run
+    stored in the Lease.
+
+    They are copied because only the run's pods can evaluate all of them.
+    """
     if run and run.live and (own := ledger.progress) and is_under_way(ledger, run.uid):
         if own.waited != memory.waited:
             memory = replace(memory, waited=own.waited, progress={**memory.progress, **own.progress})
@@ -242,9 +254,10 @@ def _with_waits(memory: RunState, ledger: LeaseState, run: Run | None) -> RunSta
 
 
 def _with_suspend(memory: RunState, snapshot: Snapshot, run: Run | None) -> RunState:
-    """Derive the waits for Argo's Suspend from the Workflow.
+    """Return the run state with a `suspended` wait for each gated pool if the Workflow is suspended in Argo, and
+    without one otherwise.
 
-    The stored wait lags, and is missing while the run has no pod.
+    The wait that the run stores in the Lease is not used, because it lags and is missing while the run has no pod.
     """
     pools = snapshot.pools if snapshot.gate and run and run.suspended_in_argo else ()
     wait = Wait("suspended", "the Workflow is suspended in Argo", before="the next machine")
@@ -257,9 +270,9 @@ def _is_whole(pool: Pool, snapshot: Snapshot) -> bool:
 
 
 def _parameters(asked: Parameters, run: Run | None) -> Parameters:
-    """Return the run's budgets and timeouts, applied to the requested scope.
+    """Return the CLI's parameters `asked`, overridden by the budgets, timeouts and other arguments of the run.
 
-    Values that the run does not set come from the cluster.
+    The Cluster and the scope always come from `asked`, as do the values that the run does not set.
     """
     if run is None:
         return asked

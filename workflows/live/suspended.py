@@ -1,4 +1,4 @@
-"""Insights about a suspended run: why it is suspended, and which work that delays."""
+"""The notices that `status` shows for a suspended run: why it is suspended, and which work that delays."""
 
 from collections.abc import Iterator
 
@@ -13,14 +13,19 @@ from workflows.live.situation import Situation
 
 
 def resume_command(run: Run, namespace: str) -> str:
-    """Return the command that lifts Argo's Suspend. `argo resume` would also grant a pending approval."""
+    """Return the command that clears the Workflow's `spec.suspend`.
+
+    If an approval is pending, this is a kubectl patch, because `argo resume` would also grant the approval.
+    """
     if run.suspension and run.suspension.needs_approval:
         return f"""kubectl -n {namespace} patch workflow {run.name} --type merge -p '{{"spec":{{"suspend":null}}}}'"""
     return f"argo resume -n {namespace} {run.name}"
 
 
 def suspended_in_argo(now: Situation) -> Iterator[Insight]:
-    """Yield the effect of Argo's Suspend, and how to end it."""
+    """Yield a warning if the active run is suspended in Argo, with the effect on the rollout and the commands to resume
+    or stop it.
+    """
     if (run := now.live) is None or not run.suspended_in_argo:
         return
     what, stop = f"Run {run.name} is suspended in Argo", ours("stop", now.poll.snapshot)
@@ -37,7 +42,9 @@ def suspended_in_argo(now: Situation) -> Iterator[Insight]:
 
 
 def without_its_slot(now: Situation) -> Iterator[Insight]:
-    """Yield an insight on when a run that released the fleet's semaphore over a failing check will continue."""
+    """Yield a notice if a failing health check made the run give up its place among the concurrent clusters, stating
+    when it will continue.
+    """
     if (run := now.live) is None or run.suspension is None or run.suspended_for is not SuspendedFor.CHECK:
         return
     what = f"Run {run.name} has given up its slot, because a check keeps failing"

@@ -1,6 +1,7 @@
-"""Status insights for deliberate waits, such as a failing health check.
+"""The notices that `status` shows when a run is waiting on something that needs an operator, such as a failing health
+check.
 
-Commands come from the wait's `command` field, never from its text, which quotes the checked system.
+Suggested commands come from the wait's `command` field, never from its text, which quotes output of the checked system.
 """
 
 from dataclasses import replace
@@ -16,7 +17,10 @@ from workflows.live.replacements import close_commands
 
 
 def check_insight(poll: Poll, finding: Finding) -> Insight | None:
-    """Return the insight for a check or a cycle that needs a person; None for any other finding."""
+    """Return a `status` warning if the finding is an urgent or overdue wait for a health check, or a circular wait.
+
+    Otherwise return None.
+    """
     waits = (*poll.memory.waits, *(each for turn in plan(poll) for each in turn.waits))
     wait = next((each for each in waits if _is_about(finding, each)), None)
     if wait is None or not (wait.urgent or wait in overdue(poll)):

@@ -1,1 +1,1 @@
-"""Build Kubernetes objects from a Site."""
+"""Builders of the Kubernetes and Argo manifests that `export` generates from rollout.yaml."""

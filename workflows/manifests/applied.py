@@ -20,7 +20,11 @@ ConfigMaps = Callable[[str], Object | None]
 def applied_values(
     template: Object, namespace: str, cluster: str, config_maps: ConfigMaps = lambda _: None
 ) -> Mapping[str, str]:
-    """Return the template's defaults with the cluster's own values, by parameter name. Raises BadInput, Malformed."""
+    """Return the run parameters that the installed WorkflowTemplate gives a cluster: its defaults, overridden by that
+    cluster's own values.
+
+    Raises BadInput or Malformed.
+    """
     values = {text(row, "name"): text(row, "value") for row in items(template, "spec", "arguments", "parameters")}
     inputs = (row for step in items(template, "spec", "templates") for row in items(step, "inputs", "parameters"))
     if row := next((row for row in inputs if text(row, "name") == SITE_VALUES), None):

@@ -27,7 +27,7 @@ DAY = 24 * 60 * 60
 
 VERB = "backstop"
 NAMESPACES_PER_STEP = 100
-"""Maximum namespaces per backstop step.
+"""Maximum number of namespaces that one step of the periodic resync (backstop) checks.
 
 Argo passes a step's inputs in one environment variable, and all steps must finish within ten minutes.
 """
@@ -35,8 +35,9 @@ Argo passes a step's inputs in one environment variable, and all steps must fini
 
 @isolated
 def workflow_template(site: Site) -> Manifest:
-    """Return the backstop's WorkflowTemplate: one `python -m guards backstop` step, or parallel ones for many
-    namespaces.
+    """Return the WorkflowTemplate of the periodic resync, which starts runs whose trigger event was lost.
+
+    It has one `python -m guards backstop` step, or several parallel ones if there are many namespaces.
     """
     parts = batches(site.namespaces, NAMESPACES_PER_STEP)
     with WorkflowTemplate(

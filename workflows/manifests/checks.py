@@ -11,7 +11,9 @@ ROLE = "capi-rollout-checks"
 
 
 def secrets(site: Site, *, of_checks: bool = True) -> list[str]:
-    """Return the names of the Secrets that `preconditions.disruptionBudgets` and the checks refer to."""
+    """Return the names of the Secrets that the PodDisruptionBudget precondition and, if `of_checks` is true, the health
+    checks use.
+    """
     budgets = site.preconditions.disruption_budgets
     names = {check.source.secret for _, check in _all(site) if check.source.secret and of_checks}
     return sorted(names | ({budgets.secret} if budgets and site.enforced else set()))

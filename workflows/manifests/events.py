@@ -34,9 +34,9 @@ class Account(_Part):
 
 
 class ControlPlaneGeneration(_Part):
-    """An EventSource watch on one kind in one namespace.
+    """An Argo Events EventSource entry that watches one control-plane kind in one namespace.
 
-    It has no `filter`, because `afterStart` would drop the replay after a restart.
+    It has no `filter`, because `afterStart` would drop the events that are replayed after a restart.
     """
 
     namespace: str
@@ -51,7 +51,7 @@ class EventSourceSpec(_Part):
     replicas: Literal[1] = 1
     template: Account
     resource: dict[str, ControlPlaneGeneration]
-    """Event name -> the resource that it watches."""
+    """The Kubernetes resources to watch, keyed by event name."""
 
 
 class EventSource(_Object):

@@ -1,4 +1,4 @@
-"""Small pieces of Argo's template syntax."""
+"""Helpers that build Argo expressions and template input and output parameters."""
 
 from hera.workflows import models
 from hera.workflows.parameter import Parameter
@@ -12,9 +12,10 @@ def pasted(expression: str) -> str:
 
 
 def output_of(step: str, name: str, default: str = "") -> str:
-    """Return an expression that is also valid for a step that was skipped or has lost its pod.
+    """Return an Argo expression for a step's output parameter that falls back to `default` if the step was skipped or
+    lost its pod.
 
-    A plain reference to an output that does not exist makes Argo wait for ever.
+    A plain reference to an output that does not exist makes Argo wait forever.
     """
     return f"steps['{step}'].outputs?.parameters?.['{name}'] ?? '{default}'"
 

@@ -36,7 +36,9 @@ class Loader:
 
     @isolated
     def load(self, hook: Hook) -> tuple[Manifest, Any]:
-        """Return the template, and its function if the source was generated from one. Raises Unusable."""
+        """Return a `python` hook's Argo template and its Python function, or None in its place if the hook is not a
+        function. Raises Unusable.
+        """
         from_file = isinstance(hook.python, str)
         found = _unwrapped(self._attribute(hook.python) if from_file else hook.python)
         if not (isinstance(found, Script) and callable(found.source)):
@@ -86,7 +88,7 @@ def _imported(path: Path, image: str) -> ModuleType:
 
 @contextmanager
 def _fresh_hera(image: str) -> Iterator[None]:
-    """Hide the caller's `global_config` from the file, and discard what the file sets there."""
+    """Give a hook file a fresh Hera `global_config` while it is imported, and restore the caller's afterwards."""
     before = vars(global_config)
     global_config.__dict__ = vars(type(global_config)())
     global_config.image = image

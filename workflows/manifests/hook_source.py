@@ -18,10 +18,13 @@ from guards.shared.hooks import VALUES
 from workflows.yamls.hints import did_you_mean
 
 VARIABLE = "ROLLOUT_VALUES"
-"""The environment variable that holds all hook VALUES as base64-encoded JSON."""
+"""The environment variable that passes a hook its input values (machine, pool and so on) as base64-encoded JSON."""
 
 _HEAD = "from __future__ import annotations\n\n\n"
-"""The program's header. It disables the evaluation of annotations, so their imports are not needed."""
+"""The first lines of a generated hook script.
+
+They disable the evaluation of type annotations, so the script does not need their imports.
+"""
 _RUN = """
 
 def _run_hook(hook):
@@ -44,8 +47,9 @@ _REWRITTEN = re.compile(r"\{\{|\$\$")
 Argo reads `{{` as a tag, and passes the source in an environment variable, where Kubernetes reduces `$$` to `$`.
 """
 _TYPO = 0.86
-"""Similarity above which a parameter counts as a misspelt value name: `prepard` does, `rook_namespace` and `mode` do
-not.
+"""String similarity above which a hook's parameter name is reported as a misspelling of a built-in input.
+
+For example, `prepard` is reported, but `rook_namespace` and `mode` are not.
 """
 
 
@@ -57,7 +61,11 @@ class Unusable(Exception):
 
 
 def require_known(parameters: Mapping[str, bool], constants: Collection[str]) -> None:
-    """Raise Unusable for a key of `with` or a parameter that is likely misspelt. `parameters`: name -> is required."""
+    """Raise Unusable if a hook's `with` key matches no parameter, or if a parameter gets no value and is required or
+    looks misspelt.
+
+    `parameters` maps each parameter name to whether it is required.
+    """
     unset = [name for name in parameters if name not in (*VALUES, *constants)]
     for key in constants:
         if key not in parameters:

@@ -16,10 +16,15 @@ from workflows.site.hook_levels import unprepared
 from workflows.site.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
 
 ENCODED = "rollout-values"
-"""The input that carries all values of one hook as base64, which neither Argo nor Kubernetes rewrites."""
+"""The name of the Argo input parameter that carries all of a hook's input values as base64, which neither Argo nor
+Kubernetes rewrites.
+"""
 
 _CALLS = f"fromJSON(fromBase64(inputs.parameters.{CALL} == '' ? 'e30=' : inputs.parameters.{CALL}))"
-"""Argo expression that decodes the hook call input. If it is empty, `e30=` is used: base64 of an empty JSON object."""
+"""Argo expression that decodes the input parameter listing the hooks to run and their values.
+
+An empty input is replaced with `e30=`, the base64 of an empty JSON object.
+"""
 _POD_KINDS = ("script", "container", "containerSet", "resource", "data")
 _ONLY_IN = {
     "successor": Phase.AFTER_MACHINE,
@@ -27,7 +32,10 @@ _ONLY_IN = {
     "prepared": Phase.AFTER_MACHINE,
     "outcome": Phase.AFTER_ROLLOUT,
 }
-"""Hook value -> the only phase in which it is set. It is empty in all others."""
+"""The hook inputs that are set in only one hook phase, each mapped to that phase.
+
+They are empty in all other phases.
+"""
 
 
 def templates(site: Site) -> list[Manifest]:
@@ -46,7 +54,8 @@ def templates(site: Site) -> list[Manifest]:
 
 
 def workflow_fields(site: Site) -> Manifest:
-    """Return the ServiceAccount and default deadline for hooks, to merge into the spec last.
+    """Return the WorkflowTemplate spec fields that set the hooks' ServiceAccount and default deadline. Merge them into
+    the spec last.
 
     A `templateRef` hook inherits both.
     """
@@ -136,9 +145,9 @@ def _template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Ma
 
 
 def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection[str]) -> None:
-    """Raise Unusable if the hook requires a value that it will not receive.
+    """Raise Unusable if a hook requires an input that is never set in its phase or for its pools.
 
-    Otherwise it would fail only after its machine is gone.
+    Without this check at export time, the hook would fail only after a machine had been removed.
     """
     for name in required:
         if _ONLY_IN.get(name, phase) is not phase:
@@ -241,7 +250,10 @@ def _require_account(hook: Hook, template: Manifest) -> None:
 
 
 def _with_policy(hook: Hook, template: Manifest) -> Manifest:
-    """Add account, timeout and retries. The template's own limits stay unless the hook sets them."""
+    """Return a hook's Argo template with its ServiceAccount, timeout and retry strategy added.
+
+    A timeout or retry strategy already in the template is kept, unless the hook's config sets one.
+    """
     limits: Manifest = {"activeDeadlineSeconds": hook.seconds, "retryStrategy": _retry(hook)}
     if "timeout" not in hook.model_fields_set and template.keys() & {"activeDeadlineSeconds", "timeout"}:
         del limits["activeDeadlineSeconds"]

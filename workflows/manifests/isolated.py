@@ -29,7 +29,10 @@ def isolated(build: Callable[P, T]) -> Callable[P, T]:
 
 
 def display_name(title: str) -> dict[str, str]:
-    """Return the annotation that names a node. Argo fails the node unless the name has 2 to 63 of [A-Za-z0-9.-]."""
+    """Return the annotation that sets a node's display name in the Argo UI.
+
+    Argo fails the node unless the name is 2 to 63 characters from [A-Za-z0-9.-].
+    """
     return {"workflows.argoproj.io/display-name": title}
 
 
@@ -44,7 +47,10 @@ class Step(hera.Step): ...
 @dataclass(kw_only=True)
 class Steps(hera.Steps):
     title: str = ""
-    """The name of the node. Hera's `annotations` are those of a pod; Argo reads the template's own."""
+    """The display name of this template's node in the Argo UI.
+
+    It cannot be set through Hera's `annotations`, which go on the pod instead of the template.
+    """
 
     def _build_template(self) -> models.Template:
         template = super()._build_template()

@@ -1,6 +1,6 @@
-"""Generation of kustomizations, and comparison with the user's own.
+"""Generation of kustomization files, and their comparison with the ones that the user maintains.
 
-None sets `namespace:`, which would move the Roles.
+No generated kustomization sets `namespace:`, because that would move the Roles out of their namespaces.
 """
 
 import re
@@ -27,7 +27,9 @@ TRANSFORMERS: Manifest = {
 
 
 def transformers(site: Site) -> Manifest:
-    """Return TRANSFORMERS, with the talosctl sidecar if the site has one."""
+    """Return the kustomize configuration that lets `images:` rewrite the WorkflowTemplate's images, including the
+    talosctl sidecar if one is configured.
+    """
     sidecar = TRANSFORMERS["images"][0] | {"path": "spec/templates[]/sidecars[]/image"}
     return {"images": [*TRANSFORMERS["images"], *([sidecar] if talosctl.image(site) else [])]}
 
@@ -42,9 +44,9 @@ def kustomization(*resources: str, **more: object) -> Manifest:
 
 
 def bundle(*folders: str) -> Manifest:
-    """Return a kustomization of these folders that keeps file order.
+    """Return a kustomization that applies these folders with their objects in file order.
 
-    The default order would put a binding before its RolloutPermit.
+    Kustomize's default order would apply an admission policy binding before the RolloutPermit that it needs.
     """
     return kustomization(*folders, sortOptions={"order": "fifo"})
 
@@ -110,7 +112,10 @@ def lacking(wanted: Manifest, found: Manifest) -> Manifest:
 
 
 def dangling(found: Manifest, there: Collection[str]) -> Manifest:
-    """Return the entries of `found` that name a YAML file missing from `there`, on which kustomize would fail."""
+    """Return the entries of the kustomization `found` that name a YAML file not among the existing files `there`.
+
+    Kustomize would fail on them.
+    """
 
     def absent(entry: Any) -> bool:
         name = _same(entry) if isinstance(entry, str) else None
@@ -120,7 +125,7 @@ def dangling(found: Manifest, there: Collection[str]) -> Manifest:
 
 
 def pins(found: Manifest, name: str) -> list[Manifest]:
-    """The entries of `images:` for the image of this name."""
+    """Return the entries under the kustomization's `images:` that have this image name."""
     return [each for each in _lists(found).get("images", []) if isinstance(each, dict) and each.get("name") == name]
 
 

@@ -6,9 +6,12 @@ Manifest = dict[str, Any]
 """One Kubernetes object, or a part of one, as it is written to YAML."""
 
 RUNNER = "capi-rollout-runner"
-"""ServiceAccount of the steps that do not remediate."""
+"""The ServiceAccount of the Workflow steps that never reboot or delete a machine."""
 REMEDIATOR = "capi-rollout-remediator"
-"""ServiceAccount of the steps that may remediate. It is exported only if remediation is enabled."""
+"""The ServiceAccount of the Workflow steps that may reboot or delete a stuck machine.
+
+It is generated only if remediation is enabled.
+"""
 SENSOR = "capi-rollout-sensor"
 EVENT_SOURCE = "capi-rollout-event-source"
 BACKSTOP = "capi-rollout-backstop"
@@ -22,5 +25,8 @@ def manifest(api_version: str, kind: str, metadata: Manifest, **body: Any) -> Ma
 
 
 def metadata(name: str, namespace: str, **more: Any) -> Manifest:
-    """Metadata of one of our own objects; the namespace is explicit, and empty for a cluster-scoped object."""
+    """Return the metadata of a generated object, with the `part-of` label.
+
+    Pass an empty `namespace` for a cluster-scoped object.
+    """
     return {"name": name, **({"namespace": namespace} if namespace else {}), "labels": dict(PART_OF), **more}

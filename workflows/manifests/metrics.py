@@ -6,7 +6,9 @@ Argo prefixes each name with `argo_workflows_`. A metric on a retried step would
 from hera.workflows.metrics import Counter, Gauge, Label
 
 FIGURES = ("replaced", "down", "acts")
-"""The `report` step's outputs that feed the metrics (guards.core.lease_state)."""
+"""The `report` step's output parameters that feed the Prometheus metrics: machines replaced, most machines down at
+once, and remediation actions.
+"""
 
 PREFIX = "capi_rollout"
 RUNS, MACHINES, SECONDS, ACTS = (f"{PREFIX}_{what}_total" for what in ("runs", "machines", "seconds", "acts"))

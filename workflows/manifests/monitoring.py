@@ -27,7 +27,10 @@ FAILED = f'{ARGO}{RUNS}{{exit_code!="0"}}'
 REJECTIONS = "apiserver_validating_admission_policy_check_total"
 """The metric that counts the writes a policy has rejected, by binding. It includes the gate's probes."""
 FORBIDDEN = 'apiserver_request_total{group="cluster.x-k8s.io",resource=~"machines|machinesets",code="403"}'
-"""PromQL selector for rejected removals. It excludes the probes, but cannot distinguish clusters."""
+"""PromQL selector for Machine and MachineSet requests that the API server rejected with 403.
+
+It excludes the gate's dry-run tests, but cannot distinguish clusters.
+"""
 
 
 def build(site: Site) -> Iterator[Manifest]:
@@ -130,9 +133,10 @@ def _held(site: Site, cluster: Cluster) -> Manifest:
 
 
 def _unless_queued(site: Site) -> str:
-    """Return a PromQL clause that suppresses the held alert while the fleet's semaphore is full.
+    """Return a PromQL clause that suppresses the CapiRolloutHeld alert while `maxConcurrentClusters` runs are already
+    active.
 
-    A queued run renews no Lease, so it would look inactive.
+    A run that is queued behind them renews no Lease, so it would look inactive.
     """
     limit = site.max_concurrent_clusters
     polling = f"abs({RENEWED}) < 300" + (f" unless on (namespace, lease) ({_waiting(site)})" if site.suspends else "")
@@ -140,7 +144,8 @@ def _unless_queued(site: Site) -> str:
 
 
 def _waiting(site: Site) -> str:
-    """Return PromQL for the Leases whose holder has a `wait` pod, which renews the Lease without holding the semaphore.
+    """Return PromQL for the Leases of runs that are in their `wait` step, which renews the Lease but does not count
+    toward `maxConcurrentClusters`.
 
     The holder is NAMESPACE/WORKFLOW/UID, and Argo names a pod WORKFLOW-TEMPLATE-HASH.
     """

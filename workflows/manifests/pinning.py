@@ -11,17 +11,24 @@ from guards.shared.naming import MARK
 from workflows.manifests.metadata import Manifest
 
 UNLIMITED = timedelta(days=365)
-"""A stand-in for "no limit", which Argo lacks.
+"""The duration used where a timeout should be unlimited, because Argo has no value for that.
 
-It equals the longest `argo.deadline`, so the Workflow's deadline comes first.
+It equals the longest allowed `argo.deadline`, so the Workflow's own deadline comes first.
 """
 
 NO_POD = {"matchLabels": {f"{MARK}pod-gc": "true"}}
-"""A selector that matches none of our pods. `podGC.strategy` has no value for "never"."""
+"""A label selector that matches no pod of a run.
+
+It disables Argo's pod garbage collection, because `podGC.strategy` has no value for "never".
+"""
 
 
 def pinned(template: Manifest, kept: timedelta) -> Manifest:
-    """Return the WorkflowTemplate with explicit values. `kept`: how long a finished Workflow and its pods remain."""
+    """Return the WorkflowTemplate with explicit values for the fields that Argo's `workflowDefaults` would otherwise
+    set.
+
+    `kept` is how long a finished Workflow and its pods are retained.
+    """
     spec = template["spec"]
     seconds = int(kept.total_seconds())
     pins: Manifest = {
@@ -38,7 +45,9 @@ def pinned(template: Manifest, kept: timedelta) -> Manifest:
 
 
 def _pinned_step(step: Manifest, account: str) -> Manifest:
-    """Pin one template against `templateDefaults` and the Workflow-level `retryStrategy`."""
+    """Return one Argo template with explicit values for the fields that `templateDefaults` or a Workflow-level
+    `retryStrategy` would otherwise set.
+    """
     if "steps" in step:
         return step | {"failFast": False}  # a lost pod that is retried counts as a failed child
     if "script" not in step:

@@ -8,12 +8,14 @@ from workflows.site.clusters import Cluster
 
 ROLE = "capi-rollout-preconditions"
 CLUSTER_WIDE = ""
-"""In place of a namespace: the rules go into the installation's ClusterRole."""
+"""The namespace key that marks RBAC rules as cluster-wide, so that they go into the installation's ClusterRole."""
 _LIST = ("list",)
 
 
 def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
-    """Return namespace or CLUSTER_WIDE -> rules."""
+    """Return the RBAC rules that the precondition probes need, keyed by namespace, or by CLUSTER_WIDE for the
+    ClusterRole.
+    """
     found: dict[str, dict[Rule, None]] = {}
     for cluster in site.enforced if site.preconditions.probes else ():
         for namespace, rule in _needed(site, cluster):
@@ -22,7 +24,9 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
 
 
 def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
-    """Yield each rule that the enabled probes need for this cluster, after its namespace or CLUSTER_WIDE."""
+    """Yield (namespace or CLUSTER_WIDE, RBAC rule) for each permission that the enabled precondition probes need for
+    this cluster.
+    """
     yield from ((cluster.namespace, rule) for rule in _templates(site, cluster))
     if site.preconditions.hosts:
         yield from _hosts(cluster)
@@ -43,7 +47,12 @@ def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
 
 
 def _hosts(cluster: Cluster) -> Iterator[tuple[str, Rule]]:
-    """MetalMachines of every namespace compete for Sidero's Servers. The runner's own Role covers Metal3Machines."""
+    """Yield the RBAC rules, each with its namespace, that the `hosts` precondition needs to list Sidero or Metal3
+    bare-metal hosts.
+
+    Sidero's rules are cluster-wide, because MetalMachines of every namespace compete for its Servers. The runner's own
+    Role already covers Metal3Machines.
+    """
     kinds = {(each.group, each.machines) for each in cluster.infrastructure}
     if (INFRASTRUCTURE, "MetalMachine") in kinds:
         yield CLUSTER_WIDE, Rule(SIDERO, ("servers", "serverclasses"), _LIST)

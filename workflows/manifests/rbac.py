@@ -1,7 +1,7 @@
-"""Who may do what: ServiceAccounts, Roles and RoleBindings, all rows from the access table of the guards.
+"""Generation of the ServiceAccounts, Roles and RoleBindings from the API requests declared in guards.kube.access.
 
-No wildcard, no Secret. One Role per namespace that holds Clusters, one in the run namespace, and a ClusterRole only for
-preconditions that list cluster-scoped kinds.
+No rule uses a wildcard or grants access to Secrets. There is one Role per namespace that holds Clusters, one in the run
+namespace, and a ClusterRole only for preconditions that list cluster-scoped kinds.
 """
 
 from collections.abc import Iterable, Iterator
@@ -46,7 +46,9 @@ _API = "rbac.authorization.k8s.io"
 
 
 def build(site: Site) -> list[Manifest]:
-    """Every object of rbac.yaml, accounts first."""
+    """Return all the objects of the generated rbac.yaml: the ServiceAccounts first, then the Roles
+    and their bindings.
+    """
     granted = list(grants(site))
     accounts = dict.fromkeys(account for _, _, _, holders in granted for account in holders)
     created = [account for account in accounts if account not in users_accounts(site)]
@@ -57,12 +59,12 @@ def build(site: Site) -> list[Manifest]:
 
 
 def users_accounts(site: Site) -> tuple[str, ...]:
-    """The ServiceAccounts of hooks that get a RoleBinding, but that the user creates."""
+    """Return the hook ServiceAccounts that the user must create. `export` generates only their RoleBinding."""
     return tuple(account for account in site.hook_accounts if account != HOOK_ACCOUNT)
 
 
 Grant = tuple[str, str, tuple[Rule, ...], tuple[str, ...]]
-"""Name of the Role, its namespace (empty for a ClusterRole), its rules, the accounts that get it."""
+"""One Role to generate, as (name, namespace or "" for a ClusterRole, rules, ServiceAccounts bound to it)."""
 
 
 def grants(site: Site) -> Iterator[Grant]:

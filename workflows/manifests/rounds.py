@@ -1,4 +1,6 @@
-"""The templates of the rounds: a node for each machine, with its waits and the user's hooks."""
+"""The Argo templates that show each machine's replacement as its own group of Workflow steps (a round), with its waits
+and the user's hooks.
+"""
 
 from hera.workflows import models
 from hera.workflows.parameter import Parameter
@@ -14,14 +16,16 @@ _BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
 _LAST = f"workflow.outputs?.parameters?.{ROUND} ?? ''"
 _PREFIX = "inputs.parameters.id + ' '"
 _LENGTH = pasted(f"({_LAST}) startsWith {_PREFIX} ? sprig.trimPrefix({_PREFIX}, {_LAST}) : '1'")
-"""Argo expression for the length of the sequence of rounds.
+"""Argo expression for the end of the `withSequence` loop that has one iteration per replaced machine.
 
-Argo re-evaluates it at each reconciliation, and each round that finds a machine adds one.
+Argo re-evaluates it at each reconciliation, and each iteration that finds a machine to replace extends the loop by one.
 """
 
 
 def rounds(site: Site) -> Steps:
-    """Return the template that runs one round after another until the step beside it has ended."""
+    """Return the Argo template that loops over machine replacements, one iteration per machine, until the parallel
+    supervising step ends.
+    """
     one = _round(site)
     with Steps(name=ROUNDS, inputs=inputs("id", "scope"), parallelism=1) as sequence:
         Step(
@@ -64,7 +68,10 @@ def _machine(site: Site, found: list[str]) -> Steps:
         Step(name=str(which), template=pod, arguments=arguments, when=None if which is Stage.REPLACE else planned)
 
     def hooks(phase: Phase, after: Stage) -> None:
-        """Add the step that runs a phase's hooks, with the input that the preceding pod has output."""
+        """Add the Argo step that runs this phase's hooks.
+
+        Their arguments come from the output of the earlier stage `after`, or else from the template's inputs.
+        """
         call = output_of(after, phase.template)
         if phase in _BEFORE:
             call = f"steps['{after}']?.status == 'Succeeded' ? ({call}) : inputs.parameters['{phase.template}']"

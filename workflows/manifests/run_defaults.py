@@ -14,9 +14,9 @@ def default_of(site: Site, knob: ParameterSpec) -> str | None:
 
 
 def differs(site: Site, knob: ParameterSpec) -> bool:
-    """Return whether any cluster overrides this parameter.
+    """Return whether any cluster in rollout.yaml has its own value for this run parameter.
 
-    If so, it is empty in the WorkflowTemplate and the steps fill it in.
+    If so, the WorkflowTemplate leaves the parameter empty and the steps look up the cluster's value at run time.
     """
     return any(knob.name in site.asked_parameters(cluster) for cluster in site.clusters)
 
@@ -32,7 +32,10 @@ def site_values(site: Site) -> str:
 
 
 def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:
-    """Return the parameters of each NAMESPACE/NAME that has its own; the empty key has those of all clusters."""
+    """Return the run parameter values of each cluster that has its own, keyed by NAMESPACE/NAME.
+
+    The key "" holds the defaults for all clusters.
+    """
     differing = {knob.name: default_of(site, knob) or "" for knob in ASKED if differs(site, knob)}
     of_all = differing | _told(site.notify) | site.windows_of_runs
     if site.waits:

@@ -1,4 +1,8 @@
-"""The templates of one scope in enforce mode: its step beside the rounds, the fleet's queue, and the waits."""
+"""The Argo templates that roll out one scope (control plane or workers) in enforce mode.
+
+They run the supervising step in parallel with the per-machine steps, queue for the fleet's semaphore, and handle waits
+such as approvals.
+"""
 
 from dataclasses import dataclass
 
@@ -25,15 +29,16 @@ from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timel
 from workflows.site import Site
 
 AGAIN, DECISION = "again", "decision"
-"""Names of an input and an output.
+"""Names of two parameters of the Argo templates that roll out the control plane or the workers.
 
-AGAIN is true when the scope continues after a wait; DECISION is `roll` unless the run has nothing more to do.
+The input AGAIN is true when the rollout continues after a wait. The output DECISION is `roll` unless the run has
+nothing more to do.
 """
 
 
 @dataclass(frozen=True)
 class Shared:
-    """The templates that both scopes call."""
+    """The Argo templates that the control-plane rollout and the worker rollout both call."""
 
     preflight: Script
     rounds: Steps
@@ -41,7 +46,9 @@ class Shared:
 
 
 def scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
-    """Return the template that rolls out the supervisor's scope, however often it has to wait."""
+    """Return the Argo template that rolls out the control plane or the workers with the `supervisor` step, and restarts
+    that step after each wait.
+    """
     work = _work(site, supervisor, shared)
     if not (shared.waiting or site.max_concurrent_clusters):
         return work
@@ -74,7 +81,9 @@ def _in_mode(site: Site, comparison: str) -> str | None:
 
 
 def _decision_of(*steps: str) -> str:
-    """Return an expression for the decision of the first of these steps that has run."""
+    """Return an Argo expression for the `decision` output of the first of these steps that succeeded, or `roll` if none
+    did.
+    """
     return (
         "".join(f"steps['{name}'].status == 'Succeeded' ? ({output_of(name, DECISION)}) : " for name in steps)
         + "'roll'"
@@ -82,9 +91,10 @@ def _decision_of(*steps: str) -> str:
 
 
 def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
-    """Return the template that runs the scope's step beside its rounds, holding the fleet's semaphore if there is one.
+    """Return the Argo template that runs the supervising step in parallel with the per-machine steps.
 
-    Argo releases the semaphore however the template ends.
+    It holds the `maxConcurrentClusters` semaphore, if that is configured. Argo releases the semaphore however the
+    template ends.
     """
     queues = bool(site.max_concurrent_clusters)
     checks_again = queues or shared.waiting is not None  # the cluster may have changed in the meantime
@@ -119,8 +129,8 @@ def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
 
 
 def waiting(site: Site) -> Steps:
-    """Return the template of a wait: a pod that keeps monitoring, beside the Suspend node that a person resumes to
-    approve.
+    """Return the Argo template for a waiting run: a pod that keeps monitoring the cluster, in parallel with a Suspend
+    step that a person resumes to approve.
 
     No pod may write the Workflow, so the pod uses a global output to end an approval that is no longer needed.
     """

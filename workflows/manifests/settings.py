@@ -14,7 +14,10 @@ from workflows.manifests.sizes import KIB, size
 from workflows.site import Site
 
 INLINE = 16 * KIB
-"""Maximum size of a `siteValues` text that is inlined in the WorkflowTemplate, in bytes."""
+"""Maximum size in bytes of the per-cluster settings (`siteValues`) that are embedded in the WorkflowTemplate.
+
+Larger ones go into ConfigMaps.
+"""
 MOUNTED_SECRETS = 32
 """Maximum number of notification Secrets that a step mounts. With more, it mounts only its own cluster's."""
 NO_SECRET = "capi-rollout-notify"  # noqa: S105 - an optional volume needs a name even if nobody is notified
@@ -31,7 +34,9 @@ def are_separate(site: Site) -> bool:
 
 
 def in_template(site: Site) -> str:
-    """Return the `siteValues` text that every step of the WorkflowTemplate holds; empty if there is none."""
+    """Return the settings YAML that the WorkflowTemplate passes to every step as the `siteValues` input, or "" if there
+    are no settings.
+    """
     return of_unlisted(site)["siteValues"] if are_separate(site) else site_values(site)
 
 
@@ -59,9 +64,9 @@ def config_maps(site: Site) -> list[Manifest]:
 
 
 def of_unlisted(site: Site) -> dict[str, str]:
-    """Return the step inputs for a cluster without a ConfigMap.
+    """Return the fallback step inputs for a cluster whose settings ConfigMap is missing.
 
-    Remediation is off, because a missing ConfigMap may have disabled it.
+    They turn remediation off, because the missing ConfigMap might have disabled it.
     """
     return _inputs(values_by_cluster(site)[""] | {"maxRemediations": "0"})
 

@@ -20,13 +20,14 @@ _ESCAPES = {'"': '\\"', "\\": "\\\\", "\n": "\\n", "\t": "\\t"}
 
 
 class _Verbatim(str):
-    """YAML that is written as it is: an anchored scalar, or an alias."""
+    """A string that is written to the YAML output without quoting or escaping: an anchored scalar, or an alias."""
 
 
 def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] = ()) -> str:
-    """Return the YAML for the parameters of each NAMESPACE/NAME. The empty key holds the defaults for all clusters.
+    """Return the run parameters of all clusters as YAML. `values` is keyed by NAMESPACE/NAME, and its key "" holds the
+    defaults.
 
-    The clusters in `same_soak` inherit the global soak time, which is written once.
+    The clusters in `same_soak` inherit the global soak time, which is written once as a YAML anchor.
     """
     document = {
         cluster or DEFAULTS: {name: _structure(name, text) for name, text in own.items()}

@@ -59,7 +59,7 @@ def numbered(name: str, parts: Iterable[T]) -> Iterator[tuple[str, T]]:
 
 
 def excess(found: Manifest) -> str:
-    """Return which limit an object exceeds; empty if none."""
+    """Return a message describing the size limit that this manifest exceeds, or "" if it exceeds none."""
     actual = size(found)
     if actual > ANNOTATION:
         return f"has {actual:,} bytes; kubectl apply can store {ANNOTATION:,}"

@@ -38,7 +38,10 @@ OWN = {
     "workflowNamespace": "{{workflow.namespace}}",
     "workflowUid": "{{workflow.uid}}",
 }
-"""Parameters that the template sets itself. The Node's name comes from the downward API instead."""
+"""The step parameters that the WorkflowTemplate supplies, as opposed to the user.
+
+The pod's Node name comes from the downward API.
+"""
 
 _AGAIN = ", ".join(str(int(code)) for code in RETRIED)
 
@@ -48,13 +51,13 @@ RETRY = RetryStrategy(
     expression=f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [{_AGAIN}]",
     backoff=models.Backoff(duration="5s", factor=models.IntOrString(root="2"), cap="2m"),
 )
-"""Retry strategy for lost pods and interrupted steps. A guard's decision is never retried."""
+"""Argo retry strategy for lost pods and interrupted steps. A step that deliberately fails the run is never retried."""
 
 
 EXPECTS_MORE: dict[str, Any] = {"annotations": {"workflows.argoproj.io/progress": "0/1000"}}
-"""Initial progress annotation that lets a pod stand in for future pods until it reports its own figure.
+"""A pod annotation that reports Argo progress as 0/1000 until the pod publishes its real progress.
 
-Argo's progress counts only the pods that exist.
+Argo counts only the pods that exist, so it would otherwise ignore the work still to come.
 """
 
 
@@ -80,7 +83,7 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
     retried: bool = True,
     **more: Any,
 ) -> Script:
-    """Return the template of one step.
+    """Return the Argo template of the step that runs `python -m guards VERB`.
 
     `acts` adds the remediation ServiceAccount and credentials, if remediation is enabled. `tells` mounts any
     notification Secrets. `evaluates` mounts the health checks' Secrets.
@@ -177,9 +180,9 @@ def summary() -> Parameter:
 
 
 def timeline() -> Parameter:
-    """Return the output with the step's shortened log.
+    """Return the `timeline` output parameter, which holds a shortened copy of the step's log.
 
-    It stays with the run even after the pod's machine is replaced.
+    It is stored in the Workflow, so it survives the replacement of the machine that ran the pod.
     """
     return output(
         "timeline", "no timeline: the step ended before it could write one, or its image is of an older release"
@@ -213,7 +216,7 @@ def _inputs(site: Site) -> list[Parameter]:
 
 
 def _from_settings(key: str, default: str) -> Parameter:
-    """An input that Argo reads from the ConfigMap of the run's cluster."""
+    """Return a step input parameter that Argo fills from this key of the cluster's settings ConfigMap."""
     name = settings_name("{{workflow.parameters.clusterNamespace}}", "{{workflow.parameters.clusterName}}")
     source = models.ValueFrom(config_map_key_ref=models.ConfigMapKeySelector(name=name, key=key), default=default)
     return Parameter(name=key, value_from=source)

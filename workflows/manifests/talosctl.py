@@ -13,11 +13,16 @@ from workflows.site import Site
 _STEPS = ("preflight", *SCOPES, WAIT)
 _NAME = "talosctl"
 _ROOM = "512Mi"
-"""For memory and disk. The program has about 110 MB, and is read whole."""
+"""The memory limit and volume size of the talosctl sidecar.
+
+The binary is about 110 MB, and is read into memory whole when it is copied.
+"""
 
 
 def image(site: Site) -> str | None:
-    """Return the image of the sidecar; None if no run needs it."""
+    """Return the talosctl sidecar's image, or None if the `talosctl` precondition is off or no cluster in enforce mode
+    uses Talos.
+    """
     adapters = filter(None, map(site.adapter_of, site.enforced))
     wanted = site.preconditions.talosctl
     return wanted.reference if wanted and any(each.uses_talos for each in adapters) else None

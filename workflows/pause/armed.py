@@ -1,5 +1,6 @@
-"""`watch --arm-brake`: pause the rollout automatically on a budget violation that is observed, never on an inferred
-one.
+"""`watch --arm-brake`: pause the rollout automatically when too many machines are unavailable.
+
+It acts only on current data, never on a violation inferred from stale Node status.
 """
 
 from collections.abc import Callable
@@ -17,7 +18,7 @@ from workflows.pause.pause import pull
 
 
 def armed(cluster: ManagementCluster, tell: Callable[[str], object]) -> Callable[[Situation], None]:
-    """Return a callback for each poll that pauses the violating pools.
+    """Return a callback, to call after each poll, that pauses the pools whose unavailability budget is exceeded.
 
     It skips the first poll, whose violation may be transient.
     """
@@ -39,7 +40,9 @@ def armed(cluster: ManagementCluster, tell: Callable[[str], object]) -> Callable
 
 
 def to_pause(poll: Poll) -> tuple[Pool, ...]:
-    """Return the rolling pools of every violated budget (G1, G2, G5), except those that the gate holds."""
+    """Return the pools to pause: those that are rolling out in a scope whose budget is exceeded (rules G1, G2, G5),
+    unless the gate already holds them.
+    """
     snapshot = poll.snapshot
     if is_unreachable(snapshot) or poll.memory.jumping_since is not None:
         return ()

@@ -26,9 +26,15 @@ from workflows.terminal.person import whoami
 FIELD_MANAGER = "capi-rollout"
 """The CLI's field manager name, which the API server derives from its User-Agent. Flux leaves its fields alone."""
 OURS = "capi-rollout brake by "
-"""Prefix of the paused annotation's value; the author and the time follow."""
+"""Prefix of the value that the `brake` command writes to Cluster API's paused annotation.
+
+The user name and the time follow it.
+"""
 BRAKED_ANNOTATION = f"{MARK}braked"
-"""The annotation in which earlier releases recorded the author, while setting the paused annotation to "true"."""
+"""The annotation in which earlier releases recorded who ran `brake`.
+
+Those releases set Cluster API's paused annotation to just "true".
+"""
 CONFIRM_TRIES, CONFIRM_EVERY = 20, 0.5
 """Number of checks, and seconds between them, while waiting for the MachineDeployment controller to confirm a pause."""
 
@@ -103,9 +109,10 @@ class _Unconfirmed(Exception):
 def _sets_until_settled(
     cluster: ManagementCluster, snapshot: Snapshot, pool: Pool, sleep: Callable[[float], object], *, wait: bool
 ) -> Iterator[str]:
-    """Yield each MachineSet's name once, until the pause is confirmed.
+    """Yield the name of each of the MachineDeployment's MachineSets once, relisting until its controller confirms the
+    pause.
 
-    A reconcile that began earlier may add one until Paused turns True.
+    A reconcile that began earlier may create another MachineSet until the Paused condition turns True.
     """
     kind, seen = pool_kind(pool.kind, pool.provider), set[str]()
     for _ in range(CONFIRM_TRIES):
@@ -126,7 +133,11 @@ def _sets(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[Ob
 
 
 def pauses(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[Pause]:
-    """Return the pool's pauses in the order of release: the pool last, so that it stays paused after a failure."""
+    """Return the paused annotations on a pool and on its MachineSets and Machines, in the order in which to remove
+    them.
+
+    The pool comes last, so that it stays paused if an earlier removal fails.
+    """
     kind = pool_kind(pool.kind, pool.provider)
     found = [(MACHINE_SET, each) for each in (_sets(cluster, snapshot, pool) if pool.scope is Scope.WORKERS else ())]
     for machine in (each for each in snapshot.machines_in(pool) if each.paused):

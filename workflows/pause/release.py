@@ -1,4 +1,4 @@
-"""Decide what `release` resumes, and what the operator must know first."""
+"""Selection of the paused pools that the `release` command resumes, and the warnings that it shows first."""
 
 from collections.abc import Collection, Iterator, Sequence
 
@@ -39,7 +39,9 @@ def _qualified(pool: Pool) -> str:
 
 
 def in_parallel(poll: Poll, released: Collection[Pool]) -> tuple[Pool, ...]:
-    """Return the pools that would roll out together after the release, if that exceeds a released pool's budget."""
+    """Return the pools that would roll out at the same time once `released` are resumed, if together they would exceed
+    the budget. Otherwise return none.
+    """
     snapshot, active = poll.snapshot, {*released, *moving(poll.snapshot)}
     shared = poll.parameters.budget_scope is BudgetScope.CLUSTER
     rolling = tuple(

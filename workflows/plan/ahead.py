@@ -47,19 +47,19 @@ _DEFAULT_DEADLINE = parse_duration(RUN_DEADLINE)
 
 @dataclass(frozen=True, slots=True)
 class Ahead:
-    """The inputs of a plan for one live cluster."""
+    """The data from which `plan` builds its preview for one live cluster."""
 
     now: Situation
     """The cluster's current state, or its predicted state after the commits."""
     result: Result
-    """The preflight result for that state."""
+    """The result that a run's preflight check would give for the cluster state in `now`."""
     refusals: tuple[Finding, ...]
     manages_itself: bool | None
     """True if the cluster is its own management cluster. None if the Nodes cannot be read."""
     commits: str = ""
     """The git range that is assumed to be applied. Empty if none."""
     written: tuple[Insight, ...] = ()
-    """Problems found in the files of those commits."""
+    """Problems found in the manifests of the git range that is being previewed."""
     elsewhere: tuple[str, ...] = ()
     """Pools that the commits change outside this Cluster."""
     credential_ends: datetime | None = None
@@ -71,7 +71,10 @@ class Ahead:
     deadline: timedelta = _DEFAULT_DEADLINE
     """The maximum duration of a run."""
     exempt: tuple[Change, ...] = ()
-    """The changes of exempt MachineDeployments, which are not in the poll."""
+    """The previewed commits' changes to MachineDeployments that are exempt from the gate.
+
+    They are listed separately because polling skips those pools.
+    """
 
     @property
     def poll(self) -> Poll:
@@ -81,9 +84,10 @@ class Ahead:
 def look_ahead(
     reader: Reader, parameters: Parameters, files: "Files | None" = None, deadline: str = RUN_DEADLINE
 ) -> Ahead:
-    """Poll the cluster and predict the preflight result of a run with `parameters`, assuming that `files` are applied.
+    """Poll the cluster and predict the preflight result of a run with `parameters`, as if the commits analyzed in
+    `files` were applied.
 
-    `reader` must read all pools. `deadline` is used if the applied WorkflowTemplate sets none. Raises KubeError or
+    `reader` must read all pools. `deadline` is used if the installed WorkflowTemplate sets none. Raises KubeError or
     Unreadable.
     """
     now = reader.poll()
@@ -157,8 +161,9 @@ def _removals(snapshot: Snapshot, written: list[Removal]) -> Iterator[Removal]:
 
 
 def _unreadable(poll: Poll) -> Iterator[str]:
-    """Yield the names of an unsupported control plane, and of pools whose machines cannot be compared with their
-    templates.
+    """Yield the names of the live objects for which `plan` cannot determine whether machines are outdated.
+
+    These are an unsupported control plane, and pools whose machines cannot be compared with their templates.
     """
     reference = poll.snapshot.cluster.control_plane_ref
     if reference and Scope.CONTROL_PLANE in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):

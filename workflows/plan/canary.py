@@ -18,7 +18,11 @@ from workflows.plan.ahead import Ahead
 
 
 def canary_insights(canary: str, counts: Mapping[Pool, int], holds: Callable[[Pool, Pool], bool]) -> Iterator[Insight]:
-    """`counts`: the machines to replace in each pool, in rollout order. `holds`: whether a pool holds a later one."""
+    """Yield `plan` notes on the total soak time and on where the run stops for approval.
+
+    `counts` gives the number of machines to replace in each pool, in rollout order. `holds(a, b)` returns whether pool
+    `b` must wait for pool `a`.
+    """
     settings = {pool: of_pool(canary, pool.scope, pool.name) for pool in counts}
     rolling = {pool: count for pool, count in counts.items() if count}
     if soaks := {pool: time for pool in rolling if (time := settings[pool].soak)}:

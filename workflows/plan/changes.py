@@ -25,7 +25,10 @@ WORKER_VERSION = ("spec", "template", "spec", "version")
 
 @dataclass(frozen=True, slots=True, order=True)
 class Place:
-    """The identity of a Cluster. Different realms may be different management clusters."""
+    """The identity of a Cluster in a GitOps repository.
+
+    `realm` separates manifests that may be applied to different management clusters.
+    """
 
     realm: str
     namespace: str
@@ -78,17 +81,18 @@ def _why(after: Tree, before: Tree, item: Object, old: Object) -> Iterator[str]:
 
 
 def is_comparable(item: Object, old: Object) -> bool:
-    """Return whether two control planes' configurations share a schema.
+    """Return whether the old and new manifest of a control plane can be compared field by field.
 
-    That is always so for kinds that a run compares itself.
+    They must have the same API version, unless runs themselves compare this kind's configuration with that of its
+    Machines.
     """
     return item.adapter is not None and (item.adapter.compares_origins or item.version == old.version)
 
 
 def _differing(item: Object, old: Object) -> list[tuple[Path, Path]]:
-    """Return (path, former path) for each changed field that triggers a rollout.
+    """Return (new path, old path) for each field of a pool's manifest that changed and triggers a rollout.
 
-    The paths differ between API versions.
+    The two paths can differ if the manifest's API version changed too.
     """
     if not (item.adapter and old.adapter):
         return [(path, path) for path in parallel.rolls(item, old)]
@@ -130,7 +134,7 @@ def _config(item: Object, old: Object, adapter: Adapter) -> Iterator[str]:
 
 
 def _without(item: Object, root: Path, exempt: tuple[Path, ...]) -> dict[str, Any]:
-    """Return the mapping at `root` without the exempt fields."""
+    """Return a copy of the manifest's mapping at the path `root`, with the fields at the `exempt` paths removed."""
     plain = deepcopy(item.plain)
     for *parent, field in exempt:
         mapping(plain, *parent).pop(field, None)

@@ -18,7 +18,11 @@ IMPACTS = {
 
 
 def check_insights(client: Client, now: Situation, configured: Parameters) -> Iterator[Insight]:
-    """Evaluate only applied checks: those of an unmerged config file could send a Secret's token to any URL."""
+    """Evaluate the health checks of the installed WorkflowTemplate, and yield a `plan` notice for each result.
+
+    Checks found only in the local config file get a warning and are not run, because an unmerged change could send a
+    Secret's token to any URL.
+    """
     where = configured.cluster_namespace, configured.cluster_name
     applied = decode(now.mode.checks)
     for each in try_checks(client, now.namespace, ((*where, check) for check in applied)):

@@ -1,4 +1,4 @@
-"""`capi-rollout plan`: flags in, text and exit code out."""
+"""The `capi-rollout plan` command: it previews a rollout, prints the result and sets the exit code."""
 
 from dataclasses import replace
 from enum import StrEnum

@@ -8,7 +8,7 @@ from guards.core.rollout.rules.exemptions import left_to_delete
 from guards.parameters import Scope
 
 NEW_SET = MachineSet("new", "new", generation=1, replicas=0, outdated=False)
-"""The MachineSet that Cluster API creates for a changed template."""
+"""A stand-in for the MachineSet that Cluster API would create once a commit changes a MachineDeployment's template."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,7 +19,7 @@ class Change:
     """The name of the pool's Cluster. Empty if the manifest does not specify it."""
     namespace: str
     pool: Pool
-    """The pool as far as its manifest defines it."""
+    """The pool after the commit, with only the fields that can be read from its manifest."""
     before: str
     """The pool's Kubernetes version before the commit."""
     why: tuple[str, ...]
@@ -28,7 +28,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Removal:
-    """A pool that loses machines without a replacement, or that is no longer applied."""
+    """A pool that a commit scales down, deletes, or drops from the manifests that GitOps applies."""
 
     kind: str
     name: str
@@ -36,14 +36,14 @@ class Removal:
     machines: int | None
     """The pool's current number of machines. None if its manifest leaves that to an autoscaler."""
     remaining: int | None
-    """The number of machines that will remain. None if the pool is no longer applied but is not deleted."""
+    """The number of machines that will remain. None if the pool is dropped from the manifests but not pruned."""
     why: str
     whole: bool = False
-    """The pool itself is deleted."""
+    """True if the pool itself is deleted, not just scaled down."""
     with_cluster: bool = False
-    """Its Cluster is no longer applied either."""
+    """True if the commit also drops the pool's Cluster from the manifests."""
     topology: bool = False
-    """It is an entry of a Cluster's topology, so the live pool has a generated name."""
+    """True if the pool is defined in a Cluster's `spec.topology`, so that the live object has a generated name."""
 
     @property
     def deleted(self) -> int | None:

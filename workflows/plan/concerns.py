@@ -32,7 +32,10 @@ from workflows.plan.versions import delayed_workers
 SOON = timedelta(days=1)
 """The assumed maximum duration of a rollout that has no estimate."""
 _JUDGED_LIVE = ("minor-skip", "downgrade", "version-skew")
-"""The running machines tell more than two commits: a revert can undo an unfinished upgrade."""
+"""The version rules for which `plan` prefers the live cluster's result over the one from comparing commits.
+
+The running machines are better evidence: what looks like a downgrade in git may be the revert of an unfinished upgrade.
+"""
 
 
 def concerns(ahead: Ahead) -> tuple[Insight, ...]:

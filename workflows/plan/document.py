@@ -55,7 +55,7 @@ class PoolPlan(Document):
 
 
 class PoolRemoval(Document):
-    """A pool that loses machines without a replacement, or that is no longer applied."""
+    """A pool that is scaled down, deleted, or dropped from the manifests that GitOps applies."""
 
     kind: str
     name: str
@@ -63,8 +63,9 @@ class PoolRemoval(Document):
     machines: int | None
     """The pool's current number of machines. None if the manifests do not determine it."""
     deleted: int | None
-    """The number of machines deleted: 0 if the pool is no longer applied but stays, None if all of
-    an unknown number.
+    """The number of machines that will be deleted. 0 if the pool is dropped from the manifests but not pruned.
+
+    None if all its machines are deleted and their number is unknown.
     """
     why: str
 
@@ -88,7 +89,10 @@ class Plan(Document):
     left: TimeLeft | None
     """The estimated remaining time, or None if there is no estimate."""
     pools: tuple[PoolPlan, ...]
-    """The pools to replace: in rollout order if `enforced`, otherwise they roll out in parallel."""
+    """The pools that have machines to replace.
+
+    If `enforced` is true they are listed in rollout order; otherwise they roll out in parallel.
+    """
     insights: tuple[Insight, ...]
     enforced: bool = False
     """True if the gate holds each machine until a run permits its removal."""
@@ -98,9 +102,13 @@ class Plan(Document):
     unread: tuple[str, ...] = ()
     """Objects or changes that may replace further machines but could not be evaluated."""
     not_checked: tuple[str, ...] = ()
-    """Templates that the commits introduce and whose existence the files cannot show."""
+    """Templates that the commits newly reference but that are not in the repository, so `plan` could not check that
+    they exist.
+    """
     sequential: bool = False
-    """Cluster API itself upgrades the pools one after the other, as it does for the version of a topology."""
+    """True if Cluster API itself upgrades the pools one after another, as it does when a Cluster's
+    `spec.topology.version` changes.
+    """
 
 
 def of_cluster(ahead: Ahead, checks: Iterable[Insight] = ()) -> Plan:
@@ -145,9 +153,9 @@ class Commits(Document):
     """The clusters that have machines to replace or remove."""
     insights: tuple[Insight, ...]
     unread: tuple[str, ...] = ()
-    """Changes that may replace machines but could not be evaluated.
+    """Changes that may replace machines but that `plan` could not evaluate.
 
-    Only if this and `clusters` are both empty is no machine affected.
+    The commits are known to affect no machine only if both this list and `clusters` are empty.
     """
 
 

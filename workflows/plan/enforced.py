@@ -14,7 +14,10 @@ from workflows.verify.tree import Tree
 
 
 def enforced(after: Tree, before: Tree, places: Iterable[Place]) -> dict[Place, tuple[str, ...]]:
-    """Return the worker order of each gated cluster. A gate added by the same commit may be applied too late."""
+    """Return the configured worker pool order of each cluster that is gated both before and after the commits.
+
+    A gate that the commits themselves add does not count, because it may be applied too late.
+    """
     both = _gated_places(after) & _gated_places(before)
     return {place: names_in(after, place, "workerOrder") for place in places if place in both}
 
@@ -28,13 +31,18 @@ def _gated_places(tree: Tree) -> set[Place]:
 
 
 def values_at(tree: Tree, place: Place) -> Mapping[str, str]:
-    """Return the parameters of the cluster's runs; none if the tree does not apply the WorkflowTemplate."""
+    """Return a cluster's run parameters from the WorkflowTemplate in the git tree.
+
+    Empty if the tree does not apply that template.
+    """
     applier = next((each for each in tree.subjects if each.realm == place.realm), None)
     return run_values(tree, applier, place.namespace, place.cluster) if applier else {}
 
 
 def names_in(tree: Tree, place: Place, parameter: str) -> tuple[str, ...]:
-    """Return a comma-separated parameter of the cluster's runs."""
+    """Return the items of one comma-separated run parameter of a cluster, read from the WorkflowTemplate in the git
+    tree.
+    """
     return tuple(filter(None, values_at(tree, place).get(parameter, "").split(",")))
 
 

@@ -43,7 +43,9 @@ from workflows.verify.rules.topology import TOPOLOGY, class_of
 from workflows.verify.tree import Tree
 
 OF_THE_TREE: tuple[Rule, ...] = (appliers.unread, groups.misspelt, broken)
-"""Rules applied to the whole tree, because an unreadable file may be the one that triggers a rollout."""
+"""The `verify` rules that `plan` applies to the whole repository, not just the changed clusters, because an unreadable
+file may be the one that triggers a rollout.
+"""
 OF_WHAT_ROLLS: tuple[Rule, ...] = (
     pools.pools,
     waves.waves,
@@ -68,28 +70,40 @@ class NoPools(Exception):
 class Files:
     commits: str
     rolled: Rolled
-    """Cluster -> its pools whose machines are replaced."""
+    """The pools whose machines the commits replace, by cluster."""
     objections: tuple[Insight, ...]
     """The problems found in the files, most severe first."""
     enforced: dict[Place, tuple[str, ...]] = field(default_factory=dict)
-    """Gated cluster -> its `workerOrder`."""
+    """The configured order of worker pools (`workerOrder`) for each affected cluster that is in enforce mode."""
     removed: dict[Place, list[Removal]] = field(default_factory=dict)
-    """Cluster -> its pools that lose machines, or are no longer applied."""
+    """The pools that the commits scale down, delete or drop from the applied manifests, by cluster."""
     unread: dict[Place, list[str]] = field(default_factory=dict)
-    """Cluster, or ANYWHERE -> the changes that may replace machines but could not be evaluated."""
+    """The changes that may replace machines but could not be evaluated, by cluster.
+
+    The key ANYWHERE holds those not tied to one cluster.
+    """
     exempt: dict[Place, tuple[str, ...]] = field(default_factory=dict)
-    """Cluster -> the keys of its exempt pools."""
+    """The pools that are exempt from the gate, as `control-plane` or `workers/NAME`, by cluster."""
     not_checked: dict[Place, list[str]] = field(default_factory=dict)
-    """Cluster -> the templates that the commit introduces and that may or may not exist."""
+    """The templates that the commits newly reference and whose existence could not be checked from the repository, by
+    cluster.
+    """
     parameters: dict[Place, Mapping[str, str]] = field(default_factory=dict)
-    """Cluster that rolls out -> the parameters of its runs, if the tree applies the WorkflowTemplate."""
+    """The run parameters of each cluster that rolls out.
+
+    They are empty if the repository does not apply the WorkflowTemplate.
+    """
 
     def is_exempt(self, place: Place, scope: Scope, pool: str) -> bool:
         return pool_key(scope, pool) in self.exempt.get(place, ())
 
 
 def read(folder: str, commits: str, helm: str | None = None) -> Files:
-    """`helm`: the program, if charts are to be rendered. Raises NoCommit, NoPools, Malformed, BadSettings, TooMany."""
+    """Compare the manifests at the two ends of the git range `commits`, and return the predicted effect on machines.
+
+    `helm` is the Helm executable, if charts are to be rendered. Raises NoCommit, NoPools, Malformed, BadSettings or
+    TooMany.
+    """
     with two_trees(folder, commits, helm) as (after, before):
         now, then = after.of(reached=True), before.of(reached=True)
         items = (item for _, item in (*now.judged, *then.judged) if has_machines(item))
@@ -142,8 +156,10 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
 
 
 def _postponed(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
-    """Return the MachineDeployments with a wrong strategy that fail an enforced run only after the other pools are
-    done.
+    """Return the changed MachineDeployments with an unsupported rollout strategy, provided that some other changed pool
+    is valid.
+
+    In enforce mode a run then rolls out the valid pools first, and fails only afterwards.
     """
     ours = [each.pool for each in changes if pool_key(each.pool.scope, each.pool.name) not in exempt]
     wrong = [pool.name for pool in ours if pool.scope is Scope.WORKERS and any(strategy_of(pool))]

@@ -1,4 +1,7 @@
-"""The part of a tree that a cluster's rollout depends on. Faults elsewhere are for `verify` to report."""
+"""Selection of the manifests in a git tree that one cluster's rollout depends on.
+
+`plan` leaves problems in the others to `verify`.
+"""
 
 from collections.abc import Iterable, Iterator
 from copy import copy
@@ -13,7 +16,9 @@ from workflows.verify.tree import Applied, Tree
 
 
 def focused(tree: Tree, places: Iterable[Place]) -> Iterator[tuple[Place, Tree]]:
-    """Yield the tree with only one cluster to judge: its own objects, its class and its templates."""
+    """Yield each cluster with a copy of the git tree in which only that cluster's objects, ClusterClass and templates
+    are to be validated.
+    """
     members = (each for each in tree.judged if has_machines(each[1]) or each[1].is_a(MACHINE_HEALTH_CHECK))
     by_place = grouped((place_of(tree, each), each) for each in members)
     for place in places:
@@ -26,7 +31,10 @@ def focused(tree: Tree, places: Iterable[Place]) -> Iterator[tuple[Place, Tree]]
 
 
 def _may_be(one: Place, other: Place) -> bool:
-    """An object that does not name its cluster may belong to any in its namespace."""
+    """Return whether two cluster identities may refer to the same cluster.
+
+    One without a cluster name matches any cluster in its namespace.
+    """
     is_named = one.cluster == other.cluster or "" in (one.cluster, other.cluster)
     return is_named and one.realm == other.realm and same_namespace(one.namespace, other.namespace)
 

@@ -1,4 +1,4 @@
-"""The hooks that a run would execute, by name."""
+"""The note in `plan` output that lists the hooks a run would execute."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,7 @@
-"""Control planes that consist of Machines without a pool. No controller protects their etcd quorum."""
+"""Checks for control planes made of standalone Machine objects.
+
+With no control-plane controller, nothing protects their etcd quorum.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -23,7 +26,11 @@ def is_control_plane_machine(item: Object) -> bool:
 
 
 def lost_members(after: Tree, removals: Mapping[Place, Sequence[Removal]]) -> Iterator[Insight]:
-    """A commit may delete one such Machine if three remain, or the whole Cluster."""
+    """Yield a notice for each cluster in which the commits delete standalone control-plane Machines.
+
+    Deleting one is a warning if at least three remain; anything else is an error. Nothing is reported if the whole
+    Cluster is deleted.
+    """
     kept = [(place_of(after, each), each[1]) for each in after.judged if has_machines(each[1])]
     members = Counter(place for place, item in kept if is_control_plane_machine(item))
     for place in sorted(removals.keys() & {place for place, _ in kept}):

@@ -1,4 +1,4 @@
-"""The preconditions of a plan, evaluated by the code that a run uses, with the caller's credentials."""
+"""Evaluation of a rollout's preconditions for `plan`, using the same code as a run but the caller's credentials."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -29,9 +29,11 @@ _LOCAL = (Probe.REFERENCES, Probe.HOSTS)
 
 
 def probed(cluster: ManagementCluster, parameters: Parameters, snapshot: Snapshot, *, applied: bool) -> Snapshot:
-    """Return the snapshot with the results of the enabled probes and the local ones.
+    """Run the enabled precondition probes, plus those that need only the management cluster or a local talosctl, and
+    return the snapshot with their results.
 
-    `applied`: the parameters are those of the applied WorkflowTemplate. Only then may they name a Secret to use.
+    `applied` is true if `parameters` come from the installed WorkflowTemplate. Only then may the probes read the
+    Secrets that they name.
     """
     secrets = secrets_in(cluster, parameters.workflow_namespace) if applied else _not_applied
     probes = dict.fromkeys((*_LOCAL, *_with_talosctl(), *parse_probes(parameters.preconditions)))

@@ -1,4 +1,4 @@
-"""The removals of a commit that `protect: true` rejects."""
+"""Prediction of which pool deletions and scale-downs in a commit the `protect: true` admission policy would reject."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
@@ -23,14 +23,22 @@ RULE = "protect"
 
 
 def of_trees(after: Tree, before: Tree, removals: Mapping[Place, list[Removal]]) -> Iterator[Insight]:
-    """Go by the RolloutPermits in git. Protection that the same commit adds may be applied too late."""
+    """Yield an error for each pool deletion or scale-down that `protect: true` would reject, judging by the
+    RolloutPermit manifests in git.
+
+    Protection that the same commits add is ignored, because it may be applied too late.
+    """
     for place in sorted(removals):
         if _budget(_permit(before, place)) is not None:
             yield from _rejected(_permit(after, place), place.namespace or "default", place.cluster, removals[place])
 
 
 def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterable[Insight]) -> tuple[Insight, ...]:
-    """Return `written` with the verdicts of `of_trees` replaced by those of the live gate, if that was read."""
+    """Return the notices in `written`, with the `protect: true` errors recomputed from the live RolloutPermit instead
+    of the one in git.
+
+    They are returned unchanged if the live RolloutPermit was not read.
+    """
     if not (permit := dict(gate_of(snapshot).stored)):
         return tuple(written)
     closed = filter(None, (_live(snapshot, each) for each in removals))
@@ -39,7 +47,11 @@ def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterab
 
 
 def _live(snapshot: Snapshot, removal: Removal) -> Removal | None:
-    """Return the removal with its pool's name and machines; None if the pool is open."""
+    """Return the planned pool deletion or scale-down with the live pool's name and machine count, or None if `gate
+    open` has lifted that pool's protection.
+
+    If no live pool matches, return None, or the unchanged removal for a ClusterClass pool.
+    """
     pool = next((each for each in snapshot.pools if _is_about(removal, each)), None)
     if pool is None:
         return removal if removal.topology else None  # a ClusterClass can choose any name

@@ -1,4 +1,6 @@
-"""Machines that a commit deletes without a replacement: by scale-down, or by no longer applying their pool."""
+"""Detection of the machines that a commit deletes without replacing them, by scaling a pool down or dropping it from
+the applied manifests.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -15,11 +17,16 @@ from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
 Pools = dict[tuple[str, str], tuple[Scope, int | None]]
-"""(kind, name) -> scope and replicas; None if the manifest does not determine the number."""
+"""The scope and replica count of each pool, keyed by (kind, name).
+
+The count is None if the manifest does not determine it.
+"""
 
 
 def removed(after: Tree, before: Tree) -> dict[Place, list[Removal]]:
-    """Return the removals of each cluster, the control plane first."""
+    """Return the pools that are scaled down or dropped between two git trees, by cluster, with the
+    control plane first.
+    """
     found: dict[Place, dict[tuple[str, str], Removal]] = {}
     for place, removal in (*_scaled_down(after, before), *_dropped(after, before)):
         found.setdefault(place, {})[removal.kind, removal.name] = removal  # a later entry removes more machines
@@ -42,7 +49,7 @@ def _scaled_down(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
 
 
 def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
-    """Yield a removal for each pool that is no longer applied.
+    """Yield a Removal for each pool whose manifest was applied before the commits but is not afterwards.
 
     Clusters come last, because deleting one deletes its pools, even those exempt from pruning.
     """
@@ -80,9 +87,10 @@ def _pools(item: Object) -> Pools:
 
 
 def _at_most(item: Object, replicas: int | None) -> int | None:
-    """Return `replicas`, or the autoscaler's maximum if it is unset.
+    """Return the most machines that a pool keeps: `replicas`, or the autoscaler's max-size annotation if `replicas` is
+    unset.
 
-    Cluster API then keeps the current number up to that maximum.
+    With `replicas` unset, Cluster API keeps the current number up to that maximum.
     """
     return _number(_autoscaler(item, "max")) if replicas is None else replicas
 

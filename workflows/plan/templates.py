@@ -1,4 +1,6 @@
-"""Templates that a pool refers to and that the tree does not apply: evidently missing, or not checked."""
+"""Detection of bootstrap and infrastructure templates that a pool references but that the git repository does not
+apply.
+"""
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
@@ -19,7 +21,7 @@ from workflows.verify.rules.references import Reference, not_checked, references
 from workflows.verify.tree import PLACEHOLDER, Applied, Tree
 
 RULE = "missing-template"
-"""The precondition that a run evaluates for the live objects."""
+"""The rule ID reported for a missing template. A run uses the same ID when it checks the live objects."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,13 +29,19 @@ class Missing:
     place: Place
     reference: Reference
     finding: Finding
-    """An error if the tree evidently lacks the template; otherwise a warning that it was not checked."""
+    """The problem to report: an error if the template is clearly missing from the repository, or a warning if it may be
+    applied from elsewhere.
+    """
     is_new: bool
-    """The commit has introduced the reference, or removed the template."""
+    """True if the previewed commits caused the problem, by adding the reference or removing the template."""
 
 
 def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> Iterator[Missing]:
-    """Yield those that the commit is responsible for, and all of a cluster that rolls out."""
+    """Yield the referenced templates that the `after` tree does not apply.
+
+    For a cluster in `rolling`, all of them are reported. For other clusters, only those that went missing in these
+    commits are.
+    """
     earlier = {(id(applier), id(item)): old for (applier, item), old in both(after, before)}
     for applier, item in (each for each in after.judged if has_machines(each[1])):
         place, old = place_of(after, (applier, item)), earlier.get((id(applier), id(item)))
@@ -50,7 +58,7 @@ def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> 
 
 
 def _templates(tree: Tree, applied: Applied) -> list[Reference]:
-    """Return the references of a pool, or of a Cluster's ClusterClass."""
+    """Return the template references in a pool's manifest or, for a Cluster, in its ClusterClass."""
     applier, item = applied
     source = topology.class_of(tree, applier, item) if item.is_a(CLUSTER) else item
     found = (each for each in (references_of(source) if source else ()) if each.kind != CLUSTER.name)
@@ -62,9 +70,12 @@ def _owners(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]
 
 
 def _is_evident(tree: Tree, applier: Applier, reference: Reference, replaced: list[list[Applier]]) -> bool:
-    """Return whether the tree is where this pool's templates are kept, and all of that place was read.
+    """Return whether a template that was not found is certainly missing, and not just applied from outside the
+    repository.
 
-    `replaced`: for each reference that this one may have replaced, what applied its template.
+    That requires that the pool's templates are kept in this repository, and that all their sources could be read.
+    `replaced` lists, for each earlier reference that this one may have replaced, the Argo CD Applications or Flux
+    Kustomizations that applied its template.
     """
     former = {owner.identity for owners in replaced for owner in owners}
     sources = [applier, *(each for each in tree.appliers if each.identity in former)]

@@ -22,7 +22,10 @@ from workflows.verify.tree import PLACEHOLDER, Tree, name_of
 from workflows.yamls.located import Node
 
 _HOLDS = ("topology.cluster.x-k8s.io/defer-upgrade", "topology.cluster.x-k8s.io/hold-upgrade-sequence")
-"""Removing one of these annotations from a pool of a topology starts an upgrade that was held back."""
+"""The annotations that hold back the upgrade of a pool in a Cluster's `spec.topology`.
+
+Removing one starts that upgrade.
+"""
 _VALUES = (".yaml", ".yml", ".json")
 _ROOT = re.compile(r"^(\$[\w-]+/|\.{0,2}/)+")
 _VARIABLE = re.compile(r"\{\{.*?\}\}")
@@ -53,7 +56,9 @@ def unread_objects(after: Tree, before: Tree, since: str) -> Iterator[tuple[Plac
 
 
 def unapplied(after: Tree, before: Tree) -> Iterator[tuple[Place, Finding]]:
-    """Yield a warning for each changed Cluster or pool that nothing in the tree applies. A person may apply it."""
+    """Yield a warning for each changed Cluster or pool manifest that no GitOps source in the repository applies,
+    because a person may apply it by hand.
+    """
     for (applier, item), (_, old) in both(after.of(reached=False), before):
         is_real = has_machines(item) and PLACEHOLDER not in item.name
         for field, place in islice(differences(item, old), 1) if is_real else ():
@@ -99,7 +104,9 @@ def _plain(node: Node, *path: str) -> Any:
 
 
 def is_incomplete(tree: Tree, applier: Applier) -> bool:
-    """Return whether it may apply more than was read: from charts, plugins, remote bases or other repositories."""
+    """Return whether an Argo CD Application or Flux Kustomization may apply manifests that could not be read, such as
+    from charts, plugins, remote bases or other repositories.
+    """
     is_elsewhere = any(each.by is applier.by for each in tree.elsewhere)
     return is_elsewhere or any(each.rule == "unread" for each in applier.problems)
 
@@ -109,7 +116,9 @@ def has_unread_sources(tree: Tree) -> bool:
 
 
 def unread_sources(after: Tree, before: Tree) -> Iterator[str]:
-    """Name each changed or removed applier whose output is not fully read, now or before."""
+    """Yield the name of each Argo CD Application, Flux Kustomization or similar source whose manifests could not be
+    fully read and may have changed in the commits.
+    """
     later = {applier.identity: applier for applier in after.appliers}
     incomplete = {applier.identity: applier for applier in after.subjects if is_incomplete(after, applier)}
     for applier in incomplete.values():
@@ -126,7 +135,9 @@ def unread_sources(after: Tree, before: Tree) -> Iterator[str]:
 
 
 def _others(tree: Tree) -> dict[str, Any]:
-    """Return the inputs of the objects that apply something in a way that is not followed."""
+    """Return, by name, the spec and inputs of each deployment-tool object whose output `plan` cannot render, so that
+    changes to them can be detected.
+    """
     found = (item for _, item in tree.judged if (item.group, item.kind) in OTHERS)
     return {str(item): _inputs_of(tree, item) for item in found}
 
@@ -139,7 +150,9 @@ def _content(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
 
 
 def _inputs_of(tree: Tree, by: Object) -> tuple[Any, set[str], dict[str, str | None]]:
-    """Return an applier's spec with the objects and files that it names, such as sources and values."""
+    """Return the spec of a GitOps object such as an Argo CD Application, with the contents of the objects and values
+    files that it references.
+    """
     nodes = list(_nodes(by.root.at("spec") or by.root))
     named = (each for node in nodes if node.text("kind") for each in _named(tree, node))
     patterns = {_VARIABLE.sub("*", _ROOT.sub("", node.text())) for node in nodes if node.text().endswith(_VALUES)}

@@ -1,4 +1,6 @@
-"""The version preconditions for the files of a commit, and the delay that an upgrade causes for workers."""
+"""Kubernetes version checks for `plan --git`: unsupported upgrade steps, worker version skew, and workers delayed by a
+control-plane upgrade.
+"""
 
 from collections.abc import Collection, Iterable, Iterator
 
@@ -11,7 +13,9 @@ from workflows.live.insight import Insight, Level
 
 
 def version_step(kind: str, name: str, before: str, wanted: str, waivers: Collection[str]) -> Iterator[Insight]:
-    """Yield why a control plane cannot change between two committed versions."""
+    """Yield an error or warning if the control plane's Kubernetes version change from `before` to `wanted` is
+    unsupported, such as a skipped minor or a downgrade.
+    """
     if step := unsupported_step([before], wanted):
         rule, text = step
         waived = is_waived(waivers, rule, name)
@@ -28,7 +32,9 @@ def version_step(kind: str, name: str, before: str, wanted: str, waivers: Collec
 def version_skew(
     rolling: Iterable[Pool], control_plane: Pool | None, waivers: Collection[str], *, gated: bool
 ) -> Iterator[Insight]:
-    """Yield the MachineDeployments for which Cluster API would create no machine."""
+    """Yield an error for each MachineDeployment whose version skew with the control plane would stop Cluster API from
+    creating its machines. A waiver makes it a warning.
+    """
     for pool in rolling:
         if pool.scope is Scope.WORKERS and control_plane and (why := never_created(pool, control_plane)):
             waived = is_waived(waivers, "version-skew", pool.name)

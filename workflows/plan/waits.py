@@ -1,4 +1,6 @@
-"""What the run for a commit would wait for, from the WorkflowTemplate in the tree."""
+"""The `plan --git` notes on what a run would wait for (windows, soak times, approvals, checks, hooks), read from the
+WorkflowTemplate in git.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
@@ -21,11 +23,18 @@ from workflows.plan.hooks import hook_insights
 
 _USED = ("clusterName", "enforce", "windows", "canary", "checks", "hooks", "controlPlaneTimeout", "workersTimeout")
 _ANY_DAY = datetime(2030, 1, 1, tzinfo=UTC)
-"""Windows repeat weekly, and a plan of files must not depend on the date."""
+"""A fixed date from which maintenance windows are evaluated.
+
+Windows repeat weekly, and the output of `plan --git` must not depend on the current date.
+"""
 
 
 def waits(cluster: str, values: Mapping[str, str], pools: Sequence[Pool], *, gated: bool) -> Iterator[Insight]:
-    """`values`: the parameters of the cluster's runs. `pools`: those that roll out with permits, in their order."""
+    """Yield `plan` notes on the windows, soak times, approvals, checks and hooks that a run of this cluster would wait
+    for.
+
+    `values` are the cluster's run parameters. `pools` are the pools that need permits, in rollout order.
+    """
     for each in _waits(values, pools, gated=gated) if pools else ():
         yield each.model_copy(update={"what": f"{cluster}: {each.what}"})
 
@@ -59,7 +68,10 @@ def _checks(parameters: Parameters, pool: Pool) -> list[Check]:
 
 
 def _windows(parameters: Parameters, pools: Sequence[Pool]) -> Iterator[Insight]:
-    """Only the cluster knows how long a replacement takes, so an error needs a window that leaves it no time at all."""
+    """Yield a `plan` notice on whether the longest maintenance window leaves enough time to replace a machine.
+
+    The duration of a replacement is unknown offline, so it is an error only if the window leaves no time at all.
+    """
     if not parameters.windows:
         return
     listed = f"windows: {parameters.windows}"
@@ -88,7 +100,9 @@ def _windows(parameters: Parameters, pools: Sequence[Pool]) -> Iterator[Insight]
 
 
 def _overhead(parameters: Parameters, pool: Pool) -> timedelta:
-    """Return the part of a window that passing the checks and revoking a permit use up."""
+    """Return how much of a maintenance window is unavailable for replacing a machine: the time for health checks to
+    pass, plus the grace period for revoking a permit.
+    """
     stable_for = timedelta(seconds=max((each.stable_seconds for each in _checks(parameters, pool)), default=0))
     return GRACE + (stable_for and stable_for + RESUMING)
 

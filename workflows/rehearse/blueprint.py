@@ -1,4 +1,4 @@
-"""The description of a cluster for a rehearsal: its pools, machine timings and run parameters.
+"""The description of a cluster that the `rehearse` command simulates: its pools, machine timings and run parameters.
 
 It contains no machine names, addresses or Secrets, so the `--snapshot` file can be shared.
 """
@@ -76,7 +76,9 @@ class Pool(Part):
     drain_timeout: Duration | None = None
     """Time after which Cluster API deletes a machine that has not drained. Unlimited if absent."""
     exempt: bool | None = None
-    """True if the pool is not gated and never causes a run to be refused."""
+    """True if the pool is exempt from the gate: it rolls out without permits, and never makes a run's preflight check
+    fail.
+    """
 
 
 class Blueprint(Part):
@@ -94,14 +96,19 @@ class Blueprint(Part):
     """The control-plane provider. Absent for the default, `talos`."""
     parameters: RunValues = Field(default={})
     canary: CanaryText | None = None
-    """Enforce mode: soak times and approval stops, as in the run parameter."""
+    """The soak times and approval stops for enforce mode, in the format of the run parameter `canary`."""
     checks: tuple[str, ...] | None = Field(default=None, strict=False)
-    """Enforce mode: the names of the health checks. They are not simulated."""
+    """The names of the health checks configured for enforce mode. They are not simulated."""
     windows: str | None = None
-    """Enforce mode: the maintenance windows, as in the run parameter. They are not simulated."""
+    """The maintenance windows for enforce mode, in the format of the run parameter `windows`.
+
+    They are not simulated.
+    """
 
     def with_values(self, values: Mapping[str, str]) -> "Blueprint":
-        """Return a copy with the mode, worker order and parameters that the cluster's runs receive."""
+        """Return a copy of this cluster description with the mode, worker order, exempt pools and other settings from
+        the run parameters `values`.
+        """
         order = [apart(name, self.control_plane) for name in values.get("workerOrder", "").split(",")]
         update: dict[str, Any] = {"parameters": {name: values[name] for name in OF_THE_SITE if values.get(name)}}
         keys = values.get("exempt", "").split(",")
@@ -162,7 +169,9 @@ def _seconds(duration: timedelta | None) -> float | None:
 
 
 def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
-    """Return a cluster's blueprint from the config file, and the assumptions made where the file has no value."""
+    """Return the description of a cluster to simulate, built from the config file, and the pool sizes that had to be
+    assumed.
+    """
     described, workers = cluster.control_plane, cluster.workers
     control_plane = (
         Pool(name=described.name, replicas=described.replicas or EXAMPLE_SIZE)
@@ -200,8 +209,9 @@ def apart(name: str, control_plane: Pool) -> str:
 
 
 def patch_version(version: str) -> str:
-    """Return `version` if it has the form vX.Y.Z, so that its patch number can be raised, else the
-    example's version.
+    """Return `version` if it has the form vX.Y.Z, which a simulated patch upgrade needs.
+
+    Otherwise return the simulator's default Kubernetes version.
     """
     return version if re.fullmatch(r"v\d+\.\d+\.\d+", version) else INITIAL.version
 

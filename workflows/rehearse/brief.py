@@ -20,9 +20,12 @@ PAUSE = 0.12
 LONGEST = 15.0
 """Maximum duration of the whole animation in seconds, however large the pools are."""
 BESIDES = 40
-"""Width of a row in columns, excluding its two machine names."""
+"""The number of terminal columns that a row of the `rehearse` table needs besides its two machine names."""
 ROUTINE = ("next", "budget", "quorum")
-"""Rules that every enforced rollout logs. The table already shows their effect."""
+"""IDs of the rules that every rollout in enforce mode logs.
+
+The `rehearse` summary omits them, because its table already shows their effect.
+"""
 HEADINGS = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR")
 
 Styled = tuple[str, str]
@@ -30,13 +33,13 @@ Styled = tuple[str, str]
 
 
 def text(rehearsal: Rehearsal) -> str:
-    """Return the whole view as plain text, for non-terminal output."""
+    """Return the `rehearse` summary (title, machine table and result) as plain text, for non-terminal output."""
     lines = (*_title(rehearsal, WIDTH), *table(rehearsal.frames[-1], WIDTH), *_ending(rehearsal, WIDTH))
     return "".join(f"{line}\n" for line, _ in lines)
 
 
 def play(rehearsal: Rehearsal, console: "Console", longest: float = LONGEST) -> None:
-    """Animate the table on a terminal, then print the result."""
+    """Animate the table of machine replacements on a terminal, then print the simulated run's result."""
     from rich.live import Live
     from rich.text import Text
 
@@ -60,9 +63,9 @@ def _title(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
 
 
 def table(frame: Frame, width: int) -> Iterator[Styled]:
-    """Yield one row per server.
+    """Yield the lines of the `rehearse` table, with one row per physical server.
 
-    If space is short, abbreviate successors to their number, then drop the DOWN AT column.
+    If `width` is too small, shorten each new machine's name to its number, then drop the DOWN AT column.
     """
     names = successors = max(len(name) for slot in frame.slots for name in (slot.was, slot.now))
     short = 2 * names + BESIDES > width

@@ -1,4 +1,4 @@
-"""`capi-rollout rehearse`: flags in, text and exit code out."""
+"""The `capi-rollout rehearse` command: it simulates a rollout, prints the result and sets the exit code."""
 
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -37,7 +37,10 @@ STUCK = "remediation faults (a machine is stuck; the run may reboot it, then del
 
 
 class WithFaults(TyperCommand):
-    """A command whose help lists the faults. They are imported only when that help is shown."""
+    """A Typer command whose help text lists the faults that can be simulated.
+
+    The simulator is imported only when that help is shown.
+    """
 
     def format_epilog(self, ctx: Any, formatter: Any) -> None:
         from guards.simulator.catalogue import FAULTS
@@ -142,7 +145,9 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
 
 
 def _compare(watch: "Play", enforce: "Play") -> int:
-    """Print both modes and return the exit code of the enforced run."""
+    """Simulate the rollout in watch mode and in enforce mode, print them side by side, and return the exit code of the
+    enforce-mode run.
+    """
     from workflows.rehearse import compare
 
     watched, enforced = compare.compare(watch, enforce)
@@ -151,7 +156,7 @@ def _compare(watch: "Play", enforce: "Play") -> int:
 
 
 def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
-    """Return the blueprint of the selected cluster, and write it to `save` if that is given."""
+    """Return the description of the cluster to simulate, and write it to the snapshot file `save` if that is given."""
     from guards.simulator.state import COMMUNITY, SIDEROLABS
     from workflows.rehearse import blueprint
 

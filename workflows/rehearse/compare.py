@@ -21,14 +21,19 @@ PEAKS = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKERS, "  
 
 @dataclass(frozen=True, slots=True)
 class Side:
-    """The rehearsal of one mode. `frames` extend past the end of the run, because the controllers keep working."""
+    """One half of the `rehearse --compare` chart: the simulated run in watch mode or in enforce mode.
+
+    `frames` extend past the end of the run, because the controllers keep working.
+    """
 
     run: Rehearsal
     frames: tuple[Frame, ...]
 
 
 def compare(watch: Play, enforce: Play) -> tuple[Side, Side]:
-    """Rehearse both modes, and record both clusters until the longer run ends."""
+    """Simulate the rollout in watch mode and in enforce mode, and record both simulated clusters until the longer run
+    ends.
+    """
     plays = watch, enforce
     films = [Film(play.simulation) for play in plays]
     runs = [perform(play) for play in plays]

@@ -1,4 +1,7 @@
-"""Building a blueprint from a live cluster with the user's kubeconfig. It changes nothing and reads no Secret."""
+"""Reading a live cluster's pools and timings, with the user's kubeconfig, so that `rehearse` can simulate it.
+
+It changes nothing and reads no Secret.
+"""
 
 from datetime import timedelta
 
@@ -19,7 +22,10 @@ from workflows.manifests.applied import applied_values, config_maps_in
 from workflows.rehearse.blueprint import Blueprint, Pool, apart, patch_version
 
 TELLING = timedelta(minutes=3)
-"""The shortest estimate of a control-plane deletion time that is trusted."""
+"""The shortest measured deletion time of a control-plane machine that `rehearse` uses.
+
+Shorter ones are treated as unknown, because they are underestimates.
+"""
 
 
 class NothingToRehearse(Exception):
@@ -27,7 +33,7 @@ class NothingToRehearse(Exception):
 
 
 def blueprint(cluster: ManagementCluster, clock: Clock, asked: Parameters, run_parameters: dict[str, str]) -> Blueprint:
-    """Return a blueprint with the live cluster's pools and their measured timings.
+    """Return a description of the live cluster to simulate, with its pools and their measured timings.
 
     `run_parameters` maps parameter names to text values. Raises the errors of guards.kube.errors, or NothingToRehearse.
     """

@@ -18,7 +18,7 @@ EXAMPLE = Blueprint(
     cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),)
 )  # fmt: skip
 BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fault.rule}
-"""Rule ID -> the first fault that triggers it."""
+"""The first simulated fault that triggers each rule, keyed by rule ID."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,9 +39,9 @@ class Settings:
 
 
 def _fault_of(name: str, what: str = "fault", others: Iterable[str] = ()) -> Fault:
-    """Return the fault with this name or rule ID.
+    """Return the simulated fault with this name or rule ID.
 
-    Otherwise raise ValueError, with suggestions that include `others`.
+    If there is none, raise ValueError with a "did you mean" hint drawn from the fault names, rule IDs and `others`.
     """
     fault = FAULTS.get(name) or BY_RULE.get(name)
     if fault is None:
@@ -74,9 +74,10 @@ def example_play(name: str, settings: Settings) -> Play:
 def commit_play(
     blueprint: Blueprint, faults: Sequence[str], only: str | None, settings: Settings, source: Sequence[str]
 ) -> Play:
-    """Set up a commit to all pools in scope, or to the pool `only`, with these faults.
+    """Set up the simulation of a commit that upgrades all pools in scope, or just the pool `only`, with these faults
+    injected.
 
-    `source` holds the flags that selected the blueprint. Raises ValueError.
+    `source` holds the command-line flags that selected the cluster. Raises ValueError.
     """
     given = settings.given
     pools = _rolling(blueprint, given.get("scope", ""), only)
@@ -177,7 +178,9 @@ def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[s
 
 
 def _other_parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[str, str]) -> str:
-    """Return a note on the parameters that the faults change from the cluster's own. Empty if there are none."""
+    """Return a note listing the run parameters that the injected faults override for the simulation, or "" if they
+    override none.
+    """
     own, played = _parameters(blueprint, (), given), _parameters(blueprint, struck, given)
     other = {name: value for name, value in played.items() if own.get(name) != value}
     instead = flags({name: value for name, value in other.items() if name != "controlPlaneProvider"})

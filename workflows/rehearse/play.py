@@ -117,7 +117,11 @@ class _Transcript(Journal):
 
 
 def _steps(world: Environment, parameters: Parameters) -> tuple[str, Result]:
-    """Repeat the sequence of steps until it ends without a suspension. Each approval is given after APPROVED_AFTER."""
+    """Run the simulated workflow's steps, restarting them after each suspension, and return the preflight decision and
+    the final result.
+
+    A simulated person grants each approval after APPROVED_AFTER.
+    """
     assert isinstance(world.cluster, Simulation)
     resumed: list[dict[str, Any]] = []
     while True:
@@ -148,7 +152,7 @@ def _round(world: Environment, parameters: Parameters, resumed: list[dict[str, A
 
 
 def _step(verb: str, world: Environment, parameters: Parameters, resumed: list[dict[str, Any]]) -> Result:
-    """Run one step with a fresh journal, as its own pod would have."""
+    """Run one simulated workflow step with its own log, as it would have in its own pod."""
     assert isinstance(world.journal, _Transcript)
     if parameters.workflow_uid:
         assert isinstance(world.cluster, Simulation)

@@ -26,7 +26,9 @@ class Line(_Model):
 
 
 class Worst(_Model):
-    """One scope's peak machine counts in the simulation, whether or not a poll observed them."""
+    """The peak numbers of deleting, not Ready and down machines in the control plane or the workers during a
+    simulation, even if no poll saw them.
+    """
 
     deleting: int = 0
     not_ready: int = 0
@@ -46,7 +48,7 @@ class Rehearsal(_Model):
     decision: str
     sentence: str
     reason: str = ""
-    """`sentence` without the commands."""
+    """The run's status message (`sentence`) without the shell commands that pause the rollout."""
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout."""
     simulated_seconds: int

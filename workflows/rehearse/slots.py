@@ -30,7 +30,7 @@ class Slot:
     since: float = 0.0
     """The time when the server last went into or out of service."""
     before: float = 0.0
-    """Seconds of downtime before `since`."""
+    """The server's total downtime in seconds up to the last time it went into or out of service (`since`)."""
 
     def down(self, now: float) -> float:
         """Return the total seconds of downtime up to `now`."""
@@ -95,9 +95,9 @@ def _state(machine: MachineRecord | None) -> str:
 
 
 def worst(frames: Iterable[Frame], scope: str = "") -> tuple[int, float]:
-    """Return the peak number of servers down at once, and the total seconds at that peak.
+    """Return the peak number of servers down at once, and the total seconds spent at that peak.
 
-    An empty `scope` means both.
+    `scope` is `control-plane`, `workers`, or empty for the whole cluster.
     """
     seconds: dict[int, float] = {0: 0.0}
     for frame, following in pairwise(frames):

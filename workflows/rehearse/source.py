@@ -31,7 +31,9 @@ class Source:
 
     @property
     def typed(self) -> list[str]:
-        """The command-line flags that select the same source again."""
+        """The command-line flags that select this same cluster to simulate, for printing a command that repeats the
+        simulation.
+        """
         values = {
             "--site": self.which.site, "--snapshot": self.snapshot, "--kubeconfig": self.which.kubeconfig,
             "--context": self.which.context, "--namespace": self.which.namespace,
@@ -40,7 +42,9 @@ class Source:
         return [*(["--from-cluster"] if self.from_cluster else []), *flags]
 
     def blueprint(self) -> Blueprint:
-        """Return the blueprint of the selected cluster. Raises Problem."""
+        """Return the description of the cluster to simulate, from the snapshot file, live cluster, config file or
+        built-in example. Raises Problem.
+        """
         if self.snapshot is not None:
             return self._recorded(self.snapshot)
         if self.from_cluster:
@@ -91,7 +95,9 @@ class Source:
         return load_site(self.which.site or SITE) if self.which.site or SITE.exists() else None
 
     def _described(self) -> Blueprint:
-        """Return the blueprint from the config file, and print what had to be assumed."""
+        """Return the description of the cluster to simulate from the config file, and print any pool sizes that had to
+        be assumed.
+        """
         where = self.which.target().parameters
         key = (where.cluster_namespace, where.cluster_name)
         site = self._site()

@@ -61,7 +61,9 @@ def _steps(workflow: Object) -> Iterator[Step]:
 
 
 def _marks(events: Iterable[Event]) -> Iterator[Mark]:
-    """Yield each finding once, every change of a permit or a replacement, and the result of each failed attempt."""
+    """Yield the report's timeline events: each distinct rule message once, each permit change, each start and end of a
+    machine replacement, and each failed step attempt.
+    """
     listed = set()
     for event in events:
         mark = _mark(event)

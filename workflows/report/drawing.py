@@ -14,9 +14,9 @@ WIDTH, LEFT, RIGHT = 1040, 250, 66
 """Widths in pixels of the picture, the name column left of the bars, and the duration column right of them."""
 TOP, ROW, BAR = 86, 26, 12
 STEPS = 32
-"""The y coordinate of the row of steps, below the pins."""
+"""The y coordinate, in pixels, of the timeline's row of Workflow steps, below the numbered event markers."""
 PIN = 17
-"""Minimum distance between two pins, in pixels."""
+"""Minimum distance in pixels between two numbered event markers on the timeline."""
 LETTER = 7
 """Maximum width of one character in pixels, used to truncate long names."""
 TICKS = (1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720, 1440)
@@ -93,7 +93,10 @@ def _row(axis: _Axis, place: Slot, y: int) -> str:
 
 
 def _short(place: Slot) -> str:
-    """Return the row's label. The new machine appears only by its suffix, because it shares the old one's prefix."""
+    """Return a timeline row's label, "OLD MACHINE → SUFFIX".
+
+    The new machine appears only by its suffix, because it shares the old one's prefix.
+    """
     first = place.was or place.now
     new = "" if place.now == first else f" → {place.now.rsplit('-', 1)[-1]}"
     room = LEFT // LETTER - len(new)
@@ -112,7 +115,7 @@ def _bar(axis: _Axis, span: Span, y: int) -> str:
 
 
 def _pins(axis: _Axis, report: Report, height: int) -> Iterator[str]:
-    """Yield the SVG pins of the events, numbered as in the list below the picture."""
+    """Yield the SVG for the timeline's event markers, numbered as in the list of events below the picture."""
     free = 0.0
     for number, mark in enumerate(report.marks, 1):
         x, kind = axis.x(mark.at), "grave" if mark.grave else "note"

@@ -30,7 +30,10 @@ class Slot(Document):
     """The history of one replica whose machine was replaced or down during the run."""
 
     scope: str
-    """The replica's scope. It is `cluster` in runs of earlier releases in which both scopes shared one budget."""
+    """The part of the cluster that the replica belongs to: `control-plane` or `workers`.
+
+    Runs of earlier releases recorded `cluster` if both shared one budget.
+    """
     spans: tuple[Span, ...]
 
     @property
@@ -84,7 +87,7 @@ class Permit(Document):
 
 
 class Replacement(Document):
-    """A replacement that was open during the run."""
+    """A machine replacement that was in progress at some time during the run."""
 
     name: str
     pool: str
@@ -94,7 +97,10 @@ class Replacement(Document):
     opened_at: datetime | None
     """The time when the run saw the old machine leave. None if an earlier run saw it, or if the event was lost."""
     closed_at: datetime | None
-    """The time when the replacement closed. None if it was left open or closed manually, or if the event was lost."""
+    """The time when the replacement finished.
+
+    None if it was still unfinished when the run ended, if an operator removed its record, or if the event was lost.
+    """
     left_open: bool = False
 
 
@@ -126,7 +132,7 @@ class Report(Document):
     slots: tuple[Slot, ...]
     marks: tuple[Mark, ...]
     missing: tuple[str, ...]
-    """The data that is no longer available, each with the reason."""
+    """Descriptions of the run data that the report lacks because it was lost or unreadable, each with the reason."""
     log: tuple[Line, ...]
     """The steps' log, for display only. Nothing else in the report is derived from it."""
     permits: tuple[Permit, ...] = ()

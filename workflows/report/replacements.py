@@ -1,4 +1,6 @@
-"""Reconstruction of when a run's replacements opened and closed, from its events and the stored records."""
+"""Reconstruction of when each machine replacement in a run began and finished, from the run's events and the records in
+the RolloutPermit.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -10,9 +12,11 @@ from workflows.report.record import Replacement
 
 
 def replacements(past: History, stored: Records, ended: datetime, *, failed: bool) -> tuple[Replacement, ...]:
-    """Return the replacements in the order of their first event, then those that the run only inherited.
+    """Return the run's machine replacements in the order of their first event, then those carried over from an earlier
+    run without any event.
 
-    A record without a closing event was left open if it is still stored, or if the run failed and lost no events.
+    A replacement with no finishing event is marked `left_open` if the RolloutPermit still records it, or if the run
+    failed and lost no events.
     """
     found = _of_events(each for each in past.events if isinstance(each, ReplacementChanged))
     still_open = {each.name: each for each in stored.replacements if each.departed_at and each.opened_at <= ended}
@@ -30,7 +34,10 @@ def replacements(past: History, stored: Records, ended: datetime, *, failed: boo
 
 
 def _of_events(events: Iterable[ReplacementChanged]) -> list[Replacement]:
-    """Pair opening and closing events into replacements. A Machine updated in place twice has two of the same name."""
+    """Pair the start and finish events of machine replacements into Replacement entries.
+
+    A Machine updated in place twice gets two entries of the same name.
+    """
     found: list[Replacement] = []
     for event in events:
         opening = next((each for each in found if each.name == event.name and each.closed_at is None), None)

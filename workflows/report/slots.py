@@ -25,7 +25,10 @@ class _Place:
     pool: str | None
     changes: list[Change] = field(default_factory=list)
     lost_at: datetime | None = None
-    """The time when events were lost, if none has mentioned this replica since. Otherwise None."""
+    """The time at which the run's event log dropped machine events, leaving this replica's state unknown.
+
+    None once a later event mentions the replica, or if none were dropped.
+    """
 
     def turn(self, at: datetime, state: State, machine: str, waits_for: str = "") -> None:
         self.lost_at = None
@@ -52,8 +55,9 @@ class _Place:
         return self.state is State.ABSENT or deleting_since < (event.created or event.at)
 
     def backdate(self, at: datetime) -> None:
-        """Move the start of the replica's vacancy back to `at`, because it was refilled before any poll saw its machine
-        gone.
+        """Move the time at which this replica lost its machine back to `at`.
+
+        This is needed if the new machine was created before any poll saw that the old one was gone.
         """
         if self.changes and self.state is State.ABSENT and self.changes[-1][0] > at:
             self.turn(at, State.ABSENT, self.changes.pop()[2])

@@ -21,12 +21,12 @@ Soak = Annotated[str, AfterValidator(_usable_soak)]
 
 class PoolApproval(Part):
     after_first_machine: bool | None = None
-    """Stop after the first machine of a pool that has the new spec, until a person approves."""
+    """Wait for a person's approval after the first machine of a pool has been replaced with the new spec."""
 
 
 class Approval(PoolApproval):
     before_workers: bool | None = None
-    """Stop before the first worker of each run, until a person approves."""
+    """Wait for a person's approval before each run replaces its first worker."""
 
 
 class Level(Protocol):
@@ -40,7 +40,11 @@ class Level(Protocol):
 
 
 def canary_parameter(site: Level, cluster: Level, pools: dict[str, Level]) -> str:
-    """Return the parameter `canary` of a cluster; empty if it sets nothing. `pools` is keyed by `pool_key`."""
+    """Return a cluster's merged soak and approval settings as JSON, for the run parameter `canary`. Empty if none are
+    set.
+
+    `pools` is keyed by `control-plane` or `workers/NAME`.
+    """
     shared = _given(site) | _given(cluster)
     settings = {"": shared} | {key: shared | own for key, pool in pools.items() if (own := _given(pool))}
     return json.dumps(settings, separators=(",", ":")) if any(settings.values()) else ""

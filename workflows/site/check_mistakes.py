@@ -1,6 +1,6 @@
-"""Mistakes that keep a health check from ever passing, and that show without a cluster.
+"""Offline detection of configuration mistakes that would keep a health check from ever passing.
 
-A run waits for a failing check without a timeout. Nothing is reported on suspicion: unknown kinds are accepted.
+A run waits for a failing check without a timeout. Only certain mistakes are reported: unknown kinds are accepted.
 """
 
 import operator
@@ -41,7 +41,10 @@ _CLUSTER_SCOPED = {
     "snapshot.storage.k8s.io": "volumesnapshotclasses volumesnapshotcontents",
     "storage.k8s.io": "csidrivers csinodes storageclasses volumeattachments",
 }
-"""API group -> resources. A custom group contains a dot, so the groups without one are listed completely."""
+"""Well-known cluster-scoped resources, as space-separated names by API group.
+
+A custom group always contains a dot, so the built-in groups without one are listed completely.
+"""
 
 _WORD = r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?"
 _KEY = rf"(?:[a-z0-9](?:[a-z0-9.-]{{0,251}}[a-z0-9])?/)?{_WORD}"
@@ -62,18 +65,23 @@ _COMPARISONS = {
 }
 _FILTER = re.compile(r"([=!<>]=|[<>])\s*(\d+(?:\.\d+)?)\s*$")
 _WEAKER_THAN_A_COMPARISON = re.compile(r"\b(and|or|unless|default|if|ifnot)\b|#", re.IGNORECASE)
-"""The operators of PromQL and MetricsQL, and a comment."""
+"""Regex for the PromQL and MetricsQL operators that bind more weakly than a comparison, and for a comment.
+
+If it matches, a trailing comparison may not be the query's outermost operator.
+"""
 
 
 def valid_selector(text: str) -> str:
-    """Return a label selector that the API server can parse. Raises ValueError."""
+    """Return `text` if it is a label selector that the API server can parse, and raise ValueError otherwise."""
     if not re.fullmatch(rf"{_REQUIREMENT}(?:,{_REQUIREMENT})*", text, re.ASCII):
         raise ValueError(f"seen {text!r}, expected a label selector like app=db,tier!=test or app in (db,cache)")
     return text
 
 
 def passable_query(text: str) -> str:
-    """Return a query unless its outermost operator drops every sample that is 1. Raises ValueError."""
+    """Return the PromQL query unchanged, or raise ValueError if it ends in a comparison that filters out the value 1,
+    which a health check needs to pass.
+    """
     found = None if _WEAKER_THAN_A_COMPARISON.search(text) else _FILTER.search(text)
     if found and not _COMPARISONS[found[1]](1, float(found[2])):
         raise ValueError(
@@ -84,7 +92,9 @@ def passable_query(text: str) -> str:
 
 
 def object_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str]]:
-    """Yield the config key and the description of each mistake."""
+    """Yield (config key, error message) for each mistake that keeps a CEL health check on Kubernetes objects from ever
+    passing.
+    """
     mistakes = list(_request_mistakes(check))
     with suppress(CelMissing):  # export warns
         mistakes += _expression_mistakes(check)

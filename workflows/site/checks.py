@@ -20,7 +20,10 @@ from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESO
 
 KUBECONFIGS = "capi-rollout-kubeconfigs"
 FOR_EXPORT = {"export": True}
-"""The validation context that rejects a check that can never pass. Other commands must still open such a file."""
+"""The pydantic validation context with which `export` rejects health checks that can never pass.
+
+Other commands must still be able to load such a config file.
+"""
 
 
 def _on_export(validate: Callable[[str], str]) -> Callable[[str, ValidationInfo], str]:
@@ -73,21 +76,29 @@ class Objects(Part):
     api_version: Annotated[str, Field(pattern=GROUP_VERSION)]
     """API group and version, such as `ceph.rook.io/v1`."""
     kind: KindName
-    """Kind of the objects. `Secret` is refused."""
+    """Kind of the objects to check. `Secret` is not allowed."""
     resource: Annotated[str, Field(pattern=RESOURCE)] | None = None
     """Plural resource name, if it is not the regular plural of `kind`."""
     namespace: Name | None = None
-    """Default: all namespaces of a workload cluster, or the Cluster's namespace in the management cluster."""
+    """Namespace of the objects to check.
+
+    If omitted, all namespaces of a workload cluster are read, or the Cluster's own namespace in the management cluster.
+    """
     name: _Text | None = None
-    """Name of one object. Default: all objects."""
+    """Name of the single object to check. If omitted, all objects of the kind are checked."""
     selector: Annotated[_Text, AfterValidator(_on_export(valid_selector))] | None = None
     """Label selector in kubectl's syntax, such as `app=db,tier!=test`."""
     expression: Annotated[_Text, AfterValidator(_cel)]
-    """CEL expression over `object` and `now` that returns a boolean."""
+    """CEL expression that must be true for every selected object. It can use the variables `object` and `now`."""
     secret: Name = KUBECONFIGS
-    """Secret in `argo.namespace`. Its key `<namespace>.<cluster>` holds the workload cluster's read-only kubeconfig."""
+    """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds the workload cluster's read-only
+    kubeconfig.
+    """
     allow_empty: bool = False
-    """Pass if no object is selected. The kind and `namespace` must exist. Not allowed with `name`."""
+    """Let the check pass if no object matches.
+
+    The kind and `namespace` must still exist. Cannot be combined with `name`.
+    """
 
     @model_validator(mode="after")
     def _is_consistent(self, info: ValidationInfo) -> "Objects":
@@ -120,15 +131,23 @@ class Objects(Part):
 
 
 class Prometheus(Part):
-    """An instant query. The check passes if the result has at least one sample and every sample is 1."""
+    """A health check that runs a Prometheus instant query.
+
+    It passes if the result has at least one sample and every sample is 1.
+    """
 
     url: Annotated[str, AfterValidator(_url)]
     """Base URL that the step pods can reach, without `/api/v1`."""
     query: Annotated[_Text, AfterValidator(_on_export(passable_query))]
-    """PromQL. Write comparisons with `bool`, such as `max(ceph_health_status) == bool 0`."""
+    """PromQL query whose samples must all be 1.
+
+    Write comparisons with `bool`, such as `max(ceph_health_status) == bool 0`.
+    """
     secret: Name | None = None
-    """Secret in `argo.namespace` with a bearer `token` or `username` and `password`, a `ca.crt`, or both. Needs an
-    `https` URL."""
+    """Name of a Secret in `argo.namespace` for connecting to Prometheus.
+
+    It holds credentials (a bearer `token`, or `username` and `password`), a `ca.crt`, or both. Requires an `https` URL.
+    """
     tenant: Annotated[str, Field(pattern=TENANT)] | None = None
     """Tenant ID for Mimir or Cortex, sent as the header `X-Scope-OrgID`."""
 
@@ -143,12 +162,16 @@ class Prometheus(Part):
 
 
 class HealthCheck(Part):
-    """A condition that must hold before a healthy machine is removed, and after the last one."""
+    """A health check: a condition that must hold before each healthy machine is removed, and again after the last
+    machine is replaced.
+    """
 
     name: Name
     """Name of the check in status messages."""
     stable_for: Annotated[str, AfterValidator(_at_most_a_day)] = "1m"
-    """How long the check must pass without interruption, after the last replacement became available."""
+    """How long the check must pass without interruption, counted from when the most recent new machine became
+    available.
+    """
     objects: Objects | None = None
     """A CEL expression over Kubernetes objects. Set this or `prometheus`."""
     prometheus: Prometheus | None = None
@@ -184,7 +207,9 @@ def _levels(cluster: Any) -> Iterator[tuple[_Location, str, Checks]]:
 
 
 def uncompiled_warning(site: Any) -> str:
-    """Return a warning if the site has expressions and this installation cannot compile them."""
+    """Return a warning if the config file has CEL health checks but the CEL library needed to validate them is not
+    installed. Otherwise return "".
+    """
     try:
         for check in (check for cluster in site.clusters for check in checks_of(site, cluster)):
             if isinstance(check.source, ObjectCheck):

@@ -44,7 +44,9 @@ from workflows.site.preconditions import ClusterPreconditions
 from workflows.site.run_values import OF_THE_SITE, RunValues
 
 RESERVED_OVERLAYS = ("argo-workflows", "capi-rollout", "argo-cd")
-"""Folders of overlay/management that hold the orchestrator itself."""
+"""The folder names under overlay/management that `export` uses for the orchestrator's own manifests, so a cluster's
+`overlay` cannot use them.
+"""
 
 
 class Infrastructure(Part):
@@ -55,9 +57,9 @@ class Infrastructure(Part):
     version: Annotated[str, Field(pattern=API_VERSION)]
     """API version of the provider, such as `v1alpha3`."""
     machines: KindName
-    """Kind of its machines, such as `MetalMachine`."""
+    """Kind of the infrastructure provider's machines, such as `MetalMachine`."""
     templates: KindName
-    """Kind of its machine templates, such as `MetalMachineTemplate`."""
+    """Kind of the infrastructure provider's machine templates, such as `MetalMachineTemplate`."""
 
     @model_validator(mode="after")
     def _may_be_granted(self) -> "Infrastructure":
@@ -104,12 +106,15 @@ class Defaults(Part):
 
 
 class Pool(Part):
-    """A control plane or one MachineDeployment, as written to the overlay. Without one, `name` is enough."""
+    """The config of a control plane or one MachineDeployment.
+
+    If the cluster has no `overlay` to generate manifests into, only `name` is required.
+    """
 
     name: Name
     """Name of the TalosControlPlane or MachineDeployment."""
     replicas: Annotated[int, Field(ge=1, le=1000)] | None = None
-    """Number of machines. Required with `overlay`."""
+    """Number of machines in the pool. Required if the cluster sets `overlay`."""
     version: Version | None = None
     """Kubernetes version, such as `v1.36.1`."""
     talos_version: TalosVersion | None = None
@@ -119,11 +124,14 @@ class Pool(Part):
     strategic_patches: tuple[Patch, ...] = Field(default=(), strict=False)
     """Talos machine configuration patches. Changing them replaces every machine of the pool."""
     image_factory: ImageFactory | None = None
-    """Image Factory schematic; `{}` for none. Needs `talos-community`. Changing it rolls every machine of the pool."""
+    """Talos Image Factory schematic for this pool; `{}` for none.
+
+    Requires `controlPlaneProvider: talos-community`. Changing it rolls out every machine of the pool.
+    """
     soak: Soak | None = None
-    """Overrides the cluster's `soak` for this pool."""
+    """Time to wait after each new machine of this pool becomes available. Overrides the cluster's `soak`."""
     approval: PoolApproval | None = None
-    """Overrides the cluster's `approval` for this pool."""
+    """Where a run waits for a person's approval in this pool. Overrides the cluster's `approval`."""
     checks: Checks = ()
     """Health checks for this pool, in addition to the cluster's."""
     hooks: Hooks = Hooks()
@@ -132,7 +140,10 @@ class Pool(Part):
 
 class ControlPlane(Pool):
     replicas: Annotated[int, Field(ge=3, le=9)] | None = None
-    """Number of machines. Required with `overlay`. Without surge, etcd needs at least 3 to keep quorum."""
+    """Number of control-plane machines.
+
+    Required if the cluster sets `overlay`. Without a spare machine, etcd needs at least 3 to keep quorum.
+    """
 
 
 def _missing(pool: object, *path: int) -> Iterator[dict[str, Any]]:
@@ -148,7 +159,10 @@ class Notification(Part):
     receiver: Annotated[str, Field(pattern=NOTIFY)]
     """Where to send notifications: `ntfy`, `slack`, `discord`, `webhook`, `alertmanager` or `nobody`."""
     secret: Name = "capi-rollout-notify"  # noqa: S105 - the name of a Secret
-    """Secret in `argo.namespace`. Its key `url` holds the URL; `key` holds the signing key of a webhook."""
+    """Name of a Secret in `argo.namespace`.
+
+    Its `url` entry holds the notification URL, and its `key` entry holds the signing key for a `webhook` receiver.
+    """
 
 
 def _absent_if_empty(given: object) -> object:
@@ -187,16 +201,19 @@ OF_RUNS: JsonDict = {"propertyNames": {"enum": list(OF_THE_SITE)}}
 
 
 class Exempt(Part):
-    """Pools that roll out on their own, such as a cloud pool that surges."""
+    """The pools that Cluster API may roll out without permits, such as a cloud pool that can add spare machines."""
 
     control_plane: bool = False
-    """Exempt the control plane. Workers still wait for it."""
+    """Let the control plane roll out without permits. Workers still wait for it to finish."""
     machine_deployments: tuple[Annotated[str, Field(pattern=OBJECT_NAME)], ...] = Field(default=(), strict=False)
-    """Names of MachineDeployments. Runs ignore their machines, also for the budget."""
+    """Names of the MachineDeployments that roll out without permits.
+
+    Runs ignore their machines, which do not count against the budget either.
+    """
 
     @property
     def keys(self) -> tuple[str, ...]:
-        """The exempt pools' keys, as used in the run parameter `exempt`."""
+        """The exempt pools as `control-plane` or `workers/NAME`, the form used in the run parameter `exempt`."""
         workers = (pool_key(Scope.WORKERS, name) for name in self.machine_deployments)
         return (*([str(Scope.CONTROL_PLANE)] if self.control_plane else []), *workers)
 
@@ -207,11 +224,22 @@ class Cluster(Part):
     namespace: Name = "default"
     """Namespace of the Cluster."""
     overlay: Name | None = None
-    """Folder under overlay/management for the generated pools. Omit it if you maintain their manifests yourself."""
+    """Folder under overlay/management into which `export` writes this cluster's control-plane and worker manifests.
+
+    Omit it if you maintain those yourself.
+    """
     control_plane: ControlPlane | None = None
-    """The TalosControlPlane to generate. Required with `overlay`; without it, only the pool's settings apply."""
+    """The cluster's control plane.
+
+    If `overlay` is set, it is required and a TalosControlPlane is generated from it. Otherwise only its rollout
+    settings, such as `soak` and `checks`, apply.
+    """
     workers: tuple[Pool, ...] = Field(default=(), strict=False)
-    """The MachineDeployments to generate. `overlay` requires one; without it, only the pools' settings apply."""
+    """The cluster's MachineDeployments.
+
+    If `overlay` is set, at least one is required and their manifests are generated. Otherwise only their rollout
+    settings, such as `soak` and `checks`, apply.
+    """
     infrastructure: Annotated[
         tuple[Infrastructure, ...],
         Field(strict=False),
@@ -220,7 +248,10 @@ class Cluster(Part):
             json_schema_input_type=Infrastructure | tuple[Infrastructure, ...],
         ),
     ]
-    """Infrastructure providers. Generated pools use the first; RBAC permissions cover all of them."""
+    """The infrastructure providers of this cluster's machines.
+
+    Generated manifests use the first; RBAC permissions cover all of them.
+    """
     parameters: RunValues = Field(default={}, json_schema_extra=OF_RUNS)
     """Overrides the top-level `parameters` for this cluster."""
     notify: OptionalNotification = None
@@ -230,34 +261,43 @@ class Cluster(Part):
     protect: bool | None = None
     """Overrides the top-level `protect` for this cluster."""
     windows: tuple[WindowText, ...] | None = Field(default=None, strict=False)
-    """Replaces the top-level `windows` for this cluster's runs; `[]` means at any time."""
+    """Maintenance windows for this cluster's runs, replacing the top-level `windows`.
+
+    `[]` allows rollouts at any time.
+    """
     preconditions: ClusterPreconditions = ClusterPreconditions()
-    """Waivers for this cluster, in addition to the top-level ones."""
+    """Precondition failures to ignore (waive) for this cluster, in addition to those waived at the top level."""
     soak: Soak | None = None
     """Overrides the top-level `soak` for this cluster."""
     approval: Approval | None = None
-    """Overrides the keys of the top-level `approval` for this cluster."""
+    """Where this cluster's runs wait for a person's approval.
+
+    Each key set here overrides the same key of the top-level `approval`.
+    """
     checks: Checks = ()
     """Health checks for this cluster, in addition to the top-level `checks`."""
     hooks: Hooks = Hooks()
     """Hooks for this cluster. They run after the top-level `hooks`."""
     worker_order: tuple[Annotated[str, Field(pattern=OBJECT_NAME)], ...] = Field(default=(), strict=False)
-    """Enforce mode: MachineDeployments in rollout order; others follow by name. Default: `workers` with `replicas`."""
+    """The order in which enforce mode rolls out MachineDeployments, by name.
+
+    Unlisted ones follow alphabetically. Defaults to the order of the `workers` entries that set `replicas`.
+    """
     control_plane_provider: Provider | None = None
     """Overrides the top-level `controlPlaneProvider` for this cluster."""
     control_plane_service_account: ServiceAccount | None = None
     """Overrides the top-level `controlPlaneServiceAccount` for this cluster."""
     exempt: Exempt = Exempt()
-    """Pools that are neither gated nor a reason to refuse a run."""
+    """Pools that roll out without permits, and whose configuration never makes a run's preflight check fail."""
 
     @field_validator("control_plane", "workers", mode="wrap")
     @classmethod
     def _exported_pools_are_complete(
         cls, given: Any, validate: ValidatorFunctionWrapHandler, info: ValidationInfo
     ) -> Any:
-        """Require complete pools if the cluster has an overlay.
+        """Require all manifest fields of every pool if the cluster sets `overlay`.
 
-        Skipping an incomplete one would get its pool pruned.
+        Leaving an incomplete pool out of the generated manifests would make the GitOps tool delete it.
         """
         errors: list[Any] = []
         if info.data.get("overlay"):

@@ -65,7 +65,7 @@ FORMS = {
     OBJECT_NAME: "an object name: lowercase letters, digits, hyphens and dots",
     ENCRYPTED: "a file name that ends with .sops.yaml",
 }
-"""Regex pattern -> a description of the expected value, for error messages."""
+"""A description of the expected value for each validation regex, used in error messages."""
 
 Name = Annotated[str, Field(pattern=DNS_LABEL)]
 KindName = Annotated[str, Field(pattern=KIND)]

@@ -46,7 +46,10 @@ def _names(phase: Phase, *levels: Hooks) -> list[str]:
 
 
 def hooks_parameter(site: Any, cluster: Cluster) -> str:
-    """Return the run parameter `hooks` of an enforced cluster; empty if it has none."""
+    """Return a cluster's hook names by pool and phase, as JSON for the run parameter `hooks`.
+
+    Empty if it has no hooks.
+    """
     levels = {"": (site.hooks, cluster.hooks)} | {key: (pool.hooks,) for _, key, pool in _pools(cluster)}
     known = {
         key: {phase: names for phase in Phase if (names := _names(phase, *hooks))}
@@ -57,7 +60,11 @@ def hooks_parameter(site: Any, cluster: Cluster) -> str:
 
 
 def unprepared(site: Any, name: str) -> Iterator[tuple[str, list[str]]]:
-    """Yield each pool in which this `afterMachine` hook never gets `prepared`, with its `beforeMachine` hooks."""
+    """Yield each pool for which the `afterMachine` hook `name` would get no `prepared` input (the result of a matching
+    `beforeMachine` hook).
+
+    Each pool comes with the names of the `beforeMachine` hooks that it does have.
+    """
     for cluster in site.enforced:
         pools = {f"pool {pool.name}": pool.hooks for _, key, pool in _pools(cluster) if key not in cluster.exempt.keys}
         if not (cluster.control_plane or cluster.exempt.control_plane) and site.adapter_of(cluster):
@@ -72,7 +79,11 @@ def unprepared(site: Any, name: str) -> Iterator[tuple[str, list[str]]]:
 
 
 def in_order(site: Any, phase: Phase) -> tuple[Hook, ...]:
-    """Return each hook of a phase once, in an order that agrees with every pool's. Raises ValueError if none does."""
+    """Return all the hooks of a phase in the config file, without duplicates, in one order consistent with each pool's
+    list.
+
+    Raise ValueError if the lists contradict each other.
+    """
     left = {hook.name: hook for _, level in _levels(site) for hook in level.of(phase)}
     if not left:
         return ()

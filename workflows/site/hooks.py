@@ -99,18 +99,18 @@ class HookContainer(Part):
     args: tuple[str, ...] = Field(default=(), strict=False)
     """Arguments of the entrypoint."""
     env: tuple[HookEnv, ...] = Field(default=(), strict=False)
-    """Further environment variables."""
+    """Additional environment variables for the hook's container."""
 
 
 class TemplateRef(Part):
-    """A template of another WorkflowTemplate."""
+    """A reference to a template in a separately installed WorkflowTemplate, to run as a hook."""
 
     name: ObjectName
     """Name of the WorkflowTemplate in `argo.namespace`."""
     template: Annotated[str, Field(pattern=NOT_BLANK)]
-    """Name of the template within it."""
+    """Name of the template to run within the referenced WorkflowTemplate."""
     cluster_scope: bool = False
-    """Refer to a ClusterWorkflowTemplate."""
+    """True if `name` refers to a ClusterWorkflowTemplate instead of a WorkflowTemplate."""
 
 
 class Hook(Part):
@@ -127,22 +127,36 @@ class Hook(Part):
     Within a phase, a name must have the same definition throughout the file.
     """
     python: Annotated[Any, AfterValidator(_code), WithJsonSchema({"type": "string", "pattern": LOCATION})] = None
-    """`FILE:ATTRIBUTE` of a Hera `@script` function or template, relative to the config file. Only `export` imports
-    it, also with `--check`. Set one of `python`, `container` and `templateRef`."""
+    """A hook written in Python, as `FILE:ATTRIBUTE` of a Hera `@script` function or template.
+
+    The path is relative to the config file. Only `export` imports the file, including `export --check`. Set exactly one
+    of `python`, `container` and `templateRef`.
+    """
     container: HookContainer | None = None
-    """A container. It gets every value and `with` as environment variables, such as `ROLLOUT_MACHINE`."""
+    """A container to run as the hook.
+
+    It receives the run's values and the `with` entries as environment variables, such as `ROLLOUT_MACHINE`.
+    """
     template_ref: TemplateRef | None = None
-    """A template that is installed separately."""
+    """A template in a separately installed WorkflowTemplate to run as the hook."""
     inputs: tuple[Annotated[str, AfterValidator(_value)], ...] = Field(default=(), strict=False)
-    """With `templateRef`: the values that the template declares as inputs, such as `machine`."""
+    """For a `templateRef` hook: the names of the run's values, such as `machine`, to pass as the template's input
+    parameters.
+    """
     with_: Annotated[dict[str, str], AfterValidator(_constants)] = Field(default={}, alias="with")
     """Additional inputs for the hook, as constant strings."""
     service_account_name: Annotated[ObjectName, AfterValidator(_not_reserved)] | None = None
-    """A ServiceAccount of yours in `argo.namespace`. The default, `capi-rollout-hook`, may only report results."""
+    """The ServiceAccount that the hook runs as, which you create in `argo.namespace`.
+
+    The default, `capi-rollout-hook`, may only report results to Argo.
+    """
     timeout: Annotated[str, BeforeValidator(_with_unit), AfterValidator(_usable_timeout)] = "10m"
-    """Time limit of each attempt. All `templateRef` hooks share the longest of their limits."""
+    """Time limit for each attempt of the hook.
+
+    All `templateRef` hooks share one limit, the longest that any of them sets.
+    """
     retries: Annotated[int, Field(ge=0, le=20)] = 2
-    """Further attempts after a failure, a timeout or a lost pod."""
+    """Number of times to retry the hook after a failure, a timeout or a lost pod."""
 
     @model_validator(mode="after")
     def _is_consistent(self) -> "Hook":

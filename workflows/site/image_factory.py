@@ -34,8 +34,8 @@ class ImageFactory(Part):
 
     @property
     def spec(self) -> dict[str, Any]:
-        """The schematic without its empty fields, because the provider treats an empty list as a change at every
-        comparison.
+        """The Image Factory schematic as a dict without its empty fields, because the Talos provider would always see
+        an empty list as a spec change.
         """
         return {key: value for key, value in self.model_dump(mode="json", by_alias=True).items() if value}
 

@@ -24,7 +24,10 @@ from workflows.site.forms import (
 )
 
 UNPUBLISHED = "ghcr.io/capi-rollout/guards"
-"""The default image name. Existing kustomizations replace the image by this name."""
+"""The default name of the step image, a placeholder that is not published.
+
+Users' existing kustomizations match on this name to substitute their own image.
+"""
 
 
 def _usable_sync_period(text: str) -> str:
@@ -54,7 +57,7 @@ class Argo(Part):
 
 
 class Image(Part):
-    """The step image: `name:tag`, and `@digest` where one is given."""
+    """The container image that the Workflow's steps run: `name:tag`, with an optional `@digest`."""
 
     name: Annotated[str, Field(pattern=IMAGE)] = UNPUBLISHED
     """Repository that you pushed the image to, without a tag. The default is a placeholder: no image is published."""
@@ -73,14 +76,18 @@ class Image(Part):
 
     @property
     def placeholder_warning(self) -> str:
-        """A warning if the name is the default or the example's; otherwise empty."""
+        """A warning if the image name is a placeholder (the unpublished default, or one at registry.example.org);
+        otherwise empty.
+        """
         if not is_placeholder(self.name):
             return ""
         return f"image.name {self.name} is a placeholder: no image is published. Push your own (docs/install.md)."
 
 
 def is_placeholder(image: str) -> bool:
-    """Return whether an image name or reference is the default or the example's."""
+    """Return whether an image is a placeholder that cannot be pulled: the unpublished default, or one at
+    registry.example.org.
+    """
     return image.partition(":")[0] == UNPUBLISHED or image.startswith("registry.example.org/")
 
 
@@ -88,7 +95,9 @@ class Remediation(Part):
     enabled: bool = False
     """Allow runs to reboot a stuck machine, and to delete it if it stays stuck."""
     talos_secret: Name = "capi-rollout-talos"  # noqa: S105 - the name of a Secret
-    """Secret in `argo.namespace`. Its key `<namespace>.<cluster>` holds an `os:operator` talosconfig."""
+    """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds a talosconfig with the role
+    `os:operator`, used to reboot stuck machines.
+    """
 
 
 class JetStream(Part):

@@ -77,23 +77,38 @@ class Site(Part):
     protect: bool = False
     """Enforce mode: reject deleting a pool that has machines, or a scale-down over the budget. See docs/gitops.md."""
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
-    """With `protect`: the user name of Cluster API's core controller, unless it is a ServiceAccount `capi-manager`."""
+    """The Kubernetes user name of Cluster API's core controller, which `protect` allows to delete pools.
+
+    Set it only if that controller does not run as a ServiceAccount named `capi-manager`.
+    """
     soak: Soak | None = None
-    """Enforce mode: time to wait after each replacement has become available, such as `10m`."""
+    """Enforce mode: time to wait after each new machine becomes available before the rollout
+    continues, such as `10m`.
+    """
     approval: Approval | None = None
-    """Enforce mode: where a run stops until a person approves."""
+    """Enforce mode: the points at which a run waits until a person approves."""
     checks: Checks = ()
-    """Enforce mode: health checks before each healthy machine and after the last. See docs/checks.md."""
+    """Enforce mode: health checks that must pass before each healthy machine is removed, and after the last machine is
+    replaced. See docs/checks.md.
+    """
     hooks: Hooks = Hooks()
-    """Enforce mode: your own steps around each rollout and machine. Cluster and pool hooks run after them."""
+    """Enforce mode: your own steps to run before and after each rollout and each machine.
+
+    Hooks set on a cluster or pool run after these.
+    """
     max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
     """Enforce mode: how many clusters may roll out at once. No limit by default. See docs/scheduling.md#fleets."""
     control_plane_provider: Provider = registry.DEFAULT
     """The clusters' control-plane provider, or `other` to roll only workers. See docs/providers.md."""
     control_plane_service_account: ServiceAccount | None = None
-    """Enforce mode: `NAMESPACE/NAME` of that provider's ServiceAccount, if it differs from a default installation."""
+    """Enforce mode: the ServiceAccount of the control-plane provider's controller, as `NAMESPACE/NAME`.
+
+    Set it only if it differs from the provider's default.
+    """
     sync_period: SyncPeriod | None = None
-    """Enforce mode: the controllers' `--sync-period`, for estimates of back-off. `init` detects it."""
+    """Enforce mode: the `--sync-period` that the Cluster API controllers run with, used to estimate how long they take
+    to act on a permit. `init` detects it.
+    """
     parameters: RunValues = Field(default={}, json_schema_extra=OF_RUNS)
     """Default parameters for every run, including triggered runs."""
     pod_template: PodTemplate = PodTemplate()
@@ -103,11 +118,17 @@ class Site(Part):
     notify: OptionalNotification = None
     """Notifications about runs. None are sent by default."""
     events: Events = Events()
-    """The Argo Events trigger."""
+    """Settings for starting a run through Argo Events when a control plane changes."""
     windows: tuple[WindowText, ...] = Field(default=(), strict=False)
-    """Maintenance windows, such as `sat,sun 22:00 6h Europe/Berlin`. Enforced clusters roll only inside them."""
+    """Maintenance windows, such as `sat,sun 22:00 6h Europe/Berlin`.
+
+    Clusters in enforce mode roll out only during them.
+    """
     bundle: bool = False
-    """Generate overlay/install, for one `kubectl apply -k`. In enforce mode, the CRD must be installed first."""
+    """Generate the kustomization overlay/install, which installs the orchestrator with one `kubectl apply -k`.
+
+    In enforce mode, the RolloutPermit CRD must be installed first.
+    """
     backstop: bool = False
     """Generate a periodic resync: a CronWorkflow that starts a run if its trigger event was lost."""
     monitoring: bool = False
@@ -228,7 +249,7 @@ class Site(Part):
 
     @property
     def hook_accounts(self) -> tuple[str, ...]:
-        """The ServiceAccounts that hooks name."""
+        """The distinct ServiceAccount names that hooks set in `serviceAccountName`."""
         named = (hook.service_account_name for phase in Phase for hook in self.hooks_in(phase))
         return tuple(dict.fromkeys(filter(None, named)))
 
@@ -279,17 +300,20 @@ class Site(Part):
         return cluster.control_plane_provider or self.control_plane_provider
 
     def adapter_of(self, cluster: Cluster) -> Adapter | None:
-        """Return the adapter that a cluster's objects are exported for; None for `other`."""
+        """Return the adapter for a cluster's configured control-plane provider, or None if the provider is `other`
+        (unsupported).
+        """
         return registry.of_provider(self.provider_of(cluster))
 
     def adapters_in(self, namespace: str) -> tuple[Adapter, ...]:
-        """Return the adapters of the clusters in one namespace."""
+        """Return the distinct control-plane provider adapters of the clusters in one namespace."""
         return tuple(dict.fromkeys(filter(None, map(self.adapter_of, self.clusters_in(namespace)))))
 
     def service_account_of(self, cluster: Cluster) -> str | None:
-        """Return the provider's ServiceAccount whose DELETE is gated, as NAMESPACE/NAME.
+        """Return the control-plane provider's ServiceAccount, as NAMESPACE/NAME, if the gate works by blocking that
+        account's Machine deletions.
 
-        None if DELETE is not gated.
+        Return None for providers that are gated another way or not at all.
         """
         adapter = self.adapter_of(cluster)
         if adapter is None or not isinstance(adapter.gate, DeleteGate):
@@ -313,9 +337,10 @@ class Site(Part):
         )
 
     def own_parameters(self, cluster: Cluster) -> dict[str, str]:
-        """Return the run parameters specific to this cluster.
+        """Return the run parameters that the config file sets for this cluster in particular.
 
-        They include `enforce`, because an unlisted cluster has no gate.
+        They always include `enforce` for a cluster in enforce mode, even if it is set at the top level, because a
+        cluster that is not in the config file has no gate.
         """
         provider = self.provider_of(cluster)
         own = self.asked_parameters(cluster) | (
@@ -370,9 +395,10 @@ class Site(Part):
 
     @property
     def waits(self) -> bool:
-        """Whether a run can have deliberate waits.
+        """Whether a run can wait on purpose: for an approval, window, soak time, check, precondition, hook or
+        `maxConcurrentClusters`.
 
-        If so, the steps enforce `argo.deadline`, because Argo would count the waits.
+        If so, the steps enforce `argo.deadline` themselves, because Argo's own deadline would count the waiting time.
         """
         return (
             bool(self.max_concurrent_clusters)

@@ -13,7 +13,10 @@ KEEP_BOM = "keepBom"
 @dataclass(frozen=True, slots=True)
 class PatchSource:
     text: str
-    """The exported text. The providers compare it byte by byte, so any change replaces machines."""
+    """The Talos patch text that `export` writes.
+
+    The Talos providers compare it byte by byte, so any change replaces machines.
+    """
     place: Place
     documents: tuple[Node, ...]
     serialized: bool = False
@@ -27,7 +30,7 @@ class PatchSources:
     """The source form of all patches in the config file. It is ignored when two Sites are compared."""
 
     by_pool: dict[tuple[str, str, str], list[PatchSource]] = field(default_factory=dict, compare=False)
-    """(namespace, cluster, pool) -> its patches."""
+    """Each pool's Talos patches as the user wrote them, keyed by (namespace, cluster, pool)."""
 
 
 def read_patch(entry: Node, folder: Path) -> PatchSource:

@@ -30,7 +30,9 @@ class Respelled:
 
 
 def respelled(document: Node) -> Iterator[Respelled]:
-    """Yield the values of a mapping patch, or of JSON6902 operations, whose spelling serializing would change."""
+    """Yield the unquoted values in a Talos patch that would be written differently after parsing and re-serializing the
+    YAML, such as `off` becoming `false`.
+    """
     if document.entries():
         yield from _below(document, ())
     for operation in document.items():

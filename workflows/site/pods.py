@@ -35,11 +35,14 @@ class Toleration(Part):
     key: str | None = None
     """Taint key to tolerate."""
     operator: Annotated[str, Field(pattern=OPERATOR)] = "Equal"
-    """`Equal` or `Exists`."""
+    """How the toleration matches a taint: `Equal` compares its value, and `Exists` only its key."""
     value: str | None = None
     """Taint value to match with `Equal`."""
     effect: Annotated[str, Field(pattern=EFFECT)] | None = None
-    """`NoSchedule`, `PreferNoSchedule` or `NoExecute`. Unset matches every effect."""
+    """The taint effect to tolerate: `NoSchedule`, `PreferNoSchedule` or `NoExecute`.
+
+    If unset, every effect is tolerated.
+    """
     toleration_seconds: Annotated[int, Field(ge=0)] | None = None
     """Seconds that the pod stays on a node with a `NoExecute` taint."""
 
@@ -53,7 +56,10 @@ class PodTemplate(Part):
     node_selector: dict[str, str] = Field(default={})
     """Node labels that the pods require."""
     tolerations: tuple[Toleration, ...] = Field(default=(), strict=False)
-    """Added to the two built-in tolerations, which evict a pod from a failed node after 30 seconds."""
+    """Tolerations for the step pods.
+
+    They are added to the two built-in ones, which evict a pod from a failed Node after 30 seconds.
+    """
     resources: Resources = Resources()
     """Resources of the step container."""
     image_pull_secrets: tuple[Secret, ...] = Field(default=(), strict=False)

@@ -20,11 +20,13 @@ class TalosctlImage(Image):
 
 class DisruptionBudgets(Part):
     secret: Name
-    """Secret in `argo.namespace`. Its key `<namespace>.<cluster>` holds a read-only kubeconfig, as for `checks`."""
+    """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds a read-only kubeconfig, used to read
+    the workload cluster's PodDisruptionBudgets.
+    """
 
 
 class ClusterPreconditions(Part):
-    """Exceptions for one cluster."""
+    """The precondition failures to ignore for one cluster."""
 
     waive: tuple[Annotated[str, AfterValidator(valid_waiver)], ...] = Field(default=(), strict=False)
     """Preconditions to ignore: `RULE`, or `RULE/NAME` such as `host-power/server-3`. `*` matches any text."""
@@ -37,16 +39,14 @@ class Preconditions(ClusterPreconditions):
     """
 
     references: bool = False
-    """Verify that the referenced templates exist, and any referenced Secrets the run may read.
-
-    Grants `list` on the templates.
+    """Verify that the bootstrap and infrastructure templates that pools reference exist, as well as any referenced
+    Secrets that the run may read. Enabling this grants runs `list` on the templates.
     """
     talosctl: TalosctlImage | None = None
     """Validate the Talos configuration with the talosctl of this image. Use your newest Talos version as the tag."""
     hosts: bool = False
-    """Sidero Metal and Metal3: verify that a freed host can be reused.
-
-    Grants `list` on the hosts, for Sidero by a ClusterRole.
+    """For Sidero Metal and Metal3: verify that the bare-metal host of a removed machine can be reused for its
+    replacement. Enabling this grants runs `list` on the hosts, through a ClusterRole for Sidero.
     """
     images: bool = False
     """Verify that the installer or OS image exists. The step pods must be able to reach it."""

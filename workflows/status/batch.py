@@ -39,7 +39,9 @@ class Batch:
         return self._objects[key]
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
-        """Forward the gate probe and drop the cached object, so that a retry after a conflict reads the current one."""
+        """Forward a status update (the gate's dry-run test) to the API server, and drop the cached object so that a
+        retry after a conflict rereads it.
+        """
         self._objects.pop((kind, namespace, body["metadata"]["name"]), None)
         return self._cluster.update_status(kind, namespace, body, dry_run=dry_run)
 

@@ -79,9 +79,10 @@ def _is_wait(insight: Insight, poll: Poll) -> bool:
 
 
 def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
-    """Return the explanation if the rollout waits for a run, an operator or a controller.
+    """Return the notices for `explain` to show if the gate holds the rollout until a run, an operator or a controller
+    acts. Otherwise return none.
 
-    The gate's insight comes first, because it refers to its commands by number.
+    The gate's own notice comes first, because it refers to its commands by number.
     """
     actionable = (each for each in of_gate(now) if each.commands)
     first = min(actionable, key=lambda each: (each.rule != "override", each.level is Level.INFO), default=None)
@@ -95,7 +96,9 @@ def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
 
 
 def _waited_for(now: Situation) -> Scope | None:
-    """Return the unfinished scope that a step is monitoring, else the first unfinished one, or None."""
+    """Return the scope (control plane or workers) whose rollout is being waited for: the unfinished one that a run is
+    monitoring, else the first unfinished one, else None.
+    """
     scopes = [scope for scope in now.poll.scopes_with_pools if unfinished(now.poll.snapshot, (scope,))]
     return max(scopes, key=lambda scope: _is_watched(now, scope), default=None)
 

@@ -43,7 +43,7 @@ class State(StrEnum):
     ROLLING = "rolling"
     HELD = "held"
     DEGRADED = "degraded"
-    """Nothing is outdated, but a machine is unavailable or something needs attention."""
+    """The cluster has no outdated machine, but a machine is unavailable or `status` reports a warning or error."""
     UP_TO_DATE = "up-to-date"
 
 

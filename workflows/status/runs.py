@@ -66,9 +66,9 @@ def remembered(ledger: LeaseState, name: str = "") -> str:
 def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     """Stop the run as `argo stop` does, and return a description of how it ends.
 
-    A run that waits for the lock is terminated instead, because Argo would stop it only when its turn comes. So is a
-    run whose pod cannot start: its report would not start either, and it would keep the lock for days. A hook's pod
-    does not count.
+    A run that waits for the cluster's mutex is terminated instead, because Argo would stop it only once it got the
+    mutex. So is a run whose step pod cannot start: its report would not start either, and it would keep the mutex for
+    days. A hook's pod does not count.
 
     Argo ignores a shutdown while `spec.suspend` is set, so the same write removes it. No Suspend node is resumed.
     """
@@ -92,7 +92,9 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
 
 
 def after_stop(now: Situation) -> Iterator[str]:
-    """Yield what happens to the rollout without the stopped run."""
+    """Yield the lines that `stop` prints about what happens to the rollout next, with the commands to pause or continue
+    it.
+    """
     snapshot = now.poll.snapshot
     close = f"  {ours('gate close', snapshot)}"
     if not is_gated(snapshot):

@@ -153,7 +153,9 @@ class _CreateRequest(models.WorkflowCreateRequest):
 
 
 class _Built(Exception):
-    """Carries a request out of Hera before it is sent."""
+    """An exception that intercepts the HTTP request that Hera has built and carries its arguments, so that Hera does
+    not send it.
+    """
 
 
 class _Recorder:
@@ -162,7 +164,9 @@ class _Recorder:
 
 
 def _request_of(service: WorkflowsService, url: str, method: Callable[[WorkflowsService], object]) -> dict[str, Any]:
-    """Return the arguments that `method` passes to the service's session."""
+    """Return the HTTP request that a Hera WorkflowsService call would make, as keyword arguments for `requests`,
+    without sending it.
+    """
     recording: Any = copy.copy(service)
     recording.host, recording.session = f"{url}/", _Recorder()  # without the slash, Hera drops the base path
     try:

@@ -1,4 +1,6 @@
-"""`submit --all`: one run after another, until one does not succeed."""
+"""`submit --all`: roll out the configured clusters one after another, stopping at the first run
+that does not succeed.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -80,7 +80,10 @@ def submit(client: Backend, target: Target, body: Object, *, dry_run: bool) -> O
 
 
 def blocked_by(client: Backend, target: Target) -> str:
-    """Return a notice if a new run has to wait for a person; empty if not, or if the runs cannot be listed."""
+    """Return a notice if the new run would queue behind one that is waiting for approval.
+
+    Return "" if not, or if the runs cannot be listed.
+    """
     if not isinstance(client, Client) or not target.parameters.canary:
         return ""
     try:
@@ -96,7 +99,10 @@ def blocked_by(client: Backend, target: Target) -> str:
 def wait(
     client: Backend, workflow: Object, timeout: timedelta | None, tell: Callable[[str], object] | None = None
 ) -> Result:
-    """Return the result of a created Workflow, or Unfinished. `tell` gets the reason of each suspension."""
+    """Wait for a Workflow to finish and return its result, or Unfinished if waiting stops first.
+
+    `tell` receives a message whenever the run is suspended or queued.
+    """
     metadata = workflow["metadata"]
     if isinstance(client, Client):  # Argo Server is only polled
         own = (f"{key}={value}" for key, value in metadata.get("labels", {}).items() if key in _WATCHED_LABELS)

@@ -25,10 +25,13 @@ SUPPORTED: dict[Minor, tuple[Minor, Minor]] = {
 }
 """The oldest and newest supported Kubernetes version for each Talos minor version.
 
-Source: talos/pkg/machinery/compatibility. A test compares the two up to v1.13.9.
+Source: talos/pkg/machinery/compatibility. A test compares this table with that source up to Talos v1.13.9.
 """
 TESTED: Minor = (1, 13)
-"""The Talos that the tested bootstrap provider is built on, and that FIELDS describes."""
+"""The Talos minor version that the tested bootstrap provider is built on.
+
+The list of valid config fields (FIELDS) is taken from this version.
+"""
 
 CONTRACT = re.compile(r"v\d+\.\d+($|\.)")
 """The format that the bootstrap provider accepts for a talosVersion."""
@@ -60,9 +63,9 @@ FIELDS = {
         }
     ),
 }
-"""The fields that Talos allows in each section of its main document.
+"""The fields that Talos allows in the `machine` and `cluster` sections of its main config document.
 
-Source: v1alpha1_types.go of v1.13.9. A test compares the two.
+Source: v1alpha1_types.go of Talos v1.13.9. A test compares this table with that file.
 """
 
 Fault = tuple[Node, str]

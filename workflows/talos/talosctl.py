@@ -1,4 +1,4 @@
-"""The released import path of `guards.talos.talosctl`."""
+"""A re-export of `guards.talos.talosctl`, which keeps the import path of earlier releases working."""
 
 from guards.talos.talosctl import SWITCH, TIMEOUT, Rejection, Talosctl, Unavailable, session
 

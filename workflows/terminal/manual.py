@@ -18,7 +18,7 @@ Row = tuple[str, str, str]
 SHARED = ("kubeconfig", "context", "namespace", "site", "cluster_name", "cluster_namespace")
 RUN_PARAMETERS = tuple(knob.field for knob in ASKED if knob.field not in SHARED)
 GROUPS = {"Shared options": SHARED, "Run parameters": RUN_PARAMETERS}
-"""Options that are described once, by heading."""
+"""The CLI options that the reference page describes once instead of under each command, keyed by section heading."""
 EXIT_CODES = "exit codes:"
 
 

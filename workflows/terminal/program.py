@@ -12,7 +12,10 @@ _VERBS = (
     "stop|submit|verify|watch"
 )
 OWN_COMMAND = rf"(?<![\w/=.-])(?:{PROGRAM}|{MODULE}) (?=(?:{_VERBS})(?![\w-]))"
-"""The start of one of our commands. Objects and folders are also named `capi-rollout`, so a verb must follow."""
+"""Regex for the program name at the start of a `capi-rollout` command in a message.
+
+A subcommand must follow, because objects and folders have that name too.
+"""
 
 
 def name() -> str:
@@ -23,5 +26,7 @@ def name() -> str:
 
 
 def as_typed(text: str) -> str:
-    """Return the text with each of our commands under the name that this process was started by."""
+    """Rewrite each `capi-rollout` command in the text to use the program name that the user actually invoked, such as
+    `python -m workflows`.
+    """
     return re.sub(OWN_COMMAND, lambda _: f"{name()} ", text)

@@ -25,16 +25,25 @@ class Target:
     given: dict[str, str]
     namespace: str
     instance_id: str | None = None
-    """The config file's `argo.instanceID`, if `namespace` is its `argo.namespace`."""
+    """The Argo controller instance ID from the config file.
+
+    None if it is unset, or if the runs use a namespace other than `argo.namespace`.
+    """
     deadline: str = RUN_DEADLINE
-    """The config file's `argo.deadline`, if `namespace` is its `argo.namespace`."""
+    """The maximum run duration from the config file's `argo.deadline`.
+
+    The default applies if the runs use a namespace other than `argo.namespace`.
+    """
     warning: str = ""
     """A warning if the config file does not list the cluster, else empty."""
 
 
 @dataclass(frozen=True, slots=True)
 class Hints:
-    """The next step that an error suggests. The defaults are for the command line."""
+    """The "Next: ..." advice for errors about an ambiguous cluster or invalid parameters.
+
+    The defaults name CLI flags; the Python API supplies its own.
+    """
 
     cluster: str = "add --cluster {}"
     parameters: str = "the same command with --help"
@@ -84,7 +93,7 @@ def split_cluster(given: dict[str, str]) -> dict[str, str]:
 
 
 def checked(given: dict[str, str], hints: Hints = FLAGS) -> Parameters:
-    """Validate the parameters. One Problem names all invalid ones."""
+    """Parse and validate the run parameters. Raise one Problem that names all the invalid ones."""
     try:
         return read_parameters(given)
     except BadInput as error:

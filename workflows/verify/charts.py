@@ -59,7 +59,7 @@ class Charts:
         self.folders = {each for each in folders if self._outermost(folders, each) in (each, None)}
         """Folders of the charts that are not subcharts."""
         self.used: set[str] = set()
-        """Folders of the charts that an applier in this tree uses."""
+        """Folders of the charts that an Argo CD Application or Flux HelmRelease in this repository uses."""
         self._helm, self.renders = helm, helm is not None
         self._files = files or Worktree()
 
@@ -96,7 +96,7 @@ class Charts:
         return build
 
     def alone(self, folders: list[str]) -> list[Build]:
-        """Build the charts that no applier uses.
+        """Render the charts that no Application or HelmRelease uses, with their default values.
 
         Without helm, return one warning for all of them instead of hundreds.
         """

@@ -1,4 +1,4 @@
-"""`capi-rollout verify DIR`: flags in, text and exit code out."""
+"""The `capi-rollout verify DIR` command: parse the flags, print the findings and set the exit code."""
 
 import os
 from pathlib import Path

@@ -28,7 +28,9 @@ class Commit:
         self._take(repository, commit if name == tip else repository.common(commit, tip), "")
 
     def _take(self, repository: Repository, commit: str, prefix: str) -> None:
-        """Record a commit's files, including those of checked-out submodules at their pinned commits."""
+        """Add a commit's files to this object's file list, including those of checked-out submodules at their pinned
+        commits.
+        """
         self.changed |= {prefix + name for name in repository.changed(commit)}
         for name, entry in repository.tree(commit).items():
             if entry.mode != SUBMODULE:

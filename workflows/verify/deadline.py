@@ -10,9 +10,9 @@ from workflows.yamls.reading import TooMany
 
 SECONDS = 300
 MEMORY = 2048
-"""The memory limit in MiB.
+"""The memory limit for one `verify` call, in MiB.
 
-The largest accepted tree needs 400, but repeated substitution of a long text is unbounded.
+The largest accepted repository needs 400 MiB, but repeated variable substitution of a long text is unbounded.
 """
 USED = Path("/proc/self/statm")
 """The Linux file with this process's memory use in pages. Its sixth number is the data size."""

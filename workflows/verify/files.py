@@ -41,7 +41,7 @@ class Files(Protocol):
         """
 
     def hidden(self, folder: str) -> Iterator[str]:
-        """Yield the files in hidden folders that `under` skips, except those in .git."""
+        """Yield the YAML and JSON files in hidden folders below `folder`, except those in .git."""
 
     def on_disk(self, folder: str, scratch: str) -> str:
         """Return a directory where another program can read the folder: the folder itself, or a copy in `scratch`."""

@@ -23,7 +23,7 @@ class Finding:
     level: Level
     place: Place
     object: str
-    """The affected object as `Kind namespace/name`, or the file's path."""
+    """The affected object as `Kind namespace/name`, or the path of the affected file."""
     text: str
     """The message, with the actual and the expected state."""
     next: str
@@ -45,9 +45,10 @@ def warning(rule: str, what: Object | str, place: Place, text: str, *, next: str
 
 
 def verify_what(prints: str) -> str:
-    """Return a shell command that verifies the output of `prints`, for content that verify cannot build itself.
+    """Return a shell command that runs the command `prints` and verifies its output, for content that `verify` cannot
+    build.
 
-    The output goes to a temporary folder outside the tree, because it may contain Secrets.
+    The output goes to a temporary folder outside the repository, because it may contain Secrets.
     """
     return f'built=$(mktemp -d) && {prints} > "$built/all.yaml" && capi-rollout verify "$built"'
 

@@ -17,7 +17,10 @@ from workflows.verify.files import Folders, trail_of
 LINK, SUBMODULE = "120000", "160000"
 """The git file modes of a symlink and of a submodule."""
 OF_A_HOOK = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX")
-"""Variables that git sets for its hooks. From another folder they are invalid or point to another repository."""
+"""Environment variables that git sets for its hooks.
+
+In another folder they are invalid or point to the wrong repository.
+"""
 OFFLINE = {"GIT_ALLOW_PROTOCOL": "none", "GIT_NO_LAZY_FETCH": "1", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
 ENCRYPTED = (b"\0GITCRYPT", b"U2FsdGVkX1")
 """The first bytes of files encrypted by git-crypt and transcrypt."""
@@ -34,7 +37,7 @@ class NoCommit(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A file of a commit."""
+    """The git file mode and object id of one file in a commit."""
 
     mode: str
     id: str

@@ -1,4 +1,4 @@
-"""Load a tree and evaluate every rule against it and against its changes since a commit."""
+"""Load a GitOps repository and evaluate every `verify` rule against it and against its changes since a commit."""
 
 import os
 from collections.abc import Callable, Iterable, Iterator
@@ -36,7 +36,10 @@ Rule = Callable[[Tree], Iterator[Finding]]
 
 
 def broken(tree: Tree) -> Iterator[Finding]:
-    """Yield build and parse errors. Those of unused files count as unapplied content, if the tree has any."""
+    """Yield the repository's kustomize build errors and YAML parse errors.
+
+    Errors in unused files are reported with the manifests that nothing applies, if there are such manifests.
+    """
     for applier in tree.subjects:
         yield from applier.problems
     samples = any(not each.reached for each in tree.appliers)
@@ -89,21 +92,21 @@ class Report:
     findings: tuple[Finding, ...]
     files: int
     objects: int
-    """The number of objects that the rules check and that may be applied."""
+    """The number of objects that `verify` checked, excluding those that nothing in the repository applies."""
     unseen: str = ""
-    """The reason why changes since the commit were not verified. Empty if they were."""
+    """The reason why the changes since the `--since` commit were not verified. Empty if they were."""
     fetch: str = ""
-    """The command that fetches the missing commit."""
+    """The git command that fetches the `--since` commit, if the clone lacks it."""
     same: bool = False
-    """Whether the tree is identical to the commit, so that there was no change to verify."""
+    """Whether the working tree is identical to the `--since` commit, so that there was no change to verify."""
     unreached: int = 0
     """The number of objects that the rules check but that nothing in the tree applies."""
     left_out: int = 0
     """The number of YAML files that the user excluded."""
     elsewhere: int = 0
-    """The number of findings in files other than the requested ones."""
+    """The number of findings that are omitted because they are outside the files named on the command line."""
     missed: tuple[str, ...] = ()
-    """Requested files that the tree does not use."""
+    """Files named on the command line that are not among the YAML files that the repository uses."""
 
     def count(self, level: Level) -> int:
         return sum(1 for each in self.findings if each.level is level)
@@ -163,9 +166,9 @@ def _changed(tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Opt
 
 
 def _found(tree: Tree, rules: Iterable[Rule]) -> Iterator[Finding]:
-    """Yield the rules' findings.
+    """Evaluate the rules and yield their findings.
 
-    Errors in unapplied content become warnings: it may be a sample or applied elsewhere.
+    Errors in manifests that nothing applies become warnings, since these may be samples or be applied from elsewhere.
     """
     rules = tuple(rules)
     for reached in (True, False):

@@ -31,14 +31,14 @@ APPLIERS = {
     *((ARGO, "Application"), (ARGO, "ApplicationSet")),
     *((FLUX, "Kustomization"), (FLUX_HELM, "HelmRelease")),
 }
-"""The (group, kind) pairs of objects that apply other objects."""
+"""The (group, kind) pairs of the Argo CD and Flux objects that apply other objects."""
 
 EVENT_SOURCE = Kind("EventSource", ARGO, "eventsources", ("v1alpha1",))
 SENSOR = Kind("Sensor", ARGO, "sensors", ("v1alpha1",))
 CLUSTER_CLASS = Kind("ClusterClass", CLUSTER.group, "clusterclasses", CLUSTER.versions)
 BOOTSTRAP_TEMPLATES = tuple(dict.fromkeys(each.bootstrap_template for each in registry.ADAPTERS))
 CONTROL_PLANE_TEMPLATES = {each.template.name: each.kind.name for each in registry.ADAPTERS}
-"""Kind of the template in a ClusterClass -> kind of the control plane that is made from it."""
+"""Maps the kind of a ClusterClass's control-plane template to the kind of the control plane created from it."""
 
 JUDGED = (
     CLUSTER,
@@ -52,11 +52,11 @@ JUDGED = (
     EVENT_SOURCE,
     SENSOR,
 )
-"""The kinds that the rules check. A tree without any of them counts as not verified."""
+"""The kinds that `verify` checks. A repository without any of them counts as not verified."""
 _JUDGED = {(kind.group, kind.name) for kind in JUDGED}
 
 ANY_NAMESPACE = ""
-"""The namespace of an object that specifies none. Its Application or Kustomization sets the real one."""
+"""The placeholder namespace of an object that specifies none. Its Application or Kustomization sets the real one."""
 
 
 def same_namespace(one: str, other: str) -> bool:
@@ -116,9 +116,9 @@ class Object:
 
     @cached_property
     def adapter(self) -> Adapter | None:
-        """Return the adapter if this is a supported control plane, else None.
+        """Return the provider-specific adapter if this object is a supported control plane, else None.
 
-        An unknown API version gets the preferred one.
+        For an unknown API version, return the adapter of the kind's preferred version.
         """
         found = [each for each in registry.of_kind(self.kind) if self.is_a(each.kind)]
         return (registry.of_version(self.kind, self.version) or found[0]) if found else None
@@ -134,7 +134,7 @@ class Object:
 
     @property
     def is_empty(self) -> bool:
-        """A MachineDeployment with 0 replicas that no autoscaler may have scaled up."""
+        """Return whether this is a MachineDeployment with 0 replicas that the cluster autoscaler does not manage."""
         scaled = self.annotation(f"{AUTOSCALER}-max-size")
         return self.is_a(MACHINE_DEPLOYMENT) and self.root.text("spec", "replicas") == "0" and not scaled
 

@@ -33,7 +33,9 @@ class Sources:
     """A cache of parsed YAML documents by file, with the findings from reading them."""
 
     def __init__(self, files: Files, known: "Sources | None" = None, is_same: IsSame = lambda path: False) -> None:
-        """Set up the cache. Files for which `is_same` is true are reused from `known`, the sources of another tree."""
+        """Set up the cache. Files for which `is_same` returns True are not parsed again, but taken from the cache
+        `known`.
+        """
         self.files = files
         self.problems: dict[str, list[Finding]] = {}
         """Read and parse errors, by file."""

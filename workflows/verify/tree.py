@@ -1,4 +1,6 @@
-"""The model of a GitOps tree: its files, the builds made from them, and the appliers of those builds."""
+"""The model of a GitOps repository: its files, the builds made from them, and the Argo CD or Flux objects that apply
+them.
+"""
 
 import json
 import os
@@ -27,13 +29,13 @@ from workflows.yamls.located import Node
 OPTIONS = "kustomize.buildOptions"
 UNRESTRICTED = "LoadRestrictionsNone"
 PLACEHOLDER = "${"
-"""Marks an object's name as part of a `clusterctl generate` template, which is never applied as it is."""
+"""The text that marks an object's name as part of a `clusterctl generate` template, which is never applied as it is."""
 
 BRINGS = re.compile(r"kind\W+(Application|ApplicationSet|Kustomization|HelmRelease)\b")
-"""Matches an applier kind in text that verify does not render."""
+"""Matches the kind of an Argo CD or Flux object, such as Application, in a template that `verify` does not render."""
 
 Applied = tuple[Applier, Object]
-"""An applier and one object that it applies."""
+"""A pair of an Applier (an Application, Kustomization or folder) and one Kubernetes object that it applies."""
 name_of: Callable[[Object], str] = attrgetter("name")
 
 
@@ -52,9 +54,14 @@ class Tree:
     appliers: list[Applier] = field(default_factory=list)
     elsewhere: list[Elsewhere] = field(default_factory=list)
     subjects: list[Applier] = field(default_factory=list)
-    """The appliers whose objects are being checked. References are still resolved among all appliers."""
+    """The Applications, Kustomizations and folders whose objects are being checked.
+
+    References are resolved among all of them, checked or not.
+    """
     reached: bool = True
-    """Whether `subjects` holds the appliers that are in use, rather than those that nothing applies."""
+    """True if this view of the repository checks the manifests that are deployed, False if it checks those that nothing
+    applies.
+    """
     in_git: Callable[[str], bool] = lambda path: True
     """A predicate that is False for git-ignored paths."""
     is_open: Callable[[str], bool] = lambda path: True
@@ -68,25 +75,35 @@ class Tree:
 
     @cached_property
     def applied(self) -> list[Applied]:
-        """Return every (applier, object) pair as it would be applied. An object appears once per applier."""
+        """Return every object as it would be applied, paired with the Application, Kustomization or folder that applies
+        it.
+
+        An object that several of them apply appears once for each.
+        """
         return [(applier, item) for applier in self.appliers for item in applier.objects]
 
     @cached_property
     def judged(self) -> list[Applied]:
-        """Return the (applier, object) pairs of the appliers that are being checked."""
+        """Return the objects being checked, each paired with the Application, Kustomization or
+        folder that applies it.
+        """
         return [(applier, item) for applier in self.subjects for item in applier.objects]
 
     def meant(self, applier: Applier, name: str, means: Callable[[Object], bool]) -> list[Applied]:
-        """Resolve a name to objects, preferring the applier's own, then those of its cluster, then any."""
+        """Return the objects that have this name and satisfy `means`.
+
+        Prefer those that `applier` itself applies, then those applied to the same cluster, then any.
+        """
         named = [each for each in self.around(applier, name_of).get(name, []) if means(each[1])]
         own = [each for each in named if each[0] is applier]
         return own or [each for each in named if each[0].realm == applier.realm] or named
 
     def around(self, applier: Applier, by: Callable[[Object], str]) -> dict[str, list[Applied]]:
-        """Return the objects that an applier's objects may refer to, grouped by the key function `by`.
+        """Return all objects that a reference in one of `applier`'s objects could point to, grouped by the key function
+        `by`.
 
-        The result is cached, because there may be a thousand clusters. Unapplied objects are visible only to other
-        unapplied objects.
+        The result is cached, because there may be a thousand clusters. Objects that nothing applies are visible only to
+        each other.
         """
         if (by, applier.reached) not in self._groups:
             visible = (each for each in self.applied if each[0].reached or not applier.reached)
@@ -100,7 +117,7 @@ class Tree:
 
     @cached_property
     def used(self) -> set[str]:
-        """Return the files that any applier reads."""
+        """Return the files that are read to build any Application, Kustomization, HelmRelease or plain folder."""
         return {path for applier in self.appliers for path in applier.files}
 
     @cached_property
@@ -145,14 +162,19 @@ def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm
 
 
 def _bring_appliers(tree: Tree) -> bool:
-    """Return whether unrendered charts or the Flux operator's ResourceSets may create further appliers."""
+    """Return whether unrendered charts or Flux operator ResourceSets may create more Applications, Kustomizations or
+    HelmReleases.
+    """
     texts = (tree.sources.text(path) or "" for path in (() if tree.charts.renders else tree.templates))
     sets = (json.dumps(item.plain) for item in tree.written if item.kind == "ResourceSet")
     return any(map(BRINGS.search, chain(sets, texts)))
 
 
 def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
-    """Yield all appliers of the tree. If some may be hidden from verify, unreferenced content counts as applied."""
+    """Yield all Applications, Kustomizations, HelmReleases and plain folders that apply objects in the repository.
+
+    If some may be hidden from `verify`, manifests that nothing refers to count as applied.
+    """
     roots = _roots(tree, context)
     loose = [path for path in context.paths if not tree.governed(path)]
     first = unnamed(context, roots, loose, tree.folder)
@@ -190,9 +212,10 @@ def _makes_objects(tree: Tree, chart: str) -> bool:
 
 
 def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
-    """Yield the applier with `reached` set, and split off each clusterctl template as an unapplied applier.
+    """Yield an unreferenced folder or kustomization, with `reached` set to whether it counts as deployed.
 
-    `known` is true if the tree shows which appliers apply its machines.
+    Each clusterctl template in it is yielded separately, as not deployed. `known` is true if the repository shows which
+    Argo CD or Flux objects apply its machine pools.
     """
     build = applier.builds[0]
     open_ = [item for item in build.objects if PLACEHOLDER in item.name]

@@ -1,4 +1,6 @@
-"""Read rollout.yaml and patch files as editors save them, within the limits of docs/configuration.md."""
+"""Read rollout.yaml and patch files, accepting byte order marks and CRLF, within the size limits in
+docs/configuration.md.
+"""
 
 import codecs
 import errno

@@ -23,7 +23,7 @@ class Node:
     style: str = ""
     """The YAML style of a scalar: a quote character, a block indicator, or "" for plain."""
     typed: str = field(default="", compare=False)
-    """The spelling of an unquoted boolean or number, like `off` or `1.10`."""
+    """The original text of an unquoted boolean or number, such as `off` or `1.10`. Empty for other values."""
 
     @property
     def block(self) -> bool:

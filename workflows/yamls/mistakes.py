@@ -70,9 +70,9 @@ def _seen(value: Any) -> str:
 
 
 def _found(root: Node, keys: Keys) -> tuple[Node, str]:
-    """Return the nearest node for an error location, and its dotted path.
+    """Return the YAML node nearest to a pydantic error location, and its dotted path.
 
-    A list of one may be written as a bare entry.
+    The file may have a single value where the model has a one-item list.
     """
     here, path = root, ""
     for key in keys:

@@ -1,4 +1,4 @@
-"""A private YAML dumper and loader for the exported files and the config file.
+"""A private YAML dumper and loader for the generated manifests and for rollout.yaml.
 
 Importing Hera changes PyYAML's own dumpers, but not these classes. YAML 1.1 and 1.2 readers must agree on every scalar,
 so any string that either could read as a boolean, a number or null is quoted.
@@ -60,7 +60,10 @@ def dump_all(documents: Iterable[Any]) -> str:
 
 
 def anchored(written: str, name: str, text: str) -> str:
-    """Rewrite the output of `dump_all` so that each document holds `text` once, as anchor `name`, and then aliases."""
+    """Deduplicate the string `text` in serialized YAML.
+
+    In each document, its first occurrence gets the anchor `name` and later ones become aliases.
+    """
 
     def events() -> Iterator[yaml.Event]:
         seen = False

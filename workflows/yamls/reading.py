@@ -32,13 +32,13 @@ DIGITS = 400
 ALIASED = 100_000
 """The maximum number of values that one document's aliases may expand to. Typical files have a few hundred."""
 VALUES = 3_000_000
-"""The maximum number of values in one tree: about 50,000 manifests, ten seconds and 400 MiB."""
+"""The maximum number of YAML values in one verified repository: about 50,000 manifests, ten seconds and 400 MiB."""
 LEVELS = 200
 """The maximum nesting depth of one document. Large CustomResourceDefinitions need a fraction of it."""
 
 
 class TooMany(Exception):
-    """Raised if a tree exceeds a resource limit. The message names the limit."""
+    """Raised if the YAML files being read exceed a resource limit. The message names the limit."""
 
 
 class NotYaml(Exception):
@@ -48,7 +48,7 @@ class NotYaml(Exception):
 
 
 class Budget:
-    """The remaining number of YAML values that a tree may have, with aliases counted as expanded."""
+    """A counter of how many more YAML values may be parsed before the limit is reached. Aliases count as expanded."""
 
     def __init__(self) -> None:
         self.left = VALUES

@@ -15,7 +15,7 @@ from guards import __version__
 from workflows.site import Image
 
 PROGRAMS = {"api": (), "argo": (), "pods": (), "capi": ("clusterctl", "go")}
-"""The programs that each level needs besides docker, kind and kubectl.
+"""The programs that each level (set of components) of the test cluster needs besides docker, kind and kubectl.
 
 Go builds talos-lab. On kind, the levels `argo` and `pods` are the same.
 """
@@ -26,7 +26,10 @@ PATIENCE = 120
 
 
 def up(level: str, talos_lab_flags: tuple[str, ...], config: Path = CONFIG) -> None:
-    """Bring it to at least this level. `config` is for `kind create cluster`."""
+    """Start the kind cluster and install the components of `level`.
+
+    `config` is the config file for `kind create cluster`.
+    """
     if level not in PROGRAMS:
         raise ClusterError(f"level {level} is not made with kind; next: leave out --provider")
     docker.check("docker", "kind", "kubectl", *PROGRAMS[level])
@@ -89,7 +92,10 @@ def rights_of_tests() -> None:
 
 
 def step_image() -> str:
-    """Build this tree's step image under the name that the exported template uses, load it, and return that name."""
+    """Build the image for the workflow's pods from this checkout, load it into kind, and return its name.
+
+    The name is the one that the generated WorkflowTemplate uses.
+    """
     pulled.step_image(STEP_IMAGE)
     return STEP_IMAGE
 

@@ -54,7 +54,7 @@ def remove() -> None:
 
 
 def remove_machines() -> None:
-    """Remove the containers of the labs that `scripts/cluster nodes` has created."""
+    """Remove the Docker containers of the workload clusters that `scripts/cluster nodes` created."""
     for lab in KIND.glob("nodes/*"):
         if found := shows("docker", "ps", "--all", "--quiet", "--filter", f"label={CLUSTER_LABEL}={lab.name}").split():
             shows("docker", "rm", "--force", "--volumes", *found)

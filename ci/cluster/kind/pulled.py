@@ -23,7 +23,7 @@ PROVIDERS = {
     "bootstrap-talos": "CABPT_VERSION",
     "control-plane-talos": "CACPPT_VERSION",
 }
-"""The name of each provider's pinned version in versions.env, by provider label."""
+"""Maps each Cluster API provider's label to the variable in versions.env that holds its pinned version."""
 
 
 def node_image() -> str:
@@ -46,14 +46,18 @@ def argo_workflows() -> None:
 
 
 def argo_stands(images: list[str], version: str) -> bool:
-    """Return whether Argo's controller and server both have this version. They are the release's last objects."""
+    """Return whether the images of Argo's controller and server both have this version.
+
+    Those two Deployments are applied last, so this shows that the installation is complete.
+    """
     return len(images) == 2 and all(image.endswith(f":{version}") for image in images)
 
 
 def cluster_api() -> None:
-    """Install Cluster API and its providers if none is present. Raise if an installation differs from the pins.
+    """Install Cluster API and its providers if none is present.
 
-    clusterctl adds nothing to a management cluster that lacks one of them.
+    Raise ClusterError if an existing installation lacks a provider or has other versions than versions.env, because
+    clusterctl cannot complete a partial installation.
     """
     wanted = {provider: pins()[pin] for provider, pin in PROVIDERS.items()}
     found = standing(json.loads(kube.kubectl("get", "deployments", "-A", "-l", LABEL, "-o", "json"))["items"])

@@ -10,7 +10,10 @@ from ci.cluster.settings import BIN, HERE, TALOS_SUBNET
 
 
 def up(flags: tuple[str, ...]) -> None:
-    """Deploy talos-lab, restarting it if its binary or flags changed, and add its route, which a node restart drops."""
+    """Deploy talos-lab (the Talos API simulator) on the kind node, restarting it if its binary or flags changed.
+
+    Also add the route to the simulated machines, which a node restart drops.
+    """
     build("lab")
     image = f"localhost/talos-lab:{(BIN / '.stamps/lab').read_text()}"
     docker.load_program(image, BIN / "talos-lab")

@@ -1,4 +1,4 @@
-"""Create the lab of real nodes, the kind cluster that manages it, and its config file."""
+"""Create a test workload cluster of real kubeadm nodes in Docker, its kind management cluster, and its rollout.yaml."""
 
 import base64
 import os
@@ -20,13 +20,15 @@ from guards import __version__
 HERE = Path(__file__).parent
 SOCKET = "/var/run/docker.sock"
 SOCKET_MOUNT = {"hostPath": SOCKET, "containerPath": SOCKET}
-"""The Docker backend creates machines through the daemon's socket."""
+"""The kind node's mount of the Docker socket, through which Cluster API's Docker backend creates machines."""
 NAME = r"[a-z]([a-z0-9-]{0,18}[a-z0-9])?"
-"""Short, because it is part of each node's host name."""
+"""The pattern of a valid test cluster name. The name must be short, because it is part of each node's host name."""
 
 
 def up(name: str) -> None:
-    """Create whatever is missing, and wait until all machines are Ready."""
+    """Create the kind management cluster and the named workload cluster if missing, and wait until all machines are
+    Ready.
+    """
     if not re.fullmatch(NAME, name):
         raise ClusterError(f"{name!r} is not a DNS label of up to 20 characters; next: scripts/cluster nodes")
     docker.check("docker")
@@ -50,7 +52,7 @@ def folder(name: str) -> Path:
 
 
 def management_cluster() -> None:
-    """Start kind with access to Docker. Under engine.sh, build the images first."""
+    """Start the kind management cluster with the Docker socket mounted. In offline mode, build the images first."""
     if docker.state() not in ("missing", "half-made"):
         mounts = docker.shows("docker", "inspect", "--format", "{{range .Mounts}}{{.Destination}} {{end}}", docker.NODE)
         if SOCKET not in mounts.split():
@@ -71,7 +73,10 @@ def manifest(name: str, image: str, version: str) -> str:
 
 
 def site(name: str) -> dict[str, object]:
-    """Return the lab's rollout.yaml. Its runs use the lab's namespace."""
+    """Return the content of rollout.yaml for the named test cluster.
+
+    Its Workflows run in the cluster's own namespace.
+    """
     infrastructure = {"version": "v1beta2", "machines": "DevMachine", "templates": "DevMachineTemplate"}
     return {
         "image": {"tag": __version__},

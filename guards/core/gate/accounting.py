@@ -12,7 +12,10 @@ from guards.core.poll import Poll, age
 from guards.parameters import Scope
 
 GRACE = timedelta(seconds=40)
-"""The time for which a revoked permit still counts: a write admitted just before has 34 s to be stored."""
+"""The time for which a revoked permit is assumed to be still usable.
+
+The API server can take 34 s to store a write that it admitted just before the revocation.
+"""
 
 
 def gate_of(snapshot: Snapshot) -> Gate:
@@ -40,7 +43,7 @@ def _is_spent_by_update(permit: Permit, machine: Machine) -> bool:
 
 
 def usable_by(permit: Permit, snapshot: Snapshot) -> Pool | None:
-    """Return the pool whose controller can still make the permitted write; None if the permit is spent."""
+    """Return the pool whose controller can still use the permit to remove a machine, or None if it is used up."""
     for pool in snapshot.pools:
         staying = (m for m in living(snapshot.machines_in(pool)) if not (m.leaving or m.updating))
         named = (m for m in staying if _names(permit, m) and not _is_spent_by_update(permit, m))
@@ -57,7 +60,7 @@ def outstanding(snapshot: Snapshot) -> tuple[Permit, ...]:
 
 
 def counted(poll: Poll) -> tuple[Permit, ...]:
-    """Return everything that may still admit a write: permits, recently revoked ones, and one-machine overrides."""
+    """Return the permits that may still allow a removal, including just-revoked ones and one-machine overrides."""
     return poll.once(_counted)
 
 
@@ -78,7 +81,7 @@ def is_open(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def overridden(poll: Poll, permit: Permit) -> bool:
-    """Return whether a one-machine override already admits the same write."""
+    """Return whether an operator's one-machine override already allows the same removal as this permit."""
     unspent = (o for o in gate_of(poll.snapshot).overrides if usable_by(o.as_permit, poll.snapshot))
     return any(replace(o.as_permit, uid=o.uid or permit.uid, ready=permit.ready) == permit for o in unspent)
 
@@ -103,7 +106,7 @@ def _floor(machine_set: MachineSet, permits: Iterable[Permit]) -> int:
 
 
 def expected_to_go(poll: Poll, pool: Pool) -> list[Machine]:
-    """Return the machines that have not departed yet, but whose removal is permitted or already written."""
+    """Return the machines still in the pool whose removal is permitted or follows from a MachineSet scale-down."""
     snapshot, permits = poll.snapshot, counted(poll)
     if pool.scope is Scope.CONTROL_PLANE:
         return [m for m in snapshot.machines_in(pool) if any(_names(p, m) for p in permits)]
@@ -124,12 +127,12 @@ def has_permit(poll: Poll, machine: Machine) -> bool:
 
 
 def unavailable(poll: Poll, pool: Pool, proposed: Iterable[Permit] = ()) -> int:
-    """Count the pool's replicas without a stable machine, if all counted and `proposed` permits are used."""
+    """Count the pool's replicas that would be unavailable if all usable and `proposed` permits were used."""
     return max(0, pool.replicas - remaining(poll, pool, (*counted(poll), *proposed)))
 
 
 def accounts_for(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:
-    """Return whether the machine's departure can be the one that the permit has admitted."""
+    """Return whether the machine's removal can be attributed to this permit."""
     if _is_spent_by_update(permit, machine) and not machine.updating and machine.scope is Scope.CONTROL_PLANE:
         return False
     return _names(permit, machine) or any(
@@ -143,7 +146,7 @@ def accounts_for(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:
 
 
 def unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
-    """Return the control-plane machines whose running in-place update no permit or override explains."""
+    """Return the control-plane machines that are being updated in place without a permit or an override."""
     return [
         machine
         for pool in snapshot.pools_of(Scope.CONTROL_PLANE)
@@ -153,7 +156,7 @@ def unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
 
 
 def unpermitted(snapshot: Snapshot) -> list[Machine]:
-    """Return the departing machines that no permit, override, worker scale-down or provider's remediation explains."""
+    """Return the machines being removed without a permit, override, worker scale-down or provider remediation."""
     return [
         machine
         for pool in snapshot.pools

@@ -16,7 +16,7 @@ from guards.shared.canary import Canary, of_pool
 
 
 def settings(poll: Poll, pool: Pool) -> Canary:
-    """Return the soak time and the stops that apply to a pool."""
+    """Return the pool's soak time and manual approval settings."""
     return of_pool(poll.parameters.canary, pool.scope, pool.name)
 
 
@@ -37,7 +37,7 @@ def approval(poll: Poll, pool: Pool, _removal: Removal) -> Iterator[Wait]:
 
 
 def _stops(poll: Poll, pool: Pool) -> Iterator[tuple[str, str]]:
-    """Yield the id and the description of each stop before the pool's next removal."""
+    """Yield the ID and description of each manual approval that the pool's next removal requires."""
     snapshot, pools = poll.snapshot, pools_in_order(poll)
     for each in pools[: pools.index(pool) + 1]:
         new = [m for m in living(snapshot.machines_in(each)) if not m.outdated]
@@ -49,8 +49,9 @@ def _stops(poll: Poll, pool: Pool) -> Iterator[tuple[str, str]]:
 
 
 def leads(poll: Poll, single: Pool, later: Pool) -> bool:
-    """Return whether a single-machine pool was updated before a later pool, so that its approval
-    stop holds that pool.
+    """Return whether `single` is a one-machine pool that was updated before the pool `later`.
+
+    If so, the approval after its first machine must be given before `later` rolls out.
     """
     if single.replicas != 1:
         return False

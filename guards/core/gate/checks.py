@@ -15,16 +15,16 @@ from guards.shared.check_specs import Check, decode
 from guards.shared.durations import format_duration
 
 ROUTINE = "routine"
-"""The notification key shared by the waits that occur for every machine, so that they are announced once."""
+"""The notification key shared by the routine health check waits, so that they notify only once."""
 SILENT, REPORTED = timedelta(seconds=90), timedelta(seconds=15)
-"""The time by which a check may fail before the Node's condition changes.
+"""How long a health check may fail before the Node's Ready condition reflects the same failure.
 
 SILENT applies if the kubelet stops responding, and REPORTED if it reports the failure.
 """
 
 
 def checks_of(poll: Poll, pools: Collection[str]) -> list[Check]:
-    """Return the checks that guard any of these pool keys. A check of a misspelled pool guards every pool."""
+    """Return the health checks that apply to any of these pools. A check for an unknown pool applies to all."""
     checks = decode(poll.parameters.checks)
     others = {key_of(pool) for pool in poll.snapshot.pools}.difference(pools) if checks else ()
     return [check for check in checks if check.pool not in others]
@@ -36,7 +36,7 @@ def longest_stable_for(poll: Poll, pool: Pool) -> timedelta:
 
 
 def check_wait(poll: Poll, check: Check, after: datetime | None, occasion: str) -> Wait | None:
-    """Return a wait unless the check has passed for `stableFor`, counted from no earlier than `after`."""
+    """Return a reason to wait, or None if the check has passed for its `stableFor` period since `after`."""
     reading = poll.snapshot.readings.get(check)
     if reading is None:
         return Wait("check", f"check {check} has not been evaluated yet", key=ROUTINE)
@@ -55,7 +55,7 @@ def check_wait(poll: Poll, check: Check, after: datetime | None, occasion: str) 
 
 
 def is_failing(wait: Wait) -> bool:
-    """Return whether the wait is for a check that was evaluated and does not pass."""
+    """Return whether the rollout is waiting on a health check that fails or has no current result."""
     return wait.rule == "check" and wait.key != ROUTINE
 
 

@@ -30,7 +30,7 @@ def kubectl(poll: Poll, arguments: str) -> str:
 
 
 def override(poll: Poll, machine: Machine) -> str:
-    """Return the command that permits one machine regardless of any hold."""
+    """Return the `gate open` command that allows one machine's removal, bypassing whatever blocks it."""
     return cli(poll, "gate open", f"--machine {machine.name} --reason REASON")
 
 
@@ -53,7 +53,7 @@ def mark(poll: Poll, machine: str) -> str:
 
 
 def unmark(poll: Poll, machine: str) -> str:
-    """Return the command that undoes `mark`."""
+    """Return the kubectl command that removes the `delete-machine` annotation from a Machine."""
     return kubectl(poll, f"annotate machine {machine} {DELETE_MACHINE}-")
 
 
@@ -63,7 +63,7 @@ def resume(poll: Poll) -> str:
 
 
 def close(poll: Poll, replacement: str) -> str:
-    """Return the command that closes a replacement's record, whatever it waits for."""
+    """Return the kubectl command that deletes the record of an unfinished machine replacement."""
     patch = json.dumps({"status": {"replacements": {replacement: None}}}, separators=(",", ":"))
     name = permit_name(poll.snapshot.cluster.name)
     return kubectl(poll, f"patch rolloutpermit {name} --subresource status --type merge -p {shlex.quote(patch)}")

@@ -1,4 +1,4 @@
-"""Data-safety conditions for removing a machine: no other replacement is open, and the health checks pass."""
+"""Data-safety conditions for removing a machine: earlier replacements are finished and health checks pass."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
@@ -28,14 +28,20 @@ def skips_the_queue(poll: Poll, removal: Removal) -> bool:
 
 
 def counted_against(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the other open replacements where a soak time or a check applies to either pool."""
+    """Return the other unfinished replacements that count toward the concurrency limit for this removal.
+
+    A replacement counts if its pool or the removal's pool has a soak time or a health check.
+    """
     others = other_replacements(poll, removal.machines, broken=removal.loss is Loss.BROKEN)
     guarded = is_guarded(poll, key_of(pool))
     return [each for each in others if guarded or is_guarded(poll, each.pool)]
 
 
 def holding(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the other open replacements if this removal would exceed the limit on them, otherwise an empty list."""
+    """Return the unfinished replacements that block this removal by the limit on concurrent replacements.
+
+    Empty if the removal stays within the limit.
+    """
     others = counted_against(poll, pool, removal)
     return others if len(others) + len(with_data(removal)) > most_open(poll) else []
 
@@ -46,7 +52,11 @@ def with_data(removal: Removal) -> list[Machine]:
 
 
 def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield the soak waits of the replacements that hold this removal, and of a degraded successor being removed."""
+    """Yield a wait for each soak period that must end before this removal.
+
+    These belong to the replacements that block the removal, and to the machine being removed if it is itself a degraded
+    replacement.
+    """
     for record in holding(poll, pool, removal):
         yield from soak_of(poll, record)
     serving = {m.name: m.node_ready_since for m in removal.machines if m.node_ready is Ready.TRUE}
@@ -56,7 +66,10 @@ def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def hooks_after(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield the pending hooks of the replacements that hold this removal, and those that run against its machine."""
+    """Yield a wait for the pending post-replacement hooks that must finish before this removal.
+
+    These belong to the replacements that block the removal, or run against the machine being removed.
+    """
     going = {machine.name for machine in removal.machines}
     own = [each for each in open_replacements(poll) if each.successor in going and is_due(poll, each)]
     for record in dict.fromkeys([*holding(poll, pool, removal), *own]):
@@ -132,12 +145,15 @@ def blocked_replicas(poll: Poll, pool: Pool) -> int:
 
 
 def stranded_replicas(poll: Poll, pool: Pool) -> int:
-    """Count the blocked replicas, and the unavailable workers that cannot be replaced for the same reason."""
+    """Count the pool's missing or unavailable workers that cannot be replaced until the control plane is upgraded."""
     return blocked_replicas(poll, pool) + len(stranded_workers(poll, pool))
 
 
 def stranded_workers(poll: Poll, pool: Pool) -> list[str]:
-    """Name the workers whose repair waits for the control plane. A degraded one gets `repairAfter` to recover."""
+    """Return the names of the unavailable workers that cannot be replaced until the control plane is upgraded.
+
+    A degraded worker is included only after it has had `repairAfter` to recover.
+    """
 
     def is_lost(machine: Machine) -> bool:
         lasting = unchanged_for(machine, poll) >= poll.parameters.repair_after

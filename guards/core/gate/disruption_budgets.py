@@ -19,13 +19,13 @@ class Budget:
     namespace: str
     name: str
     selector: Selector | None
-    """None selects no pod."""
+    """The label selector of the PodDisruptionBudget. None if it has no selector, and so matches no pods."""
     counts_pods: bool
     """`minAvailable` is a number, so `expected` counts pod objects instead of their controllers' replicas."""
     evicts_unhealthy: bool
     """`unhealthyPodEvictionPolicy` is AlwaysAllow."""
     observed: bool
-    """The status is that of the current spec."""
+    """Whether the PodDisruptionBudget's status reflects its current spec (`observedGeneration` is up to date)."""
     sync_failed: bool
     expected: int
     desired: int
@@ -62,7 +62,10 @@ class Obstacle:
 
 
 def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
-    """Return the namespaces whose pods are needed: a budget allows nothing now, or two may select one pod."""
+    """Return the namespaces whose pods must be listed to find out whether a drain would be blocked.
+
+    These have a PodDisruptionBudget that currently allows no eviction, or two that may select the same pod.
+    """
     found = set()
     selectors: dict[str, list[Selector]] = {}
     for budget in budgets:
@@ -75,7 +78,10 @@ def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
 
 
 def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, set[str]]:
-    """Return each obstacle with the Nodes whose drain it stops. `pods` must cover whole namespaces."""
+    """Return each PodDisruptionBudget problem that blocks a drain, with the names of the affected Nodes.
+
+    `pods` must cover whole namespaces.
+    """
     found: dict[Obstacle, set[str]] = {}
     refusals = {str(each): _refusal(each, [pod for pod in pods if each.selects(pod)]) for each in budgets}
     for pod in filter(_needs_a_budget, pods):
@@ -93,7 +99,10 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
 
 
 def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obstacle, set[str]]) -> Iterator[Outcome]:
-    """Yield each obstacle for the first Ready machine that it stops, and for all that may need a repair."""
+    """Yield a precondition result for machines whose drain a PodDisruptionBudget would block.
+
+    Each problem is reported for the first affected Ready machine, and for every affected one that is not Ready.
+    """
     for each in sorted(found, key=lambda each: (each.budget, each.cause)):
         stopped = [machine for machine in drained if machine.node in found[each]]
         ready = [machine for machine in stopped if machine.ready is Ready.TRUE]

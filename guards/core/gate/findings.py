@@ -45,7 +45,7 @@ def findings(poll: Poll) -> Iterator[Finding]:
 
 
 def replacements(poll: Poll) -> Iterator[Finding]:
-    """Yield each replacement whose machine has departed, with what it waits for."""
+    """Yield a status finding for each replacement in progress, stating what it is waiting for."""
     for record in open_replacements(poll):
         if record.departed_at:
             subject = str(pool_of(poll, record) or record.pool)
@@ -59,7 +59,7 @@ def summary(poll: Poll) -> str:
 
 
 def _further_waits(poll: Poll) -> list[Finding]:
-    """Return findings for the deliberate waits other than the first one of each pool."""
+    """Return status findings for the pending soaks, approvals and other waits after each pool's first one."""
     closing = (each for each in poll.memory.waits if not each.before)
     later = (replace(each, command="") for turn in plan(poll) for each in turn.waits[1:])  # too early for a command
     return [each.finding for each in (*later, *closing)]

@@ -1,4 +1,4 @@
-"""Machine health predicates for the gate. They use only the current poll, and only states that have lasted."""
+"""Machine health predicates for the gate, based on the current conditions and how long they have held."""
 
 from datetime import datetime, timedelta
 
@@ -25,7 +25,7 @@ TOGETHER = timedelta(seconds=30)
 
 
 def is_stable(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine counts as available when a permit is decided."""
+    """Return whether the machine has been available for long enough to be relied on when granting a permit."""
     if is_settling(machine, poll):
         return False
     return is_available(machine) and has_settled(machine) and unchanged_for(machine, poll) >= STABLE_AFTER
@@ -58,7 +58,10 @@ def is_degraded(machine: Machine, poll: Poll) -> bool:
 
 
 def never_had_a_node(machine: Machine) -> bool:
-    """Return whether the machine is a worker without a host. A missing nodeRef alone proves nothing."""
+    """Return whether the machine is a worker with neither a Node nor a host.
+
+    A missing nodeRef alone does not prove that it never had a Node.
+    """
     return machine.scope is Scope.WORKERS and not (machine.node or machine.has_host)
 
 
@@ -83,7 +86,7 @@ def changed_at(machine: Machine) -> datetime:
 
 
 def next_change(poll: Poll) -> timedelta:
-    """Return the time until a machine becomes stable, down or broken without any event."""
+    """Return the time until the next machine is reclassified as stable, down or broken just by time passing."""
     machines = poll.snapshot.machines
     left = [(STABLE_AFTER if is_available(m) else DOWN_AFTER) - unchanged_for(m, poll) for m in machines]
     left += [AFTER_UPDATE - unchanged_for(m, poll) for m in machines if is_settling(m, poll)]

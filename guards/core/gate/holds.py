@@ -33,15 +33,18 @@ from guards.shared.naming import HOLD_ANNOTATION
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A removal that needs a permit, with the context that the hold functions evaluate."""
+    """A pending machine removal, with the context needed to decide whether to withhold its permit."""
 
     poll: Poll
     pool: Pool
     removal: Removal
     claimed: Mapping[str, int]
-    """The budget share of each pool by UID, including one machine reserved for each pool that is ahead in the order."""
+    """The number of machines that each pool counts against the unavailability budget, by pool UID.
+
+    A pool that is earlier in the rollout order reserves at least one.
+    """
     allowed: tuple[tuple[Pool, Removal], ...] = ()
-    """The removals that the same plan has already allowed."""
+    """The removals already allowed at this poll, each with its pool."""
 
 
 Hold = Callable[[Request], Iterator[Finding]]
@@ -87,7 +90,10 @@ def _health_unknown(request: Request) -> Iterator[Finding]:
 
 
 def _quorum(request: Request) -> Iterator[Finding]:
-    """Hold a control-plane removal unless it is the only one, regardless of the budget, and all peers are healthy."""
+    """Block a control-plane removal unless all other members are healthy and none of them is being removed.
+
+    This applies regardless of the budget.
+    """
     poll, pool = request.poll, request.pool
     if pool.scope is not Scope.CONTROL_PLANE:
         return
@@ -111,7 +117,7 @@ def _quorum(request: Request) -> Iterator[Finding]:
 
 
 def _no_longer_free(request: Request) -> Iterator[Finding]:
-    """Hold a free removal if it would reduce availability once another permit of its pool is also used."""
+    """Block a normally harmless removal if it reduces availability together with an earlier permit of its pool."""
     poll, pool, removal = request.poll, request.pool, request.removal
     if removal.free and unavailable(poll, pool, [removal.permit]) > unavailable(poll, pool):
         yield Finding("budget", "an earlier permit of this pool may still be used")
@@ -152,7 +158,10 @@ def needs_control_plane_run(poll: Poll) -> Iterator[Finding]:
 
 
 def has_new_template(poll: Poll, pool: Pool) -> bool:
-    """Return whether a commit during the run has outdated workers of the pool, which only a new run may replace."""
+    """Return whether the worker pool's template changed during this run and outdated some of its Ready machines.
+
+    Only a new run may replace those.
+    """
     pinned = poll.memory.pinned
     if pool.scope is not Scope.WORKERS or not pinned or pool.from_topology:
         return False
@@ -161,10 +170,10 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
 
 
 def _template_changed(request: Request) -> Iterator[Finding]:
-    """Hold workers whose template changed during this run.
+    """Withhold permits from a worker pool whose template changed during this run.
 
-    The same commit may change the control plane one sync wave later. The topology controller, by contrast, changes the
-    control plane first.
+    The Git commit that changed it may also change the control plane in a later Argo CD sync wave. The topology
+    controller, by contrast, changes the control plane first.
     """
     poll = request.poll
     if has_new_template(poll, request.pool):
@@ -214,16 +223,20 @@ def _budget(request: Request) -> Iterator[Finding]:
 
 
 def _repairs_first(request: Request) -> Iterator[Finding]:
-    """Hold the removal while another pool has an allowed repair, so that the repair's unused permit is not revoked."""
+    """Block the removal while another pool is allowed to replace an unavailable machine.
+
+    Otherwise the unused permit for that repair would be revoked.
+    """
     others = (each for pool, each in request.allowed if pool is not request.pool)
     if repairs := [each for each in others if each.is_repair and each.machines]:
         yield Finding("order", f"{repairs[0]} is unavailable and goes first")
 
 
 def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
-    """Hold a repair if this plan already allows removing a machine that may hold data.
+    """Block a repair if removing another machine that may hold data was already allowed at this poll.
 
-    Only one broken machine skips the queue. From the next poll on, its replacement record holds the others.
+    Only one broken machine may go ahead of the rollout order. From the next poll on, its replacement record blocks the
+    others.
     """
     if earlier := [m for _, each in request.allowed for m in with_data(each)]:
         yield Finding("replacement", f"the replacement of {names(earlier)} comes first")
@@ -242,9 +255,10 @@ def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
 
 
 def _open_replacement(request: Request) -> Iterator[Finding]:
-    """Hold the removal if it would exceed the limit on open replacements.
+    """Block the removal if it would exceed the limit on concurrent unfinished replacements.
 
-    A replacement whose successor is available holds it through deliberate waits instead: its soak time and checks.
+    A replacement whose new machine is already available is not reported here: its soak time and checks delay the
+    removal.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
     limit, guarded = most_open(poll), is_guarded(poll, key_of(pool))
@@ -278,9 +292,9 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
 
 
 def _about_to_remove(request: Request) -> Iterator[Pool]:
-    """Yield the pools with an open gate that could start a replacement at any moment.
+    """Yield the pools that an override lets roll without permits, and that could remove a machine at any moment.
 
-    A pool that is already replacing a machine is counted through its record.
+    A pool that is already replacing a machine is counted through its replacement record.
     """
     poll = request.poll
     busy = {each.pool for each in open_replacements(poll) if each.available_at is None}

@@ -1,4 +1,4 @@
-"""The effect of hooks on permits and replacement records."""
+"""Decide which hooks must succeed before a permit is granted or a machine replacement is complete."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -22,18 +22,21 @@ def has_machine_hooks(poll: Poll, key: str) -> bool:
 
 
 def most_open(poll: Poll) -> int:
-    """Return how many replacements may be open. The Workflow runs the hooks of one machine at a time."""
+    """Return how many machine replacements may be in progress at once.
+
+    This is 1 if per-machine hooks are configured, because the Workflow runs the hooks of one machine at a time.
+    """
     serial = any(has_machine_hooks(poll, key) for key in parse_hooks(poll.parameters.hooks))
     return 1 if serial else poll.parameters.max_concurrent_unavailable
 
 
 def round_of(poll: Poll, machine: str) -> Round | None:
-    """Return the machine's unfinished round, or None if it has none."""
+    """Return the unfinished round (group of Workflow steps) for this machine's replacement, or None."""
     return next((each for each in poll.memory.rounds if each.machine == machine and not each.finished), None)
 
 
 def calling_rounds(poll: Poll) -> list[Round]:
-    """Return the unfinished rounds whose current stage runs hooks."""
+    """Return the unfinished rounds (the Workflow steps of one replacement) that are at a stage that runs hooks."""
     return [each for each in poll.memory.rounds if each.stage.runs_hooks and not each.finished]
 
 
@@ -43,14 +46,17 @@ def is_in_hooks(poll: Poll) -> bool:
 
 
 def run_of(poll: Poll, machine: str, phase: Phase) -> HookRun | None:
-    """Return the finished hook run of this phase in the machine's unfinished round. Earlier rounds are ignored."""
+    """Return the finished execution of this phase's hooks for the machine's current replacement, or None.
+
+    Executions from the machine's earlier rounds of Workflow steps are ignored.
+    """
     current = round_of(poll, machine)
     runs = poll.memory.workflow.display.hooks
     return next((each for each in runs if current and (each.round, each.phase) == (current.number, phase)), None)
 
 
 def has_running_hooks(poll: Poll) -> bool:
-    """Return whether a round has called hooks that have not finished."""
+    """Return whether any hooks that were requested for a machine's replacement have not finished."""
     return any(run_of(poll, each.machine, phase) is None for each in calling_rounds(poll) for phase in each.calls)
 
 
@@ -70,7 +76,7 @@ def lacking(poll: Poll, key: str, machine: str) -> dict[Phase, tuple[str, ...]]:
 
 
 def wait_for(hooks: Mapping[Phase, tuple[str, ...]]) -> Iterator[Wait]:
-    """Yield one wait for these hooks, if there are any."""
+    """Yield one reason to wait that names all of these pending hooks, or nothing if there are none."""
     if hooks:
         what = " and ".join(f"{phase} ({', '.join(names)})" for phase, names in hooks.items())
         yield Wait("hook", f"waiting for the hooks {what}", key=ROUTINE)
@@ -83,12 +89,12 @@ def after_hooks(poll: Poll, record: Replacement) -> Iterator[Wait]:
 
 
 def successor_of(poll: Poll, record: Replacement) -> Machine | None:
-    """Return the record's successor, if it exists."""
+    """Return the new Machine of a replacement, or None if it does not exist."""
     return _machine(poll, record.successor)
 
 
 def is_due(poll: Poll, record: Replacement) -> bool:
-    """Return whether pending hooks may start: the Machine is gone, and the Node of its successor is Ready."""
+    """Return whether a replacement's `afterMachine` hooks may start: the old Machine is gone, the new Node Ready."""
     if not record.pending or record.gone_at is None:
         return False
     if (successor := successor_of(poll, record)) is None:
@@ -130,10 +136,10 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
 
 
 def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:
-    """Return the name of the Machine that has just departed and needs `afterMachine` hooks. Empty if there is none.
+    """Return the name of the Machine whose removal has just started and requires `afterMachine` hooks, or "".
 
-    A successor that was never Ready leaves nothing to clean up, so it adds no hooks. One that disappeared between polls
-    without a permit does, because it may have been Ready.
+    A replacement Machine that was never Ready leaves nothing to clean up, so it adds no hooks. One that disappeared
+    between polls without a permit does, because it may have been Ready.
     """
     if stored and stored.departed_at:
         is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
@@ -144,9 +150,10 @@ def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) 
 
 
 def _permitted(poll: Poll, record: Replacement, stored: Departure | None) -> Departure | None:
-    """Return the hook input for the record's Machine that is expected to depart, or None if there is none.
+    """Return the `afterMachine` hook input for the Machine that is about to be removed, or None if there is none.
 
-    Stored hook results are kept, because a revoked permit can still be used after its round has ended.
+    Stored hook results are kept, because a revoked permit can still be used after the Workflow steps for that machine
+    have ended.
     """
     pool = next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
     name = record.successor if record.departed_at else record.name

@@ -1,7 +1,7 @@
-"""Whether each machine that a pool still has to replace will leave its successor a host.
+"""Check that a bare-metal host will be available for every replacement machine of a pool.
 
-A host that does not come back needs a free host of its own. Providers choose among free hosts without regard for other
-machines, so every competitor is assumed to take one that this pool could have used.
+If a removed machine's host cannot be reused, its replacement needs a free host. Providers choose among free hosts
+without regard for other machines, so every competing machine is assumed to take one that this pool could have used.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -20,7 +20,7 @@ _SHORTAGE = "too few other hosts are free"
 
 @dataclass(frozen=True, slots=True)
 class _Fault:
-    """Why the successor of a machine may not get its host."""
+    """A reason why a removed machine's bare-metal host may not be reusable for its replacement."""
 
     rule: RuleId
     host: Host
@@ -29,17 +29,20 @@ class _Fault:
 
 @dataclass(frozen=True, slots=True)
 class _Demand:
-    """What one pool needs until its rollout ends."""
+    """The bare-metal hosts that one pool frees and needs during the rest of its rollout."""
 
     pool: Pool
     accepted: frozenset[str]
-    """The hosts that its new machines could take."""
+    """The names of the bare-metal hosts that the pool's new machines could be provisioned on."""
     freed: tuple[Host, ...]
     faults: tuple[_Fault, ...]
     lost: frozenset[str]
-    """The freed hosts with a fault that is not waived."""
+    """The names of the hosts that the rollout frees but cannot reuse, because of a problem that is not waived."""
     surplus: int
-    """Its machines with a host, minus its replicas. Negative while a replica waits for a host."""
+    """The number of the pool's machines that have a host, minus its desired replicas.
+
+    Negative while a replica waits for a host.
+    """
     unidentified: tuple[Machine, ...]
 
     @property
@@ -50,7 +53,10 @@ class _Demand:
 def host_outcomes(
     snapshot: Snapshot, pool: Pool, inventory: Inventory, waivers: Collection[str] = ()
 ) -> Iterator[Outcome]:
-    """Yield `host-match`, `host-power` and `host-contention` for a pool that has a template in the inventory."""
+    """Yield the pool's unmet host preconditions: `host-match`, `host-power` and `host-contention`.
+
+    The pool must have a template in the inventory.
+    """
     if unknown := inventory.templates[str(pool)].unknown:
         yield Outcome("host-match", Status.UNKNOWN, str(pool), pool.name, unknown)
         if not is_waived(waivers, "host-match", pool.name):
@@ -132,7 +138,10 @@ def _supply(snapshot: Snapshot, inventory: Inventory, waivers: Collection[str]) 
 def _claims(
     snapshot: Snapshot, own: _Demand, demands: list[_Demand], inventory: Inventory
 ) -> tuple[list[Claim], list[Claim]]:
-    """Return who needs a host now: in this Cluster, and in others. The pool's own replicas have no name."""
+    """Return the machines waiting for a bare-metal host, as two lists: in this Cluster, and in other Clusters.
+
+    The claims of the pool `own` have an empty name.
+    """
     local, counted = [], {m.name for m in snapshot.machines if m.deleting_since}
     for each in demands:  # replicas count even before their Machines exist
         members = {m.name for m in snapshot.machines_in(each.pool)}
@@ -146,7 +155,10 @@ def _claims(
 
 
 def _serve(claims: Iterable[Claim], hosts: set[str], wanted: frozenset[str]) -> list[Claim]:
-    """Remove one of `hosts` for each claim, preferably a wanted one. Return the claims that get none."""
+    """Assign each waiting machine a host, removing it from `hosts`, and return the claims that get none.
+
+    Hosts in `wanted` are assigned first.
+    """
     unserved = []
     for claim in sorted(claims, key=lambda each: len(each.hosts & hosts)):
         if options := claim.hosts & hosts:
@@ -159,7 +171,7 @@ def _serve(claims: Iterable[Claim], hosts: set[str], wanted: frozenset[str]) -> 
 def _unmet(
     own: _Demand, others: list[_Demand], claims: list[Claim], supply: set[str], waivers: Collection[str]
 ) -> list[_Fault]:
-    """Return the pool's faults, unless the supply covers all of them after everybody else has been served."""
+    """Return the pool's host problems, unless enough spare hosts remain after all competing machines get theirs."""
     left = set(supply)
     rivals = [claim for claim in _serve(claims, left, own.accepted) if claim.name]
     _serve((Claim("", each.accepted) for each in others for _ in range(each.spares_needed)), left, own.accepted)

@@ -1,4 +1,4 @@
-"""Where an image can be looked up, and what the responses mean."""
+"""Work out the URLs at which to check that a machine image exists, and interpret the HTTP responses."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -28,21 +28,21 @@ class Image:
     """A file or a container image that a new machine needs."""
 
     label: str
-    """Its address without user information and query."""
+    """The image's URL or reference for messages, without credentials or query string."""
     sources: tuple[str | Problem, ...]
-    """The URLs that a machine tries in order, or why one cannot be requested."""
+    """The URLs from which a machine tries to pull the image, in order; a Problem for each that cannot be checked."""
     in_registry: bool = False
 
     @property
     def name(self) -> str:
-        """Its name in a waiver."""
+        """Return the name that identifies this image in a precondition waiver (`RULE/NAME`)."""
         return re.sub(r"[^-A-Za-z0-9._/]", "-", self.label.rpartition("://")[2])[:320]
 
 
 @dataclass(frozen=True, slots=True)
 class Mirror:
     endpoints: tuple[tuple[str, bool], ...]
-    """Each URL, and whether its path replaces `/v2`."""
+    """The registry mirror's URLs, each with its `overridePath` flag (true if `/v2` is not appended)."""
     skip_fallback: bool
 
 
@@ -62,7 +62,7 @@ def public(url: str) -> str:
 
 
 def source(url: str) -> str | Problem:
-    """Return the URL if it can be requested anonymously."""
+    """Return the URL if it can be requested anonymously, otherwise a Problem with the reason."""
     if not host_of(url):
         return Problem(Status.SKIPPED, "the address is not a valid http or https URL")
     return Problem(Status.SKIPPED, f"{host_of(url)} needs credentials") if "@" in urlsplit(url).netloc else url
@@ -76,7 +76,10 @@ def at_url(url: str) -> Image:
 
 
 def in_registry(reference: str, mirrors: Mapping[str, Mirror], private: Iterable[str]) -> Image:
-    """Return a container image. `private` names the hosts that have credentials or TLS settings of their own."""
+    """Return the Image for a container reference, with its manifest URLs at the mirrors and the registry.
+
+    `private` names the hosts that have credentials or TLS settings of their own.
+    """
     if not (match := _REFERENCE.fullmatch(reference)):
         return Image("(reference not shown)", (Problem(Status.FAILED, "it is not a valid image reference"),))
     host, repository = match["host"] or "docker.io", match["repository"]
@@ -103,7 +106,7 @@ def _api(endpoint: str, overrides_path: bool) -> str:
 
 
 def judge(url: str, code: int) -> Problem | None:
-    """Return what the final HTTP status of a lookup means; None if the image exists."""
+    """Convert the HTTP status of an image lookup into a Problem, or None if the image exists."""
     if code == 200:
         return None
     if code in (401, 403):
@@ -112,7 +115,10 @@ def judge(url: str, code: int) -> Problem | None:
 
 
 def combined(problems: Sequence[Problem]) -> Problem:
-    """Return the result when no source has shown the image. It is missing only if every source lacks it."""
+    """Merge the failed lookups at all of an image's URLs into one Problem.
+
+    The image counts as missing only if every URL lacks it.
+    """
     statuses = {each.status for each in problems}
     status = next(each for each in (Status.SKIPPED, Status.UNKNOWN, Status.FAILED) if each in statuses)
     return Problem(status, ", ".join(dict.fromkeys(each.cause for each in problems)))

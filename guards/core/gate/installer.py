@@ -1,4 +1,4 @@
-"""The installer image and the registry settings that Talos patches set. Patches are never quoted."""
+"""Extract the installer image and registry settings from Talos config patches, never quoting them in messages."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
@@ -6,13 +6,16 @@ from typing import Any
 from guards.core.gate.images import Image, Mirror, in_registry
 
 _Documents = dict[tuple[str, str], Any]
-"""(kind, name) -> document. The main one has neither."""
+"""Talos config documents by (kind, name). Both are empty for the main machine config."""
 _MAIN = "", ""
 _READ = ("/machine/install/image/", "/machine/registries/")
 
 
 def installer(patches: Iterable[Any]) -> Image | None:
-    """Apply parsed patches in order. None if they set no image. Raises ValueError if that cannot be determined."""
+    """Return the installer image that the Talos config patches set when applied in order, or None if they set none.
+
+    Raise ValueError if it cannot be determined.
+    """
     documents: _Documents = {}
     try:
         for patch in patches:
@@ -39,7 +42,7 @@ def _merged(base: Any, patch: Any) -> Any:
 
 
 def _operated(document: Any, operation: Mapping[str, Any]) -> Any:
-    """Apply a JSON6902 operation if it touches what is read here."""
+    """Apply a JSON6902 operation to the machine config if it affects the installer image or the registries."""
     verb, paths = operation["op"], [f"{operation[key]}/" for key in ("path", "from") if key in operation]
     if verb == "test" or not any(path.startswith(each) or each.startswith(path) for path in paths for each in _READ):
         return document

@@ -54,7 +54,7 @@ def certainly_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine
 
 
 def is_skipped(pool: Pool, machine: Machine) -> bool:
-    """Return whether the worker's MachineSet passes it over and moves a healthy one for an in-place update instead."""
+    """Return whether a MachineSet that is being updated in place skips this worker and picks a healthy one."""
     unmovable = bool(machine.updating) or not machine.node
     return unmovable and any(each.moves for each in pool.sets if each.uid == machine.machine_set)
 

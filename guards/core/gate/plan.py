@@ -22,7 +22,10 @@ from guards.core.wording import names
 from guards.parameters import Scope
 
 FINAL = frozenset({"hold", "new-run", "cycle", "no-window", "scale-down", *NEEDS_COMMIT})
-"""The hold rules that waiting cannot resolve. They end the run, so that the next run gets the mutex."""
+"""The IDs of the reasons for withholding a permit that waiting cannot resolve.
+
+They end the run, so that the next run gets the mutex.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,9 +36,9 @@ class Turn:
     removals: tuple[Removal, ...]
     allowed: tuple[Removal, ...]
     hold: Finding | None
-    """Why the other removals must wait; None if all are allowed."""
+    """The first reason why a pending removal of this pool is not allowed yet. None if all are allowed."""
     waits: tuple[Wait, ...] = ()
-    """The deliberate waits (such as soak time or approval) of the removals that nothing else holds."""
+    """The intentional delays, such as soak time or approval, of the removals that are otherwise allowed."""
 
     @property
     def final(self) -> bool:
@@ -89,9 +92,10 @@ def _turn(
 
 
 def _causes_of(hold: Finding, poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
-    """Return the failed preconditions that may be behind a hold while no machine is being replaced.
+    """Return the failed preconditions that may explain why a removal is blocked while nothing is being replaced.
 
-    A controller that lacks a template creates no MachineSet and updates no status, so such a hold never ends.
+    A controller that lacks a template creates no MachineSet and updates no status, so the removal would stay blocked
+    forever.
     """
     if hold.rule not in ("order", "unknown") or _is_replacing(poll):
         return []
@@ -100,7 +104,7 @@ def _causes_of(hold: Finding, poll: Poll, pool: Pool, removal: Removal) -> list[
 
 
 def wanted(poll: Poll, step: Scope) -> tuple[Permit, ...]:
-    """Return the permits that should exist while the run is in this step."""
+    """Return the permits that should be granted during the given Workflow step (control plane or workers)."""
     return tuple(
         removal.permit
         for turn in plan(poll)
@@ -110,16 +114,19 @@ def wanted(poll: Poll, step: Scope) -> tuple[Permit, ...]:
 
 
 def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
-    """Return the MachineSet that must stay current for each MachineDeployment with one of these permits."""
+    """Return the name of the up-to-date MachineSet of each MachineDeployment that has one of these permits.
+
+    The admission policy keeps that MachineSet current while the permit is pending.
+    """
     uids = {permit.uid for permit in permits}
     pools = (pool for pool in poll.snapshot.pools if any(each.uid in uids for each in pool.sets))
     return {pool.name: each.name for pool in pools for each in pool.sets if not each.outdated}
 
 
 def has_repairs(poll: Poll) -> bool:
-    """Return whether the run has work despite an exhausted budget.
+    """Return whether the run has work to do even if the unavailability budget is exhausted.
 
-    That is a free removal, a due hook, or an outdated machine that is not Ready.
+    Such work is a removal that does not reduce availability, a due hook, or an outdated machine that is not Ready.
     """
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
     machines = (machine for turn in turns for machine in poll.snapshot.machines_in(turn.pool))
@@ -150,9 +157,9 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
 
 
 def _repairs_of_another_run(poll: Poll) -> Iterator[Finding]:
-    """Yield a finding for each pool outside the run's scope whose successor must itself be replaced.
+    """Yield a finding for each pool outside the run's scope in which a new machine must be replaced again.
 
-    Such a replacement cannot close, because this run cannot grant the permit.
+    That replacement cannot finish, because this run cannot grant the permit.
     """
     successors = {each.successor for each in open_replacements(poll)}
     for turn in plan(poll):

@@ -87,16 +87,17 @@ def not_checked(poll: Poll) -> Iterator[Finding]:
 
 
 def disabled_probes(poll: Poll) -> list[Probe]:
-    """Return the probes that are neither enabled nor evaluated."""
+    """Return the precondition probes that are not enabled for this run and have no results."""
     known = {*parse_probes(poll.parameters.preconditions), *poll.snapshot.probed.outcomes}
     return [probe for probe in Probe if probe not in known]
 
 
 def _holding(poll: Poll, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome, str]]:
-    """Yield each unmet precondition that holds this removal, with its message.
+    """Yield each unmet precondition that blocks this removal, with its message.
 
-    Any of them holds every machine whose Node works. A broken one waits only for what would keep its own successor from
-    starting, and one that never served may go whatever its host reports, so that a revert can recover.
+    A machine with a working Node is blocked by any of them. A broken machine is blocked only by those that would keep
+    its own replacement from starting. A machine that never served is not blocked by problems of its host, so that a
+    revert can recover.
     """
     going = {machine.name for machine in removal.machines} if removal.loss is not Loss.NOTHING else set()
     for each in unmet(poll):

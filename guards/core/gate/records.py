@@ -1,4 +1,4 @@
-"""Replacement records: which are open, what each waits for, and which removals they hold."""
+"""Track machine replacements: which are unfinished, what each waits for, and which removals they block."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
@@ -20,12 +20,12 @@ from guards.shared.durations import format_duration
 
 
 def records(poll: Poll) -> Records:
-    """Return the records to store in the RolloutPermit: the machine roster and the replacements that are still open."""
+    """Return the data to store in the RolloutPermit: each pool's machine list and the unfinished replacements."""
     return poll.once(_records)
 
 
 def open_replacements(poll: Poll) -> tuple[Replacement, ...]:
-    """Return the open replacements, oldest first; none in watch mode."""
+    """Return the unfinished machine replacements, oldest first. Empty in watch mode."""
     return records(poll).replacements
 
 
@@ -37,7 +37,7 @@ def _records(poll: Poll) -> Records:
 
 
 def _waiting_for(poll: Poll, record: Replacement) -> str:
-    """Return what keeps the record open; empty if nothing does."""
+    """Describe what an unfinished machine replacement is waiting for. Empty if it is complete."""
     if record.departed_at is None:
         return f"the controller to start removing {record.name}"
     if record.gone_at is None:
@@ -59,9 +59,7 @@ def _subject(wait: Wait) -> str:
 
 
 def closing_waits_of(poll: Poll, record: Replacement) -> Iterator[Wait]:
-    """Yield the waits before a record can close: due hooks first, then an available successor's
-    soak time and checks.
-    """
+    """Yield what a replacement must wait for to complete: its hooks, then the new machine's soak time and checks."""
     if record.pending:
         yield from after_hooks(poll, record) if record.available_at or is_due(poll, record) else ()
     elif record.available_at is not None:
@@ -87,7 +85,7 @@ def soak_time(poll: Poll, key: str) -> timedelta:
 
 
 def has_overrun(poll: Poll, record: Replacement) -> bool:
-    """Return whether the record should have closed by now, had its successor stayed available."""
+    """Return whether a replacement is overdue: it would be complete by now had its new machine stayed available."""
     successor = next((m for m in poll.snapshot.machines_of(record.scope) if m.name == record.successor), None)
     if successor is None or not record.was_ready or (pool := pool_of(poll, record)) is None:
         return False
@@ -101,12 +99,12 @@ def is_guarded(poll: Poll, key: str) -> bool:
 
 
 def pool_of(poll: Poll, record: Replacement) -> Pool | None:
-    """Return the record's pool; None if it was deleted or is of an unsupported kind."""
+    """Return the pool of a machine replacement, or None if the pool was deleted or is of an unsupported kind."""
     return next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
 
 
 def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
-    """Return whether the replica gets no working machine until the control plane has its new version."""
+    """Return whether this worker replacement cannot finish until the control plane has its new version."""
     if record.gone_at is None or record.scale_down or (pool := pool_of(poll, record)) is None:
         return False
     outdated = any(m.name == record.successor and m.outdated for m in poll.snapshot.machines_in(pool))
@@ -115,9 +113,10 @@ def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
 
 
 def other_replacements(poll: Poll, machines: Collection[Machine], *, broken: bool = False) -> list[Replacement]:
-    """Return the open replacements that count against the removal of these machines, which belong to one pool.
+    """Return the unfinished replacements that may block the removal of these machines, all of one pool.
 
-    A record does not hold its own permit, nor the removal of its own unavailable successor.
+    Excluded are the replacements of these machines, and those in which one of them is the still unavailable new
+    machine.
     """
     going = {machine.name for machine in machines}
     control_plane = any(machine.scope is Scope.CONTROL_PLANE for machine in machines)

@@ -23,7 +23,7 @@ class Loss(IntEnum):
     BROKEN = 1
     DEGRADED = 2
     SURPLUS = 3
-    """The removal takes a healthy machine beyond the pool's replicas."""
+    """The machine is healthy, but the pool has more machines than its desired replicas."""
     HEALTHY = 4
 
 
@@ -33,7 +33,7 @@ class Removal:
 
     permit: Permit
     machines: tuple[Machine, ...]
-    """The machines expected to be removed. Empty if the write only drops an unfilled replica."""
+    """The machines expected to be removed. Empty if the scale-down only drops a replica that has no Machine."""
     loss: Loss
 
     @property

@@ -17,7 +17,7 @@ from guards.parameters import required_of
 KEPT = 3
 """The number of replacement times kept per pool."""
 LONGEST = timedelta(hours=3)
-"""The longest plausible duration between two Machine timestamps. A longer one includes an outage or a pause."""
+"""The longest plausible duration of a machine's start or replacement. Longer ones include an outage or pause."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,7 @@ class Estimate:
 
 
 def estimate(poll: Poll, pool: Pool) -> Estimate:
-    """Return the slowest of the pool's last replacements, or the best guess if none was measured."""
+    """Estimate how long one replacement takes in the pool: the slowest recent one, or a guess without history."""
     if measured := poll.memory.replacement_times.get(str(pool)):
         return Estimate(max(measured), "the slowest of its last replacements", measured=True)
     ready = (m for m in poll.snapshot.machines_in(pool) if is_ready(m))

@@ -15,7 +15,10 @@ JITTER = 1.1
 RECONCILE = timedelta(seconds=24)
 """The time allowed after a resync for the work queue and the reconcile."""
 RESYNCING_PROVIDERS = ("kubeadm",)
-"""The control-plane providers whose `--sync-period` is part of `syncPeriod`, besides the core controller's."""
+"""The control-plane providers whose controller is assumed to resync at the configured `syncPeriod`.
+
+Cluster API's core controller always is.
+"""
 
 
 def backs_off(pool: Pool) -> bool:
@@ -24,12 +27,12 @@ def backs_off(pool: Pool) -> bool:
 
 
 def back_off(poll: Poll, pool: Pool) -> timedelta:
-    """Return how long to expect a pool's first permit to stay unused after a long hold."""
+    """Return the expected delay before a controller that is backing off uses a newly granted permit."""
     return min(_sync_period(poll, pool) or DEFAULT_SYNC_PERIOD, LONGEST_BACK_OFF) if backs_off(pool) else timedelta(0)
 
 
 def longest_delay(poll: Poll, pool: Pool) -> timedelta:
-    """Return the time after which back-off no longer explains an unused permit."""
+    """Return the longest time for which controller back-off can explain why a permit has not been used."""
     return min((_sync_period(poll, pool) or LONGEST_BACK_OFF) * JITTER + RECONCILE, LONGEST_BACK_OFF)
 
 

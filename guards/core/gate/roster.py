@@ -1,4 +1,4 @@
-"""The roster: each pool's machines at the last poll. Comparing against it reveals departures, even between runs."""
+"""Record each pool's machines at every poll (the roster), to detect removals since then, even between runs."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -40,7 +40,7 @@ def key_of(pool: Pool) -> str:
 
 
 def groups(poll: Poll) -> Iterator[Group]:
-    """Yield the live pools, and the deleted ones that still have machines on record."""
+    """Yield the machines grouped by pool, including deleted pools that the RolloutPermit still records."""
     snapshot, stored = poll.snapshot, gate_of(poll.snapshot).records
     live = [Group(key_of(p), p, snapshot.machines_in(p), 0 if p.deleting else p.replicas) for p in snapshot.pools]
     if not snapshot.pools_of(Scope.CONTROL_PLANE):
@@ -57,7 +57,7 @@ def is_departing(machine: Machine) -> bool:
 
 
 def entry_of(machine: Machine) -> str:
-    """Return the machine's roster entry: its name, and a suffix that changes when it departs or is updated."""
+    """Return the machine's name for the stored machine list, with a suffix if it is being removed or was updated."""
     if is_departing(machine):
         return f"{machine.name}{DEPARTING}"
     if machine.updating:
@@ -66,21 +66,22 @@ def entry_of(machine: Machine) -> str:
 
 
 def name_in(entry: str) -> str:
-    """Return the Machine name of a roster entry."""
+    """Return the Machine name from a stored `name@suffix` entry of a pool's machine list."""
     return entry.partition("@")[0]
 
 
 def departures(before: frozenset[str], now: frozenset[str]) -> list[str]:
-    """Return the names of the machines that have started to leave, are gone, or were updated between two rosters."""
+    """Return the machines that began leaving, disappeared or were updated between two snapshots of a pool."""
     left = (entry for entry in before - now if not entry.endswith(DEPARTING))
     leaving = (entry for entry in now - before if entry.endswith(DEPARTING))
     return sorted({*map(name_in, left), *map(name_in, leaving)})
 
 
 def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
-    """Yield the replacements that may be in progress in a pool without a stored roster.
+    """Infer the replacements that may be in progress in a pool for which no earlier machine list is stored.
 
-    A successor or a vacancy is only inferred if there are signs of a rollout. Otherwise the pool is new or scaling up.
+    A new machine or a missing replica counts only if there are signs of a rollout. Otherwise the pool is new or scaling
+    up.
     """
     now = poll.snapshot.server_time
 

@@ -14,13 +14,13 @@ from guards.parameters import Scope
 from guards.shared.preconditions import is_waived
 
 REACTION = timedelta(minutes=1)
-"""The time that the provider of an unsupported control plane gets to start an upgrade from the same commit."""
+"""The time to wait for a control plane of an unsupported kind to start upgrading before reporting version skew."""
 
 
 def no_successor(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Yield the reasons why a removed worker would get no successor.
+    """Yield the reasons why Cluster API would not create a replacement for a removed worker.
 
-    Unfilled replicas and surplus machines need none.
+    Surplus machines and replicas without a Machine need none.
     """
     if pool.scope is not Scope.WORKERS:
         return

@@ -1,4 +1,4 @@
-"""Update the stored replacement records from a poll: open new ones and match each to its successor."""
+"""Update the stored machine replacement records at each poll: add new ones and match each to its new Machine."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -13,14 +13,14 @@ from guards.core.replacements import Cause, Records, Replacement
 from guards.parameters import required_of
 
 WATCH_EVERY, LONGEST_GAP = timedelta(seconds=30), timedelta(seconds=35)
-"""The poll interval for a successor that was never Ready, and the longest gap between polls that still proves it.
+"""The poll interval while a new machine has never been Ready, and the longest tolerated gap between polls.
 
-During a longer gap its Node may have been Ready.
+After a longer gap, its Node is assumed to have possibly been Ready in between.
 """
 
 
 def tracked(poll: Poll) -> Records:
-    """Return the records as of this poll, including those that can be closed."""
+    """Return the machine replacement records updated for this poll, including those that are now complete."""
     return poll.once(_tracked) if poll.parameters.enforce else Records()
 
 
@@ -30,7 +30,10 @@ def never_ready(poll: Poll) -> frozenset[str]:
 
 
 def with_watched_successors(poll: Poll) -> Poll:
-    """Record when each successor was last confirmed as never Ready. A Node with unknown status confirms nothing."""
+    """Return the poll with the run state noting when each replacement machine was last seen as never Ready.
+
+    A Node with unknown status does not update that time.
+    """
     hidden = {m.name for m in others(poll.snapshot) if m.node and is_hidden(m)}
     earlier = {name: at for name, at in poll.memory.never_ready.items() if name in hidden}
     return poll.remembering(never_ready=earlier | dict.fromkeys(never_ready(poll) - hidden, poll.now))
@@ -44,7 +47,7 @@ def _tracked(poll: Poll) -> Records:
 
 
 def _stored(poll: Poll) -> Records:
-    """Return the stored records, or empty ones if the Cluster was recreated under the same name.
+    """Return the replacement records from the RolloutPermit, or empty ones if the Cluster was recreated.
 
     A Cluster restored from a backup keeps its Machines' names, and therefore its records.
     """
@@ -77,7 +80,7 @@ def _of_pool(poll: Poll, group: Group, stored: Records) -> Iterator[Replacement]
 
 
 def _opened(poll: Poll, group: Group, name: str, machine: Machine | None, known: Replacement | None) -> Replacement:
-    """Return the record for a departing machine: `known`, if it was stored with the machine's permit, or a new one."""
+    """Return the replacement record for a machine being removed: `known` if stored with its permit, else a new one."""
     if known and not known.departed_at:
         return known
     cause = Cause.INFERRED if machine is None else Cause.PERMIT if has_permit(poll, machine) else Cause.UNPERMITTED
@@ -85,7 +88,7 @@ def _opened(poll: Poll, group: Group, name: str, machine: Machine | None, known:
 
 
 def _departed(poll: Poll, record: Replacement, name: str, machine: Machine | None) -> Replacement:
-    """Return the record restarted for a Machine that is being deleted, is gone or was updated in place."""
+    """Reset a replacement record to its first stage, because its Machine is deleting, gone or updated in place."""
     at = machine and machine.deleting_since
     fresh = Replacement(
         name=record.name, pool=record.pool, cause=record.cause, opened_at=record.opened_at,
@@ -97,9 +100,9 @@ def _departed(poll: Poll, record: Replacement, name: str, machine: Machine | Non
 
 
 def _with_successors(poll: Poll, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
-    """Yield the records with a successor assigned to each vacancy, chosen from the Machines not in `known`.
+    """Yield the replacement records, matching each removed machine to a new Machine that is not in `known`.
 
-    The choice is provisional until the Machine has a host.
+    The match is provisional until the new Machine has a host.
     """
     now, staying, names = poll.snapshot.server_time, group.staying, {m.name for m in poll.snapshot.machines}
     new = [machine for machine in staying if machine.name not in known]

@@ -26,7 +26,7 @@ def narrowed(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
 
 
 def granted(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
-    """Return the permit list in which exactly the wanted permits are outstanding, without obsolete entries."""
+    """Return the new permit list, with the `wanted` permits granted, others revoked and obsolete ones dropped."""
     snapshot = poll.snapshot
     assert snapshot.whole, "a permit needs fresh lists of every kind"
     new = [replace(p, granted_at=snapshot.server_time) for p in wanted if p not in outstanding(snapshot)]
@@ -38,7 +38,10 @@ def _matters(permit: Permit, poll: Poll) -> bool:
 
 
 def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[ReplacementChanged]:
-    """Yield an event for each replacement that has started or closed. An unused permit has events of its own."""
+    """Yield an event for each machine replacement that started or finished between `before` and `after`.
+
+    Unused permits are reported by separate events.
+    """
     old, new = ({r.name: r for r in each.replacements if r.departed_at} for each in (before, after))
     latest = {record.name: record for record in tracked(poll).replacements}
     for name in sorted(old.keys() ^ new.keys()):
@@ -47,7 +50,7 @@ def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[
 
 
 def next_deadline(poll: Poll) -> timedelta:
-    """Return the time until the plan can change without any event."""
+    """Return the time until a timer expires that can change which permits should be granted."""
     graces = (GRACE - age(p.revoked_at, poll) for p in counted(poll) if p.revoked_at is not None)
     closing = (until_revocation(poll, pool) for pool in poll.pools)
     return max(min([next_change(poll), *graces, *closing]), timedelta(milliseconds=250))

@@ -33,9 +33,9 @@ def may_still_retry(poll: Poll) -> bool:
 
 
 def _set_was_rejected(poll: Poll) -> bool:
-    """Return whether the policy may recently have rejected a new MachineSet.
+    """Return whether the admission policy may recently have rejected the creation of a new MachineSet.
 
-    The policy does so until the permit for the previous spec is revoked.
+    It does so until the permit for the previous spec is revoked.
     """
     recent = (p for p in gate_of(poll.snapshot).permits if p.revoked_at and age(p.revoked_at, poll) < LONGEST_BACK_OFF)
     pools = filter(None, (usable_by(permit, poll.snapshot) for permit in recent))
@@ -105,7 +105,10 @@ def _was_rejected(pool: Pool) -> bool:
 
 
 def _other_domain(poll: Poll, pool: Pool, machine: Machine | None) -> str:
-    """Return the hint for a provider that may break a tie between failure domains in another way than predicted."""
+    """Return a hint to annotate the Machine, in case the provider chose another failure domain to remove from.
+
+    The provider may break a tie between failure domains differently than predicted. Empty if that cannot apply.
+    """
     by_domain = backs_off(pool) and len(poll.snapshot.cluster.failure_domains) > 1
     if machine is None or machine.goes_first or not by_domain or is_open(poll.snapshot, pool):
         return ""

@@ -17,7 +17,7 @@ from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 
 Feature = Callable[[Poll, Pool, Removal], Iterator[Wait]]
-"""A function that yields the deliberate waits of a removal."""
+"""A function that yields the intentional delays, such as soak time or approval, before a machine's removal."""
 
 
 def suspended_in_argo(poll: Poll, _pool: Pool, _removal: Removal) -> Iterator[Wait]:
@@ -48,7 +48,7 @@ def waits(poll: Poll, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
 
 
 def waits_to_close(poll: Poll, record: Replacement) -> list[Wait]:
-    """Return the waits that must end before a replacement closes, for use when no further removal follows."""
+    """Return the hook, soak and health check waits that remain for a replacement after which no removal follows."""
     subject = str(pool_of(poll, record) or record.pool)
     if poll.memory.observes:
         return [each for each in poll.memory.waits if each.pool == subject and not each.before]

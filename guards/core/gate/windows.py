@@ -1,4 +1,4 @@
-"""Maintenance windows: a permit exists only while its replacement would finish inside one."""
+"""Maintenance windows: permit a removal only if the machine's replacement would finish inside a window."""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
@@ -18,11 +18,14 @@ from guards.shared.naming import lease_name
 from guards.shared.windows import Opening, openings, parse_windows
 
 RESUMING = timedelta(minutes=2)
-"""The time from the end of a suspension until the step's pod first evaluates the checks."""
+"""The time allowed for a suspended Workflow to resume and for its new pod to first evaluate the health checks."""
 
 
 def needed(poll: Poll, pool: Pool) -> timedelta:
-    """Return how long before the end of a window the pool's permit is revoked. It stays usable for the grace period."""
+    """Return the maintenance window time that one replacement needs, including the grace period of a revoked permit.
+
+    The pool's permit is revoked this long before the window ends.
+    """
     return estimate(poll, pool).time + GRACE
 
 
@@ -98,6 +101,6 @@ def too_short_for_back_off(poll: Poll, pool: Pool) -> Iterator[Finding]:
 
 
 def until_revocation(poll: Poll, pool: Pool) -> timedelta:
-    """Return the time until the pool's permit must be revoked."""
+    """Return the time until the pool's permit must be revoked because its maintenance window is about to end."""
     usable = _next_usable(poll, pool)
     return usable[1] - poll.snapshot.server_time if usable else timedelta.max

@@ -72,9 +72,7 @@ def targets(poll: Poll, scope: Scope) -> tuple[Target, ...]:
 
 
 def note_answers(memory: RunState, answers: Round, watched: tuple[Machine, ...], now: datetime) -> RunState:
-    """Record in the run state since when each `watched` machine has been unreachable, after a round
-    of Talos queries.
-    """
+    """Return the run state updated from the Talos responses with when each `watched` machine became unreachable."""
     unbroken = memory.asked_at is not None and now - memory.asked_at <= UNASKED
     before = memory.silent_since if unbroken or memory.asked_at is None else {}
     silent = [m.uid for m in watched if _is_silent(m, answers)]
@@ -103,7 +101,7 @@ def _others_answer(machine: Machine, answers: Round) -> bool:
 
 
 def stuck_since(machine: Machine, poll: Poll, ledger: LeaseState) -> datetime:
-    """Return the time of a down machine's latest milestone, failure or remediation action.
+    """Return since when a down machine has been stuck: its latest progress, failure or remediation action.
 
     Cluster API's failure time counts too, because the machine may have been healthy between polls. A failure without a
     timestamp counts as just now.
@@ -114,7 +112,7 @@ def stuck_since(machine: Machine, poll: Poll, ledger: LeaseState) -> datetime:
 
 
 def candidate(poll: Poll, ledger: LeaseState, scope: Scope) -> Machine | None:
-    """Return the scope's first machine that has been down for `stuckAfter` without a milestone, or None."""
+    """Return the scope's first machine that has been down for `stuckAfter` without any progress, or None."""
     for machine in suspects(poll.snapshot, scope):
         if poll.now - stuck_since(machine, poll, ledger) >= poll.parameters.stuck_after:
             return machine
@@ -122,7 +120,7 @@ def candidate(poll: Poll, ledger: LeaseState, scope: Scope) -> Machine | None:
 
 
 def proof_of(act: RemediationRecord, poll: Poll, answers: Round) -> State:
-    """Return the state of an unconfirmed remediation action, according to this poll."""
+    """Return the updated state of a reboot or delete, depending on whether this poll shows its effect."""
     now = poll.now
     machine = next((m for m in poll.snapshot.machines if m.uid == act.uid), None)
     own = answers.machines.get(act.uid)
@@ -152,7 +150,10 @@ def _has_booted_since(act: RemediationRecord, own: Answer, asked_at: datetime) -
 
 
 def advise(poll: Poll, ledger: LeaseState, scope: Scope, answers: Round) -> Advice:
-    """Decide on remediation from one poll and one round of Talos queries. Both must already be in the run state."""
+    """Decide whether to reboot or delete a stuck machine, given a poll and the machines' Talos API responses.
+
+    The run state must already reflect both.
+    """
     pending = open_act(ledger)
     if pending is not None:
         return Advice(findings=(Finding("act", f"{pending}: waiting for confirmation"),))

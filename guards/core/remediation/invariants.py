@@ -32,7 +32,7 @@ def assert_before_act(order: Order, poll: Poll, answers: Round, ledger: LeaseSta
 
 
 def too_old(snapshot: Snapshot, answers: Round, now: datetime, server_ahead: timedelta) -> bool:
-    """Return whether the evidence is too old to act on (S-1).
+    """Return whether the snapshot or the Talos responses are too old to base a reboot or delete on (invariant S-1).
 
     The age is measured on the pod's clock and, if that advanced further, on the API server's, which reveals a host that
     was frozen.
@@ -78,7 +78,7 @@ def _invariants(order: Order, poll: Poll, answers: Round, ledger: LeaseState) ->
 def _counted(
     machine: Machine, action: Action, ledger: LeaseState, snapshot: Snapshot, parameters: Parameters
 ) -> Iterator[str]:
-    """Yield the violated invariants about what the Lease must record before the call is sent (S-4, S-5, S-8)."""
+    """Yield the violated invariants about what the Lease must record before a reboot or delete (S-4, S-5, S-8)."""
     real = [act for act in ledger.acts if not (act.action is Action.REBOOT and act.state is State.REFUSED)]
     recent = [act for act in real if snapshot.taken_at - act.at < timedelta(hours=24)]
     if len(recent) > parameters.max_remediations:

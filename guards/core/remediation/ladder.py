@@ -52,7 +52,7 @@ def _reboot(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) ->
 
 
 def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine has been unreachable in every query round for `stuckAfter`.
+    """Return whether the machine has been unreachable at every Talos API query for `stuckAfter`.
 
     A shorter period may be a restart, or may hide a state that forbids an action.
     """

@@ -53,7 +53,7 @@ class Case:
 
     @property
     def deletion(self) -> Deletion | None:
-        """Return how the provider's etcd hook would handle this delete.
+        """Return how the control-plane provider's pre-terminate hook would treat etcd if the machine were deleted.
 
         None for a reboot, or if there is no such hook.
         """
@@ -119,7 +119,10 @@ def _marks(case: Case) -> Iterator[Finding]:
 
 
 def _memory(case: Case) -> Iterator[Finding]:
-    """Forbid remediation for the rest of the run if its state is unreliable: after a restore or a failed persist."""
+    """Forbid remediation for the rest of the run if its stored state is unreliable.
+
+    That is so after the management cluster was restored from a backup, or after a pod could not save all of its state.
+    """
     if case.poll.memory.restored:
         yield Finding("R-restored", f"{case.poll.memory.restored}: this run's machine state may be out of date")
     if case.poll.memory.forgetful:
@@ -175,9 +178,7 @@ def _sight(case: Case) -> Iterator[Finding]:
 
 
 def _answers(case: Case) -> Iterator[Finding]:
-    """Forbid remediation unless every other machine responded in this round, under its own name and
-    in a working stage.
-    """
+    """Forbid remediation unless every other machine answers the Talos API as itself and is booting or running."""
     for machine in case.others:
         answer = case.answers.machines.get(machine.uid)
         if not isinstance(answer, Answer):
@@ -263,9 +264,9 @@ def _etcd_hook(case: Case) -> Iterator[Finding]:
 
 
 def _data(case: Case) -> Iterator[Finding]:
-    """In enforce mode, forbid a delete that is less safe for data than a repair permit.
+    """In enforce mode, forbid deleting a stuck machine if that endangers data or it would not be replaced.
 
-    A successor that was never Ready holds no data.
+    The conditions are those for a permit to replace a broken machine. A new machine that was never Ready holds no data.
     """
     poll, machine = case.poll, case.machine
     pool = next((each for each in poll.snapshot.pools_of(machine.scope) if each.name == machine.pool), None)

@@ -86,9 +86,9 @@ NOTES: tuple[Callable[[Poll], RunState], ...] = (
 
 
 def _with_workers_violation(poll: Poll) -> Poll:
-    """Record the workers' first budget violation in a control-plane run.
+    """Record the workers' first budget violation during a run that supervises only the control plane.
 
-    Only fresh lists count, because a cached MachineDeployment may not show a change of replicas yet.
+    Only freshly listed objects count, because a cached MachineDeployment may not show a change of replicas yet.
     """
     if poll.memory.workers_violation or not poll.snapshot.whole:
         return poll
@@ -96,7 +96,7 @@ def _with_workers_violation(poll: Poll) -> Poll:
 
 
 def _with_streaks(poll: Poll) -> Poll:
-    """Extend the streaks of the conditions that hold at this poll, and drop the others."""
+    """Update how long each tracked condition has held across consecutive polls, dropping those that ended."""
     now, memory = poll.now, poll.memory
     calm = not is_unreachable(poll.snapshot) and memory.jumping_since is None
     unbroken = memory.looked_at is not None and now - memory.looked_at <= GAP

@@ -1,4 +1,4 @@
-"""Plan a step's rounds: which machines the Workflow shows, what each waits for, and which hooks to run."""
+"""Plan the rounds: the groups of Workflow steps that show each machine's replacement and run its hooks."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -24,12 +24,15 @@ from guards.shared.stages import Stage
 from guards.shared.text import printable
 
 KEPT = 100
-"""The maximum number of stored rounds that await their Workflow node, limited by the size of the Lease."""
+"""The maximum number of rounds (per-machine groups of Workflow steps) kept in the Lease until Argo shows them.
+
+The size of the Lease limits it.
+"""
 SOON = timedelta(seconds=3)
 
 
 def with_rounds(poll: Poll, step: Scope) -> Poll:
-    """Advance each unfinished round, and start a round for each machine that needs one."""
+    """Advance the round (the Workflow steps shown for a replacement) of each machine, starting any that are needed."""
     display = poll.memory.workflow.display
     if not display.active:
         return poll
@@ -47,7 +50,7 @@ def with_rounds(poll: Poll, step: Scope) -> Poll:
 
 
 def needs_current_preconditions(poll: Poll, step: Scope) -> bool:
-    """Return whether hooks would start to prepare a machine on the results of an earlier poll."""
+    """Return whether a machine's pre-removal hooks are about to start on outdated precondition results."""
     if are_current(poll):
         return False
     before, after = (
@@ -58,7 +61,7 @@ def needs_current_preconditions(poll: Poll, step: Scope) -> bool:
 
 
 def without_rounds(poll: Poll, why: str) -> Poll:
-    """End all unfinished rounds because their step is ending."""
+    """End all unfinished rounds (per-machine groups of Workflow steps), because the supervising step is ending."""
     if not poll.memory.workflow.display.active:
         return poll
     still_open = {"", *(record.name for record in open_replacements(poll))}
@@ -76,9 +79,10 @@ def next_poll(poll: Poll) -> timedelta:
 
 
 def _of_records(poll: Poll, step: Scope) -> Iterator[Round]:
-    """Yield the rounds needed for open replacements.
+    """Yield the rounds (per-machine groups of Workflow steps) needed for the replacements in progress.
 
-    A step that is about to end starts none and leaves the record to the next step, since the round would only fail.
+    A supervising step that is about to end starts none and leaves the replacement to the next step, since the round
+    would only fail.
     """
     ending = not (unfinished(poll.snapshot, poll.up_to(step)) or unclosed(poll, step))
     for record in open_replacements(poll):
@@ -107,9 +111,9 @@ def _waits_for(poll: Poll, record: Replacement, machine: str) -> Stage:
 
 
 def _of_removals(poll: Poll, step: Scope) -> Iterator[Round]:
-    """Yield the rounds needed for pending removals.
+    """Yield the rounds (per-machine groups of Workflow steps) needed for the machines to be removed next.
 
-    Only one machine is prepared at a time, and only after all due `afterMachine` hooks have run.
+    Only one machine runs its pre-removal hooks at a time, and only after all due `afterMachine` hooks have run.
     """
     may_prepare = not any(is_due(poll, record) for record in open_replacements(poll))
     pending = ((turn, removal) for turn in plan(poll) for removal in turn.removals)
@@ -148,7 +152,10 @@ def _moved(poll: Poll, current: Round, wanted: Round | None) -> Round:
 
 
 def _record_of(poll: Poll, machine: str) -> str:
-    """Return the name of the replacement in which the machine departed, including one that closes at this poll."""
+    """Return the name of the replacement record that covers this machine's removal, or "" if there is none.
+
+    Replacements that complete at this poll are included.
+    """
     for record in tracked(poll).replacements:
         if record.departed_at and machine in (record.name, record.departed, record.in_place and record.successor):
             return record.name
@@ -156,9 +163,9 @@ def _record_of(poll: Poll, machine: str) -> str:
 
 
 def _make_way(rounds: list[Round], first: Round) -> list[Round]:
-    """End the rounds ahead of `first` that would delay its hooks, or whose machine is not next.
+    """End the rounds (per-machine groups of Workflow steps) that are queued before `first` and are in its way.
 
-    The Workflow shows only one round at a time.
+    These would delay its hooks, or belong to a machine that is not next. The Workflow shows only one round at a time.
     """
     if first.stage is Stage.CHECK_BEFORE:
         return rounds

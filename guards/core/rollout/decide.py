@@ -41,7 +41,7 @@ OFTEN = timedelta(minutes=1)
 """The longest poll interval with remediation enabled, which needs a continuous history of the machines."""
 
 SUSTAINED = (*SUSTAINED_VIOLATIONS, ROLLED)
-"""All conditions for which a streak of polls is tracked. Polls are more frequent while one of them is pending."""
+"""The conditions that must hold over several consecutive polls. Polls are more frequent while one is pending."""
 
 
 def decide(poll: Poll, scope: Scope) -> Verdict:

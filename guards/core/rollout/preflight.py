@@ -100,9 +100,9 @@ def refusals(poll: Poll, ledger: LeaseState, holder: str | None) -> list[Finding
 
 
 def _dead_ends(poll: Poll) -> list[Finding]:
-    """Return the hold that waiting cannot lift, if any.
+    """Return the reason, if any, why the rollout cannot proceed however long the run waits.
 
-    If it needs a commit, return all such failed preconditions, so that one commit can fix them.
+    If fixing it needs a Git commit, return all failed preconditions, so that one commit can fix them.
     """
     end = dead_end(poll)
     return [] if end is None else (end.rule in NEEDS_COMMIT and reasons_not_to_start(poll)) or [end]
@@ -183,7 +183,7 @@ def refused_too_soon(poll: Poll, ledger: LeaseState) -> str | None:
 
 
 def _may_recover(counts: Counts, poll: Poll) -> bool:
-    """Return whether the machines over the budget may just be rebooting.
+    """Return whether it is safe to wait out a budget violation, because the machines may just be rebooting.
 
     This also requires that no permit is outstanding and that etcd is within its budget.
     """
@@ -204,7 +204,7 @@ def _is_growing(counts: Counts, poll: Poll, ledger: LeaseState) -> bool:
 
 
 def _is_at_rest(poll: Poll) -> bool:
-    """Return whether the run has its pools, nothing in them is outdated, and the control plane is within its budget."""
+    """Return whether the run's pools exist with nothing to roll out, and the control plane is within its budget."""
     scopes = poll.scopes_with_pools
     if not scopes or (Scope.CONTROL_PLANE in poll.scopes and Scope.CONTROL_PLANE not in scopes):
         return False
@@ -264,7 +264,10 @@ def _repair(poll: Poll) -> str:
 
 
 def _has_failed(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is down on its own. An orphaned machine never counts as a starting replacement."""
+    """Return whether the machine is down for a reason other than the rollout.
+
+    A machine that no pool owns never counts as a starting replacement.
+    """
     if machine.foreign:
         return machine.deleting_since is None and counts_as_down(machine, poll)
     return down_by_itself(machine, poll)
@@ -314,7 +317,7 @@ def _no_workers(poll: Poll) -> list[str]:
 
 
 def without_gate(poll: Poll, why: str) -> Result:
-    """Refuse an enforced run whose gate is not active, because nothing would hold the controllers."""
+    """Refuse a run in enforce mode whose gate is not active, because nothing would stop machine removals."""
     ungated = replace(poll, snapshot=replace(poll.snapshot, gate=None))
     return _refuse(ungated, [Finding("gate", f"{why}; check it: {commands.DOCTOR}")])
 

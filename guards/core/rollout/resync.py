@@ -1,4 +1,4 @@
-"""Decide which control planes have a live generation that never got a run, for the `backstop` resync.
+"""Find control planes whose current generation never triggered a run, for the periodic `backstop` resync.
 
 A finished run is kept for RUN_KEPT, so a younger generation without a Workflow never had one: its event was lost. An
 older generation is left to an operator, because that cannot be determined for it, and a run now might pick up a commit

@@ -35,7 +35,7 @@ from guards.shared.naming import PATIENCE
 POLL = timedelta(seconds=45)
 """The time between polls without a watch event. `pollInterval` does not apply, because a wait can last for days."""
 TRIGGER_TIME = timedelta(seconds=30)
-"""The time allowed after a spec change for the trigger to start its run and for the next sync wave to be applied."""
+"""The grace period after a spec change, for Argo Events to start a run and GitOps to apply the next sync wave."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,15 +47,15 @@ class Standby:
     approval: Approval | None
     """The approval that the run has requested, or None."""
     spec_since: datetime
-    """When this pod first saw the current specs."""
+    """The time at which this pod first saw the pools' current specs."""
     newer_run: str = ""
     """The unfinished Workflow that the trigger has started for the control plane's new generation."""
 
 
 def note_suspend(memory: RunState, approval: Approval | None, *, suspended: bool) -> RunState:
-    """Record whether Argo's Suspend is set while an approval is pending.
+    """Record in the run state whether the Workflow is suspended in Argo while an approval is pending.
 
-    The Resume that lifts the Suspend also completes the approval node.
+    Resuming the Workflow also completes its approval step, which must not count as an approval.
     """
     if approval is None or not approval.pending:
         return memory
@@ -63,16 +63,17 @@ def note_suspend(memory: RunState, approval: Approval | None, *, suspended: bool
 
 
 def checked(approval: Approval | None, memory: RunState) -> Approval | None:
-    """Return the approval, marked as void if it was given by a Resume that lifted a Suspend."""
+    """Return the approval, marked as void if it was only a side effect of resuming a manually suspended Workflow."""
     if approval and approval.resumed and approval.id == memory.suspended_approval:
         return replace(approval, void=True)
     return approval
 
 
 def while_waiting(poll: Poll, step: Scope) -> Poll:
-    """Record the current waits.
+    """Update the run state for a poll of the `wait` step with what the run is waiting for, and since when.
 
-    All time in the `wait` step is waiting time, and any other hold may need an operator.
+    All time in this step counts as waiting time. If something other than an intentional delay blocks the run, the timer
+    for alerting an operator starts.
     """
     before, after = poll.memory, with_waits(poll, step)
     held_since = after.memory.held_since
@@ -84,7 +85,7 @@ def while_waiting(poll: Poll, step: Scope) -> Poll:
 
 
 def new_control_plane(poll: Poll) -> Pool | None:
-    """Return the control plane if its generation has changed since the run pinned it."""
+    """Return the control-plane pool if its generation differs from the one that the run recorded, otherwise None."""
     pools, pinned = poll.snapshot.pools_of(Scope.CONTROL_PLANE), poll.memory.pinned
     return next((pool for pool in pools if pool.generation != pinned[pool.uid].generation), None)
 
@@ -204,9 +205,9 @@ def _poll_within(poll: Poll, standby: Standby) -> timedelta:
 
 
 def alarms(poll: Poll) -> Iterator[Message]:
-    """Yield notifications for states that would fail or time out a step.
+    """Yield urgent notifications for unavailable machines, budget violations and long stalls in the `wait` step.
 
-    Behind the closed gate they are only reported.
+    These would fail or time out a supervising step. Here they are only reported, because the gate blocks all removals.
     """
     check = commands.kubectl(poll, "get machines")
     down = [m for m in living(poll.snapshot.machines) if is_down(m, poll) and _should_serve(m, poll)]

@@ -38,7 +38,10 @@ class Connection:
     ) -> None:
         self.context, self.namespace, self._load = context, namespace, load
         self.overruled = overruled
-        """The differing current contexts of later kubeconfig files, which other programs may use instead."""
+        """The `current-context` values of later kubeconfig files that differ from the selected context.
+
+        Other programs may pick one of these, and so use a different cluster.
+        """
         self.endpoint = load()
 
     @property

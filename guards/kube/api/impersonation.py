@@ -1,4 +1,4 @@
-"""The `as` fields of a kubeconfig user, as the API server's impersonation headers."""
+"""Convert the `as` fields of a kubeconfig user into the API server's impersonation headers."""
 
 from collections.abc import Mapping
 from typing import Any

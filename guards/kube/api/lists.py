@@ -15,9 +15,9 @@ T = TypeVar("T")
 PAGE = 500
 MOST_PAGES = 400
 RESTARTS = 3
-"""The maximum number of attempts at a list whose continue token expires."""
+"""The maximum number of times that a paginated list is started if its continue token keeps expiring."""
 LONGEST_LAG = 300.0
-"""The seconds for which a collection may return only stale lists before a restore is assumed instead of lag."""
+"""The seconds for which lists may return an old resourceVersion before an etcd restore is assumed instead of lag."""
 
 
 class Expired(Exception):

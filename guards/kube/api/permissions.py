@@ -55,7 +55,7 @@ def missing_permissions(
 
 
 def missing_on_permit(cluster: Reviewer, parameters: Parameters) -> list[str]:
-    """Return the permissions on the Cluster's RolloutPermit that an enforced run lacks."""
+    """Return the RBAC permissions on the Cluster's RolloutPermit that a run in enforce mode lacks."""
     namespace, name = parameters.cluster_namespace, permit_name(parameters.cluster_name)
     status = replace(ROLLOUT_PERMIT, plural=f"{ROLLOUT_PERMIT.plural}/status")
     needed = ((ROLLOUT_PERMIT, "get"), (status, "update")) if parameters.enforce else ()
@@ -63,9 +63,10 @@ def missing_on_permit(cluster: Reviewer, parameters: Parameters) -> list[str]:
 
 
 def is_unlisted(cluster: Reviewer, parameters: Parameters) -> bool:
-    """Return whether the exported Role covers the namespace but does not name this Cluster's Lease.
+    """Return whether the caller may create Leases in the namespace but not access this Cluster's Lease.
 
-    That is the case for a Cluster that is not in the config file. An enforced Cluster is always listed.
+    The generated Role has that effect for a Cluster that is not in the config file. A Cluster in enforce mode is always
+    listed.
     """
     namespace, name = parameters.cluster_namespace, lease_name(parameters.cluster_name)
     if parameters.enforce or any(cluster.allowed(v, LEASE.group, LEASE.plural, namespace, name) for v in LEASE_NAMED):

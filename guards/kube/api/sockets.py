@@ -25,7 +25,7 @@ _KEEP_ALIVE = [
 """The socket options that enable TCP keep-alive. A watch is idle for minutes, so only probes detect a dead server."""
 
 Dial = Callable[[Callable[[], socket.socket]], socket.socket]
-"""A wrapper that runs the function which resolves the host name and connects."""
+"""The type of a function that is given a socket-opening function, calls it and returns the socket."""
 
 
 def pools(

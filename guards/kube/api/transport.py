@@ -48,7 +48,10 @@ class Limits:
     page: int | None = None
     """The number of objects per list page. None for the default."""
     page_bytes: int | None = None
-    """If set, a larger page is requested again with fewer objects. Only `body` limits a page of one object."""
+    """The target size limit of a list page in bytes, or None. A larger page is requested again with fewer objects.
+
+    Only `body` limits a page of one object.
+    """
 
 
 @dataclass(frozen=True, slots=True)

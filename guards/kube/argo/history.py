@@ -38,8 +38,8 @@ def history(workflow: Object) -> History:
 def replaced(workflow: Object) -> int | None:
     """Return how many machines a finished run replaced, or None if that was not recorded.
 
-    The `end` events and the exit hook's output all report one increasing counter, and any of them may be lost. The
-    counter of earlier releases missed machines, so their timeline is counted too.
+    The `end` events and the exit hook's output all report one increasing counter, and any of them may be lost. Older
+    versions of this tool undercounted, so for their runs the replacements in the `timeline` output are counted too.
     """
     readings = [int(value) for node in nodes_of(workflow) if (value := output(node, "replaced")).isdecimal()]
     if ends := _ends(workflow):

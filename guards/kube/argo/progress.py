@@ -1,4 +1,4 @@
-"""The share of a step in the Workflow's progress, which is the sum over its pods."""
+"""Correct a finished step's contribution to the Argo Workflow's progress, which is the sum over its pods."""
 
 from contextlib import suppress
 
@@ -7,7 +7,7 @@ from guards.kube.errors import Conflict, KubeError
 from guards.kube.ports import ManagementCluster
 
 NODE_ID = "ARGO_NODE_ID"
-"""The environment variable that names the pod's node and its WorkflowTaskResult."""
+"""The environment variable with the ID of this pod's Argo node, which also names its WorkflowTaskResult."""
 TRIES = 3
 
 

@@ -11,9 +11,9 @@ from guards.shared.durations import format_duration
 from guards.shared.semaphore import LIMIT
 
 NOTICEABLE = timedelta(seconds=3)
-"""The shortest delay that counts as queueing.
+"""The shortest delay that is reported as waiting for the `maxConcurrentClusters` semaphore.
 
-Argo may need a moment between two nodes even if the semaphore is free.
+Argo may need a moment between two steps even if the semaphore is free.
 """
 
 
@@ -29,7 +29,10 @@ class Queued:
 
 
 def stays(workflow: Object) -> Iterator[Queued]:
-    """Yield each period spent in the queue, oldest first. A run queues again after a suspension. Raises Malformed."""
+    """Yield each period that the run spent waiting for the `maxConcurrentClusters` semaphore, oldest first.
+
+    A run queues again after a suspension. Raises Malformed.
+    """
     nodes = nodes_of(workflow)
     for node in oldest_first(queue_nodes(nodes)):
         since = instant(node, "startedAt")

@@ -1,4 +1,4 @@
-"""Read the state of rounds and hooks from the nodes of the run's own Workflow."""
+"""Read the state of the per-machine steps (rounds) and their hooks from the Argo nodes of the run's Workflow."""
 
 import json
 import re
@@ -33,7 +33,10 @@ def template_of(node: Object) -> str:
 
 
 def display_of(workflow: Object, nodes: Object) -> Display:
-    """Return the state of the Workflow's rounds and hooks. `nodes` are its nodes by ID. Raises Malformed."""
+    """Return the state of the Workflow's per-machine steps and hooks. `nodes` are its Argo nodes by ID.
+
+    Raises Malformed.
+    """
     running = {template_of(node) for node in nodes.values() if text(node, "phase") in ("Pending", "Running")}
     stored = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
     # Argo creates the rounds together with the step, whose pod can start before either node is stored.
@@ -49,25 +52,31 @@ def display_of(workflow: Object, nodes: Object) -> Display:
 
 
 def shown(nodes: Object) -> int:
-    """Return the highest round number that the Workflow has started."""
+    """Return the sequence number of the latest machine replacement (round) that the Workflow has started, or 0."""
     chosen = (node for node in nodes.values() if (template_of(node), text(node, "phase")) == (NEXT, "Succeeded"))
     return max((_number(output(node, NUMBER)) for node in chosen), default=0)
 
 
 def pools_shown(nodes: Object) -> list[str]:
-    """Return the keys of the pools that have had a round."""
+    """Return the keys of the pools for which the Workflow shows at least one machine replacement."""
     return sorted({input_of(node, POOL) for node in _of_template(nodes, MACHINE)})
 
 
 def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
-    """Return the node of the step that runs beside the rounds with this id; empty until Argo has stored it."""
+    """Return the Argo node of the supervising step that runs alongside the per-machine steps with ID `sequence`.
+
+    Empty until Argo has stored it.
+    """
     groups = {text(node, "boundaryID") for node in _of_template(nodes, ROUNDS) if input_of(node, "id") == sequence}
     beside = (node for node in nodes.values() if text(node, "boundaryID") in groups and text(node, "type") == "Retry")
     return next((node for node in beside if template_of(node) == step), {})
 
 
 def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
-    """Yield a HookRun for each finished hook phase. With `run`, yield only those called for that Workflow."""
+    """Yield the result of each hook phase that has finished in these Argo nodes.
+
+    If `run` is given, skip those that were called for a Workflow of another name.
+    """
     for node_id, node in nodes.items():
         phase = PHASES.get(template_of(node))
         if phase is None or text(node, "type") != "Steps" or text(node, "phase") not in ("Succeeded", *_BAD):

@@ -1,4 +1,4 @@
-"""Read a Workflow's suspensions: what it is waiting for, and which stops operators have approved by resuming it."""
+"""Read a Workflow's suspensions: what it is waiting for, and which approvals operators gave by resuming it."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -20,7 +20,7 @@ class Suspension:
     key: str
     since: datetime | None
     watched: bool = False
-    """Whether the `wait` step runs during the suspension. Templates of earlier releases have no such step."""
+    """Whether the `wait` step monitors the cluster during the suspension. Older WorkflowTemplates lack that step."""
 
     @property
     def needs_approval(self) -> bool:
@@ -28,7 +28,7 @@ class Suspension:
 
     @property
     def spec(self) -> str:
-        """Return the ID of the spec that resuming this suspension approves."""
+        """Return the hash of the pool specs that an operator approves by resuming this suspension."""
         return self.key.partition(":")[0]
 
 
@@ -55,7 +55,10 @@ def _suspension(step: str, node: Object, *, watched: bool) -> Suspension:
 
 
 def approved(workflow: Object, without: str = "") -> frozenset[str]:
-    """Return the stops that an operator has approved. `without` is the ID of an additional approval node to ignore."""
+    """Return the IDs of the approval points that an operator has approved by resuming the Workflow.
+
+    `without` is the ID of an additional Argo approval node to ignore.
+    """
     void = _released(workflow).union(filter(None, [without]))
     asked = (node for node in nodes_of(workflow) if _is_approval(node) and not _is_copy(node, workflow))
     resumed = (node for node in asked if text(node, "phase") == "Succeeded" and input_of(node, "id") not in void)
@@ -63,7 +66,7 @@ def approved(workflow: Object, without: str = "") -> frozenset[str]:
 
 
 def requested(workflow: Object) -> Approval | None:
-    """Return the approval node of the latest wait; None if that has none. Raises Malformed."""
+    """Return the approval request of the run's latest waiting period, or None if it has none. Raises Malformed."""
     nodes = nodes_of(workflow)
     inside = text(max(filter(_is_waiting, nodes), key=position, default={}), "name") + "["
     node = next((each for each in nodes if _is_approval(each) and text(each, "name").startswith(inside)), None)
@@ -80,16 +83,16 @@ def requested(workflow: Object) -> Approval | None:
 
 
 def can_suspend(workflow: Object) -> bool:
-    """Return whether the WorkflowTemplate supports waits.
+    """Return whether the Workflow's template has the steps needed to suspend a run and continue it later.
 
-    One that does not would treat a suspended step as finished.
+    A template without them would treat a suspended step as finished.
     """
     names = {text(each, "name") for each in items(workflow, "status", "storedWorkflowTemplateSpec", "templates")}
     return not names or WINDOW in names or names >= {WAIT, WAITING}
 
 
 def _released(workflow: Object) -> set[str]:
-    """Return the IDs of the approval nodes that the `wait` step has released.
+    """Return the IDs of the Argo approval nodes that the `wait` step has ended without an operator's approval.
 
     The global output keeps the latest ID even if `argo retry` deletes the attempt that wrote it.
     """

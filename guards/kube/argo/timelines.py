@@ -19,7 +19,7 @@ NOTHING = "(no timeline: Argo collects no outputs of a pod that was killed; its 
 def lines(workflow: Object, uid: str) -> Iterator[str]:
     """Yield a heading and the log lines for each attempt of each step, oldest first.
 
-    Yield nothing if the UID differs.
+    Yield nothing if the Workflow's UID is not `uid`.
     """
     for step, attempts in executions(workflow) if text(workflow, "metadata", "uid") == uid else ():
         pods = oldest_first(node for node in attempts if text(node, "type") == "Pod")

@@ -1,4 +1,4 @@
-"""The Workflow that a control-plane change starts. The Sensor and the backstop create the same object."""
+"""Build the Workflow that a control-plane change triggers, for both the Sensor and the `backstop` resync job."""
 
 from collections.abc import Mapping
 

@@ -31,7 +31,10 @@ SETTLE = timedelta(seconds=30)
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _INDEX = re.compile(r"\[(\d+)\]")
 _OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
-"""The pattern of node paths inside the exit handler or a round. The supervising step evaluates a round's failure."""
+"""The pattern of Argo node names inside the exit handler or the per-machine steps.
+
+Failures there are not those of user-added steps. The supervising step evaluates failures of the per-machine steps.
+"""
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _BAD = ("Failed", "Error")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
@@ -133,7 +136,10 @@ def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
 
 
 def without_slot(workflow: Object) -> Result | None:
-    """Return the result of a run that ended in the queue; None for any other. Raises Malformed."""
+    """Return the result of a run that ended while waiting for the `maxConcurrentClusters` semaphore, else None.
+
+    Raises Malformed.
+    """
     failed = (node for node in queue_nodes(nodes_of(workflow)) if text(node, "phase") in _BAD)
     if (node := next((each for each in failed if not each.get("children")), None)) is None:
         return None
@@ -181,7 +187,7 @@ def _stopped_while_waiting(parameters: Parameters) -> Result:
 
 
 def read_steps(workflow: Object) -> list[Step]:
-    """Return the step executions that are not superseded, oldest first.
+    """Return the results of the Workflow's steps, oldest first, omitting executions that were later repeated.
 
     A preflight restarts the run. Inside the workers' scope, it restarts only that scope.
     """
@@ -234,7 +240,7 @@ def pods_of(workflow: Object) -> Iterator[tuple[str, Object]]:
 
 
 def nodes_of(workflow: Object) -> list[Object]:
-    """Return the values of `nodes_by_id`, without the nodes inside a `templateRef` hook. Raises Malformed."""
+    """Return the Workflow's Argo nodes, except those inside a `templateRef` hook. Raises Malformed."""
     return [node for node in nodes_by_id(workflow).values() if not is_referenced(node)]
 
 

@@ -1,4 +1,7 @@
-"""Join parsed rows into a Snapshot: verify owner chains by UID, and compare each machine with its pool's spec. Pure."""
+"""Combine the parsed Cluster API objects into a Snapshot, without any I/O.
+
+This verifies owner chains by UID, and compares each machine with its pool's spec.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, fields, replace
@@ -53,7 +56,7 @@ class _Owners:
     why: machine_sets.Reasons
     """The reasons why each MachineSet's machines are outdated, by MachineSet UID."""
     assessment: Assessment
-    """The adapter's assessment of the control plane."""
+    """The control-plane adapter's prediction of which machines are outdated and which is removed next."""
 
 
 def assemble(rows: Rows, taken_at: datetime, server_ahead: timedelta = timedelta(0)) -> Snapshot:

@@ -1,4 +1,4 @@
-"""The causes that Cluster API reports in conditions, as bounded single lines without Talos configuration."""
+"""Extract failure reasons from Cluster API conditions as short single lines, redacting any Talos configuration."""
 
 import re
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ The longest MachineSet preflight message (version skew) has about 230.
 _BOOTSTRAP = ("BootstrapConfigReady", "BootstrapReady")
 _UNINFORMATIVE_REASONS = {"NotReady", "NoReasonReported", "WaitingForDataSecret", "WaitingForInfrastructure"}
 _FLAG_IS_FALSE = re.compile(r"\w+ status\.[\w.]+ is false")
-"""Cluster API's placeholder while a provider reports no condition of its own."""
+"""The pattern of the placeholder message that Cluster API writes while a provider reports no condition."""
 _BULLET = re.compile(r"^ *\* ", re.MULTILINE)
 _SUMMARY_ENTRY = re.compile(r"^\* ([\w./-]+):", re.MULTILINE)
 _SCALING = re.compile(
@@ -56,7 +56,7 @@ def _is_field_path(word: str) -> bool:
 
 
 def one_line(message: str, limit: int = LONGEST_CAUSE) -> str:
-    """Flatten a message that may be a nested list."""
+    """Flatten a condition's message, which may be a nested bullet list, into one line of at most `limit` characters."""
     entries = filter(None, (" ".join(entry.split()) for entry in _BULLET.split(message[: 8 * limit])))
     return printable("; ".join(entries).replace(":; ", ": "), limit)
 

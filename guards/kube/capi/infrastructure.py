@@ -36,9 +36,9 @@ class Infrastructure:
         self._denied.clear()
 
     def origins(self, named: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
-        """Return the templates of the named machines, and the reasons why some cannot be determined.
+        """Return the templates of these infrastructure machines, and the reasons why some cannot be determined.
 
-        A reference with an empty name stands for its kind only.
+        A reference with an empty name only checks that its kind can be read.
         """
         found: Origins = {}
         reasons = []

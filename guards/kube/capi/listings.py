@@ -12,13 +12,13 @@ from guards.kube.rate_limit import Pace
 
 T = TypeVar("T")
 Read = Callable[[Object, str], T]
-"""A function that parses an object, given the API version at which it was served, into a row."""
+"""The type of a function that parses a Kubernetes object, given the API version at which it was served."""
 
 
 class Listings:
-    """A cache of one namespace's parsed objects.
+    """A cache of one namespace's parsed Kubernetes objects, by kind.
 
-    `pace` counts the lists. Not thread-safe; raises guards.kube.errors.
+    Each list request is counted by the rate limiter `pace`. Not thread-safe; raises guards.kube.errors.
     """
 
     def __init__(self, cluster: ManagementCluster, namespace: str, labels: str, pace: Pace) -> None:
@@ -48,14 +48,14 @@ class Listings:
         return read(item, served_at(item, kind))
 
     def all(self, kind: Kind, read: Read[T], labels: str | None = None) -> list[T]:
-        """Return the kind's cached rows, listing them if needed.
+        """Return the parsed objects of a kind from the cache, listing them first if needed.
 
         If `labels` is None, use the Cluster's label selector.
         """
         return self.once(kind, lambda: self._fresh(kind, read, self._labels if labels is None else labels))
 
     def complete(self, kind: Kind, read: Read[T], key: Callable[[T], str], needed: set[str]) -> list[T]:
-        """Return all rows, relisting once if the cached list lacks one of the `needed` keys."""
+        """Return the parsed objects of a kind, relisting once if the cached list lacks one of the `needed` keys."""
         fresh = kind not in self._seen
         found = self.all(kind, read)
         if not fresh and not needed <= {key(row) for row in found}:
@@ -64,10 +64,10 @@ class Listings:
         return found
 
     def named(self, kind: Kind, read: Read[tuple[T, Any]], needed: dict[str, T]) -> dict[T, Any]:
-        """Return the rows by key, getting each object in `needed` (name -> key) individually if the list lacks it.
+        """Return the parsed objects of a kind by key, fetching individually any in `needed` that the list lacks.
 
-        The list uses a label that an object may lack or lose, so absence from it does not prove that the object is
-        gone.
+        `needed` maps names to keys. The list uses a label that an object may lack or lose, so absence from it does not
+        prove that the object is gone.
         """
         rows = self.all(kind, read)
         known = {key for key, _ in rows}

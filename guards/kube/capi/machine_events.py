@@ -14,9 +14,9 @@ from guards.kube.ports import ManagementCluster, Object
 def machine_events(
     cluster: ManagementCluster, namespace: str, adapter: Adapter, machines: Iterable[MachineRow]
 ) -> dict[str, MachineEvent] | None:
-    """Return Machine name -> the newest event that the adapter asks for; None if events may not be listed.
+    """Return the newest Kubernetes event that explains each control-plane Machine's state, by Machine name.
 
-    Sends no request unless the adapter asks for one. Raises KubeError.
+    None if events may not be listed. Sends no request unless the adapter needs such an event. Raises KubeError.
     """
     asked = {(m.uid, reason): m.name for m in machines if m.member and (reason := adapter.explaining_event(m.member))}
     if not asked:

@@ -1,4 +1,4 @@
-"""Parse a Machine object of either API version into a row."""
+"""Parse a v1beta1 or v1beta2 Machine object into a MachineRow with the fields that the rules need."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -45,7 +45,7 @@ UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 _DELETION_HEALTH = ("NodeHealthy", "HealthCheckSucceeded")
 
 FIRST_RECONCILE = timedelta(minutes=1)
-"""The time allowed for a Machine's first reconcile.
+"""The time after a Machine's creation within which its conditions are assumed to be first set.
 
 A condition that changed later may have had another value before.
 """

@@ -1,4 +1,4 @@
-"""The final check before a remediation action, for a new pause, a new hold or a change to the Machine."""
+"""Recheck just before a reboot or delete that nothing was paused or put on hold, and the Machine is unchanged."""
 
 from guards.core.model import Machine, Pool
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT

@@ -52,7 +52,7 @@ class Observer:
     parameters: Parameters
     readings: Callable[[], Mapping[Check, Reading]] = dict
     pace: Pace = field(init=False)
-    """The rate limiter for polls triggered by watch events. It is reset at each milestone."""
+    """The rate limiter for polls triggered by watch events. It is reset whenever a machine makes progress."""
     _whole_at: datetime | None = None
     _watching: frozenset[Kind] = frozenset()
     _moving: frozenset[Scope] = frozenset()
@@ -108,9 +108,10 @@ class Observer:
         return self._listings.kinds
 
     def _rows(self) -> Rows:
-        """Read the rows of the run's scopes, and of the other scope once one of its machines is deleting or not Ready.
+        """Read the Cluster API objects of the run's scope (control plane, workers or both).
 
-        The other scope's own run may be queued behind this one.
+        A scope that the run does not cover is read too once one of its machines is deleting or not Ready, because its
+        own run may be queued behind this one.
         """
         ours = [scope for scope in SCOPES if self.parameters.reads(scope)]
         found = self._rows_of(ours)
@@ -170,9 +171,10 @@ class Observer:
         return row
 
     def _may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[rows.MachineRow]) -> bool:
-        """Return whether the control plane may now be served at the preferred provider's newer API version.
+        """Return whether the control-plane provider may have been upgraded to one that serves a newer API version.
 
-        The older version hides new fields, so only a changed generation or the other provider's hook reveals that.
+        The older version hides new fields, so only a changed generation or the newer provider's pre-terminate hook on a
+        Machine reveals that.
         """
         preferred, current = registry.of_kind(control_plane.kind)[0], self._adapter
         if current is None or current.provider == preferred.provider:

@@ -1,4 +1,4 @@
-"""Compare the Cluster's live control plane with the `controlPlaneProvider` that the run was exported for. Pure."""
+"""Check, without I/O, that the Cluster's control plane matches the configured `controlPlaneProvider`."""
 
 from dataclasses import replace
 
@@ -8,7 +8,7 @@ from guards.parameters import Parameters, Scope
 
 
 def is_configured(kind: str, parameters: Parameters) -> bool:
-    """Return whether the exported Role is meant to grant this control-plane kind."""
+    """Return whether this control-plane kind belongs to the configured provider, so the steps' Role may read it."""
     return any(each.provider == parameters.control_plane_provider for each in registry.of_kind(kind))
 
 

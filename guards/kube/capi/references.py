@@ -17,9 +17,9 @@ def reference(item: Object, *path: str) -> Reference:
 
 
 def unlike(have: Reference, want: Reference) -> str:
-    """Describe a mismatch, as in `MetalMachineTemplate a, wanted MetalMachineTemplate b`.
+    """Describe two differing references, as in `MetalMachineTemplate a, wanted MetalMachineTemplate b`.
 
-    Add groups if only they differ.
+    The API groups are included if nothing else differs.
     """
     if (have.kind, have.name) != (want.kind, want.name):
         return f"{have}, wanted {want}"

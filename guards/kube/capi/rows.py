@@ -1,7 +1,7 @@
-"""Parse API objects into rows with the relevant fields. The field paths of each API version are defined here.
+"""Parse Cluster API objects into rows: small records with only the fields that the rules need.
 
-Each row represents one object, and `assemble` joins them into a Snapshot. All functions raise Malformed. Machines are
-parsed in a separate module.
+The field paths of each API version are defined here. Each row represents one object, and `assemble` joins them into a
+Snapshot. All functions raise Malformed. Machines are parsed in a separate module.
 """
 
 from dataclasses import dataclass, replace
@@ -62,7 +62,7 @@ class PoolRow:
     template: Template = NO_TEMPLATE
     """MachineDeployment and MachineSet: the machine template."""
     move_sources: tuple[str, ...] = ()
-    """MachineSet: the sets that its annotations name as giving up Machines for an in-place update."""
+    """The MachineSets that are moving Machines for an in-place update, according to this MachineSet's annotations."""
     ready: int | None = None
     """MachineSet: its number of Ready machines, as the admission policy reads it."""
     rollout_after: datetime | None = None

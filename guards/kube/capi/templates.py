@@ -101,7 +101,7 @@ def _shown(fingerprints: Fingerprints, name: str) -> str:
 
 
 def only_empty_in_one(have: Fingerprints, want: Fingerprints) -> set[str]:
-    """Return the fields that are empty on one side and absent on the other.
+    """Return the Talos config fields that are empty in one of the two specs and absent in the other.
 
     Only the provider treats them as different.
     """

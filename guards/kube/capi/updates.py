@@ -72,7 +72,7 @@ def old_kubelet(item: Object) -> str:
 
 
 def sources(machine_set: Object) -> tuple[str, ...]:
-    """Return the MachineSets that this one's annotations name as giving up Machines for an update in place.
+    """Return the MachineSets that are moving Machines for an in-place update, going by this one's annotations.
 
     The gate rejects the old set's own annotation along with its replicas, but not that of the receiving set.
     """

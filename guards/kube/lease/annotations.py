@@ -67,9 +67,10 @@ def fits(ledger: LeaseState) -> bool:
 
 
 def without_details(memory: RunState) -> RunState:
-    """Return an oversized run state without its per-machine details.
+    """Return the run state without its per-machine details, so that it fits into the Lease.
 
-    A pod that restores it cannot remediate or excuse unavailable machines.
+    A pod that restores it cannot remediate, or leave unreachable machines out of the budget based on their last known
+    state.
     """
     return replace(
         memory,

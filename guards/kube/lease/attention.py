@@ -13,7 +13,10 @@ from guards.shared.naming import attention_lease_name
 
 
 def publish_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> None:
-    """Set `renewTime` to the start of a wait that may need a person, or remove it. Raises KubeError."""
+    """Set the alert Lease's `renewTime` to when the run began waiting for an operator, or clear it if None.
+
+    Raises KubeError.
+    """
     namespace, name = parameters.cluster_namespace, attention_lease_name(parameters.cluster_name)
     spec: Object = {"renewTime": f"{since:%Y-%m-%dT%H:%M:%S.%fZ}"} if since else {}
     try:

@@ -27,7 +27,7 @@ class Lost(Exception):
 
 
 class Unreadable(Exception):
-    """Raised when the Lease contains data that no run wrote, so that the earlier actions are unknown."""
+    """Raised when the Lease contains data that no run wrote, so that earlier reboots and deletes are unknown."""
 
     exit = Exit.REFUSED
 

@@ -1,4 +1,4 @@
-"""overlay/install: one kustomization for `kubectl apply -k`."""
+"""Tests of the exported overlay/install kustomization, which installs everything with one `kubectl apply -k`."""
 
 from pathlib import Path
 
@@ -18,7 +18,7 @@ def bundled(repository: Path) -> Site:
     return load(repository / "rollout.yaml").model_copy(update={"bundle": True})
 
 
-def test_bundle_contains_both_folders_with_permits_before_bindings(
+def test_install_bundle_has_all_orchestrator_objects_with_permits_before_policy_bindings(
     bundled: Site, kustomize: str, tmp_path: Path
 ) -> None:
     export(bundled, tmp_path)
@@ -29,7 +29,7 @@ def test_bundle_contains_both_folders_with_permits_before_bindings(
     assert kinds.index("RolloutPermit") < kinds.index("ValidatingAdmissionPolicyBinding") < kinds.index("Sensor")
 
 
-def test_bundle_adds_no_verify_finding(bundled: Site, tmp_path: Path) -> None:
+def test_enabling_install_bundle_causes_no_new_verify_finding(bundled: Site, tmp_path: Path) -> None:
     export(bundled.model_copy(update={"bundle": False}), tmp_path)
     before = report(tmp_path).findings
     export(bundled, tmp_path)
@@ -43,7 +43,7 @@ def test_bundle_kustomization_is_deleted_when_bundle_is_disabled(bundled: Site, 
 
 
 @pytest.mark.parametrize("name", ["kustomization.yaml", "kustomization.yml", "Kustomization"])
-def test_a_users_kustomization_is_never_replaced(bundled: Site, tmp_path: Path, name: str) -> None:
+def test_export_never_overwrites_a_user_written_install_kustomization(bundled: Site, tmp_path: Path, name: str) -> None:
     own = tmp_path / "overlay/install" / name
     own.parent.mkdir(parents=True)
     own.write_text("resources: []\n")

@@ -34,7 +34,7 @@ def gitops(tmp_path: Path) -> Path:
 
 
 def edited(root: Path, path: Any, add: dict[str, Any], remove: dict[str, Any]) -> None:
-    """Apply the edits that export requested to the user's kustomization."""
+    """Add and remove entries in a user-written kustomization, as the `export` command's output asks the user to do."""
     content = yaml.safe_load((root / path).read_text())
     for key, entries in add.items():
         content[key] = [*content.get(key, []), *entries]
@@ -91,7 +91,9 @@ def test_overlay_is_complete_and_builds_after_adding_suggested_entries(
 
 @pytest.mark.thorough
 def test_export_reports_kustomization_entries_for_deleted_files(watch_site: Site, gitops: Path) -> None:
-    """kustomize would fail on such an entry at the next sync."""
+    """A kustomization entry for a file that `export` deleted must be reported, or kustomize would fail at the next
+    sync.
+    """
     mine = gitops / MANAGEMENT / "capi-rollout/kustomization.yaml"
     names = ["README.md", "rbac.yaml", "./sensor-capi-rollout.yaml", "event-source-capi-rollout.yaml"]
     export(watch_site, gitops)
@@ -106,7 +108,9 @@ def test_export_reports_kustomization_entries_for_deleted_files(watch_site: Site
 
 @pytest.mark.parametrize("name", ["kustomization.yml", "Kustomization"])
 def test_user_kustomization_with_alternative_file_name_is_recognized(name: str, site: Site, gitops: Path) -> None:
-    """kustomize rejects a folder with two kustomization files."""
+    """`export` must not add a kustomization.yaml beside the user's file, because kustomize rejects
+    a folder with two.
+    """
     folder = gitops / MANAGEMENT / "argo-workflows"
     (folder / "kustomization.yaml").rename(folder / name)
 
@@ -130,7 +134,7 @@ def test_a_kustomization_that_cannot_be_read_stops_the_export(text: str, reason:
 
 
 def test_generated_kustomization_is_updated_when_config_changes(watch_site: Site, tmp_path: Path) -> None:
-    """Export owns these folders completely, so it leaves no manual edits to the user."""
+    """`export` updates the kustomizations that it generated itself, so the user has no manual edits to make."""
     export(watch_site, tmp_path)
     silent = watch_site.model_copy(update={"events": watch_site.events.model_copy(update={"enabled": False})})
 
@@ -198,7 +202,9 @@ images:  # Renovate bumps it
 
 
 @pytest.mark.thorough
-def test_image_pin_differing_from_config_fails_export_until_updated(site: Site, gitops: Path) -> None:
+def test_export_fails_if_kustomization_pins_other_image_tag_than_config_unless_told_to_update_it(
+    site: Site, gitops: Path
+) -> None:
     mine = gitops / MANAGEMENT / "argo-workflows/kustomization.yaml"
     mine.write_text(PINNED)
     before = sorted(gitops.rglob("*"))
@@ -213,7 +219,9 @@ def test_image_pin_differing_from_config_fails_export_until_updated(site: Site, 
 
 
 @pytest.mark.thorough
-def test_image_pin_with_separate_tag_and_digest_is_reported_and_fixed(site: Site, gitops: Path) -> None:
+def test_export_warns_about_and_can_rewrite_image_pin_with_separate_tag_and_digest_fields(
+    site: Site, gitops: Path
+) -> None:
     mine = gitops / MANAGEMENT / "argo-workflows/kustomization.yaml"
     digest = "sha256:" + "a" * 64
     mine.write_text(f"images:\n- name: {site.image.name}\n  newTag: 0.2.0\n  digest: {digest}\n")
@@ -228,7 +236,7 @@ def test_image_pin_with_separate_tag_and_digest_is_reported_and_fixed(site: Site
 
 
 @pytest.mark.thorough
-def test_orphaned_cluster_folder_is_reported_but_not_deleted(site: Site, gitops: Path) -> None:
+def test_export_reports_but_keeps_folder_of_cluster_that_config_no_longer_refers_to(site: Site, gitops: Path) -> None:
     """After a cluster is renamed or removed, export leaves its old folder alone: pruning it would delete machines."""
     export(site, gitops)
     (cluster,) = site.clusters
@@ -248,7 +256,9 @@ def test_orphaned_cluster_folder_is_reported_but_not_deleted(site: Site, gitops:
 
 
 @pytest.mark.thorough
-def test_adding_secrets_later_asks_user_to_add_generator_entry(site: Site, rich_site: Site, tmp_path: Path) -> None:
+def test_adding_secrets_to_config_makes_export_ask_user_to_list_generator_in_kustomization(
+    site: Site, rich_site: Site, tmp_path: Path
+) -> None:
     export(site, tmp_path)
 
     (todo,) = export(site.model_copy(update={"secrets": rich_site.secrets}), tmp_path).todos

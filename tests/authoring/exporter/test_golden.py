@@ -39,7 +39,7 @@ def test_committed_overlay_matches_a_fresh_export(site: Site, repository: Path) 
     assert committed - {Path(path) for path in exported.files} == {Path("overlay/management") / name for name in YOURS}
 
 
-def test_export_produces_every_file_named_in_the_runbook(site: Site) -> None:
+def test_export_produces_workflow_template_trigger_and_pool_manifests_at_expected_paths(site: Site) -> None:
     assert {f"overlay/management/{name}" for name in RUNBOOK_FILES} <= {str(path) for path in rendered(site)}
 
 
@@ -50,7 +50,7 @@ def test_generated_documentation_tables_are_up_to_date(repository: Path, name: s
     assert committed == reference.PAGES[name](committed), "stale: run `python -m workflows.reference`"
 
 
-def test_export_writes_once_and_then_changes_nothing(site: Site, tmp_path: Path) -> None:
+def test_second_export_of_same_config_changes_nothing(site: Site, tmp_path: Path) -> None:
     first = export(site, tmp_path)
     second = export(site, tmp_path)
 
@@ -62,7 +62,7 @@ def test_export_writes_once_and_then_changes_nothing(site: Site, tmp_path: Path)
 
 
 @pytest.mark.thorough
-def test_check_reports_one_changed_byte_and_writes_nothing(site: Site, tmp_path: Path) -> None:
+def test_export_check_mode_reports_a_one_byte_difference_and_writes_nothing(site: Site, tmp_path: Path) -> None:
     export(site, tmp_path)
     target = tmp_path / "overlay/management/capi-rollout/rbac.yaml"
     target.write_text(target.read_text() + "\n")
@@ -75,7 +75,7 @@ def test_check_reports_one_changed_byte_and_writes_nothing(site: Site, tmp_path:
 
 
 @pytest.mark.parametrize("check", [True, False])
-def test_a_hand_written_file_stops_the_export_before_anything_is_written(
+def test_export_fails_without_writing_if_it_would_overwrite_a_hand_written_file(
     site: Site, tmp_path: Path, check: bool
 ) -> None:
     mine = tmp_path / "overlay/management/homelab/talos-control-plane.yaml"

@@ -1,4 +1,4 @@
-"""export refuses the patches that Talos would refuse: by built-in checks, and by the real talosctl."""
+"""`export` rejects the Talos config patches that Talos would reject, using built-in checks and the real talosctl."""
 
 import json
 from collections.abc import Callable
@@ -83,7 +83,7 @@ def test_known_fatal_patches_are_refused_without_talosctl(case: str, tmp_path: P
 
 @pytest.mark.thorough
 @pytest.mark.usefixtures("real")
-def test_talosctl_agrees_with_the_built_in_checks(tmp_path: Path) -> None:
+def test_talosctl_rejects_the_same_talos_patches_as_the_built_in_checks(tmp_path: Path) -> None:
     with talosctl.session() as program:
         for case, (talos, patches, culprit) in KNOWN.items():
             texts = site_with(tmp_path, patches, talos).clusters[0].workers[0].strategic_patches
@@ -97,7 +97,7 @@ def test_generic_installer_image_is_rejected_for_talos_1_14(tmp_path: Path) -> N
     assert refused(site_with(tmp_path, [image % 14, image % 13])) == []
 
 
-def test_conflict_only_under_newer_bootstrap_provider_is_a_warning(tmp_path: Path) -> None:
+def test_talos_patch_that_conflicts_only_under_a_newer_bootstrap_provider_gives_a_warning(tmp_path: Path) -> None:
     kubelet = "machine: {kubelet: {clusterDNS: [10.0.0.10]}}"
     (warning,), _ = checked(site_with(tmp_path, [kubelet], "v1.14"))
     assert "KubeletConfig" in warning
@@ -144,7 +144,7 @@ def test_patches_of_config_built_in_python_are_also_validated(tmp_path: Path) ->
     assert not (tmp_path / "overlay").exists()
 
 
-def test_only_exported_pools_are_checked(tmp_path: Path) -> None:
+def test_talos_patches_are_validated_only_for_pools_being_exported(tmp_path: Path) -> None:
     site = site_with(tmp_path, [OPERATIONS])
     assert [change.path.name for change in export(site, tmp_path, only="lab-cp").changes] == [
         "talos-control-plane.yaml"
@@ -184,7 +184,7 @@ def test_talosctl_rejects_invalid_patches_that_built_in_checks_miss(patch: str, 
 
 @pytest.mark.thorough
 @pytest.mark.usefixtures("real")
-def test_an_older_talosctl_only_warns_of_keys_it_does_not_know(tmp_path: Path) -> None:
+def test_unknown_patch_key_is_only_a_warning_if_talosctl_is_older_than_the_talos_version(tmp_path: Path) -> None:
     (warning,), validation = checked(site_with(tmp_path, ["machine: {install: {fresh: a}}"], "v1.99"))
     assert ("fresh" in warning, validation) == (True, "")
     assert refused(site_with(tmp_path, ["machine: {install: {wipe: 3}}"], "v1.99")) == [0]

@@ -1,4 +1,4 @@
-"""One edit of several pools, exported and committed one pool at a time."""
+"""Tests of `export --only POOL`, which lets a config change to several pools be committed one pool at a time."""
 
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -42,7 +42,7 @@ def versions(root: Path) -> dict[str, Any]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("order", [POOLS, POOLS[::-1]])
-def test_only_flag_changes_one_pool_and_all_pools_together_equal_full_export(
+def test_export_only_flag_updates_one_pool_and_using_it_for_each_pool_equals_a_full_export(
     order: tuple[str, ...], site: Site, tmp_path: Path
 ) -> None:
     export(with_version(site, "v1.35.0"), tmp_path)
@@ -55,7 +55,7 @@ def test_only_flag_changes_one_pool_and_all_pools_together_equal_full_export(
     assert export(new, tmp_path, check=True).changes == ()
 
 
-def test_only_flag_rejects_pool_missing_from_config(repository: Path) -> None:
+def test_export_only_flag_rejects_pool_name_that_is_not_in_the_config(repository: Path) -> None:
     result = CliRunner().invoke(app, ["export", "--site", str(repository / "rollout.yaml"), "--check", "--only", "cp"])
 
     assert result.exit_code == 2
@@ -95,6 +95,8 @@ def test_pool_filter_updates_only_that_pools_document_in_a_file(
     assert changes == ([Change(path, old, expected)] if expected else [])
 
 
-def test_only_exported_pools_can_be_chosen(site: Site, rich_site: Site) -> None:
+def test_export_only_flag_offers_only_pools_of_clusters_that_have_an_overlay_folder(
+    site: Site, rich_site: Site
+) -> None:
     """The second cluster of `rich_site` has no overlay folder, so its pools are not exported."""
     assert pools(rich_site) == pools(site) == ["homelab-control-plane", "homelab-workers"]

@@ -1,6 +1,7 @@
-"""Upgrading this tool never replaces a machine by itself.
+"""Upgrading this tool must never change the exported Cluster API objects, which would replace machines.
 
-recorded/earlier-exports.json holds input files and the cluster's overlay, as the commit named there exported it.
+recorded/earlier-exports.json holds input files and the manifests that an earlier commit, named there, exported from
+them.
 """
 
 import json
@@ -61,7 +62,7 @@ def test_unchanged_config_exports_same_objects_as_earlier_release(case: str, emp
 
 @pytest.mark.parametrize("flags", [(), ("--check",), ("--only", "lab-cp"), ("--only", "lab-workers")])
 @pytest.mark.parametrize(("case", "named"), [("values", "machine.nodeLabels.rack"), ("bom", "keepBom")])
-def test_export_fails_if_newer_parsing_would_change_an_existing_pool(
+def test_export_fails_if_this_release_would_parse_an_existing_pools_talos_patch_differently(
     case: str, named: str, flags: tuple[str, ...], tmp_path: Path
 ) -> None:
     restored(tmp_path, case)
@@ -73,7 +74,9 @@ def test_export_fails_if_newer_parsing_would_change_an_existing_pool(
 
 
 @pytest.mark.parametrize("case", ["values", "bom"])
-def test_affected_old_config_still_loads_but_python_export_raises(case: str, tmp_path: Path) -> None:
+def test_old_config_with_ambiguous_patch_values_or_bom_loads_but_export_function_raises(
+    case: str, tmp_path: Path
+) -> None:
     restored(tmp_path, case)
     before, site = everything(tmp_path), Site.load(tmp_path / "rollout.yaml")
     for each in (site, site.model_copy(update={"monitoring": True})):
@@ -82,15 +85,15 @@ def test_affected_old_config_still_loads_but_python_export_raises(case: str, tmp
     assert everything(tmp_path) == before
 
 
-def test_ambiguous_values_stop_an_export_into_an_empty_folder(tmp_path: Path) -> None:
-    """The pools may be running although their overlay is elsewhere."""
+def test_ambiguous_unquoted_patch_values_fail_export_even_without_earlier_exported_files(tmp_path: Path) -> None:
+    """`export` must fail even in an empty folder, because the pools may be running from manifests kept elsewhere."""
     restored(tmp_path, "values")
     shutil.rmtree(tmp_path / "overlay")
     assert run(tmp_path)[0] == 2
     assert not (tmp_path / "overlay").exists()
 
 
-def test_following_advice_for_ambiguous_values_keeps_objects_unchanged(tmp_path: Path) -> None:
+def test_rewriting_ambiguous_patch_values_as_the_error_advises_keeps_exported_objects_unchanged(tmp_path: Path) -> None:
     before = restored(tmp_path, "values")
     message = run(tmp_path)[1]
     for typed, kept in (("off", "false"), ("007", "7"), ("2.20", "2.2")):
@@ -100,7 +103,7 @@ def test_following_advice_for_ambiguous_values_keeps_objects_unchanged(tmp_path:
     assert objects(tmp_path) == before
 
 
-def test_quoted_values_reach_talos_as_typed(tmp_path: Path) -> None:
+def test_quoted_values_in_talos_patches_are_exported_verbatim(tmp_path: Path) -> None:
     restored(tmp_path, "values")
     for typed in ("off", "007", "2.20"):
         edit(tmp_path / "rollout.yaml", f": {typed}", f': "{typed}"')
@@ -119,7 +122,7 @@ def test_keep_bom_option_keeps_objects_unchanged_with_or_without_bom_in_file(res
     assert objects(tmp_path) == before
 
 
-def test_removing_bom_changes_export_and_adding_it_back_does_not(tmp_path: Path) -> None:
+def test_removing_bom_from_patch_file_changes_exported_objects_but_adding_it_back_does_not(tmp_path: Path) -> None:
     before = restored(tmp_path, "bom")
     edit(tmp_path / "time.yaml", "\ufeff", "")
     assert run(tmp_path)[0] == 0
@@ -128,7 +131,7 @@ def test_removing_bom_changes_export_and_adding_it_back_does_not(tmp_path: Path)
     assert run(tmp_path, "--check")[0] == 0
 
 
-def test_bom_is_reported_once_if_no_earlier_export_exists(tmp_path: Path) -> None:
+def test_byte_order_mark_in_patch_file_is_reported_only_on_the_first_export(tmp_path: Path) -> None:
     restored(tmp_path, "bom")
     shutil.rmtree(tmp_path / "overlay")
     code, message = run(tmp_path)
@@ -141,7 +144,7 @@ def as_windows_checks_out(folder: Path, mark: bytes = b"") -> None:
         path.write_bytes(mark + data.replace(b"\r\n", b"\n").replace(b"\n", b"\r\n"))
 
 
-def test_a_crlf_checkout_does_not_hide_an_exported_bom(tmp_path: Path) -> None:
+def test_export_detects_bom_in_previously_exported_patch_despite_crlf_line_endings(tmp_path: Path) -> None:
     restored(tmp_path, "bom")
     as_windows_checks_out(tmp_path)
     assert run(tmp_path)[0] == 2
@@ -149,7 +152,7 @@ def test_a_crlf_checkout_does_not_hide_an_exported_bom(tmp_path: Path) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("mark", [b"", b"\xef\xbb\xbf"])
-def test_a_windows_checkout_is_up_to_date_and_keeps_its_line_endings(mark: bytes, tmp_path: Path) -> None:
+def test_export_treats_crlf_files_as_up_to_date_and_keeps_their_line_endings(mark: bytes, tmp_path: Path) -> None:
     restored(tmp_path, "harmless")
     run(tmp_path)
     as_windows_checks_out(tmp_path, mark)

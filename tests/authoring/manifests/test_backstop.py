@@ -1,5 +1,6 @@
-"""The exported backstop CronWorkflow: off by default, with its own ServiceAccount, no overlap, and a template
-reference.
+"""Tests of the exported backstop (periodic resync) CronWorkflow.
+
+It is off by default, has its own ServiceAccount, never overlaps with itself, and only references its WorkflowTemplate.
 """
 
 from typing import Any
@@ -33,7 +34,7 @@ def test_backstop_files_are_listed_in_kustomizations(rich_site: Site) -> None:
 
 
 def test_cron_workflow_forbids_concurrency_and_only_references_its_template(rich_files: Any) -> None:
-    """Where Argo accepts references only, a CronWorkflow with templates of its own would never run."""
+    """If Argo is restricted to template references, a CronWorkflow with inline templates would never run."""
     (cron,) = rich_files[CRON]
 
     assert cron["spec"]["concurrencyPolicy"] == "Forbid"
@@ -59,7 +60,9 @@ def test_backstop_covers_every_configured_namespace(backstop: dict[str, Any]) ->
 
 
 def test_backstop_pod_spec_matches_rollout_step_pod(backstop: dict[str, Any], rich_files: Any) -> None:
-    """Security settings, image and resources are the same; only the subcommand differs."""
+    """The backstop pod has the same security settings, image and resources as a rollout pod; only the subcommand
+    differs.
+    """
     (template,) = rich_files["argo-workflows/capi-rollout-workflowtemplate.yaml"]
     script, report = part(backstop, "backstop")["script"], part(template, "report")["script"]
 

@@ -49,13 +49,13 @@ def test_kubeadm_config_grants_no_rbac_on_talos_resources() -> None:
     assert provider_grants(site(backstop=True, **KUBEADM)) == {role: {"kubeadmcontrolplanes"} for role in roles}
 
 
-def test_an_unsupported_control_plane_has_no_grant_and_no_trigger() -> None:
+def test_unsupported_control_plane_provider_gets_no_rbac_rules_and_no_argo_events_trigger() -> None:
     other = site(controlPlaneProvider="other")
     assert (provider_grants(other), trigger(other)) == ({}, [])
     assert "capi-rollout-sensor" not in {name for name, *_ in rbac.grants(other)}
 
 
-def test_each_control_plane_kind_in_a_namespace_has_its_own_event() -> None:
+def test_each_control_plane_kind_in_a_namespace_has_its_own_event_source_entry_and_trigger() -> None:
     sensor, source = (each["spec"] for each in trigger(site({}, KUBEADM, KUBEADM)))
     watched = {name: (each["resource"], each["version"]) for name, each in source["resource"].items()}
     assert watched == {
@@ -77,7 +77,7 @@ def test_kubeadm_trigger_identifies_cluster_by_owner_reference() -> None:
     )
 
 
-def test_backstop_gets_control_plane_kinds_unless_all_are_talos() -> None:
+def test_backstop_template_lists_control_plane_kinds_unless_all_clusters_use_talos() -> None:
     def told(site: Site) -> str | None:
         (step,) = backstop.workflow_template(site)["spec"]["templates"]
         return {each["name"]: each["value"] for each in step["inputs"]["parameters"]}.get("controlPlanes")
@@ -86,7 +86,7 @@ def test_backstop_gets_control_plane_kinds_unless_all_are_talos() -> None:
     assert told(site({}, KUBEADM | {"namespace": "lab"})) == "default/TalosControlPlane,lab/KubeadmControlPlane"
 
 
-def test_policy_matches_delete_only_for_enforced_kubeadm_clusters() -> None:
+def test_admission_policy_intercepts_delete_only_for_kubeadm_clusters_in_enforce_mode() -> None:
     assert operations(site(enforce=True)) == {"CREATE", "UPDATE"}
     assert operations(site(enforce=True, controlPlaneProvider="other")) == {"CREATE", "UPDATE"}
     assert operations(site({"enforce": True}, KUBEADM)) == {"CREATE", "UPDATE"}
@@ -141,7 +141,7 @@ def test_invalid_or_provider_incompatible_config_keys_are_rejected(
         ({"Paused": "True"}, 2, "Suspended", False),
     ],
 )
-def test_argo_cd_shows_a_held_kubeadm_control_plane(
+def test_argo_cd_health_check_reports_kubeadm_control_plane_status_and_rollout_held_by_gate(
     changes: dict[str, str], generation: int, status: str, held: bool
 ) -> None:
     (script,) = (lua for kind, lua in checks(site(enforce=True, **KUBEADM)).items() if "Kubeadm" in kind.name)

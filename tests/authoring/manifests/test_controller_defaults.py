@@ -1,4 +1,6 @@
-"""The exported objects behave the same under any `workflowDefaults`, and address the configured controller."""
+"""The exported Workflows behave the same under any Argo `workflowDefaults`, and carry the configured controller
+instance ID.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -91,7 +93,9 @@ def test_workflow_defaults_do_not_override_step_service_account_or_timeouts(
 
 
 @pytest.mark.parametrize(("argo", "seconds"), [({}, 2 * DAY), ({"deadline": "96h30m"}, 4 * DAY + 1800)])
-def test_the_deadline_is_configurable(site: Site, argo: Spec, seconds: int) -> None:
+def test_argo_deadline_setting_determines_workflow_active_deadline_seconds(
+    site: Site, argo: Spec, seconds: int
+) -> None:
     assert template.build(with_argo(site, **argo))["spec"]["activeDeadlineSeconds"] == seconds
 
 

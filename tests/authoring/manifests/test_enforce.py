@@ -20,7 +20,7 @@ BINDING, POLICY = "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy
 
 
 def with_clusters(site: Site, *clusters: dict[str, Any], **keys: Any) -> Site:
-    """Return the example with variations of its cluster."""
+    """Return the example config with one copy of its cluster for each given dict of overrides."""
     document = site.model_dump(by_alias=True)
     base = document["clusters"][0] | {"overlay": None}
     return Site.model_validate(document | keys | {"clusters": [base | each for each in clusters]})
@@ -57,7 +57,9 @@ def test_config_without_enforce_exports_no_gate_objects(watch_site: Site) -> Non
     assert [path for path, text in rendered(watch_site).items() if "permit" in text.lower()] == []
 
 
-def test_cluster_api_objects_are_the_same_in_both_modes(files: Any, watch_site: Site, parsed: Any) -> None:
+def test_exported_cluster_api_objects_are_identical_in_watch_and_enforce_mode(
+    files: Any, watch_site: Site, parsed: Any
+) -> None:
     watched = {name: documents for name, documents in parsed(watch_site).items() if name.startswith("homelab/")}
     assert len(watched) == 3
     assert watched == {name: files[name] for name in watched}
@@ -87,7 +89,9 @@ def test_policy_binding_sync_wave_is_after_its_dependencies_and_before_cluster_o
 
 
 @pytest.mark.parametrize(("given", "order"), [([], ("b", "a")), (["md.0", "a"], ("md.0", "a"))])
-def test_worker_order_defaults_to_the_order_of_workers(site: Site, given: list[str], order: tuple[str, ...]) -> None:
+def test_worker_pool_rollout_order_defaults_to_their_order_in_the_config(
+    site: Site, given: list[str], order: tuple[str, ...]
+) -> None:
     site = with_clusters(site, {"workers": workers(site, "b", "a"), "workerOrder": given})
     assert run_parameters(site, "homelab").worker_order == order
 
@@ -98,7 +102,7 @@ def test_invalid_worker_order_or_enforce_value_is_rejected(site: Site, bad: dict
         with_clusters(site, bad)
 
 
-def test_a_misspelt_exemption_is_reported(site: Site, tmp_path: Path) -> None:
+def test_export_warns_about_misspelt_name_in_list_of_exempt_pools(site: Site, tmp_path: Path) -> None:
     site = with_clusters(site, {"exempt": {"machineDeployments": ["homelab-worker", "gpu"]}})
     (note,) = (each for each in export(site, tmp_path).notes if each.startswith("exempt."))
     assert note.endswith("homelab-worker is not listed in its workers, did you mean homelab-workers?")
@@ -110,7 +114,7 @@ def test_a_misspelt_name_in_worker_order_is_reported(site: Site, tmp_path: Path)
 
 
 @pytest.mark.thorough
-def test_switching_modes_prints_manual_steps_and_removes_gate_files(
+def test_toggling_enforce_mode_prints_manual_steps_and_disabling_it_removes_gate_files(
     site: Site, watch_site: Site, tmp_path: Path
 ) -> None:
     (enabled,) = export(site, tmp_path).notes
@@ -123,7 +127,9 @@ def test_switching_modes_prints_manual_steps_and_removes_gate_files(
 
 
 @pytest.mark.parametrize("modes", [(True, True), (True, False), (False, False)])
-def test_the_argo_ui_describes_the_modes_in_use(site: Site, modes: tuple[bool, bool]) -> None:
+def test_workflow_template_description_explains_only_the_modes_watch_or_enforce_that_clusters_use(
+    site: Site, modes: tuple[bool, bool]
+) -> None:
     site = with_clusters(site, {"name": "a", "enforce": modes[0]}, {"name": "b", "enforce": modes[1]})
     text = template.build(site)["metadata"]["annotations"]["workflows.argoproj.io/description"]
     assert ("permits" in text, "holds nothing back" in text) == (any(modes), not all(modes))
@@ -134,7 +140,7 @@ def test_the_argo_ui_describes_the_modes_in_use(site: Site, modes: tuple[bool, b
 @pytest.mark.parametrize(
     ("before", "after", "errors"), [(True, True, 0), (False, False, 2), (True, False, 2), (False, True, 2)]
 )
-def test_verify_accepts_a_change_of_all_pools_behind_an_installed_gate(
+def test_verify_allows_changing_several_worker_pools_at_once_only_if_gate_is_on_before_and_after(
     site: Site, before: bool, after: bool, errors: int, tmp_path: Path
 ) -> None:
     """Gates of another cluster, or of a cluster with the same name in another namespace, do not count."""

@@ -1,4 +1,7 @@
-"""The Sensor's Lua filter, run in Lua 5.1: only a new generation of a labelled object that is not deleting passes."""
+"""Tests of the Sensor's Lua filter, run in Lua 5.1.
+
+An event passes only for a new generation of a control plane that has a cluster-name label and is not being deleted.
+"""
 
 import json
 from typing import Any

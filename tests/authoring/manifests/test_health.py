@@ -1,4 +1,7 @@
-"""The exported health checks, on objects recorded from real controllers. tests/gitops runs Argo CD's own."""
+"""Tests of the exported Argo CD Lua health checks, on objects recorded from real controllers.
+
+tests/gitops runs them in Argo CD itself.
+"""
 
 import json
 from collections.abc import Callable
@@ -80,7 +83,9 @@ def test_machine_deployment_health_message_shows_paused_annotation(value: str, o
     assert (status, message.split(",")[0]) == ("Healthy", "paused")
 
 
-def test_a_new_minor_version_does_not_deadlock(ours: dict[str, str]) -> None:
+def test_machine_deployment_waiting_for_control_plane_minor_upgrade_is_healthy_so_sync_continues(
+    ours: dict[str, str],
+) -> None:
     """The recording shows the deadlock: a new minor version applied to the MachineDeployment but
     not the control plane.
     """
@@ -140,7 +145,7 @@ def test_stale_unknown_failed_or_paused_control_plane_is_not_healthy(
         ("TalosControlPlane", "workers-gone", CONTROL_PLANES, None),
     ],
 )
-def test_health_message_says_held_only_for_pending_rollout_of_enforced_cluster(
+def test_argo_cd_health_message_reports_held_by_gate_only_for_pending_rollout_in_enforce_mode(
     kind: str, moment: str, path: str, scope: str | None, ours: dict[str, str]
 ) -> None:
     pool = at(moment, path)
@@ -159,7 +164,7 @@ def test_health_message_says_held_only_for_pending_rollout_of_enforced_cluster(
 
 @pytest.mark.parametrize("listed", [0, hints.LISTED])
 @pytest.mark.parametrize("exempt", ["MachineDeployment", "TalosControlPlane"])
-def test_health_message_does_not_report_exempt_pool_as_held(
+def test_argo_cd_health_message_does_not_report_exempt_pool_as_held_by_the_gate(
     site: Site, exempt: str, listed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(hints, "LISTED", listed)
@@ -184,7 +189,7 @@ def test_health_message_does_not_report_exempt_pool_as_held(
         ({"status": {"overrides": {"Cluster/a": {"by": "alice"}}}}, "gate opened for Cluster/a by alice"),
     ],
 )
-def test_a_rollout_permit_shows_its_status_and_blocks_no_wave(
+def test_rollout_permit_is_always_healthy_in_argo_cd_and_shows_its_status_message(
     permit: Object, expected: str, ours: dict[str, str]
 ) -> None:
     status, message = health(ours["RolloutPermit"], permit)

@@ -97,7 +97,7 @@ def test_with_hooks_accepts_script_functions_containers_and_hook_objects(site: S
     assert found["hook-before-rollout-again"]["script"]["image"] == "python:3.10"
 
 
-def test_script_decorator_and_hook_settings_reach_the_template(tmp_path: Path) -> None:
+def test_script_decorator_options_and_hook_config_both_appear_in_the_argo_template(tmp_path: Path) -> None:
     code = """
         @script(image="python:3.10", env=[Env(name="A", value="b")], volumes=EmptyDirVolume(name="v", mount_path="/v"))
         def hook(): pass
@@ -110,7 +110,7 @@ def test_script_decorator_and_hook_settings_reach_the_template(tmp_path: Path) -
     assert template["inputs"]["parameters"][0] == {"name": "machine"}
 
 
-def test_template_deadline_and_retries_are_kept_unless_hook_overrides_them(tmp_path: Path) -> None:
+def test_deadline_and_retries_from_script_decorator_are_kept_unless_hook_config_overrides_them(tmp_path: Path) -> None:
     code = "@script(active_deadline_seconds=77, retry_strategy=RetryStrategy(limit=7))\ndef hook(): pass"
     own, overridden = mine(tmp_path, code), mine(tmp_path, code, timeout="10m", retries=2)
     assert (int(own["activeDeadlineSeconds"]), int(own["retryStrategy"]["limit"])) == (77, 7)
@@ -168,7 +168,9 @@ def test_hook_file_can_import_sibling_modules_without_side_effects(
         ("@script(service_account_name='rook')\ndef hook(): pass", {}, "serviceAccountName to rook"),
     ],
 )
-def test_an_error_names_the_hook_the_cause_and_the_next_step(code: str, more: Any, error: str, tmp_path: Path) -> None:
+def test_error_for_invalid_python_hook_names_the_hook_the_cause_and_the_fix(
+    code: str, more: Any, error: str, tmp_path: Path
+) -> None:
     with pytest.raises(SiteError, match=rf"(?s)^beforeMachine hook mine \(\w+.py:hook\): (?=.*{error}).*Next: "):
         mine(tmp_path, code, **more)
 
@@ -209,7 +211,7 @@ def test_hook_parameter_with_default_is_allowed_in_every_phase(tmp_path: Path) -
         (["a"], ["mine"], ""),
     ],
 )
-def test_hook_using_prepared_value_needs_a_before_machine_source_in_every_pool(
+def test_hook_that_needs_the_before_machine_result_is_rejected_unless_every_pool_has_one_such_source(
     top: list[str], pool: list[str], error: str, tmp_path: Path
 ) -> None:
     given = {BEFORE: named(*top), "afterMachine": [MINE]}
@@ -218,7 +220,7 @@ def test_hook_using_prepared_value_needs_a_before_machine_source_in_every_pool(
         by_name(path)
 
 
-def test_a_phase_calls_its_hooks_in_order(tmp_path: Path) -> None:
+def test_template_of_each_hook_phase_calls_its_hooks_in_configured_order(tmp_path: Path) -> None:
     found = by_name(written(tmp_path, {phase.value: [NOTIFY, DRAIN] for phase in Phase}))
     for phase in Phase:
         template = found[phase.template]
@@ -236,7 +238,7 @@ def test_container_hook_gets_every_value_as_environment_variable(tmp_path: Path)
     assert {"name": "channel", "value": "ops"} in found["before-machine"]["steps"][0][0]["arguments"]["parameters"]
 
 
-def test_a_referenced_template_inherits_the_hook_account_and_the_longest_timeout(tmp_path: Path) -> None:
+def test_template_ref_hooks_default_to_hook_service_account_and_longest_timeout_among_them(tmp_path: Path) -> None:
     given = {BEFORE: [DRAIN, NOTIFY | {"timeout": "2h"}], "afterMachine": [DRAIN | {"timeout": "1h"}]}
     site = Site.load(written(tmp_path, given))
     fields = {"serviceAccountName": "capi-rollout-hook", "templateDefaults": {"activeDeadlineSeconds": 3600}}

@@ -1,4 +1,6 @@
-"""The permissions and the config key of the probe `hosts`."""
+"""Tests of the config key `preconditions.hosts` (the bare-metal host check) and of the RBAC
+permissions that it adds.
+"""
 
 import subprocess
 from collections.abc import Callable
@@ -48,7 +50,9 @@ def granted(config: Site) -> set[tuple[str, str, str]]:
         ("DevMachine", "", []),
     ],
 )
-def test_the_key_grants_only_list_for_the_listed_provider(kind: str, namespace: str, resources: list[str]) -> None:
+def test_hosts_precondition_adds_only_list_permission_on_the_providers_host_resources(
+    kind: str, namespace: str, resources: list[str]
+) -> None:
     added = granted(site(kind)) - granted(site(kind, hosts=False))
     assert added == {(namespace, resource, "list") for resource in resources}
 
@@ -70,7 +74,7 @@ def test_kustomize_builds_the_bundle_with_the_cluster_role(tool: Callable[[str],
 
 
 @pytest.mark.parametrize(("kind", "enabled"), [("MetalMachine", True), ("Metal3Machine", True), ("DevMachine", False)])
-def test_init_enables_it_for_bare_metal(kind: str, enabled: bool) -> None:
+def test_init_enables_hosts_precondition_only_for_bare_metal_providers(kind: str, enabled: bool) -> None:
     cluster = Cluster("default", "homelab", (infrastructure_kind(kind, INFRASTRUCTURE, "v1"),))
     written = text.site(Runs("argo"), [cluster], Image(tag="test"), bundle=False)
     assert Site.model_validate(yaml.safe_load(written)).preconditions.hosts is enabled

@@ -85,7 +85,7 @@ def test_a_cluster_gets_its_own_settings_from_its_config_map() -> None:
     assert (lost.enforce, lost.max_remediations) == (False, 0)
 
 
-def test_argo_cd_shows_the_submit_command_without_a_list_of_clusters() -> None:
+def test_argo_cd_health_check_of_large_fleet_shows_submit_command_without_embedding_cluster_names() -> None:
     site = Site.model_validate(fleet(60, spread=True))
     (script,) = (lua for kind, lua in checks(site).items() if kind.name == "MachineDeployment")
     status = {"conditions": [{"type": "RollingOut", "status": "True"}]}
@@ -104,7 +104,7 @@ def test_export_rejects_oversized_object_and_names_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_adding_clusters_keeps_existing_objects_and_removing_them_leaves_no_files(tmp_path: Path) -> None:
+def test_adding_clusters_keeps_exported_objects_and_removing_them_leaves_no_stale_files(tmp_path: Path) -> None:
     def stored(count: int) -> set[tuple[str, str]]:
         export(Site.model_validate(fleet(count, spread=True)), tmp_path)
         folder = tmp_path / "overlay/management/capi-rollout"

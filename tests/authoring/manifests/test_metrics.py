@@ -1,4 +1,4 @@
-"""The metrics of the template: each run is counted once, and every value is a number that Argo can fill in."""
+"""Tests of the WorkflowTemplate's Prometheus metrics: each run is counted once, and every value is a number."""
 
 from typing import Any
 
@@ -18,14 +18,14 @@ def test_only_the_never_retried_report_step_emits_metrics(template: Any) -> None
     assert part(template, "report")["retryStrategy"]["limit"] == "0"
 
 
-def test_metric_outputs_match_report_figures_and_default_to_zero(template: Any) -> None:
+def test_report_step_has_an_output_for_each_metric_value_that_defaults_to_zero(template: Any) -> None:
     outputs = {row["name"]: row["valueFrom"]["default"] for row in part(template, "report")["outputs"]["parameters"]}
     assert tuple(figures(LeaseState(), "")) == FIGURES
     assert [outputs[name] for name in FIGURES] == ["0", "0", "0"], "Argo refuses a metric that is not a number"
 
 
 def test_metric_labels_have_no_per_run_or_per_machine_values(template: Any) -> None:
-    """Prometheus would keep a separate series for each run or machine."""
+    """Labels must not name a run or a machine, or Prometheus would keep a separate series for each."""
     labels = {label["value"] for metric in metrics(template, "report") for label in metric["labels"]}
     assert labels == {
         "{{workflow.parameters.clusterName}}",

@@ -93,7 +93,9 @@ def test_alerts_and_dashboard_are_exported_only_when_monitoring_is_enabled(files
 
 
 def test_exported_objects_contain_nothing_that_flux_would_substitute(monitored: Any) -> None:
-    """With postBuild, `${name}` is an error or empty, and `$$` loses a dollar."""
+    """Exported files must not contain `${name}` or `$$`: Flux's postBuild would fail on or empty the first, and shorten
+    the second.
+    """
     assert [name for name, objects in monitored.items() if re.search(r"\$[{$]", json.dumps(objects))] == []
     dashboard = json.loads(monitored[DASHBOARD][0]["data"]["capi-rollout.json"])
     (variable,) = dashboard["templating"]["list"]

@@ -92,8 +92,12 @@ def template_name(files: Any) -> str:
 
 
 @pytest.mark.thorough
-def test_changed_machine_config_renames_template_but_scaling_does_not(site: Site, files: Any, parsed: Any) -> None:
-    """`template_name` also asserts that the MachineDeployment refers to the new name in the same export."""
+def test_changing_talos_patches_renames_talos_config_template_but_scaling_does_not(
+    site: Site, files: Any, parsed: Any
+) -> None:
+    """Only a changed machine config renames the TalosConfigTemplate, and the MachineDeployment
+    refers to the new name.
+    """
     document = site.model_dump(by_alias=True)
     pool = document["clusters"][0]["workers"][0]
     scaled = parsed(Site.model_validate(with_pool(document, pool | {"replicas": 7})))
@@ -142,7 +146,9 @@ def argo_cd(folder: Path, config_map: Any, **more: str) -> Path:
 def test_health_check_component_patches_argocd_cm_and_keeps_other_settings(
     kustomize: str, site: Site, files: Any, tmp_path: Path
 ) -> None:
-    """As with Argo CD's install.yaml, the namespace is set in the kustomization and not in the file."""
+    """The test sets Argo CD's namespace in the kustomization and not in the ConfigMap, as is done with Argo CD's
+    install.yaml.
+    """
     export(site, tmp_path)
 
     (built,) = build(kustomize, argo_cd(tmp_path, CONFIG_MAP, namespace="argocd"))
@@ -154,7 +160,9 @@ def test_health_check_component_patches_argocd_cm_and_keeps_other_settings(
 
 @pytest.mark.thorough
 def test_health_check_component_fails_the_build_without_argocd_cm(kustomize: str, site: Site, tmp_path: Path) -> None:
-    """If the checks were dropped silently, the next Kubernetes minor upgrade would deadlock."""
+    """The build must fail, because silently dropping the health checks would deadlock the next Kubernetes minor
+    upgrade.
+    """
     export(site, tmp_path)
     own = argo_cd(tmp_path, CONFIG_MAP | {"metadata": {"name": "argocd-cmd-params-cm"}})
 

@@ -71,14 +71,17 @@ def test_preflight_decision_output_defaults_to_unknown(template: Template) -> No
 
 
 def test_when_conditions_tolerate_missing_preflight_outputs(template: Template) -> None:
-    """Argo retries a plain reference to a missing output forever (observed on 3.7.18)."""
+    """A `when` condition must not refer directly to a step output: if that is missing, Argo retries forever (observed
+    on 3.7.18).
+    """
     tags = [tag for name in STEPS for tag in TAG.findall(step(template, name).get("when", ""))]
     assert DECISION in tags
     assert not any(".outputs." in tag for tag in tags)
 
 
 def test_every_step_receives_every_run_parameter(template: Template) -> None:
-    """The inputs follow the parameter table's order and have values, so that any template can be the entrypoint.
+    """Each step's inputs follow the order of the parameter definitions and have values, so any step can be the
+    entrypoint.
 
     `siteValues` holds the per-cluster and notification settings; see ./test_runs.py and ./test_notify.py.
     """
@@ -120,7 +123,10 @@ def test_argo_template_tags_appear_only_in_allowed_fields(template: Template) ->
 
 
 def test_template_tags_refer_only_to_declared_workflow_parameters(template: Template) -> None:
-    """argo lint accepts undeclared parameters in a template, since a submission could supply them. Ours never do."""
+    """`argo lint` accepts undeclared parameters in a WorkflowTemplate, since a submission could supply them.
+
+    This project's submissions never do, so the test checks that all are declared.
+    """
     known = {f"workflow.parameters.{name}" for name in names(template["spec"]["arguments"]["parameters"])}
     tags = {tag for _, text in texts(template) for tag in TAG.findall(text)}
     assert {tag for tag in tags if tag.startswith("workflow.parameters")} <= known
@@ -156,7 +162,7 @@ def test_steps_have_memory_limit_and_no_cpu_limit(template: Template) -> None:
 
 
 def test_tmp_is_a_writable_in_memory_volume(template: Template) -> None:
-    """A step may write a private key to /tmp."""
+    """/tmp must be in memory, because a step may write a private key there."""
     memory = {"name": "tmp", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}}
     assert all(
         {"name": "tmp", "mountPath": "/tmp"} in part(template, verb)["script"]["volumeMounts"]

@@ -1,4 +1,6 @@
-"""The exported RBAC equals the API access table exactly: with less, steps would fail, and more is not needed."""
+"""The exported RBAC grants exactly the permissions that guards/kube/access.py declares for the
+workflow's API requests.
+"""
 
 from typing import Any
 
@@ -19,7 +21,7 @@ METAL = (("infrastructure.cluster.x-k8s.io", "metalmachines"),)
 DEV = (("infrastructure.cluster.x-k8s.io", "devmachines"),)
 HOMELAB, LAB = ("capi-rollout-homelab",), ("capi-rollout-lab",)
 LEASES = (*HOMELAB, "capi-rollout.attention.homelab")
-"""The Lease names of an enforced cluster."""
+"""The names of the two Leases that runs use for the example cluster in enforce mode."""
 
 Access = set[tuple[str, str, str, str]]
 """A set of permissions, each (group, resource, verb, object name). An empty name means all objects."""
@@ -55,7 +57,7 @@ def read(rule: dict[str, Any]) -> Access:
     return {(g, r, v, n) for g in rule["apiGroups"] for r in rule["resources"] for v in rule["verbs"] for n in names}
 
 
-def test_example_config_grants_exactly_the_permissions_in_the_access_table(files: Any) -> None:
+def test_example_config_grants_exactly_the_permissions_that_each_component_declares(files: Any) -> None:
     assert granted(files["capi-rollout/rbac.yaml"]) == {
         ("capi-rollout-runner", "argo"): table(*RUN_RULES),
         ("capi-rollout-runner", "default"): table(*cluster_rules(METAL, LEASES, permits=HOMELAB)),
@@ -102,7 +104,7 @@ def test_rbac_has_no_cluster_roles_wildcards_or_secret_access(which: str, reques
         assert not [right for right in access if "*" in right or "secrets" in right]
 
 
-def test_only_remediator_may_delete_and_only_machines(rich_files: Any) -> None:
+def test_only_remediator_service_account_may_delete_and_it_may_delete_only_machines(rich_files: Any) -> None:
     deletes = {
         (account, resource)
         for (account, _), access in granted(rich_files["capi-rollout/rbac.yaml"]).items()
@@ -127,7 +129,9 @@ def test_exported_service_accounts_match_those_in_use(which: str, request: pytes
 
 
 def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: Any) -> None:
-    """The permissions are hard-coded here, because comparing with the access table would not detect a wider table."""
+    """The expected permissions are hard-coded, so that the test fails if those declared in guards/kube/access.py are
+    widened.
+    """
     control_planes = ("controlplane.cluster.x-k8s.io", "taloscontrolplanes")
     workflows, results = ("argoproj.io", "workflows"), ("argoproj.io", "workflowtaskresults")
     rights = granted(rich_files["capi-rollout/rbac.yaml"])
@@ -145,9 +149,10 @@ def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: A
 
 
 def test_lease_get_and_update_are_limited_to_configured_cluster_names(site: Site, parsed: Any) -> None:
-    """The names are hard-coded here.
+    """Lease access must be limited by name, because other Leases in the namespace may serve another controller's leader
+    election.
 
-    Other Leases in the namespace may belong to another controller's leader election.
+    The expected names are hard-coded.
     """
     document = site.model_dump(by_alias=True)
     twin = document["clusters"][0] | {"name": "second", "overlay": None}
@@ -166,7 +171,9 @@ def test_lease_get_and_update_are_limited_to_configured_cluster_names(site: Site
 
 
 def test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster(site: Site, parsed: Any) -> None:
-    """While a control plane migrates to another infrastructure kind, machines of both kinds are compared."""
+    """A run needs access to both machine kinds while a control plane migrates from one
+    infrastructure kind to another.
+    """
     document = site.model_dump(by_alias=True)
     metal = document["clusters"][0]["infrastructure"][0]
     proxy = metal | {"group": "infrastructure.example.com", "machines": "Proxy", "templates": "ProxyTemplate"}

@@ -65,7 +65,9 @@ def test_export_fails_instead_of_reverting_a_renovate_image_update(pinned: tuple
 
 
 @pytest.mark.thorough
-def test_every_step_runs_the_updated_image(pinned: tuple[Site, Path], kustomize: str) -> None:
+def test_every_step_uses_the_new_image_after_renovate_updates_the_pin(
+    pinned: tuple[Site, Path], kustomize: str
+) -> None:
     _, root = pinned
     text = (root / PATH).read_text()
     (dependency,) = found(str(PATH), text)
@@ -75,7 +77,9 @@ def test_every_step_runs_the_updated_image(pinned: tuple[Site, Path], kustomize:
 
 
 def test_renovate_skips_pin_with_separate_tag_and_digest_fields() -> None:
-    """This is why the exported pin has the tag and the digest in one field."""
+    """Renovate skips an entry with both `newTag` and `digest`, which is why `export` writes tag and digest in one
+    field.
+    """
     both: dict[str, Any] = {"images": [{"name": NAME, "newTag": "0.1.0", "digest": OLD}]}
     one = {"images": [pin(Image(name=NAME, tag="0.1.0", digest=OLD))]}
 

@@ -22,7 +22,7 @@ def test_max_remediations_defaults_to_two_only_if_remediation_is_enabled(site: S
     assert (known["maxRemediations"], known["workersTimeout"], known["clusterName"]) == (acts, "60m", None)
 
 
-def test_site_values_contain_only_parameters_overridden_per_cluster(watch_site: Site) -> None:
+def test_exported_per_cluster_settings_contain_only_parameters_that_a_cluster_overrides(watch_site: Site) -> None:
     assert site_values(watch_site) == ""
     found = changed(watch_site, {"workersTimeout": "4h"})
     assert read_site_values(site_values(found)) == {
@@ -31,7 +31,7 @@ def test_site_values_contain_only_parameters_overridden_per_cluster(watch_site: 
     }
 
 
-def test_maintenance_windows_reach_both_steps_and_cli_parameters(watch_site: Site) -> None:
+def test_configured_maintenance_windows_are_passed_to_workflow_steps_and_to_the_cli(watch_site: Site) -> None:
     found = changed(watch_site, windows=["sat 22:00 6h", "sun 22:00 6h"])
     told = {"windows": "sat 22:00 6h; sun 22:00 6h"}
     assert read_site_values(site_values(found)) == {"": told}

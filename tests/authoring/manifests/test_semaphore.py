@@ -27,8 +27,12 @@ UNCHECKED = [each | {"checks": []} for each in CLUSTERS]
 
 @pytest.mark.parametrize("more", [{}, {"approval": {"beforeWorkers": True}}, {"clusters": CLUSTERS}])
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_semaphore_is_held_for_a_fresh_preflight_and_one_scope(scope: str, more: dict[str, Any]) -> None:
-    """A run with checks can also be suspended, to release the semaphore."""
+def test_fleet_semaphore_is_held_only_for_a_repeated_preflight_and_the_control_plane_or_workers_step(
+    scope: str, more: dict[str, Any]
+) -> None:
+    """The variant with health checks also gets a wait step, because such a run can be suspended to release the
+    semaphore.
+    """
     limited = site(maxConcurrentClusters=3, **{"clusters": UNCHECKED} | more)
     spec = template.build(limited)["spec"]
     templates = {each["name"]: each for each in spec["templates"]}

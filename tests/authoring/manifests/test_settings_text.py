@@ -1,4 +1,7 @@
-"""The exported settings are readable, written once, and give a step the same parameters as the earlier JSON."""
+"""Tests of the settings YAML that is embedded in the exported WorkflowTemplate.
+
+It is readable, is written once, and gives a step the same parameters as the JSON format of earlier releases.
+"""
 
 import difflib
 import json

@@ -53,7 +53,9 @@ def test_top_level_steps_are_the_same_for_every_configuration(built: Template) -
 
 
 def test_every_pod_names_its_service_account(built: Template) -> None:
-    """With hooks, the Workflow's own ServiceAccount is that of the hooks."""
+    """Each pod template must set its ServiceAccount, because with hooks the Workflow's default is the hooks'
+    ServiceAccount.
+    """
     for pod in (each for each in built["spec"]["templates"] if each.keys() & {"script", "container"}):
         acts = pod["name"] in ("control-plane", "workers")
         ours = {"capi-rollout-runner", *(["capi-rollout-remediator"] if acts else [])}
@@ -74,7 +76,9 @@ def test_workflow_template_has_no_unused_or_missing_templates(built: Template) -
 
 
 def test_every_step_gets_the_same_inputs(built: Template) -> None:
-    """`applied_values` takes the settings from the first template that has them."""
+    """All steps need identical inputs, because `applied_values` reads the settings from the first template that has
+    them.
+    """
     pods = [each for each in built["spec"]["templates"] if "script" in each and each["name"] not in ("next", "stage")]
     assert all(each["inputs"] == part(built, "preflight")["inputs"] for each in pods)
 

@@ -1,4 +1,6 @@
-"""The talosctl sidecar: which sites and steps get it, and that its command works."""
+"""Tests of the sidecar that provides the talosctl binary: which configs and steps get it, and that
+its command works.
+"""
 
 import filecmp
 import subprocess
@@ -21,7 +23,7 @@ def changed(site: Site, **changes: Any) -> Site:
 
 
 def sidecars(manifest: dict[str, Any]) -> dict[str, Any]:
-    """Return the sidecar of each verb that has one."""
+    """Return the sidecar container of each WorkflowTemplate step that has one, by the step's subcommand."""
     steps = (each for each in manifest["spec"]["templates"] if "sidecars" in each)
     return {each["script"]["command"][-1]: each["sidecars"][0] for each in steps}
 
@@ -42,7 +44,7 @@ def test_the_sidecar_is_restricted_and_mounts_no_secret(site: Site) -> None:
     assert [each["name"] for each in sidecar["volumeMounts"]] == ["talosctl"]
 
 
-def test_other_sites_get_no_sidecar(site: Site) -> None:
+def test_no_talosctl_sidecar_if_unconfigured_or_in_watch_mode_or_with_only_kubeadm_clusters(site: Site) -> None:
     machines = site.model_dump(by_alias=True)["clusters"][0]["infrastructure"]
     kubeadm = {"name": "lab", "namespace": "lab", "controlPlaneProvider": "kubeadm", "infrastructure": machines}
     for each in (changed(site, preconditions={}), changed(site, enforce=False), changed(site, clusters=[kubeadm])):
@@ -50,7 +52,7 @@ def test_other_sites_get_no_sidecar(site: Site) -> None:
 
 
 @pytest.mark.thorough
-def test_the_command_copies_the_program(site: Site, tool: Callable[[str], str], tmp_path: Path) -> None:
+def test_sidecar_command_copies_the_talosctl_binary(site: Site, tool: Callable[[str], str], tmp_path: Path) -> None:
     paths = {"/talosctl": tool("talosctl"), TALOSCTL: str(tmp_path / "copy")}
     command = sidecars(template.build(changed(site)))["preflight"]["command"]
     subprocess.run([paths.get(each, each) for each in command], check=True, env={})
@@ -58,7 +60,7 @@ def test_the_command_copies_the_program(site: Site, tool: Callable[[str], str], 
 
 
 @pytest.mark.thorough
-def test_kustomize_can_mirror_the_image(site: Site, kustomize: str, tmp_path: Path) -> None:
+def test_kustomize_image_override_applies_to_the_talosctl_sidecar(site: Site, kustomize: str, tmp_path: Path) -> None:
     export(changed(site), tmp_path)
     folder = tmp_path / "overlay/management/argo-workflows"
     subprocess.run(

@@ -24,7 +24,7 @@ def runs(template: Template, name: str, decision: str, scope: str, control_plane
 
 @pytest.mark.parametrize("decision", ["converged", "superseded", "bootstrapping", "unhealthy", "unknown", ""])
 @pytest.mark.parametrize("scope", Scope)
-def test_scope_steps_are_skipped_unless_preflight_decision_is_roll(
+def test_control_plane_and_workers_steps_are_skipped_unless_preflight_decides_to_roll_out(
     template: Template, decision: str, scope: Scope
 ) -> None:
     assert not runs(template, "control-plane", decision, scope, "Skipped")
@@ -50,7 +50,7 @@ def test_scope_and_control_plane_result_determine_which_steps_run(
     assert runs(template, "workers", "roll", scope, status) is workers_run
 
 
-def test_final_exit_codes_of_guards_are_not_retried() -> None:
+def test_step_is_not_retried_after_exit_code_for_success_or_permanent_failure() -> None:
     said_no = {Exit.DONE, Exit.BUG, Exit.USAGE, Exit.REFUSED, Exit.TIMED_OUT, Exit.FORBIDDEN, Exit.CONTRACT}
 
     assert not said_no & set(RETRIED)
@@ -71,7 +71,7 @@ def test_report_summary_is_a_global_workflow_output(template: Template) -> None:
 
 
 def test_report_artifact_is_exported_only_if_artifacts_are_enabled(site: Site, template: Template) -> None:
-    """Without an artifact repository, Argo would end every run with Error."""
+    """The artifact is off by default, because without an artifact repository Argo would end every run with Error."""
     assert "artifacts" not in part(template, "report")["outputs"]
     stored = build(site.model_copy(update={"argo": Argo(artifacts=True)}))
     assert part(stored, "report")["outputs"]["artifacts"] == [
@@ -87,7 +87,7 @@ def acting(rich_files: dict[str, list[Template]]) -> Template:
     return rich_files["argo-workflows/capi-rollout-workflowtemplate.yaml"][0]
 
 
-def test_only_scope_steps_get_remediator_account_and_talos_credentials(acting: Template) -> None:
+def test_only_control_plane_and_workers_steps_get_remediator_account_and_talos_credentials(acting: Template) -> None:
     accounts = {verb: part(acting, verb).get("serviceAccountName") for verb in VERBS}
     secrets = {verb: [v["secret"] for v in part(acting, verb)["volumes"] if "secret" in v] for verb in VERBS}
 

@@ -79,7 +79,9 @@ WORKFLOW = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0
 @example("a" * 28 + "--b", UID, 1)
 @example("a" * 29 + "-b", UID, 1)
 @settings(suppress_health_check=[HealthCheck.too_slow], deadline=None)  # slow hosts must not fail it
-def test_sensor_and_guards_derive_the_same_valid_workflow_name(name: str, uid: str, generation: int) -> None:
+def test_sensor_template_and_python_code_derive_the_same_valid_workflow_name(
+    name: str, uid: str, generation: int
+) -> None:
     made = sprig(WORKFLOW_NAME, event(name, uid, generation))
 
     assert made == triggered_workflow(name, uid, generation)
@@ -168,7 +170,9 @@ def test_sensor_and_backstop_create_identical_workflows(sensor: Sensor) -> None:
 
 
 def test_triggered_run_has_template_labels_and_annotations_from_creation(template: dict[str, Any]) -> None:
-    """Argo does not apply workflowMetadata to a postponed run, so the trigger must set the same values itself."""
+    """Argo does not apply workflowMetadata to a queued Workflow, so the trigger must set the same labels and
+    annotations itself.
+    """
     made = triggered_run("x", "argo", {"clusterName": "homelab", "clusterNamespace": "lab", "tcpGeneration": "7"})
     by_argo = template["spec"]["workflowMetadata"]
     values = {"clusterName": "homelab", "clusterNamespace": "lab", "scope": "all"}
@@ -225,8 +229,8 @@ def test_sensor_retries_failed_workflow_creation(sensor: Sensor) -> None:
     assert "dlqTrigger" not in trigger, "it would fire for every duplicate"
 
 
-def test_every_namespace_has_its_own_event(rich_files: Any) -> None:
-    """One watch of all namespaces would need a ClusterRole."""
+def test_each_cluster_namespace_has_its_own_event_source_entry_and_sensor_trigger(rich_files: Any) -> None:
+    """Each namespace is watched separately, because one watch of all namespaces would need a ClusterRole."""
     source = rich_files["capi-rollout/event-source-capi-rollout.yaml"][0]["spec"]["resource"]
     sensor = rich_files["capi-rollout/sensor-capi-rollout.yaml"][0]["spec"]
     events = ["tcp-upsert-default", "tcp-upsert-lab"]

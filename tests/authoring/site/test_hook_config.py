@@ -101,7 +101,7 @@ def test_every_orchestrator_service_account_is_in_the_reserved_list(rich_site: S
     assert {account for *_, holders in rbac.grants(rich_site) for account in holders} == RESERVED_ACCOUNTS
 
 
-def test_hook_accounts_may_only_report_results_and_only_the_default_is_created(tmp_path: Path) -> None:
+def test_hook_service_accounts_may_only_report_results_and_only_the_default_one_is_created(tmp_path: Path) -> None:
     site = Site.load(written(tmp_path, {BEFORE: [NOTIFY | {"serviceAccountName": "rook"}]}))
     created = {each["metadata"]["name"] for each in rbac.build(site) if each["kind"] == "ServiceAccount"}
     assert created - RESERVED_ACCOUNTS == {"capi-rollout-hook"}
@@ -110,7 +110,7 @@ def test_hook_accounts_may_only_report_results_and_only_the_default_is_created(t
         assert [rule.resources for rule in rules] == [("workflowtaskresults",)]
 
 
-def test_with_hooks_returns_a_copy(site: Site) -> None:
+def test_with_hooks_method_returns_a_copy_and_leaves_original_config_unchanged(site: Site) -> None:
     changed = site.with_hooks(after_rollout=[Hook(**NOTIFY)], cluster="default/homelab")
     assert parse_hooks(changed.own_parameters(changed.clusters[0])["hooks"]) == {"": {"afterRollout": ("notify",)}}
     assert not site.has_hooks
@@ -125,12 +125,14 @@ def test_with_hooks_returns_a_copy(site: Site) -> None:
         ({"after_machine": Hook(**NOTIFY)}, "expected a list"),
     ],
 )
-def test_with_hooks_rejects_unknown_cluster_or_pool_and_invalid_hooks(given: Any, error: str, site: Site) -> None:
+def test_with_hooks_method_rejects_unknown_cluster_or_pool_and_invalid_hooks(
+    given: Any, error: str, site: Site
+) -> None:
     with pytest.raises(SiteError, match=error):
         site.with_hooks(**given)
 
 
-def test_with_hooks_needs_enforce_mode(watch_site: Site) -> None:
+def test_with_hooks_method_raises_unless_enforce_mode_is_on(watch_site: Site) -> None:
     with pytest.raises(SiteError, match="needs enforce: true"):
         watch_site.with_hooks(before_machine=[Hook(**NOTIFY)])
 
@@ -148,7 +150,7 @@ def test_top_level_run_parameter_error_suggests_moving_it_under_parameters(tmp_p
         Site.load(written(tmp_path, repairAfter="20m"))
 
 
-def test_a_placeholder_image_of_a_hook_is_flagged(tmp_path: Path) -> None:
+def test_export_warns_if_a_hook_uses_a_placeholder_image(tmp_path: Path) -> None:
     code = "@script(image='registry.example.org/kubectl:1')\ndef hook(): pass\n@script()\ndef plain(): pass"
     path = written(tmp_path, {BEFORE: [MINE, NOTIFY, DRAIN, {"name": "plain", "python": "mine.py:plain"}]}, code)
     assert [line for line in export(path, tmp_path, check=True).placeholder.splitlines() if " hook " in line] == [
@@ -162,7 +164,7 @@ def own_manifests(folder: Path, top: Any = None, **keys: Any) -> Site:
     return Site.load(written(folder, top, clusters=[cluster], defaults={}))
 
 
-def test_pool_without_exported_overlay_needs_only_a_name(tmp_path: Path) -> None:
+def test_pool_config_needs_only_a_name_if_the_clusters_manifests_are_not_generated(tmp_path: Path) -> None:
     storage = {"name": "storage", "soak": "5m", "hooks": {BEFORE: [NOTIFY]}}
     site = own_manifests(tmp_path, workers=[storage], controlPlane={"name": "cp", "hooks": {BEFORE: [DRAIN]}})
     parameters = site.own_parameters(site.clusters[0])
@@ -174,14 +176,14 @@ def test_pool_without_exported_overlay_needs_only_a_name(tmp_path: Path) -> None
     assert of_site(site, site.clusters[0])[1] == ("3 control-plane machines", "3 machines in storage")
 
 
-def test_cluster_with_overlay_rejects_incomplete_pools(tmp_path: Path) -> None:
+def test_pool_config_needs_all_fields_if_the_clusters_manifests_are_generated(tmp_path: Path) -> None:
     with pytest.raises(SiteError) as caught:
         own_manifests(tmp_path, overlay="lab", controlPlane={"name": "cp"}, workers=[{"name": "A", "replicas": None}])
     for error in ("controlPlane.version: missing", "workers[0].replicas: missing", "workers[0].name: seen 'A'"):
         assert error in str(caught.value)
 
 
-def test_hook_using_prepared_value_needs_before_machine_hook_for_unlisted_pools(tmp_path: Path) -> None:
+def test_hook_that_needs_before_machine_result_is_rejected_if_unlisted_pools_lack_such_a_hook(tmp_path: Path) -> None:
     pool = {"name": "storage", "hooks": {BEFORE: [DRAIN]}}
     after = {"afterMachine": [DRAIN | {"inputs": ["prepared"]}]}
     with pytest.raises(SiteError, match="any unlisted pool of cluster lab has no beforeMachine hook"):

@@ -51,7 +51,9 @@ def written(repository: Path, tmp_path: Path) -> Any:
 
 
 def test_configured_parameters_become_workflow_template_defaults(written: Any) -> None:
-    """The trigger sends only three arguments; all others come from the WorkflowTemplate."""
+    """Configured parameters must become WorkflowTemplate defaults, because the Argo Events trigger sends only three
+    arguments.
+    """
     arguments = template.build(load(written(RUNS)))["spec"]["arguments"]["parameters"]
 
     values = {each["name"]: each.get("value") for each in arguments}
@@ -59,7 +61,7 @@ def test_configured_parameters_become_workflow_template_defaults(written: Any) -
     assert values["controlPlaneTimeout"] == "45m"
 
 
-def test_cli_target_uses_configured_parameters_but_does_not_submit_them(written: Any) -> None:
+def test_cli_reads_run_parameters_from_config_but_does_not_pass_them_as_workflow_arguments(written: Any) -> None:
     path = written(RUNS)
 
     planned, asked = target(path, None, {}), target(path, None, {"workersTimeout": "2h"})
@@ -72,7 +74,10 @@ def test_cli_target_uses_configured_parameters_but_does_not_submit_them(written:
 
 
 def test_cluster_can_override_run_parameters(written: Any, repository: Path) -> None:
-    """Each step applies the override, so triggered runs get it too. Other clusters keep the top-level value."""
+    """Each step applies its cluster's parameter override itself, so triggered runs get it too.
+
+    Other clusters keep the top-level value.
+    """
     path = written(RUNS)
     path.write_text(
         path.read_text().replace("- name: homelab\n", "- name: homelab\n    parameters: {workersTimeout: 4h}\n")

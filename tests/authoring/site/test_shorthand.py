@@ -89,7 +89,9 @@ def test_json6902_operation_list_is_accepted_as_patch(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("case", MISTAKES)
 def test_invalid_talos_patch_is_a_config_file_error(case: str, tmp_path: Path) -> None:
-    """Otherwise the error would surface only after the old machine has been wiped."""
+    """An invalid Talos patch must fail on load, or the error would surface only after the old
+    machine has been wiped.
+    """
     patch, expected = MISTAKES[case]
 
     with pytest.raises(SiteError) as caught:

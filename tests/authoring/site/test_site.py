@@ -156,7 +156,7 @@ GRANTS_TOO_MUCH = {
 
 
 @pytest.mark.parametrize("case", GRANTS_TOO_MUCH)
-def test_non_infrastructure_group_or_kind_is_rejected(
+def test_infrastructure_setting_rejects_api_group_or_kind_that_is_not_an_infrastructure_providers(
     case: str, refused: Callable[[Callable[[Any], Any]], str]
 ) -> None:
     group, kind = GRANTS_TOO_MUCH[case]
@@ -229,7 +229,7 @@ clusters:
 
 
 def test_config_errors_include_line_numbers(tmp_path: Path) -> None:
-    """The line is that of the key, or of the parent object if the key is missing."""
+    """Each error gives the line of the invalid key, or of its parent object if the key is missing."""
     path = tmp_path / "rollout.yaml"
     path.write_text(BAD)
 
@@ -259,7 +259,9 @@ def constraints(schema: Any) -> Iterator[tuple[str, Any]]:
 
 
 def test_every_schema_constraint_has_an_error_message() -> None:
-    """A new pattern, bound or type without a message would cause a KeyError."""
+    """Every pattern, bound and type in the config schema needs an error message, or reporting it
+    would raise KeyError.
+    """
     found = list(constraints(json.loads(schema())))
 
     assert {value for key, value in found if key == "pattern"} == set(FORMS)

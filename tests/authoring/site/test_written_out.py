@@ -25,7 +25,7 @@ def patches(pool: Any) -> list[Any]:
 
 
 def pools(defaults: object, *workers: object, folder: Path = Path("/nowhere")) -> list[Any]:
-    """Expand a cluster with these workers and a control plane equal to the first.
+    """Expand the config shorthand for a cluster with these worker pools and a control plane equal to the first of them.
 
     Return all pools, control plane first.
     """

@@ -45,7 +45,9 @@ def refusal(path: Path) -> str:
 
 @pytest.mark.parametrize("newline", ["\n", "\r\n"])
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_encoding_and_line_endings_do_not_matter(encoding: str, newline: str, plain: Site, tmp_path: Path) -> None:
+def test_config_loads_identically_from_utf8_utf8_with_bom_or_utf16_and_with_lf_or_crlf(
+    encoding: str, newline: str, plain: Site, tmp_path: Path
+) -> None:
     site = load(saved(tmp_path, encoding=encoding, newline=newline))
     assert site == plain
     assert site.clusters[0].workers[0].strategic_patches == (TIME,)
@@ -61,7 +63,9 @@ def test_encoding_and_line_endings_do_not_matter(encoding: str, newline: str, pl
         SITE.replace("defaults: {", "defaults: {x-note: 1, "),
     ],
 )
-def test_empty_notify_and_extension_keys_change_nothing(text: str, plain: Site, tmp_path: Path) -> None:
+def test_empty_notify_mapping_and_x_prefixed_keys_do_not_change_the_loaded_config(
+    text: str, plain: Site, tmp_path: Path
+) -> None:
     assert load(saved(tmp_path, text)) == plain
     assert list(Draft202012Validator(json.loads(schema())).iter_errors(yaml.safe_load(text))) == []
 

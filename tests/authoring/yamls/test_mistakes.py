@@ -91,7 +91,7 @@ def test_errors_are_reported_in_file_order() -> None:
 
 
 def test_error_in_aliased_value_is_reported_once() -> None:
-    """The error points at the anchor and names its shortest path.
+    """An error in a value that YAML aliases reuse is reported once, at the anchor, under the value's shortest key path.
 
     Several errors on one line are reported separately.
     """

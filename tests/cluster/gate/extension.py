@@ -1,4 +1,7 @@
-"""A Cluster API runtime extension that accepts in-place updates of a lab's workers. It changes no Node."""
+"""A fake Cluster API runtime extension that accepts in-place updates of a test cluster's workers.
+
+It changes no Node.
+"""
 
 import base64
 import json
@@ -25,10 +28,10 @@ class Extension:
     """A fake Cluster API runtime extension for in-place updates; tests may change its fields while it serves."""
 
     seconds: float = 5
-    """How long an update takes."""
+    """The simulated duration of one machine's in-place update, in seconds."""
     failing: bool = False
     started: dict[tuple[str, str], float] = field(default_factory=dict)
-    """(Machine, template hash) -> the time of the first UpdateMachine call."""
+    """The time of the first UpdateMachine call, by (Machine name, template hash)."""
 
     def answer(self, request: Object) -> Object:
         hook = request["kind"].removesuffix("Request")
@@ -55,10 +58,11 @@ class Extension:
 
 @contextmanager
 def updating_in_place(lab: Lab) -> Iterator[Extension]:
-    """Register an extension for the lab's namespace only: Cluster API allows one per hook and namespace.
+    """Serve a fake in-place update extension, registered only for the test cluster's namespace, during the block.
 
-    Cluster API cannot start while an ExtensionConfig is unreachable, so the server outlives the object. If this
-    process is killed, deleting the lab's Namespace removes the object.
+    Cluster API allows one extension per hook and namespace. It cannot start while an ExtensionConfig is unreachable, so
+    the server outlives that object. If this process is killed, deleting the test cluster's Namespace removes the
+    object.
     """
     extension, name = Extension(), lab.namespace
     with _serving(extension) as port:
@@ -95,7 +99,9 @@ def _encoded(data: bytes) -> str:
 
 @contextmanager
 def _serving(extension: Extension) -> Iterator[int]:
-    """Yield the port of an HTTPS server on the loopback address that the controllers share with this thread."""
+    """Serve the extension over HTTPS on loopback, where the Cluster API controllers can reach it,
+    and yield the port.
+    """
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:

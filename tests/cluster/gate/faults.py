@@ -1,4 +1,4 @@
-"""Faults in admission: stop a controller at a chosen write, or remove the gate's binding."""
+"""Fault injection through admission: make a controller's chosen API write fail, or remove the gate's policy binding."""
 
 import json
 from collections.abc import Iterator
@@ -13,7 +13,9 @@ REJECTED = "rejected by the test"
 
 
 def permits_unused(lab: Lab) -> AbstractContextManager[None]:
-    """Keep permits outstanding, as a slow controller does."""
+    """Return a context in which machine removals are rejected, so that permits stay unused, as with
+    a slow controller.
+    """
     allowed = f"""request.kind.kind == 'Machine'
         ? !has(object.metadata.annotations) || !('{ETCD_LEAVING}' in object.metadata.annotations)
         : object.spec.replicas >= oldObject.spec.replicas"""
@@ -35,7 +37,9 @@ def no_free_host(lab: Lab) -> Iterator[None]:
 
 
 def back_off(lab: Lab) -> None:
-    """Drive the controllers of held pools to their longest back-off, as a hold of half an hour does."""
+    """Wake the controllers of pools that the gate blocks until their retry back-off is at its maximum, as after half an
+    hour.
+    """
     for _ in range(20):
         lab.wake_controllers()
         Event().wait(1.2)  # a controller reconciles an object at most once a second

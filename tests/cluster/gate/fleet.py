@@ -37,7 +37,7 @@ class Fleet:
         return Run(self.management, name, self.namespace)
 
     def of_all(self, *arguments: str) -> tuple[int, list[Object]]:
-        """Return the exit code and the rows of a command with --all."""
+        """Run a CLI command with `--all`, and return its exit code and its JSON rows, one per cluster."""
         done = self.management.workflows(*arguments, "--all", "-o", "json", "--site", str(self.site))
         assert done.stdout, done.stderr
         return done.returncode, json.loads(done.stdout)["clusters"]

@@ -15,7 +15,7 @@ FILE = Path(__file__).with_name("lab_hooks.py")
 
 
 def hooks(*phases: str, retries: int = 0) -> Object:
-    """Return the `settings` of a lab with one hook for each of these phases, by default for all."""
+    """Return the rollout.yaml settings that add one logging test hook to each of these phases, by default to all."""
     hook = {"name": "note", "python": f"{FILE}:note", "retries": retries}
     return {"hooks": {phase: [hook | {"with": {"phase": phase, "suffix": AWKWARD}}] for phase in phases or PHASES}}
 

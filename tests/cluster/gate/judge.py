@@ -1,4 +1,4 @@
-"""Watch the Machines, MachineSets and RolloutPermit of one cluster. Shares no code with the product."""
+"""Record changes to one cluster's Machines, MachineSets and RolloutPermit, independently of the code under test."""
 
 import threading
 import time
@@ -33,7 +33,9 @@ class Judge:
             thread.start()
 
     def verdict(self) -> Verdict:
-        """Return the result of replaying all events recorded so far."""
+        """Replay all watch events recorded so far, and return the resulting objects, permit grants and machine
+        removals.
+        """
         assert self._closed.is_set() or all(thread.is_alive() for thread in self._threads), "a watch has crashed"
         events = list(self._events)
         if self._replayed[0] != len(events):
@@ -79,7 +81,10 @@ def _revision(body: Object) -> int:
 
 @contextmanager
 def judging(api: Api, namespace: str, cluster: str, kinds: tuple[str, ...] = KINDS) -> Iterator[Judge]:
-    """Record a cluster during the block. Its pools must have their full size at the start."""
+    """Record the changes to a cluster's Machines, MachineSets and RolloutPermit during the block.
+
+    Its pools must have their full size at the start.
+    """
     judge = Judge(api, namespace, cluster, kinds)
     try:
         yield judge

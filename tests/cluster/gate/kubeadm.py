@@ -1,4 +1,6 @@
-"""Changes and faults for kubeadm test clusters, which talos-lab and its annotations do not support."""
+"""Spec changes and fault injection for kubeadm test clusters, where the Talos simulator's fault annotations do not
+work.
+"""
 
 import base64
 import json

@@ -38,7 +38,9 @@ class Lab:
     judge: Judge
     provider: str = "talos"
     nudges: bool = True
-    """Whether waiting for a run includes running the command that it prints to skip a controller's back-off."""
+    """Whether to execute the `kubectl annotate` commands that a run prints to skip a controller's back-off, while
+    waiting for it.
+    """
     _nudged: set[str] = field(default_factory=set)
     _final_logs: dict[str, str] = field(default_factory=dict)
 
@@ -152,7 +154,9 @@ class Lab:
         return wait_for(what, answer, seconds, every)
 
     def finish(self, run: Run, code: int = 0, rule: str = "") -> None:
-        """Wait for the run to end, and assert its exit code and rule, and that no permit is left outstanding."""
+        """Wait for the run to end, then assert its exit code, that its message cites the rule id, and that no unused
+        permit remains.
+        """
         self.until(run, "the end of the run", lambda: run.phase in ENDED, 600, 3)
         if run.exit != code and self.provider == "talos" and self.seen.most_machines[CP] > self.seen.sizes[CP]:
             raise LabFailed(f"the Talos provider created a surplus machine; {run.message}")

@@ -1,4 +1,4 @@
-"""The hook of tests/cluster/gate/hooked.py. Only the function runs in the pod."""
+"""The test hook that tests/cluster/gate/hooked.py configures. Only the function itself runs in the hook's pod."""
 
 from hera.workflows import script
 

@@ -18,9 +18,9 @@ CREATION_ORDER = {"ClusterClass": 1, "Cluster": 2, "MachineDeployment": 3}
 class Layout:
     provider: str = "talos"
     failure_domains: tuple[str, ...] = ()
-    """The control plane's failure domains.
+    """The failure domains of the test cluster's control plane.
 
-    Unsupported with a ClusterClass, whose DevCluster appears too late to patch.
+    They are unsupported with a ClusterClass, whose DevCluster is created too late to be patched.
     """
     cluster_class: bool = False
     """Whether to use a ClusterClass. MachineDeployments then get generated names and the control plane's version."""

@@ -31,10 +31,11 @@ def provisioned(
     triggered: bool = False,
     settings: Object | None = None,
 ) -> Iterator[Lab]:
-    """Yield a Ready lab. `pools` maps CP and the MachineDeployments, in rollout order, to their replicas.
+    """Create a test cluster with its own orchestrator installation, and yield it once its machines are Ready.
 
-    With `triggered`, the exported EventSource and Sensor are running, and start a run for the new lab.
-    `settings` are added to the top level of the config file.
+    `pools` maps the control plane and the MachineDeployments, in rollout order, to their replicas. With `triggered`,
+    the exported EventSource and Sensor are running, and start a run for the new cluster. `settings` are added to the
+    top level of the config file.
     """
     namespace = f"gate-{secrets.token_hex(3)}"
     _apply_namespace(management, namespace, {"capi-rollout/gate": "disabled"})
@@ -55,7 +56,9 @@ def provisioned(
 
 @contextmanager
 def without_installation(management: Management, pools: dict[str, int], layout: Layout = TALOS) -> Iterator[str]:
-    """Yield the namespace of a Ready lab for which nothing has been exported."""
+    """Create a test cluster without installing the orchestrator, and yield its namespace once its
+    machines are Ready.
+    """
     namespace = f"gate-{secrets.token_hex(3)}"
     _apply_namespace(management, namespace, {})
     try:
@@ -84,13 +87,16 @@ def _site(namespace: str, pools: dict[str, int], layout: Layout, enforce: bool, 
 
 
 def _install(management: Management, site: Path) -> dict[str, Object]:
-    """Apply the export, and return its objects by kind."""
+    """Generate the manifests for the config file `site`, apply them, and return the objects by kind."""
     export(load(site), site.parent)
     return apply_export(management, site)
 
 
 def apply_export(management: Management, site: Path, *, with_crd: bool = True) -> dict[str, Object]:
-    """Apply the overlay beside a config file. All labs share the CRD."""
+    """Apply the manifests generated beside the config file `site`, and return the objects by kind.
+
+    All test clusters share the RolloutPermit CRD.
+    """
     overlay = site.parent / "overlay/management"
     management.apply(management.built(overlay / "argo-workflows"))
     built = management.run("kustomize", "build", str(overlay / "capi-rollout")).stdout

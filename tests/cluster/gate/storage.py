@@ -9,7 +9,7 @@ STABLE = 5
 _OBJECTS = {"cluster": "management", "apiVersion": "v1", "kind": "ConfigMap", "name": "storage"}
 _CHECK = {"stableFor": f"{STABLE}s", "objects": _OBJECTS | {"expression": "object.data.health == 'ok'"}}
 CHECKED = {"checks": [{"name": "storage"} | _CHECK]}
-"""The `settings` of a lab with this check."""
+"""The config file settings that enable the fake storage health check in a test cluster."""
 
 
 def set_storage(lab: Lab, health: str) -> None:

@@ -52,8 +52,9 @@ def held(lab: Lab, run: Run, replaced: int, seen: str, seconds: float = 2 * STAB
 
 
 def released(lab: Lab, run: Run, recover: Callable[[], object], degrade: Callable[[], object]) -> None:
-    """Recover the storage, assert that the next permit waits for stableFor, then degrade it as the
-    machine is removed.
+    """Make the storage healthy and assert that the next permit waits for the check's stableFor.
+
+    Make the storage unhealthy again when the next machine is removed.
     """
     departed, recovered = len(lab.seen.departures), time.monotonic()
     lab.plan_births(WEB, {"node": "not-ready"})

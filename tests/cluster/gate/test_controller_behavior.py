@@ -1,4 +1,4 @@
-"""Behavior of the real controllers that the gate relies on. No run takes part."""
+"""Tests of real Cluster API controller behavior that the gate relies on, without a rollout Workflow."""
 
 import json
 
@@ -50,7 +50,7 @@ def test_no_machine_set_scales_down_while_the_gate_rejects_the_new_revision(new_
 def test_the_cluster_reports_the_replicas_of_its_control_plane(
     new_lab: NewLab, layout: Layout, up_to_date: tuple[int | None, int | None]
 ) -> None:
-    """The Talos provider implements the v1beta1 contract without `updatedReplicas`, so one of the counts is absent."""
+    """The Talos provider implements the v1beta1 contract without `updatedReplicas`, so `upToDateReplicas` is absent."""
     lab = new_lab({CP: 3}, layout=layout)
 
     def counts() -> tuple[int | None, int | None]:

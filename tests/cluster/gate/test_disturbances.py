@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 def test_permit_is_revoked_when_another_machine_fails_after_the_binding_was_recreated(
     new_lab: NewLab, pools: dict[str, int]
 ) -> None:
-    """The revocation must reach admission: with a frozen copy of the parameter, the permit would still pass."""
+    """The admission policy must see the revocation: a stale cached RolloutPermit would still allow the removal."""
     lab, names = new_lab(pools), list(pools)
     pool, bystander = names[0], lab.machines(names[-1])[-1]
     with permits_unused(lab):
@@ -42,7 +42,7 @@ def test_permit_is_revoked_when_another_machine_fails_after_the_binding_was_recr
 
 
 def test_powered_off_worker_holds_the_rollout_until_marked_for_deletion(new_lab: NewLab) -> None:
-    """Cluster API does not prefer a Node that is Unknown, so a permit would cost a healthy machine."""
+    """Cluster API does not delete a Machine with an Unknown Node first, so a permit would remove a healthy machine."""
     lab = new_lab({CP: 1, WEB: 3})
     off = max(lab.machines(WEB))  # machines of equal rank are deleted in the order of their names
     lab.set_node(off, "off")
@@ -59,7 +59,10 @@ def test_powered_off_worker_holds_the_rollout_until_marked_for_deletion(new_lab:
 
 
 def test_failed_delete_after_leaving_etcd_does_not_cost_a_second_member(new_lab: NewLab) -> None:
-    """The Machine still reports Ready. Not even pointing the provider at another one may cost a second member."""
+    """The Machine that left etcd still reports Ready.
+
+    Marking another Machine for deletion must not remove a second etcd member.
+    """
     lab = new_lab({CP: 3})
     other = lab.machines(CP)[-1]
     with deletes_failing(lab):

@@ -1,4 +1,4 @@
-"""maxConcurrentClusters on Argo's semaphore, and the commands for all clusters."""
+"""Tests of the maxConcurrentClusters limit on a real Argo semaphore, and of CLI commands that act on all clusters."""
 
 import json
 from pathlib import Path
@@ -43,7 +43,9 @@ def test_ten_clusters_are_rolled_out_three_at_a_time(management: Management, tmp
 
 
 def test_only_an_actively_working_run_holds_the_fleet_semaphore(management: Management, tmp_path: Path) -> None:
-    """With this many notification Secrets, each cluster's settings, including `enforce`, move into a ConfigMap."""
+    """The many notification Secrets make the exporter move each cluster's settings, including `enforce`, into a
+    ConfigMap.
+    """
     absent = [{"name": f"absent-{n}", "notify": {"receiver": "ntfy", "secret": f"team-{n}"}} for n in range(33)]
     labs = [(1, {}), (1, {}), (2, {"approval": {"afterFirstMachine": True}})]
     with fleet(management, tmp_path, 1, labs, absent) as site:

@@ -17,7 +17,7 @@ SETTLE_SECONDS = 90 - 5
 
 
 def commit(lab: Lab, revision: int) -> None:
-    """Switch to a new TalosConfigTemplate. Its spec stays the same: these TalosConfigs are immutable."""
+    """Switch the workers to a new TalosConfigTemplate with the same spec, because these TalosConfigs are immutable."""
     template = lab.management.get("talosconfigtemplates", f"{CLUSTER}-workers-1", lab.namespace)
     metadata = {"name": f"revision-{revision}", "namespace": lab.namespace}
     lab.management.apply(json.dumps(template | {"metadata": metadata}))

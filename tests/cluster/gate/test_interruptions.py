@@ -11,7 +11,7 @@ pytestmark = pytest.mark.cluster("capi")
 
 
 def kill(lab: Lab, run: Run, step: str) -> None:
-    """Kill the step, and wait until its next attempt has polled the cluster."""
+    """Kill the pod of a Workflow step, and wait until the retry pod has polled the cluster."""
     killed = run.pod(step)
     kill_step(lab.management, killed, lab.namespace)
     pod = lab.until(run, "the next attempt", lambda: (name := run.pod(step)) != killed and name, every=2)
@@ -50,7 +50,7 @@ def test_rollout_completes_when_the_step_is_killed_at_every_permit_transition(ne
 
 @pytest.mark.deep
 def test_workflow_deleted_with_an_outstanding_permit_removes_only_one_machine(new_lab: NewLab) -> None:
-    """The step cannot revoke its permit, which therefore still allows one removal, but no second one."""
+    """The killed pod cannot revoke its permit, so the permit allows one removal, but no second one."""
     lab = new_lab({CP: 1, WEB: 3})
     with permits_unused(lab):
         lab.commit(1, WEB)

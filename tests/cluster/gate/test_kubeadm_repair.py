@@ -42,7 +42,7 @@ def assert_only_this_is_replaced(lab: Lab, machine: str) -> None:
     assert lab.seen.departures[-1].machine == machine
 
 
-def test_remediation_and_deletions_need_no_permit_while_held(new_lab: NewLab) -> None:
+def test_remediation_and_manual_deletion_need_no_permit_while_the_gate_holds_a_rollout(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3, WEB: 1}, layout=KUBEADM)
     _, deleted, unhealthy = lab.machines(CP)  # the rollout is held at the oldest
     check = {

@@ -1,4 +1,6 @@
-"""Rollouts under the real KubeadmControlPlane controller: submitted, triggered, by ClusterClass, and only watched."""
+"""Tests of rollouts with the real KubeadmControlPlane controller: manual, event-triggered,
+ClusterClass and watch mode.
+"""
 
 import pytest
 
@@ -14,7 +16,7 @@ DOMAINS = ("rack-a", "rack-b", "rack-c")
 
 
 def finished_runs(lab: Lab) -> list[Run]:
-    """Wait for the run that the Sensor starts for a new control plane."""
+    """Wait until the run that the Argo Events Sensor starts for a new control plane has ended, and return all runs."""
     wait_for("the first run", lambda: (runs := lab.runs()) and all(run.phase in ENDED for run in runs))
     return lab.runs()
 
@@ -44,7 +46,7 @@ def test_a_commit_is_held_until_a_run_permits_each_machine(new_lab: NewLab) -> N
 @pytest.mark.deep
 @pytest.mark.parametrize("change", ["version", "configuration"])
 def test_triggered_rollout_replaces_all_machines_in_order_across_failure_domains(new_lab: NewLab, change: str) -> None:
-    """With one machine in each domain, the controller picks a domain at random each time it tries."""
+    """With one machine in each failure domain, the controller picks a domain at random on each removal attempt."""
     lab = new_lab(POOLS, layout=Layout("kubeadm", failure_domains=DOMAINS), triggered=True)
     commit = {"version": lambda pool: lab.commit(1, pool), "configuration": lambda pool: reconfigure(lab, pool)}[change]
     before = finished_runs(lab)

@@ -16,7 +16,7 @@ def process(name: str) -> processes.Record:
 
 
 def test_workers_stay_held_while_the_argo_controller_is_stopped(new_lab: NewLab) -> None:
-    """The running step finishes its scope; the workers stay held until Argo starts theirs."""
+    """The running pod finishes the control plane; the workers stay held until Argo starts the workers step."""
     lab = new_lab({CP: 3, WEB: 1})
     lab.commit(1, CP, WEB)
     run = lab.submit()
@@ -37,7 +37,9 @@ def test_workers_stay_held_while_the_argo_controller_is_stopped(new_lab: NewLab)
 
 
 def test_rollout_stays_gated_and_completes_across_an_api_server_restart(new_lab: NewLab) -> None:
-    """Both controllers retry their held writes while admission starts with empty caches."""
+    """The control-plane and MachineDeployment controllers retry rejected writes while the API server's admission caches
+    are empty.
+    """
     lab = new_lab({CP: 3, DB: 1})
     lab.commit(1, CP, DB)
     run = lab.submit()

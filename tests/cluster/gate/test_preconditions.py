@@ -12,7 +12,7 @@ SETTINGS = {"preconditions": {"references": True}}
 
 
 def planned(lab: Lab) -> tuple[int, list[str]]:
-    """Return the exit code of `plan` and the rules of its errors."""
+    """Return the exit code of `plan` and the rule ids of the errors that it reports."""
     done = lab.management.workflows("plan", "-o", "json", "--site", str(lab.site))
     return done.returncode, [each["rule"] for each in json.loads(done.stdout)["insights"] if each["level"] == "error"]
 

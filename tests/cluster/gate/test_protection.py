@@ -1,4 +1,4 @@
-"""`protect: true` with the real controllers."""
+"""Tests that `protect: true` rejects deleting a pool or scaling it down too far, with the real controllers."""
 
 import json
 import shlex
@@ -17,7 +17,10 @@ pytestmark = pytest.mark.cluster("capi")
 
 @pytest.fixture
 def settings(management: Management) -> Object:
-    """Unless it runs in a pod, the core controller has the user of the tests' kubeconfig."""
+    """Return settings with `protect: true`.
+
+    If Cluster API runs outside a pod, set `clusterApiUser` to the tests' user, which it shares.
+    """
     if management.list("pods", "capi-system"):
         return {"protect": True}
     return {"protect": True, "clusterApiUser": whoami(management)}
@@ -46,7 +49,9 @@ def run_its_command(lab: Lab, message: str) -> None:
 
 
 def accept(lab: Lab, *arguments: str) -> None:
-    """Admission sees an override or a new status with a short delay."""
+    """Retry a kubectl command until it succeeds, because admission sees an override or a new status after a short
+    delay.
+    """
     wait_for(f"kubectl {arguments[0]} to succeed", lambda: sync(lab, *arguments).returncode == 0, 60, 1)
 
 
@@ -57,7 +62,9 @@ def delete_cluster(lab: Lab) -> None:
     wait_for("the Cluster and its pools to be deleted", lambda: not lab.kubectl("get", kinds, "-o", "name"), 150, 2)
 
 
-def test_a_rename_with_pruning_removes_no_machine_until_the_pool_is_opened(new_lab: NewLab, settings: Object) -> None:
+def test_pruning_a_renamed_pool_is_rejected_until_the_gate_is_opened_for_that_pool(
+    new_lab: NewLab, settings: Object
+) -> None:
     lab = new_lab({CP: 1, WEB: 2, DB: 1}, settings=settings)
     old = lab.machines(WEB)
     *_, renamed = Layout().objects(lab.namespace, {CP: 1, "new": 1})
@@ -84,7 +91,9 @@ def test_a_rename_with_pruning_removes_no_machine_until_the_pool_is_opened(new_l
 
 
 @pytest.mark.deep
-def test_a_pool_shrinks_only_as_fast_as_its_machines_go(new_lab: NewLab, settings: Object) -> None:
+def test_protected_pool_cannot_be_scaled_down_again_until_the_previous_machine_is_deleted(
+    new_lab: NewLab, settings: Object
+) -> None:
     lab = new_lab({CP: 3, WEB: 3}, layout=KUBEADM, settings=settings)
     hook, scale = "pre-drain.delete.hook.machine.cluster.x-k8s.io/test", ("scale", "machinedeployment", WEB)
     rejection(lab, "scale", lab.control_planes, CP, "--replicas=1")
@@ -102,7 +111,9 @@ def test_a_pool_shrinks_only_as_fast_as_its_machines_go(new_lab: NewLab, setting
 
 
 @pytest.mark.deep
-def test_a_topology_keeps_its_machines(new_lab: NewLab, settings: Object) -> None:
+def test_protected_pool_cannot_be_removed_from_a_cluster_topology_without_an_override(
+    new_lab: NewLab, settings: Object
+) -> None:
     lab = new_lab({CP: 3, WEB: 2, DB: 1}, layout=Layout("kubeadm", cluster_class=True), settings=settings)
     entry = "/spec/topology/workers/machineDeployments/0"
 

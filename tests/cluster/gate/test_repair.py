@@ -48,7 +48,7 @@ def test_repairs_and_scaling_need_no_run(new_lab: NewLab) -> None:
     assert lab.seen.grants == []
 
 
-def test_an_unavailable_worker_is_removed_out_of_order(new_lab: NewLab) -> None:
+def test_unavailable_worker_is_removed_first_although_its_pool_is_later_in_the_order(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1, DB: 2})
     broken = max(lab.machines(DB))
     lab.set_node(broken, "broken")
@@ -61,7 +61,9 @@ def test_an_unavailable_worker_is_removed_out_of_order(new_lab: NewLab) -> None:
 
 
 def test_scale_down_during_a_held_rollout_completes_with_the_new_replica_count(new_lab: NewLab) -> None:
-    """Scaling from 5 to 3 and the first removal of the rollout are one write, from 5 to 2."""
+    """The controller combines scaling from 5 to 3 and the rollout's first removal into one MachineSet update, from 5 to
+    2.
+    """
     lab = new_lab({CP: 1, WEB: 5})
     lab.commit(1, WEB)
     lab.assert_held(5)

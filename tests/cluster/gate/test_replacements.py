@@ -1,4 +1,6 @@
-"""An open replacement holds the next machine, and only a successor that was never Ready skips a failing check."""
+"""Tests that an unfinished replacement blocks the next machine, and that only a new Machine that was never Ready may be
+removed while a check fails.
+"""
 
 import time
 from types import SimpleNamespace
@@ -25,8 +27,11 @@ def needs_attention(lab: Lab) -> bool:
     return "renewTime" in leases.get(f"capi-rollout.attention.{CLUSTER}", {}).get("spec", {})
 
 
-def test_a_worker_with_disk_pressure_waits_for_a_failing_check(new_lab: NewLab) -> None:
-    """A storage rebuild can fill a disk. This uses kubeadm because talos-lab would reset the Node's conditions."""
+def test_worker_with_disk_pressure_is_not_removed_while_a_health_check_fails(new_lab: NewLab) -> None:
+    """A storage rebuild can fill a disk.
+
+    The test uses kubeadm because the fake Talos provider would reset the Node's conditions.
+    """
     lab = new_lab({CP: 3, WEB: 2}, layout=KUBEADM, settings=CHECKED)
     set_storage(lab, "rebuilding")
     full = max(lab.machines(WEB))  # machines of equal rank are deleted in the order of their names
@@ -50,7 +55,9 @@ def test_a_worker_with_disk_pressure_waits_for_a_failing_check(new_lab: NewLab) 
 
 @pytest.mark.deep
 def test_a_control_plane_commit_waits_for_a_draining_worker(new_lab: NewLab) -> None:
-    """The commit keeps the version, so Cluster API creates the worker's successor."""
+    """The commit keeps the Kubernetes version, so Cluster API creates the replacement worker without waiting for the
+    control plane.
+    """
     soak = 20
     lab = new_lab({CP: 3, WEB: 1}, settings=CHECKED | {"soak": f"{soak}s"})
     set_storage(lab, "ok")
@@ -73,8 +80,10 @@ def test_a_control_plane_commit_waits_for_a_draining_worker(new_lab: NewLab) -> 
 
 
 @pytest.mark.deep
-def test_a_version_commit_during_a_drain_waits_for_the_deletion_and_the_check(new_lab: NewLab) -> None:
-    """Cluster API creates the worker's successor only after the upgrade, so the vacancy alone must not hold it."""
+def test_control_plane_upgrade_waits_for_a_draining_worker_to_be_deleted_and_the_check_to_pass(new_lab: NewLab) -> None:
+    """Cluster API creates the replacement worker only after the control-plane upgrade, so the missing worker must not
+    block that upgrade.
+    """
     lab = new_lab({CP: 3, WEB: 1}, settings=CHECKED)
     set_storage(lab, "ok")
     (worker,) = lab.machines(WEB)

@@ -1,4 +1,6 @@
-"""A typo in a Talos patch costs no machine, and no value of the patch leaves the step."""
+"""Tests that a typo in a Talos config patch removes no machine, and that no patch value leaks into
+logs or API objects.
+"""
 
 import pytest
 
@@ -15,7 +17,7 @@ CAUSE = "rejects strategicPatches[0]: unknown key machine.instal;"
 
 
 def commit(lab: Lab, key: str) -> Run:
-    """Change the control plane's patch, and return the run that this triggers."""
+    """Change the control plane's Talos config patch, and return the run that the change triggers."""
     earlier = {run.name for run in lab.runs()}
     patch = f"machine:\n  {key}:\n    image: registry.example.org/{PLANTED}\n  env:\n    TOKEN: {PLANTED}\n"
     lab.change(CP, {"controlPlaneConfig": {"controlplane": {"strategicPatches": [patch]}}})

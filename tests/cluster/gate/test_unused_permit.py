@@ -1,4 +1,4 @@
-"""A commit wakes a controller that is backing off. It must not spend the permit that was granted for the old spec."""
+"""Tests that a controller that a new commit wakes from back-off cannot use a permit granted for the old spec."""
 
 from threading import Event
 
@@ -32,7 +32,7 @@ def finish(lab: Lab, run: Run) -> None:
     assert "currentSets" not in lab.seen.status
 
 
-def test_a_commit_during_back_off_removes_no_machine(new_lab: NewLab) -> None:
+def test_new_commit_during_controller_back_off_cannot_use_the_earlier_permit(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     run = with_unused_permit(lab)
     lab.commit(2, WEB)

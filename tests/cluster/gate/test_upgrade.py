@@ -1,4 +1,7 @@
-"""This tool is upgraded in the middle of a rollout that a failing check holds. The earlier release runs in pods."""
+"""Test of upgrading capi-rollout while a failing health check holds a rollout.
+
+The earlier release runs in real pods.
+"""
 
 import json
 import shutil
@@ -19,7 +22,10 @@ POLICY = "ValidatingAdmissionPolicy"
 
 
 def install(lab: Lab, release: Release) -> dict[str, Object]:
-    """Replace the lab's installation, except for the shared CRD. test_gate_upgrade.py covers the earlier CRD."""
+    """Install an earlier capi-rollout release for the test cluster, but keep the current CRD, which all tests share.
+
+    test_gate_upgrade.py covers the earlier CRD.
+    """
     with network.outside():
         image = build(release.tree)
     pods.import_images([image.archive])

@@ -1,4 +1,7 @@
-"""Tests that the independent event replay detects each kind of violation. No cluster is needed."""
+"""Tests that the test suite's replay of watch events detects permit, budget and order violations.
+
+No cluster is needed.
+"""
 
 import subprocess
 import sys
@@ -32,7 +35,10 @@ def gate(*permits: Object, **overrides: Object) -> Object:
 
 
 def replay(*changes: Object) -> Verdict:
-    """Replay these changes, passed in reverse order to prove that only their revisions determine the order."""
+    """Replay these object changes and return the Verdict.
+
+    The events are passed in reverse to prove that only their resource versions determine the order.
+    """
     initial = [machine_set(2, 1), resource("Machine", "c", "cp"), *(resource("Machine", w, "set") for w in "vw")]
     return Verdict(initial, reversed([Event(number, 0, body) for number, body in enumerate(changes)]))
 

@@ -14,7 +14,9 @@ REPAIR_AFTER = 30
 
 
 def waiting_for(rule: str) -> Object:
-    """Return settings under which no healthy worker is replaced during the test."""
+    """Return settings that make a run wait for an approval or a maintenance window, depending on `rule`, for the whole
+    test.
+    """
     later = datetime.fromtimestamp(time.time(), UTC) + timedelta(hours=6)
     holds = {"approval": {"beforeWorkers": True}} if rule == "approval" else {"windows": [f"{later:%H:%M} 2h"]}
     return holds | {"parameters": {"repairAfter": f"{REPAIR_AFTER}s"}}
@@ -29,7 +31,9 @@ def waits(lab: Lab, run: Run, rule: str, times: int = 1) -> None:
 
 
 @pytest.mark.parametrize("rule", [pytest.param("window", marks=pytest.mark.deep), "approval"])
-def test_a_dead_worker_is_repaired_and_a_workers_commit_ends_the_run(new_lab: NewLab, rule: str) -> None:
+def test_waiting_run_still_repairs_a_dead_worker_and_is_ended_by_a_new_worker_commit(
+    new_lab: NewLab, rule: str
+) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=waiting_for(rule))
     lab.commit(1, WEB)
     run = lab.submit("workers")

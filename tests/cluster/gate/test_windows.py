@@ -10,7 +10,10 @@ from tests.cluster.gate.test_interruptions import kill
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 PERIOD, OPEN = 360, 180
-"""The period and length of the maintenance windows, in seconds. They open on the minute; the soak outlasts one."""
+"""The period and length of the maintenance windows, in seconds.
+
+Each window opens on a full minute, and the test's soak lasts until the window has closed.
+"""
 
 
 def windows() -> list[str]:

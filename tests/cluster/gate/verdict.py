@@ -43,7 +43,7 @@ class Grant:
     at: float
     down: int
     recovered_at: float | None
-    """When a machine last became available."""
+    """The time at which a machine last became available before this permit, or None if none did."""
     replacements: tuple[str, ...] = ()
     """The names of the replacement records stored in the same write as the permit."""
 
@@ -88,7 +88,9 @@ class Verdict:
         self.recovered_at: float | None = None
         self.sizes = Counter(map(pool_of, self.machines))
         self._admitted: dict[str, list[str | None]] = {}
-        """MachineSet UID -> the authority for each replica that was subtracted and has not departed yet."""
+        """For each MachineSet UID, the authorization (permit, override or None) of each scale-down whose Machine has
+        not been removed yet.
+        """
         self.most_down = self.down
         self.most_machines = self.sizes.copy()
         self.most_outstanding = len(self.outstanding)
@@ -106,7 +108,7 @@ class Verdict:
 
     @property
     def replacements(self) -> Object:
-        """The open replacements by name, as the run has recorded them."""
+        """The records of unfinished machine replacements in the RolloutPermit's status, by name."""
         return self.status.get("replacements", {})
 
     @property
@@ -115,7 +117,7 @@ class Verdict:
 
     @property
     def outstanding(self) -> list[Object]:
-        """Permits that would admit a write now."""
+        """The permits that are neither revoked nor used, and so still allow a removal."""
         return [row for row in self.status.get("permits", []) if "revokedAt" not in row and self._is_unused(row)]
 
     @property

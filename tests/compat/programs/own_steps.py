@@ -41,7 +41,9 @@ OWN = {
     "workers": (STORAGE, "'{{steps.control-plane.status}}' == 'Succeeded'"),
     "not-terminated": (SMOKE_TEST, "'{{steps.workers.status}}' == 'Succeeded'"),
 }
-"""Existing step -> the step to insert before it, and its `when` condition."""
+"""The custom steps with their `when` conditions, keyed by the name of the built-in step that each
+is inserted before.
+"""
 
 
 def build(site: Site) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The CloudNativePG hook against sample objects and recorded commands."""
+"""Tests of the example CloudNativePG hook, using sample objects and a fake kubectl that records its commands."""
 
 import json
 
@@ -42,9 +42,10 @@ def pod(name: str, ready: bool, state: str = "") -> dict:
 
 @pytest.fixture
 def prepared(workload: Workload) -> str:
-    """Set up the objects and return the result of the `record` hook.
+    """Create sample CloudNativePG objects and return the output of the `record` hook.
 
-    pg-2 had its data on w1. pg-3 and pg-4 are not Ready either, but other Nodes can mount their volumes.
+    Instance pg-2 had its data on the replaced Node w1. pg-3 and pg-4 are not Ready either, but other Nodes can mount
+    their volumes.
     """
     workload.objects = {
         "persistentvolumes": [
@@ -62,7 +63,7 @@ def prepared(workload: Workload) -> str:
 
 
 @pytest.mark.parametrize("values", [{}, SCALE_DOWN], ids=["replacement", "scale-down"])
-def test_destroys_the_recorded_instance_once(
+def test_hook_deletes_the_pvcs_and_pod_of_the_replaced_nodes_instance_only_once(
     workload: Workload, prepared: str, values: dict, capfd: pytest.CaptureFixture[str]
 ) -> None:
     assert json.loads(prepared) == {"claims": [uuid("pg-2"), uuid("pg-2-wal")]}
@@ -76,20 +77,22 @@ def test_destroys_the_recorded_instance_once(
     assert capfd.readouterr().out == ""
 
 
-def test_same_name_with_a_new_uid_is_untouched(workload: Workload, prepared: str) -> None:
+def test_hook_does_not_delete_pvcs_that_were_recreated_with_the_same_name(workload: Workload, prepared: str) -> None:
     workload.objects[CLAIMS][1:3] = [claim("pg-2", "new"), claim("pg-2-wal", "new")]
     workload.run(destroy, prepared=prepared)
     assert workload.changes() == []
 
 
-def test_pod_of_a_new_instance_is_kept_while_an_old_claim_remains(workload: Workload, prepared: str) -> None:
+def test_hook_deletes_a_leftover_old_pvc_but_keeps_the_pod_of_the_recreated_instance(
+    workload: Workload, prepared: str
+) -> None:
     workload.objects[CLAIMS][1] = claim("pg-2", "new")
     workload.run(destroy, prepared=prepared)
     assert (len(workload.changes()), "pg-2-wal" in workload.names(CLAIMS)) == (1, False)
     assert "pg-2" in workload.names("pods")
 
 
-def test_claims_of_an_instance_without_a_pod_are_deleted(workload: Workload, prepared: str) -> None:
+def test_hook_deletes_the_pvcs_of_a_postgres_instance_that_has_no_pod(workload: Workload, prepared: str) -> None:
     del workload.objects["pods"][1]
     workload.run(destroy, prepared=prepared)
     assert workload.names(CLAIMS) == ["pg-1", "pg-3", "pg-4", "other"]
@@ -108,7 +111,9 @@ def test_refuses_to_destroy_the_primary(workload: Workload, prepared: str, field
 
 
 @pytest.mark.parametrize("pods", [[pod("pg-1", False)], []], ids=["primary down", "hibernated"])
-def test_refuses_without_a_ready_primary(workload: Workload, prepared: str, pods: list) -> None:
+def test_hook_refuses_to_destroy_an_instance_if_the_postgres_cluster_has_no_ready_primary(
+    workload: Workload, prepared: str, pods: list
+) -> None:
     workload.objects["pods"] = pods
     workload.refuses(destroy, "no Ready primary", prepared=prepared)
 

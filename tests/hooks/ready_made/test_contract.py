@@ -41,7 +41,7 @@ def test_config_example_in_each_docstring_names_hooks_with_only_known_inputs(nam
 
 @DESTRUCTIVE
 @pytest.mark.parametrize("prepared", ["", "{", "null", "[]", "{}", "a log line", NUMBERS])
-def test_destructive_hook_refuses_to_run_without_recorded_identities(
+def test_destructive_hook_refuses_to_run_without_ids_recorded_by_its_before_machine_hook(
     workload: Workload, hook: Any, prepared: str
 ) -> None:
     workload.refuses(hook, "were recorded for workers-old.*then close the replacement", prepared=prepared)

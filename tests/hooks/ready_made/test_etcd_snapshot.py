@@ -1,4 +1,6 @@
-"""talosctl accepts the snapshot's arguments, and gets as far as connecting to a closed loopback port."""
+"""Tests that talosctl accepts the arguments of the example etcd snapshot hook, and tries to connect to a closed
+loopback port.
+"""
 
 import json
 import socket
@@ -14,7 +16,7 @@ from tests.authoring.conftest import tool  # noqa: F401 - the fixture
 pytestmark = pytest.mark.thorough
 
 
-def test_talosctl_accepts_the_arguments(tool: Callable[[str], str], tmp_path: Path) -> None:  # noqa: F811
+def test_talosctl_accepts_the_arguments_of_the_etcd_snapshot_hook(tool: Callable[[str], str], tmp_path: Path) -> None:  # noqa: F811
     program = tool("talosctl")
     text = json.dumps([*snapshot.command[1:], *snapshot.args])
     for name, value in {"namespace": "default", "cluster": "homelab", "run": "rollout-x7k2p"}.items():

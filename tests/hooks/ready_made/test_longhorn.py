@@ -1,4 +1,4 @@
-"""The Longhorn hook against sample objects and recorded commands."""
+"""Tests of the example Longhorn hook, using sample objects and a fake kubectl that records its commands."""
 
 import json
 
@@ -34,7 +34,9 @@ def replica(name: str, disk: str, host: str = "") -> dict:
 
 @pytest.fixture
 def prepared(workload: Workload) -> str:
-    """Return the result of the `record` hook, after which w1 comes back with an empty disk."""
+    """Return the output of the Longhorn `record` hook for Node w1, then simulate that w1 comes back
+    with a wiped disk.
+    """
     workload.objects = {NODES: [node("w1"), node("w2")], REPLICAS: [replica("r1", "w1"), replica("r2", "w2")]}
     recorded = workload.run(record)
     workload.objects[NODES][0] = node("w1", reason="DiskFilesystemChanged")
@@ -42,12 +44,17 @@ def prepared(workload: Workload) -> str:
 
 
 def vanish(workload: Workload) -> None:
-    """Mark w1's Kubernetes Node as gone. Its disks still read Ready, because only its own manager updates them."""
+    """Mark w1's Kubernetes Node as gone in Longhorn.
+
+    Its disks stay Ready, because only w1's own Longhorn manager updates them.
+    """
     workload.objects[NODES][0] = node("w1")
     workload.objects[NODES][0]["status"]["conditions"] = ready("KubernetesNodeGone")
 
 
-def test_replaces_the_recorded_disk(workload: Workload, prepared: str, capfd: pytest.CaptureFixture[str]) -> None:
+def test_hook_deletes_the_wiped_disks_replica_and_adds_the_disk_again_under_a_new_name(
+    workload: Workload, prepared: str, capfd: pytest.CaptureFixture[str]
+) -> None:
     assert json.loads(prepared) == {"disks": {uuid("w1"): True}}
     workload.run(replace, prepared=prepared)
     delete, *patches = workload.changes()
@@ -61,26 +68,30 @@ def test_replaces_the_recorded_disk(workload: Workload, prepared: str, capfd: py
     assert capfd.readouterr().out == ""
 
 
-def test_repeat_changes_nothing_even_before_longhorn_updates_the_status(workload: Workload, prepared: str) -> None:
+def test_second_hook_run_changes_nothing_even_before_longhorn_updates_the_node_status(
+    workload: Workload, prepared: str
+) -> None:
     workload.run(replace, prepared=prepared)
     workload.run(replace, prepared=prepared)
     assert workload.changes() == []
 
 
-def test_same_names_with_a_new_uuid_are_untouched(workload: Workload, prepared: str) -> None:
+def test_hook_does_not_touch_a_disk_with_the_same_name_but_a_new_uuid(workload: Workload, prepared: str) -> None:
     workload.objects[NODES][0] = node("w1", disk="new", reason="DiskFilesystemChanged")
     workload.objects[REPLICAS][0] = replica("r1", "new", host="w1")
     workload.run(replace, prepared=prepared)
     assert workload.changes() == []
 
 
-def test_retry_finishes_after_any_failed_command(workload: Workload, prepared: str) -> None:
+def test_retried_hook_reaches_the_same_result_after_any_kubectl_command_fails(
+    workload: Workload, prepared: str
+) -> None:
     clean, results = workload.results_after_interruptions(replace, prepared=prepared)
     assert results == [clean] * 5
 
 
 @pytest.mark.usefixtures("prepared")
-def test_disabled_disk_stays_disabled(workload: Workload) -> None:
+def test_disk_with_scheduling_disabled_stays_disabled_after_the_hook_replaces_it(workload: Workload) -> None:
     workload.objects[NODES][0]["spec"]["disks"]["default"]["allowScheduling"] = False
     workload.run(replace, prepared=workload.run(record))
     assert workload.objects[NODES][0]["spec"]["disks"] == {NEW_NAME: DISK | {"allowScheduling": False}}
@@ -94,7 +105,9 @@ def test_refuses_to_replace_a_disk_unless_longhorn_reports_a_changed_filesystem(
     workload.refuses(replace, "a disk of w1 may have survived", prepared=prepared)
 
 
-def test_refuses_while_longhorn_has_not_seen_the_successor(workload: Workload, prepared: str) -> None:
+def test_hook_refuses_to_replace_a_disk_until_longhorn_has_seen_the_replacement_node(
+    workload: Workload, prepared: str
+) -> None:
     vanish(workload)
     workload.refuses(replace, "may have survived", prepared=prepared)
 
@@ -106,20 +119,26 @@ def test_refuses_if_the_disk_returned_under_another_node_name(workload: Workload
 
 
 @pytest.mark.parametrize("other", [{"failedAt": THEN}, {"healthyAt": ""}, {"volumeName": "other"}])
-def test_refuses_to_delete_the_last_copy(workload: Workload, prepared: str, other: dict) -> None:
+def test_hook_refuses_to_delete_the_last_healthy_replica_of_a_volume(
+    workload: Workload, prepared: str, other: dict
+) -> None:
     workload.objects[REPLICAS][1]["spec"] |= other
     workload.refuses(replace, "'data'.* no other healthy replica", prepared=prepared)
 
 
 @pytest.mark.parametrize("values", [SCALE_DOWN, {"successor_node": "w9"}], ids=["scale-down", "new name"])
-def test_removes_a_node_that_does_not_return(workload: Workload, prepared: str, values: dict) -> None:
+def test_hook_removes_the_longhorn_node_after_a_scale_down_or_a_change_of_node_name(
+    workload: Workload, prepared: str, values: dict
+) -> None:
     vanish(workload)
     clean, results = workload.results_after_interruptions(replace, prepared=prepared, **values)
     assert results == [clean] * 5
     assert clean == {NODES: [node("w2")], REPLICAS: [replica("r2", "w2")]}
 
 
-def test_keeps_a_vanished_node_with_an_unrecorded_disk(workload: Workload, prepared: str) -> None:
+def test_hook_keeps_a_removed_machines_longhorn_node_if_it_has_a_disk_the_hook_did_not_record(
+    workload: Workload, prepared: str
+) -> None:
     vanish(workload)
     workload.objects[NODES][0]["spec"]["disks"]["second"] = DISK
     workload.run(replace, prepared=prepared, **SCALE_DOWN)

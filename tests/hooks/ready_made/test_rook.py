@@ -1,4 +1,4 @@
-"""The Rook hook against sample objects and recorded commands."""
+"""Tests of the example Rook hook, using sample objects and a fake kubectl that records its commands."""
 
 import json
 import subprocess
@@ -31,9 +31,9 @@ def osd(number: int, up: int, life: str = "") -> dict:
 
 @pytest.fixture
 def prepared(workload: Workload) -> str:
-    """Set up the objects and return the result of the `record` hook.
+    """Create sample Rook objects and return the output of the `record` hook.
 
-    OSDs 0 and 1 were on w1 and are down. So are OSD 2 on w10, and OSD 3, which is on a PVC.
+    OSDs 0 and 1 were on the replaced Node w1 and are down. So are OSD 2, on Node w10, and OSD 3, which is on a PVC.
     """
     others = [
         {"metadata": metadata(f"rook-ceph-{n}", "rook-ceph"), "spec": {"template": {}}} for n in ("tools", "operator")
@@ -47,7 +47,9 @@ def prepared(workload: Workload) -> str:
     return workload.run(record)
 
 
-def test_purges_the_recorded_osds(workload: Workload, prepared: str, capfd: pytest.CaptureFixture[str]) -> None:
+def test_hook_purges_the_osds_of_the_replaced_node_and_restarts_the_operator(
+    workload: Workload, prepared: str, capfd: pytest.CaptureFixture[str]
+) -> None:
     assert (json.loads(prepared), workload.changes()) == ({"osds": [uuid("osd0"), uuid("osd1")]}, [])
     workload.run(purge, prepared=prepared)
     *destructive, (restart, _) = workload.changes()
@@ -61,7 +63,7 @@ def test_purges_the_recorded_osds(workload: Workload, prepared: str, capfd: pyte
     assert capfd.readouterr().out == ""
 
 
-def test_repeat_leaves_a_new_osd_with_the_same_number(workload: Workload, prepared: str) -> None:
+def test_second_hook_run_does_not_purge_a_new_osd_that_reuses_the_number(workload: Workload, prepared: str) -> None:
     workload.run(purge, prepared=prepared)
     workload.objects["deployments"].append(deployment(0, "w1", life="new"))
     workload.objects["osds"].append(osd(0, up=0, life="new"))
@@ -70,7 +72,9 @@ def test_repeat_leaves_a_new_osd_with_the_same_number(workload: Workload, prepar
     assert workload.objects == before
 
 
-def test_retry_finishes_after_any_failed_command(workload: Workload, prepared: str) -> None:
+def test_retried_hook_reaches_the_same_result_after_any_kubectl_command_fails(
+    workload: Workload, prepared: str
+) -> None:
     clean, results = workload.results_after_interruptions(purge, prepared=prepared)
     assert results == [clean] * 8
 
@@ -92,7 +96,9 @@ def test_purge_waits_for_the_grace_period_before_querying_ceph(
 
 
 @pytest.mark.parametrize("state", ["down", "unknown", "stale+active+clean", "active+recovery_unfound+degraded"])
-def test_refuses_while_data_is_unavailable(workload: Workload, prepared: str, state: str) -> None:
+def test_hook_refuses_to_purge_osds_while_placement_groups_are_unavailable(
+    workload: Workload, prepared: str, state: str
+) -> None:
     workload.objects["pgs"].append(state)
     workload.refuses(purge, "placement groups are unavailable", prepared=prepared)
 
@@ -115,7 +121,7 @@ def test_node_without_osds_needs_no_cleanup(workload: Workload, node: str) -> No
 
 
 @pytest.mark.usefixtures("prepared")
-def test_missing_toolbox_fails_before_the_machine_goes(workload: Workload) -> None:
+def test_before_machine_hook_fails_if_the_ceph_toolbox_deployment_is_missing(workload: Workload) -> None:
     del workload.objects["deployments"][0]
     with pytest.raises(subprocess.CalledProcessError):
         workload.run(record)

@@ -1,4 +1,4 @@
-"""The silence hook against a real Alertmanager. Loopback only."""
+"""Tests of the example hook that silences a Node's alerts, against a real Alertmanager on the loopback interface."""
 
 import json
 from collections.abc import Callable
@@ -63,7 +63,7 @@ def test_cluster_label_limits_the_silence_to_this_cluster(url: str) -> None:
     assert silenced(url) == {"ours"}
 
 
-def test_repeat_extends_the_same_silence(url: str) -> None:
+def test_second_hook_run_extends_the_existing_alertmanager_silence(url: str) -> None:
     first = call(create, url=url, node="w1.lab", minutes="1")
     (before,) = silences(url)
     Event().wait(1.1)  # Alertmanager compares start times in whole seconds

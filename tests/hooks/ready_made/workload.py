@@ -46,7 +46,7 @@ class Workload:
         self._path = path
         self.objects: dict[str, Any] = {}
         self.commands: list[tuple[list[str], Any]] = []
-        """Arguments and standard input of each kubectl call of the last hook."""
+        """The arguments and standard input of each kubectl call made by the most recently run hook."""
 
     def run(self, hook: Any, fail_at: int | None = None, **values: str) -> Any:
         self._path.write_text(json.dumps({"objects": self.objects, "commands": [], "fail_at": fail_at}))
@@ -72,7 +72,9 @@ class Workload:
         assert self.changes() == []
 
     def results_after_interruptions(self, hook: Any, **values: str) -> tuple[Any, list[Any]]:
-        """Return the objects after one clean call, and after failing at each command in turn and retrying."""
+        """Return the objects after an uninterrupted hook run, and a list of them after failing at each kubectl command
+        in turn and retrying.
+        """
         start, results = self.objects, []
         self.run(hook, **values)
         clean = self.objects

@@ -32,7 +32,9 @@ def content(archive: Path) -> dict[str, str]:
         return {each.name: oci.digest(tar.extractfile(each).read()) for each in ours}
 
 
-def test_docker_build_files_are_byte_identical_to_build_script(image: str, tmp_path: Path) -> None:
+def test_docker_build_produces_the_same_library_and_guards_files_as_the_build_script(
+    image: str, tmp_path: Path
+) -> None:
     shows("docker", "export", "--output", str(tmp_path / "docker.tar"), shows("docker", "create", image).strip())
     wanted = content(build.library_layer(debian.HOST).path) | content(build.package(build.ROOT, tmp_path).path)
     different = sorted({path for path, _ in content(tmp_path / "docker.tar").items() ^ wanted.items()})
@@ -41,7 +43,7 @@ def test_docker_build_files_are_byte_identical_to_build_script(image: str, tmp_p
     assert different == []
 
 
-def test_docker_built_image_has_same_config_and_runs(image: str) -> None:
+def test_docker_built_image_has_the_same_config_as_the_build_scripts_image_and_runs(image: str) -> None:
     config = json.loads(shows("docker", "inspect", "--format", "{{json .Config}}", image))
     config["Env"] = [each for each in config["Env"] if not each.startswith("PIP_")]  # set by the stand-in base image
     assert {key: config[key] for key in build.CONFIG} == build.CONFIG

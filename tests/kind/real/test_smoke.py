@@ -36,7 +36,7 @@ def machines() -> set[str]:
     return set(kubectl("get", "machines", "-o", "name").split())
 
 
-def test_status_reports_half_made_node_after_interrupted_up() -> None:
+def test_status_reports_a_partly_created_kind_node_after_cluster_up_is_interrupted() -> None:
     with subprocess.Popen(["scripts/cluster", "up", "--provider", "kind"], start_new_session=True, **TOGETHER) as up:
         assert any("Starting control-plane" in line for line in up.stdout)
         os.killpg(up.pid, signal.SIGKILL)
@@ -62,7 +62,7 @@ def test_second_up_downloads_nothing_and_applies_new_flags() -> None:
     assert re.search(r"argo/argo-server +1/1", typed("scripts/cluster status"))
 
 
-def test_delete_lab_removes_all_machines() -> None:
+def test_delete_lab_command_removes_all_machines_of_the_test_cluster() -> None:
     typed("scripts/cluster delete-lab homelab")
     assert machines() == set()
 

@@ -1,4 +1,6 @@
-"""Capture everything the product prints, logs, raises, sends or stores, to check that no planted secret leaks (T14)."""
+"""Helpers that capture everything the product prints, logs, raises, sends or stores, to check that no test secret
+leaks.
+"""
 
 import logging
 import ssl

@@ -20,11 +20,13 @@ class Request:
 
 
 Reply = bytes | Callable[[socket.socket], None]
-"""Bytes to send, or a function that handles the connection, which is closed afterwards."""
+"""A scripted response of the fake API server: bytes to send, or a function that handles the connection, which is then
+closed.
+"""
 
 
 def reply(status: int, body: Any = b"", **headers: str) -> bytes:
-    """One HTTP response; anything but bytes is sent as JSON."""
+    """Return the bytes of one HTTP response. A body that is not bytes is encoded as JSON."""
     data = body if isinstance(body, bytes) else json.dumps(body).encode()
     lines = {"Content-Type": "application/json", "Content-Length": str(len(data))}
     lines |= {name.replace("_", "-"): value for name, value in headers.items()}
@@ -33,7 +35,7 @@ def reply(status: int, body: Any = b"", **headers: str) -> bytes:
 
 
 def reset(connection: socket.socket) -> None:
-    """Close with RST, as a host does whose process died."""
+    """Make the connection close with a TCP RST, as happens when the server's process dies."""
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
@@ -56,7 +58,9 @@ class Faulty:
         """The resource name of each kind, by `group/version`."""
         self.connections: list[socket.socket] = []
         self.hung_up = threading.Event()
-        """Set when the client closes a connection that `hold` or `endlessly` was serving."""
+        """An event that is set when the client closes a connection that the fake server's `hold` or `endlessly` reply
+        was serving.
+        """
         self.on_connection: Callable[[socket.socket], None] | None = None
         """An optional handler that takes over each new connection before anything is read.
 
@@ -90,7 +94,10 @@ class Faulty:
         self.hung_up.set()
 
     def endlessly(self, data: bytes, first: bytes = b"", pause: float = 0) -> Reply:
-        """Send `first`, then `data` over and over until the client gives up; a byte each `pause` seconds if given."""
+        """Return a reply that sends `first`, then repeats `data` until the client disconnects.
+
+        If `pause` is given, `data` is sent one byte every `pause` seconds.
+        """
 
         def send(connection: socket.socket) -> None:
             parts = [bytes([byte]) for byte in data] if pause else [data]

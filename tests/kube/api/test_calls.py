@@ -55,7 +55,7 @@ def test_requests_carry_json_user_agent_and_authorization_headers(calls: Calls, 
 
 
 def test_server_url_may_have_path_prefix(server: Faulty, fake_time: FakeTime) -> None:
-    """API servers behind Rancher have such a prefix."""
+    """API servers behind a Rancher proxy have a path prefix in their URL."""
     connection = Connection("test", "", lambda: Endpoint(f"{server.url}/clusters/X/"))
     server.script = [DONE]
     get(calls_of(connection, fake_time))
@@ -85,7 +85,9 @@ def test_credential_echoed_in_response_is_redacted(
 
 
 def test_401_reloads_credentials_once_and_opens_new_connection(calls: Calls, server: Faulty) -> None:
-    """The certificates may have changed too, so the old connection cannot be reused."""
+    """After a 401 the client certificates may have changed along with the token, so the old connection cannot be
+    reused.
+    """
     server.script = [DONE, DONE, failure(401, "expired"), DONE]
     get(calls)
     get(calls)
@@ -182,7 +184,10 @@ def test_retry_after_is_honoured_only_if_it_ends_before_deadline(
 
 
 def told_to_wait(calls: Calls, server: Faulty, *wishes: int, status: int = 429) -> None:
-    """Make the server return these Retry-After values in response to writes, which do not wait themselves."""
+    """Send one write per Retry-After value and make the server reject it with that value.
+
+    Writes are not retried, so no time passes.
+    """
     server.script = [*(failure(status, "busy", Retry_After=str(wish)) for wish in wishes), DONE]
     for _ in wishes:
         with pytest.raises((Unreachable, Forbidden)):
@@ -199,7 +204,9 @@ def test_longest_retry_after_delays_later_calls_until_it_expires(
     assert fake_time.slept == slept
 
 
-def test_retry_after_beyond_deadline_fails_with_its_end_time(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
+def test_call_fails_at_once_and_names_the_retry_time_if_retry_after_exceeds_its_deadline(
+    calls: Calls, server: Faulty, fake_time: FakeTime
+) -> None:
     told_to_wait(calls, server, 45)
     fake_time.at += 15
     with pytest.raises(Unreachable) as caught:

@@ -126,7 +126,7 @@ def test_token_in_authorization_header_is_not_a_leak(ears: Ears) -> None:
 
 @pytest.mark.thorough
 def test_secret_printed_to_stdout_fails_the_test(pytester: pytest.Pytester) -> None:
-    """In a watched test folder, even a plain `print` that bypasses the product's code is detected."""
+    """In a test folder that is checked for leaks, even a plain `print` that bypasses the product's code is detected."""
     pytester.makeconftest("from tests.conftest import *  # noqa: F403")
     folder = pytester.mkpydir("api")
     (folder / "test_it.py").write_text(f"def test_it():\n    print({TOKEN!r})\n")

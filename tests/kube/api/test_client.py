@@ -27,7 +27,7 @@ def test_client_itself_ignores_proxy_environment_variables(server: Faulty, monke
     client.close()
 
 
-def test_the_proxy_of_an_endpoint_is_used(server: Faulty) -> None:
+def test_request_goes_through_the_proxy_configured_for_the_endpoint(server: Faulty) -> None:
     transport, url = Transport(Endpoint("http://192.0.2.1", proxy=server.url), QUICK), "http://192.0.2.1/version"
     server.script = [reply(200, {})]
     assert transport.send("GET", url, {}, seconds=QUICK.total).status == 200
@@ -37,7 +37,7 @@ def test_the_proxy_of_an_endpoint_is_used(server: Faulty) -> None:
 
 @pytest.mark.parametrize("by_proxy", [False, True])
 def test_connections_enable_tcp_keepalive(server: Faulty, by_proxy: bool) -> None:
-    """client-go does the same. Without keepalive, a watch would hang after its server disappears."""
+    """Like client-go, the client enables TCP keepalive. Without it, a watch would hang after its server disappears."""
     opened: list[socket.socket] = []
     server.script = [reply(200, {})]
     endpoint = Endpoint("http://192.0.2.1", proxy=server.url) if by_proxy else Endpoint(server.url)

@@ -62,7 +62,7 @@ def test_later_date_headers_update_only_the_skew_estimate() -> None:
 
 
 def test_slow_response_is_not_mistaken_for_clock_skew() -> None:
-    """The server wrote the header at some time between our request and its last byte."""
+    """The server may have written the Date header at any time between the request and the response's last byte."""
     clocks = Clocks(NOON)
     clocks.server.observe(date(), clocks.steady)
     sent, clocks.steady = clocks.steady, clocks.steady + 600
@@ -119,8 +119,10 @@ def test_client_takes_time_from_date_header_of_responses(client: Client, server:
     assert client.now() >= NOON + timedelta(seconds=88)
 
 
-def test_response_with_earlier_date_is_still_accepted(client: Client, server: Faulty) -> None:
-    """Clock skew affects only ages, which are validated elsewhere, and not whether a machine is down."""
+def test_response_whose_date_header_is_earlier_than_the_previous_one_is_accepted(
+    client: Client, server: Faulty
+) -> None:
+    """Clock skew affects only the ages of objects, which are validated elsewhere, and not whether a machine is down."""
     server.script = [reply(200, page("a"), Date=date()), reply(200, page("b"), Date=date(hours=-1))]
     names(client)
     assert names(client) == ["b"]

@@ -40,7 +40,7 @@ def environ(*files: Path) -> dict[str, str]:
     return {"KUBECONFIG": os.pathsep.join(str(file) for file in files)}
 
 
-def test_the_first_file_with_a_current_context_wins(tmp_path: Path) -> None:
+def test_first_kubeconfig_file_with_a_current_context_selects_the_context(tmp_path: Path) -> None:
     none = kubeconfig(tmp_path / "none", "other", None)
     empty = kubeconfig(tmp_path / "empty", "another", "")
     first = kubeconfig(tmp_path / "first", "mgmt", "mgmt", "http://127.0.0.1:11")
@@ -76,7 +76,7 @@ def plugin(path: Path, script: str) -> dict[str, Any]:
 
 
 def test_a_credential_plugin_that_fails_is_an_error(tmp_path: Path) -> None:
-    """The official loader only logs the failure, and would continue as an anonymous user."""
+    """The official Kubernetes client only logs a failing credential plugin, and would continue as an anonymous user."""
     file = kubeconfig(tmp_path / "c", "a", "a", **plugin(tmp_path / "plugin", "echo login first >&2; exit 3"))
     with pytest.raises(NotConfigured, match="login first"):
         connect(str(file), None, {}, NOWHERE)
@@ -137,7 +137,7 @@ def test_kubeconfig_without_kubernetes_package_fails_with_install_hint(
 
 
 def test_kubeconfig_token_is_sent_in_authorization_header(tmp_path: Path, server: Faulty) -> None:
-    """One release of the official client omitted the header."""
+    """One release of the official Kubernetes Python client omitted the Authorization header."""
     file = kubeconfig(tmp_path / "c", "a", "a", server.url)
     client = Client(connect(str(file), None, {}, NOWHERE), QUICK)
     server.script = [failure(404, "no")]

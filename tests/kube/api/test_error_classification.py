@@ -99,13 +99,13 @@ def test_rejected_write_is_distinguished_from_unknown_outcome() -> None:
 
 
 @pytest.mark.parametrize("details", [None, [], {}, {"name": ""}, {"name": 5}])
-def test_missing_name_is_none_when_404_names_no_object(details: Any) -> None:
+def test_name_of_the_missing_object_is_none_if_the_404_response_has_no_name(details: Any) -> None:
     assert answers.missing_name(missing(details)) is None
     assert answers.missing_name(missing({"name": "a"})) == "a"
     assert [answers.missing_name(answer(404, body)) for body in (b"404 page not found", [])] == [None, None]
 
 
-def test_metadata_must_have_name_and_requested_namespace() -> None:
+def test_returned_object_is_rejected_if_it_has_no_name_or_is_in_another_namespace() -> None:
     assert answers.metadata(MACHINE, "get a", "default") == answers.metadata(MACHINE, "get a", "")
     with pytest.raises(Unreachable, match=r"^get a: got a of namespace default, asked for other$"):
         answers.metadata(MACHINE, "get a", "other")

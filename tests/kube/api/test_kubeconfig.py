@@ -24,8 +24,11 @@ def said(path: Path | str, context: str | None = None) -> str:
     return str(caught.value).removeprefix(f"{path}: ")
 
 
-def test_current_contexts_of_later_files_are_listed_as_overruled(tmp_path: Path) -> None:
-    """Other tools may pick one of them. An explicitly named context leaves no such ambiguity."""
+def test_current_context_of_each_later_kubeconfig_file_is_reported_as_overridden(tmp_path: Path) -> None:
+    """Other tools may use the current-context of a later kubeconfig file.
+
+    An explicitly named context leaves no such ambiguity.
+    """
     files = [kubeconfig(tmp_path / name, name, name) for name in ("mgmt", "work", "home")]
     assert connect(None, None, environ(*files, files[0]), NOWHERE).overruled == ("work", "home")
     assert connect(None, "mgmt", environ(*files), NOWHERE).overruled == ()

@@ -13,7 +13,7 @@ from tests.kube.api.faulty import Faulty, failure, reply
 from tests.kube.api.wire import V2, machine, names, page, truncated
 
 
-def test_a_list_asks_for_the_newest_state_in_pages(client: Client, server: Faulty) -> None:
+def test_list_request_is_paginated_and_sets_no_resource_version(client: Client, server: Faulty) -> None:
     server.script = [reply(200, page("a", token="next")), reply(200, page("b"))]
     assert names(client) == ["a", "b"]
     first, second = (parse_qs(urlsplit(request.path).query) for request in server.seen)
@@ -138,7 +138,9 @@ def test_stale_list_timer_resets_when_server_catches_up(client: Client, server: 
         fake_time.at += 200
 
 
-def test_stale_list_stays_recorded_after_server_catches_up(client: Client, server: Faulty) -> None:
+def test_client_still_reports_a_past_resource_version_regression_after_the_server_catches_up(
+    client: Client, server: Faulty
+) -> None:
     server.script = [reply(200, page("a", version="20")), reply(200, page("a", version="19"))]
     names(client)
     assert client.went_back() == ""

@@ -93,7 +93,9 @@ def test_version_tracker_starts_empty_and_accepts_version_zero(versions: Version
     assert (versions.went_back, versions.newest("machines")) == ("", 0)
 
 
-def test_stale_lists_are_rejected_and_first_one_stays_recorded(versions: Versions) -> None:
+def test_lists_with_older_resource_versions_are_rejected_and_the_first_regression_is_remembered(
+    versions: Versions,
+) -> None:
     versions.accept("machines", 20, "list")
     for older in (19, 18):
         with pytest.raises(Unreachable, match=f"^list: stale list: resourceVersion {older}, but 20 was seen before$"):

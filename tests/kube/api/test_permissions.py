@@ -35,7 +35,7 @@ def reviewer(*allowed: tuple[str, ...]) -> Any:
         (Scope.WORKERS, ALWAYS | WORKERS),
     ],
 )
-def test_each_scope_reads_its_own_kinds(scope: Scope, kinds: set[access.Kind]) -> None:
+def test_run_needs_read_access_only_to_the_resource_kinds_of_its_scope(scope: Scope, kinds: set[access.Kind]) -> None:
     found = used_kinds(Parameters(cluster_name="homelab", scope=scope))
     assert (set(found), len(found)) == (kinds, len(kinds))
 

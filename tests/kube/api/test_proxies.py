@@ -66,7 +66,7 @@ def test_no_proxy_exempts_hosts(server: str, no_proxy: str, proxied: bool) -> No
         ({"HTTPS_PROXY": "http://127.0.0.1:1", "NO_PROXY": "*"}, PROXY, PROXY),
     ],
 )
-def test_a_kubeconfig_uses_proxy_url_and_else_the_environment(
+def test_kubeconfig_proxy_url_takes_precedence_over_proxy_environment_variables(
     tmp_path: Path, environ: dict[str, str], named: str | None, expected: str | None
 ) -> None:
     file = kubeconfig(tmp_path / "c", "a", "a", "https://192.0.2.1:6443")

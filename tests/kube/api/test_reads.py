@@ -60,7 +60,7 @@ def test_retry_after_beyond_deadline_fails(client: Client, server: Faulty, fake_
 
 
 def test_retry_after_also_delays_later_calls(client: Client, server: Faulty, fake_time: FakeTime) -> None:
-    """The delay applies to the server, whichever call received the header."""
+    """Check that a Retry-After header received by one call delays every later call to that server."""
     client.served_version(MACHINE)
     server.script = [failure(429, "busy", Retry_After="45"), reply(200, page("a"))]
     with pytest.raises(Unreachable, match="busy"):
@@ -127,7 +127,7 @@ def test_refused_connection_is_retried_then_raises_unreachable(
 
 @pytest.mark.thorough
 def test_unanswered_connect_times_out(server: Faulty, fake_time: FakeTime) -> None:
-    """A listener with a full backlog simulates a host that drops packets."""
+    """Check that connecting times out, using a listener with a full backlog as a host that drops packets."""
     with socket.create_server(("127.0.0.1", 0), backlog=0) as deaf:
         waiting = [socket.socket() for _ in range(4)]
         for each in waiting:

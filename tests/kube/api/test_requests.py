@@ -1,4 +1,4 @@
-"""The client's request for each verb: method, URL, and what the response must match."""
+"""The method and URL that the API client sends for each verb, and how it validates the response."""
 
 import json
 from urllib.parse import parse_qsl, urlsplit
@@ -68,7 +68,9 @@ def test_discovery_skips_version_that_returns_404(client: Client, server: Faulty
     assert client.discovered(group, "Box") == Kind("Box", group, "boxen", ("v1",))
 
 
-def test_rate_limit_delay_of_reads_counts_towards_wait(client: Client, server: Faulty, fake_time: FakeTime) -> None:
+def test_rate_limiter_delay_is_deducted_from_time_spent_waiting_for_watch_events(
+    client: Client, server: Faulty, fake_time: FakeTime
+) -> None:
     """After each read, the rate limiter delays the next one by half a second."""
     server.script = [reply(200, page("a"))]
     client.wait(0)

@@ -23,7 +23,7 @@ ACCOUNT = {
     [("", "SelfSubjectAccessReview", {}), ("argo:capi-rollout", "SubjectAccessReview", ACCOUNT)],
 )
 @pytest.mark.parametrize("name", ["", "a"])
-def test_a_review_names_the_object_and_the_account_with_its_groups(
+def test_access_review_request_names_the_resource_and_the_service_account_with_its_groups(
     calls: Calls, server: Faulty, account: str, kind: str, who: dict[str, Any], name: str
 ) -> None:
     """A permission may be granted only to a group, so a review without the groups would be denied."""
@@ -44,7 +44,7 @@ def test_review_is_retried_like_a_read_and_denial_returns_false(calls: Calls, se
 
 @pytest.mark.parametrize(("account", "who"), [("", "I"), ("argo:capi-rollout", "argo:capi-rollout")])
 @pytest.mark.parametrize("status", [None, {}, {"allowed": "yes"}, {"allowed": None}])
-def test_error_for_review_without_verdict_names_the_permission(
+def test_error_names_the_permission_when_access_review_lacks_a_boolean_allowed_field(
     calls: Calls, server: Faulty, account: str, who: str, status: Any
 ) -> None:
     kind = "SubjectAccessReview" if account else "SelfSubjectAccessReview"

@@ -59,7 +59,9 @@ def test_a_rotated_token_is_read_after_a_minute_and_on_401(tmp_path: Path) -> No
 def test_missing_token_or_ca_file_is_named_in_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str, expected: str
 ) -> None:
-    """The error comes before the first request, and does not blame a missing kubeconfig, which no pod has."""
+    """Check that a missing token or CA file is reported before the first request, and not as a missing kubeconfig,
+    which no pod has.
+    """
     monkeypatch.setenv("HOME", str(tmp_path))
     account = service_account(tmp_path / "sa")
     (account / file).unlink()

@@ -88,8 +88,8 @@ WRONG: dict[str, tuple[Callable[[Authority], Pair], str]] = {
 }
 
 
-def test_the_right_certificate_is_accepted(authority: Authority, tmp_path: Path) -> None:
-    """This is the positive control for the rejection tests below."""
+def test_valid_server_certificate_from_cluster_ca_is_accepted(authority: Authority, tmp_path: Path) -> None:
+    """Check that a valid certificate is accepted, as the positive control for the tests of invalid certificates."""
     with (
         serving(context(authority.machine(HERE))) as server,
         client_of(server, ca_file(tmp_path, authority), QUICK) as client,
@@ -176,7 +176,7 @@ def test_pod_trusts_only_service_account_ca(authority: Authority, tmp_path: Path
 
 @pytest.mark.thorough
 def test_replaced_ca_file_is_used_by_next_connection(authority: Authority, tmp_path: Path) -> None:
-    """The kubelet may replace the file during a run that lasts hours."""
+    """Check that the CA file is read again, because the kubelet may replace it during a run that lasts hours."""
     with (
         serving(context(authority.machine(HERE))) as server,
         client_of(server, ca_file(tmp_path, Authority()), Limits(tries=1)) as client,
@@ -189,7 +189,7 @@ def test_replaced_ca_file_is_used_by_next_connection(authority: Authority, tmp_p
 
 @pytest.mark.thorough
 def test_kubeconfig_ca_client_certificate_and_tls_server_name_are_used(authority: Authority, tmp_path: Path) -> None:
-    """The handshake fails if any one of these kubeconfig settings is ignored."""
+    """Check a handshake that needs the kubeconfig's CA, client certificate and `tls-server-name` together."""
     ours = authority.client(["admins"])
     files = {"ca": authority.crt, "crt": ours.crt, "key": ours.key}
     for name, text in files.items():
@@ -211,7 +211,9 @@ def test_kubeconfig_ca_client_certificate_and_tls_server_name_are_used(authority
 def test_ca_without_key_usage_is_accepted_on_python_3_13(
     authority: Authority, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """urllib3 enables strict X.509 checks depending on the Python version. MicroK8s has such a CA."""
+    """Check that a CA without the KeyUsage extension, like that of MicroK8s, is accepted. urllib3 enables strict X.509
+    checks depending on the Python version.
+    """
     extensions = x509.load_pem_x509_certificate(authority.crt).extensions
     assert not any(isinstance(each.value, x509.KeyUsage) for each in extensions)
     monkeypatch.setattr("urllib3.util.ssl_.sys", Mock(version_info=(3, 13)))

@@ -48,7 +48,7 @@ def test_body_at_size_limit_is_accepted_and_longer_one_rejected(transport: Trans
 
 
 def test_endless_body_is_aborted_at_size_limit(transport: Transport, server: Faulty) -> None:
-    """Waiting for the deadline instead would let the body fill memory."""
+    """Check that an endless body is aborted at the size limit, because it could fill memory before the deadline."""
     server.script = [server.endlessly(b" " * 65536, first=b"HTTP/1.1 200 OK\r\nContent-Length: 999999999999\r\n\r\n")]
     with pytest.raises(Unreachable, match=r"^the answer is longer than 200000 bytes$"):
         send(transport, seconds=5)
@@ -73,7 +73,7 @@ def test_transport_neither_retries_nor_follows_redirects(transport: Transport, s
 
 @pytest.mark.thorough
 def test_read_timeout_ends_silent_request_before_deadline(server: Faulty) -> None:
-    """Otherwise no time would be left for a retry."""
+    """Check that the read timeout ends a silent request before the overall deadline, leaving time for a retry."""
     server.script = [server.hold]
     transport = Transport(Endpoint(server.url), Limits(read=0.05))
     with pytest.raises(ConnectionFailed, match=r"timed out"):
@@ -83,7 +83,7 @@ def test_read_timeout_ends_silent_request_before_deadline(server: Faulty) -> Non
 
 @pytest.mark.thorough
 def test_slowly_trickling_response_fails_at_deadline(transport: Transport, server: Faulty) -> None:
-    """Each byte arrives within the read timeout, so the client has to disconnect."""
+    """Check that the client disconnects at the overall deadline, although each byte arrives within the read timeout."""
     server.script = [server.endlessly(b" ", first=b"HTTP/1.1 200 OK\r\nContent-Length: 9000\r\n\r\n", pause=0.01)]
     with pytest.raises(ConnectionFailed, match=r"^no complete response within 0s$|timed out"):
         send(transport, seconds=0.1)

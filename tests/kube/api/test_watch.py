@@ -1,4 +1,4 @@
-"""Watches over real sockets. They only trigger an early poll, recover from any failure, and decide nothing."""
+"""Kubernetes watches over real sockets: an event only triggers an early poll, and a failed watch reconnects."""
 
 import socket
 from collections.abc import Callable
@@ -67,7 +67,9 @@ def test_bookmark_event_does_not_report_a_change(client: Client, server: Faulty)
 
 
 class Scripted:
-    """A synchronous run of one Watcher against the server, which records its pauses instead of sleeping."""
+    """A test driver that runs one Watcher synchronously against the fake server and records backoff delays without
+    sleeping.
+    """
 
     def __init__(self, client: Client, server: Faulty, fake_time: FakeTime, rounds: int) -> None:
         self.changed: list[str] = []
@@ -128,7 +130,7 @@ def test_failed_watches_back_off_and_reconnect_reports_a_change(
 def test_repeatedly_closed_watches_restart_at_most_twice_a_minute(
     client: Client, server: Faulty, fake_time: FakeTime
 ) -> None:
-    """This simulates a proxy with a six-second idle timeout."""
+    """Check that watch restarts are rate-limited behind a simulated proxy with a six-second idle timeout."""
     server.script = [stream(server, then=lambda: fake_time.sleep(6))]
     began, (at_once, a_minute) = fake_time.at, WATCHES
     ran = Scripted(client, server, fake_time, rounds=30)
@@ -147,7 +149,10 @@ def test_401_on_watch_reloads_credentials(client: Client, server: Faulty, fake_t
 def test_client_leaves_watch_timeout_to_api_server(
     client: Client, server: Faulty, fake_time: FakeTime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A client that disconnected right at the timeout would treat every end as a gap in the events."""
+    """Check that the client lets the API server end a watch.
+
+    If it disconnected right at the timeout, it would treat every end as missed events.
+    """
     monkeypatch.setattr("guards.kube.api.watch.SECONDS", (0, 0))
     server.script = [stream(server, then=lambda: fake_time.sleep(300))]
     ran = Scripted(client, server, fake_time, rounds=2)

@@ -30,7 +30,10 @@ OK, BROKEN = Watch(), Watch(broken=True)
 
 
 class Life(threading.Event):
-    """A synchronous run of a Watcher through the scripted watches. Also the stop event, set at the last one."""
+    """A test driver that runs a Watcher synchronously through scripted watch responses.
+
+    It also acts as the Watcher's stop event, which is set at the last response.
+    """
 
     def __init__(self, *watches: Watch, listed: int | None = None) -> None:
         super().__init__()
@@ -84,19 +87,19 @@ TOO_OLD = event("ERROR", code=410)
     [(Watch(status=410), 10), (Watch((TOO_OLD,)), 10), (Watch((event("BOOKMARK", "25"), TOO_OLD)), 25)],
 )
 def test_expired_resource_version_is_not_requested_again(gone: Watch, before: int) -> None:
-    """Versions up to the last bookmark count as expired. A newer one is a valid starting point."""
+    """Check that after a 410 error, only a resourceVersion newer than the last bookmark is used to resume the watch."""
     newer = Watch((event("BOOKMARK", str(before + 1)),))
     life = Life(gone, newer, OK, listed=10)
     assert life.begun == [10, None, before + 1]
     assert life.changed == [MACHINE] * 2, "at once, to have it listed; and for what happened until it is watched again"
 
 
-def test_other_errors_retry_from_same_resource_version() -> None:
+def test_watch_resumes_from_same_resource_version_after_http_500() -> None:
     life = Life(Watch(status=500), OK, listed=1)
     assert life.begun == [1, 1]
 
 
-def test_reconnect_reports_a_change_only_after_a_failure() -> None:
+def test_reconnected_watch_signals_possible_change_only_if_previous_watch_failed() -> None:
     assert Life(BROKEN, BROKEN, OK, OK).changed == [MACHINE]
     assert Life(OK, OK).changed == []
 
@@ -113,7 +116,9 @@ def test_backoff_resets_after_successful_watch() -> None:
 
 
 def test_watch_that_ends_within_five_seconds_counts_as_failure() -> None:
-    """Otherwise a proxy that disconnects immediately would be retried without a pause."""
+    """Check that a very short watch causes a backoff, so that a proxy that disconnects at once is not retried in a
+    tight loop.
+    """
     assert len(Life(Watch(lasts=4.9)).pauses) == 1
     assert Life(Watch(lasts=5)).pauses == []
 
@@ -130,7 +135,7 @@ def test_watching_does_not_keep_the_process_alive() -> None:
     assert threads.get(timeout=20).daemon
 
 
-# what the run waits for
+# waiting for watch events
 
 
 def test_burst_of_events_is_coalesced_into_one_wakeup() -> None:

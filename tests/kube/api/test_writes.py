@@ -28,7 +28,7 @@ def lease(**metadata: Any) -> dict[str, Any]:
 
 
 def held(**metadata: Any) -> dict[str, Any]:
-    """A deleted Machine that its finalizers still hold."""
+    """Return a Machine that is being deleted but still has finalizers."""
     found = machine("a")
     found["metadata"] |= {"uid": "u-1", "deletionTimestamp": "2026-01-01T00:00:00Z"} | metadata
     return found
@@ -184,7 +184,7 @@ def test_a_closed_client_sends_nothing(client: Client, server: Faulty, write: Wr
 
 
 @every_write
-def test_write_succeeds_despite_earlier_date_header(client: Client, server: Faulty, write: Write) -> None:
+def test_write_succeeds_when_server_date_header_goes_back_in_time(client: Client, server: Faulty, write: Write) -> None:
     server.script = [reply(200, page(), Date="Tue, 24 Nov 2026 12:00:00 GMT"),
                      reply(200, write.done, Date="Tue, 24 Nov 2026 11:00:00 GMT")]  # fmt: skip
     client.list(MACHINE, "default", "", dict)

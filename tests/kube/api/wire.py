@@ -21,7 +21,7 @@ def page(*names: str, version: str = "10", token: str = "") -> dict[str, Any]:
 
 
 def event(kind: str, version: str = "11", **more: Any) -> bytes:
-    """One line of a watch, as the API server writes it."""
+    """Return one watch event as a JSON line, as the API server writes it."""
     told = {"type": kind, "object": {"metadata": {"resourceVersion": version}} | more}
     return json.dumps(told, separators=(",", ":")).encode() + b"\n"
 

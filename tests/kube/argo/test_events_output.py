@@ -1,4 +1,4 @@
-"""The `events` output: its format, its limits, and what the exit hook reads from it."""
+"""A step's `events` output parameter: its JSON format, its size limits, and what the exit hook reads from it."""
 
 import gzip
 import io
@@ -65,7 +65,7 @@ def test_events_round_trip_through_stored_json_format() -> None:
     assert read(json.dumps(STORED)) == EVENTS
 
 
-def test_types_and_keys_of_a_later_release_are_ignored() -> None:
+def test_unknown_event_types_and_keys_from_a_later_release_are_ignored() -> None:
     assert read(json.dumps([{"type": "drain"}, *(row | {"more": 1} for row in STORED)])) == EVENTS
 
 
@@ -90,19 +90,19 @@ def test_flood_of_one_event_type_keeps_other_types_and_counts_dropped_events(lim
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("limit", [FINAL, RETRIED])
-def test_the_output_stays_within_its_limit(limit: int) -> None:
+def test_events_output_stays_within_its_size_limit(limit: int) -> None:
     events = [*EVENTS[:-1], Reported(NOON, "G6", "\U0001f600" * 1_000), Waiting(NOON, "w", '"' * 1_000)]
     assert len(written(events * 200, limit).encode()) <= limit
 
 
-def test_end_event_keeps_all_commands_or_none_when_too_large() -> None:
+def test_oversized_end_event_keeps_either_all_suggested_commands_or_none() -> None:
     for count, kept in ((200, 200), (400, 0)):
         (end,) = read(written([Ended(NOON, 3, "x" * 50_000, ("k" * 100,) * count)]))
         assert isinstance(end, Ended)
         assert (len(end.message.encode()), end.commands) == (8_192, ("k" * 100,) * kept)
 
 
-def test_finding_is_recorded_each_time_it_appears_and_plain_lines_never(tmp_path: Path) -> None:
+def test_rule_finding_becomes_an_event_each_time_it_reappears_but_plain_log_lines_do_not(tmp_path: Path) -> None:
     journal, finding = Journal(io.StringIO(), outputs=tmp_path), Finding("G6", "one too many")
     for second, lines in enumerate([(finding,), (finding, "text [G3]"), (), (finding,)]):
         journal.say(after(second), *lines)
@@ -117,19 +117,19 @@ def test_interrupted_step_reports_number_of_replaced_machines(tmp_path: Path) ->
     assert found == [Ended(NOON, 75, "interrupted", replaced=2)]
 
 
-def test_the_exit_hook_takes_the_commands_from_the_event(tmp_path: Path) -> None:
+def test_exit_hook_reads_suggested_commands_from_end_event_of_failed_step(tmp_path: Path) -> None:
     kept = outputs(Journal(io.StringIO(), outputs=tmp_path), FAILED, tmp_path)
     workflow = run("Running", node("workers", "Failed", "main: Error (exit code 3): two are do", **kept))
     workflow["metadata"]["uid"] = "uid-1"
     assert judge(workflow, parameters(workflowName="run", workflowNamespace="argo", workflowUid="uid-1")) == FAILED
 
 
-def test_argos_exit_code_overrides_the_event() -> None:
+def test_exit_code_in_argo_node_message_overrides_exit_code_in_end_event() -> None:
     pod = node("workers", "Failed", events=written([Ended(NOON, 0, "done")]))
     assert of_message("main: Error (exit code 75): interrupted", pod) == Result(Exit.INTERRUPTED, "interrupted")
 
 
-def test_without_outputs_the_commands_come_from_argos_message() -> None:
+def test_suggested_commands_are_parsed_from_argo_node_message_when_step_has_no_outputs() -> None:
     result = replace(FAILED, commands=("kubectl a", "kubectl b"))
     found = of_message(f"main: Error (exit code 3): {result.text}", node("workers", "Failed"))
     assert found is not None

@@ -29,7 +29,7 @@ def node(name: str, kind: str, phase: str, message: str = "", started: int = 0, 
 def step(
     name: str, phase: str, *attempts: tuple[str, str], summary: str = "", decision: str = ""
 ) -> list[dict[str, Any]]:
-    """Return a step's Retry node, followed by a Pod node for each attempt."""
+    """Return a step's Argo Retry node, followed by an Argo Pod node for each attempt."""
     over = node(f"run[0].{name}", "Retry", phase, "retryStrategy.expression evaluated to false")
     pods = [
         node(f"run[0].{name}({i})", "Pod", ended, message, i, summary=summary, decision=decision)
@@ -75,7 +75,7 @@ def test_lost_pod_with_successful_retry_does_not_fail_run() -> None:
     assert end(GO, skipped("control-plane"), again) == Result(Exit.DONE, "workers done")
 
 
-def test_run_succeeds_when_preflight_reports_converged() -> None:
+def test_run_succeeds_when_preflight_finds_cluster_already_up_to_date() -> None:
     through = step("preflight", "Succeeded", OK, decision="converged", summary="converged: all 6")
     expected = Result(Exit.DONE, "converged: all 6", Decision.CONVERGED)
     assert end(through, skipped("control-plane"), skipped("workers")) == expected
@@ -119,12 +119,15 @@ def test_no_result_when_rollout_is_needed_but_all_later_steps_are_skipped() -> N
 
 @pytest.mark.parametrize("decision", ["", "unknown", "refused", "unhealthy"])
 def test_no_result_when_succeeded_preflight_has_invalid_decision(decision: str) -> None:
-    """`unknown` is the default of an output file that was never written."""
+    """Check that an invalid preflight decision gives no run result.
+
+    `unknown` is the default value if the output file was never written.
+    """
     nothing = step("preflight", "Succeeded", OK, decision=decision)
     assert end(nothing, skipped("control-plane"), skipped("workers")) is None
 
 
-def test_result_is_read_when_single_step_is_entrypoint() -> None:
+def test_run_result_is_derived_when_workflow_entrypoint_is_a_single_step() -> None:
     alone = [
         node("run", "Retry", "Succeeded") | {"templateName": "workers"},
         node("run(0)", "Pod", "Succeeded", summary="ok") | {"templateName": "workers"},
@@ -133,7 +136,7 @@ def test_result_is_read_when_single_step_is_entrypoint() -> None:
 
 
 @pytest.mark.parametrize("nodes", ["x", ["x"], {"run": "x"}, {"run": None}, {"run": {"templateName": 1}}], ids=str)
-def test_nodes_with_unexpected_shape_raise_malformed(nodes: Any) -> None:
+def test_argo_status_nodes_with_unexpected_shape_raise_malformed_error(nodes: Any) -> None:
     """The Workflow CRD does not validate `status`, so anyone with write access can put anything there."""
     odd = workflow()
     odd["status"]["nodes"] = nodes
@@ -141,9 +144,10 @@ def test_nodes_with_unexpected_shape_raise_malformed(nodes: Any) -> None:
         judge(odd, ME)
 
 
-def test_offloaded_node_status_raises_malformed() -> None:
-    """Read as empty, offloaded nodes would make every pod look like the run's first, and a lost Lease would be
-    recreated.
+def test_workflow_whose_node_status_is_offloaded_to_argo_database_raises_malformed_error() -> None:
+    """Check that node status offloaded to Argo's database is an error.
+
+    If it were read as empty, every pod would look like the run's first, and a lost Lease would be recreated.
     """
     away = workflow()
     away["status"] |= {"nodes": None, "offloadNodeStatusVersion": "fnv:1"}

@@ -35,7 +35,7 @@ def result(workflow: dict[str, Any], **spec: str) -> Any:
     return judge(workflow | {"metadata": {"uid": "u"}, "spec": spec}, PARAMETERS)
 
 
-def test_queue_wait_ends_when_second_preflight_starts() -> None:
+def test_run_stops_counting_as_queued_once_the_preflight_step_after_the_queue_starts() -> None:
     assert waiting_since(queued()).minute == 1
     working = queued(node("preflight", "Running"))
     assert [each.until - each.since for each in stays(working)] == [timedelta(minutes=20)]
@@ -50,7 +50,9 @@ def test_queue_wait_ends_when_second_preflight_starts() -> None:
         (node("preflight", "Succeeded", decision="converged"), Exit.DONE),
     ],
 )
-def test_second_preflight_determines_result_of_queued_run(second: dict[str, Any], expected: Exit) -> None:
+def test_result_of_queued_run_comes_from_the_preflight_step_repeated_after_the_queue(
+    second: dict[str, Any], expected: Exit
+) -> None:
     assert result(queued(second, phase="Succeeded")).exit is expected
 
 

@@ -1,4 +1,6 @@
-"""Reading a run's own Workflow: whether a step may still act, its pod count, and waiting for the result."""
+"""How a pod reads its own Workflow: whether its step may still make changes, how many pods the step has had, and the
+run's result.
+"""
 
 import gzip
 import json
@@ -42,7 +44,9 @@ def live(*steps: list[dict[str, Any]], phase: str = "Running", shutdown: str = "
         (live(RUNNING) | {"metadata": {"uid": "uid-2"}}, "Workflow argo/run was recreated with another UID"),
     ],
 )
-def test_step_may_act_only_while_it_and_its_workflow_are_running(seen: dict[str, Any], why: str | None) -> None:
+def test_step_may_change_the_cluster_only_while_it_and_its_workflow_are_running(
+    seen: dict[str, Any], why: str | None
+) -> None:
     assert why_not_running(seen, ME, "workers") == why
 
 
@@ -61,13 +65,13 @@ def test_step_message_comes_from_latest_attempt_in_any_node_order() -> None:
         assert found.message == "no progress"
 
 
-def test_retry_node_without_attempts_provides_its_own_message() -> None:
+def test_step_without_pod_attempts_takes_its_message_from_its_argo_retry_node() -> None:
     (found,) = read_steps(workflow(step("workers", "Error")))
     assert (found.name, found.phase, found.summary, found.decision) == ("workers", "Error", "", "")
     assert found.message == "retryStrategy.expression evaluated to false"
 
 
-def test_unstarted_workflow_has_no_steps_and_compressed_nodes_are_read() -> None:
+def test_unstarted_workflow_has_no_steps_and_steps_are_read_from_compressed_nodes_field() -> None:
     assert read_steps({"metadata": {"uid": "uid-1"}}) == []
     plain, packed = workflow(GO, RUNNING), workflow()
     nodes = json.dumps(plain["status"]["nodes"]).encode()
@@ -111,7 +115,10 @@ class Time:
 
 
 def ended(*answers: dict[str, Any] | KubeError) -> tuple[Exit, str, int]:
-    """Return the run's exit code, its status message and the seconds waited. The last answer repeats."""
+    """Return the run's exit code, status message and seconds waited, given these API responses for its Workflow.
+
+    The last response repeats.
+    """
     time, cluster = Time(), Mock()
     cluster.get.side_effect = chain(answers, repeat(answers[-1]))
     result = result_of_run(cluster, cast("Clock", time), ME)

@@ -66,7 +66,7 @@ def only(found: Rows) -> Any:
 @pytest.mark.parametrize(
     "owners", [[], owned_by("TalosControlPlane", "other"), owned_by("KubeadmControlPlane", "homelab-cp")]
 )
-def test_control_plane_label_without_matching_owner_is_orphaned(owners: list[dict[str, Any]]) -> None:
+def test_machine_with_control_plane_label_but_no_matching_owner_is_orphaned(owners: list[dict[str, Any]]) -> None:
     wire = cp_machine()
     wire["metadata"]["ownerReferences"] = owners
     found = only(rows(wire))
@@ -96,7 +96,7 @@ def test_outdated_reason_names_version_template_or_config_difference() -> None:
     assert changed[0].startswith("controlPlaneConfig.configPatches ")
 
 
-def test_same_template_name_with_different_kind_or_group_is_outdated() -> None:
+def test_machine_is_outdated_if_its_template_has_the_same_name_but_another_kind_or_group() -> None:
     machine_of = infrastructure_machine("cp-1-metal")
     for kind in ("DevMachineTemplate.infrastructure.cluster.x-k8s.io", "MetalMachineTemplate.infrastructure.other"):
         machine_of["metadata"]["annotations"]["cluster.x-k8s.io/cloned-from-groupkind"] = kind
@@ -111,8 +111,10 @@ def test_machine_without_cloned_from_groupkind_counts_as_up_to_date() -> None:
     assert only(rows(cp_machine(), infra=machine_of)).outdated == ()
 
 
-def test_empty_patch_list_adds_note_and_marks_control_plane_unknown() -> None:
-    """The provider would replace machines forever, although our comparison finds none outdated."""
+def test_empty_versus_absent_talos_patch_list_adds_note_and_makes_control_plane_state_unknown() -> None:
+    """Check that an empty patch list is flagged: the Talos provider would replace machines forever, although this
+    project's comparison finds none outdated.
+    """
     bare = {"generateType": "controlplane"}
     wire = control_plane()
     wire["spec"]["controlPlaneConfig"]["controlplane"] = {**bare, "strategicPatches": []}
@@ -125,7 +127,7 @@ def test_empty_patch_list_adds_note_and_marks_control_plane_unknown() -> None:
     assert "controlPlaneConfig.strategicPatches" in unknown
 
 
-def test_unreadable_infrastructure_marks_only_control_plane_unknown() -> None:
+def test_unreadable_infrastructure_machines_make_control_plane_state_unknown_but_not_workers() -> None:
     found = assemble(replace(rows(cp_machine(), machine()), unknown=("devmachines cannot be read",)), NOW)
     assert [pool.unknown for pool in found.pools] == [("devmachines cannot be read",), ()]
 
@@ -151,8 +153,10 @@ def test_pool_is_unfinished_while_old_machine_set_has_replicas(replicas: int) ->
     assert ["MachineSet set-0" in why for why in found.unfinished] == [True] * replicas
 
 
-def test_rollout_after_goes_by_the_clock_of_the_api_server() -> None:
-    """The controllers use their own clock, and ours does not follow clock adjustments."""
+def test_rollout_after_time_is_compared_with_the_api_server_clock() -> None:
+    """Check that `rollout.after` is compared with the API server's time, because the controllers use their own clock
+    and the run's clock ignores clock adjustments.
+    """
     md = deployment()
     md["spec"]["rollout"]["after"] = "2026-01-01T12:30:00Z"
     found = rows(machine(), md=md)
@@ -215,13 +219,13 @@ def test_legacy_conditions_are_ignored_once_any_machine_has_v1beta2_conditions()
     assert found.notes == ()
 
 
-def test_v1beta2_machine_with_only_legacy_conditions_is_marked_unread() -> None:
+def test_v1beta2_machine_with_only_legacy_conditions_is_flagged_as_having_unreadable_readiness() -> None:
     (found,) = fleet(before_the_upgrade(machine("v1beta2")), version="v1beta2").machines
     assert (found.ready, found.unread) == ("Unknown", True)
 
 
 @BOTH
-def test_machine_without_node_or_conditions_is_unknown_but_not_unread(version: str) -> None:
+def test_machine_without_node_or_conditions_has_unknown_readiness_but_is_not_flagged_unreadable(version: str) -> None:
     no_node = before_the_upgrade(machine(version, "w-1"))
     del no_node["status"]["nodeRef"]
     bare = machine(version, "w-2", seen={})

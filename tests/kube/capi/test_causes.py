@@ -1,4 +1,6 @@
-"""The causes that are read from Cluster API's conditions: complete, bounded, and without Talos configuration."""
+"""Reading why a Machine or pool is stuck from Cluster API's conditions, with limited length and without leaking Talos
+configuration values.
+"""
 
 from typing import Any
 
@@ -87,7 +89,7 @@ def test_cause_falls_back_to_legacy_conditions() -> None:
     assert reason(wire, "v1beta1") == "waiting for bootstrap data: DataSecretGenerationFailed"
 
 
-def test_causes_are_bounded_printable_lines() -> None:
+def test_condition_messages_are_truncated_and_stripped_of_control_characters() -> None:
     nasty = "\x1b[2J\r\u202e\n" + "word " * 5_000
     wire = reporting(machine(), "v1beta2", Ready=("False", "NotReady", nasty), Deleting=("True", "Draining", nasty))
     wire["metadata"]["deletionTimestamp"] = "2026-01-01T11:00:00Z"
@@ -112,7 +114,7 @@ def test_causes_are_bounded_printable_lines() -> None:
         ("bad PEM LS0tLS1CRUdJTi/BFRDI1NTE5+IFBSSVZBVEU=", "BFRDI1NTE5"),
     ],
 )
-def test_a_bootstrap_error_never_passes_on_configuration_values(message: str, secret: str) -> None:
+def test_configuration_values_are_redacted_from_bootstrap_error_messages(message: str, secret: str) -> None:
     conditions = {
         "BootstrapConfigReady": ("False", "DataSecretGenerationFailed", message),
         "Ready": ("False", "NotReady", f"* BootstrapConfigReady: {message}"),
@@ -136,7 +138,7 @@ def test_a_bootstrap_error_never_passes_on_configuration_values(message: str, se
         "failure applying StrategicPatches: machine.install.extraKernelArgs can't be merged",
     ],
 )
-def test_a_bootstrap_error_without_values_is_kept(message: str) -> None:
+def test_bootstrap_error_without_configuration_values_is_not_redacted(message: str) -> None:
     assert redacted(message) == message
 
 
@@ -182,7 +184,7 @@ def test_missing_deployment_template_is_reported_as_blocker(status: str, message
 @pytest.mark.parametrize(
     ("reason", "cause"), [("InternalError", "InternalError: see log"), ("WaitingForReplicasSet", "")]
 )
-def test_an_internal_error_of_a_deployment_is_a_cause(reason: str, cause: str) -> None:
+def test_machine_deployment_internal_error_is_reported_as_blocker(reason: str, cause: str) -> None:
     wire = reporting(deployment(), "v1beta2", ScalingUp=("Unknown", reason, "see log"))
     assert workers("v1beta2", machine_set(), wire).partition("blocked: ")[2] == cause
 

@@ -32,7 +32,7 @@ STARTUP: dict[str, tuple[str, dict[str, Any], int | None]] = {
 
 @pytest.mark.parametrize("case", STARTUP)
 def test_node_startup_timeout_is_parsed_in_both_api_versions(case: str) -> None:
-    """Zero disables the timeout. Cluster API's default is ten minutes."""
+    """Check parsing of the node startup timeout: zero disables it, and the default is Cluster API's ten minutes."""
     version, spec, expected = STARTUP[case]
     found = health_check_row(check(spec), version).startup_timeout
     assert (None if found is None else int(found.total_seconds())) == expected
@@ -66,7 +66,10 @@ SELECTORS: dict[str, tuple[dict[str, Any], str]] = {
 
 @pytest.mark.parametrize("case", SELECTORS)
 def test_selector_matches_machines_by_labels_and_expressions(case: str) -> None:
-    """An unknown operator counts as a match, because the MachineHealthCheck might remediate the machine."""
+    """Check selector matching.
+
+    An unknown operator counts as a match, because the MachineHealthCheck might remediate the machine.
+    """
     selector, expected = SELECTORS[case]
     row = health_check_row(check({"selector": selector}), "v1beta2")
     machines = {"none": {"role": "x"}, "a": {"zone": "a"}, "b": {"zone": "b"}}

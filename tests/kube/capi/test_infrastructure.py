@@ -38,14 +38,17 @@ def eye(cluster: Plain) -> Infrastructure:
 
 
 def why(infrastructure: Infrastructure, named: Iterable[Reference] = (metal("a"),)) -> str:
-    """Assert that no template is found, and return the single reason."""
+    """Assert that looking up the infrastructure machines' templates finds none, and return the single reason given."""
     found, (reason,) = infrastructure.origins(named)
     assert found == {}
     return reason
 
 
 def test_machines_of_several_kinds_are_found_with_their_templates() -> None:
-    """A reference without a name stands only for its kind. A reference to a missing object is skipped."""
+    """Check template lookup across kinds.
+
+    A reference without a name only causes its kind to be listed, and one to a missing object is skipped.
+    """
     cluster = Plain(infrastructure_machine("a"), infrastructure_machine("a", "DevMachine", template="dev-1"))
     named = [metal(), metal("a"), metal("gone"), metal("a", "DevMachine")]
     found, reasons = eye(cluster).origins(named)
@@ -94,7 +97,9 @@ def test_permissions_are_rechecked_after_forbidden_list() -> None:
 
 
 @pytest.mark.parametrize(("said", "version"), [("v1beta7", "v1beta7"), ("", "…")])
-def test_unserved_kind_reason_names_provider_and_referenced_version(said: str, version: str) -> None:
+def test_message_for_kind_not_served_by_api_names_its_provider_and_the_referenced_version(
+    said: str, version: str
+) -> None:
     assert says(why(eye(Plain(version="")), [metal("a", version=said)]), "provider of MetalMachine", LINE % version)
 
 

@@ -1,4 +1,4 @@
-"""KubeadmControlPlane: which machines are outdated, which goes next, and when it gets a permit."""
+"""KubeadmControlPlane: which machines are outdated, which is removed next, and when that removal gets a permit."""
 
 import pytest
 
@@ -30,7 +30,10 @@ def break_machine(lab: Kubeadm, name: str) -> None:
 
 
 def spread(lab: Kubeadm, *domains: str) -> None:
-    """Place the machines in these failure domains. The Cluster has a, b and c, and x for workers only."""
+    """Place the control-plane machines in the given failure domains.
+
+    The Cluster offers a, b and c to the control plane, and x to workers only.
+    """
     listed = {name: {"controlPlane": name != "x"} for name in "abcx"}
     as_list = [{"name": name} | each for name, each in listed.items()]
     lab.cluster["status"]["failureDomains"] = as_list if lab.api == "v1beta2" else listed
@@ -43,7 +46,7 @@ def test_converged_kubeadm_cluster_is_read_without_talos_or_config_requests(lab:
     assert [each for each in lab.asked if "talos" in each or "config" in each] == []
 
 
-def test_default_max_surge_is_refused(lab: Kubeadm) -> None:
+def test_preflight_refuses_kubeadm_control_plane_with_default_max_surge(lab: Kubeadm) -> None:
     lab.kcp["spec"] |= {"rollout": None, "rolloutStrategy": None}
     lab.outdate()
     assert refused_by(lab.poll()) == ["max-surge"]
@@ -55,7 +58,7 @@ def test_outdated_machines_follow_up_to_date_condition(lab: Kubeadm) -> None:
     assert outdated(lab) == ["cp-2"]
 
 
-def test_a_new_version_is_seen_before_the_controller_reports_it(lab: Kubeadm) -> None:
+def test_new_kubernetes_version_outdates_machines_before_the_controller_updates_conditions(lab: Kubeadm) -> None:
     lab.kcp["spec"]["version"] = NEW
     assert len(outdated(lab)) == 3
 
@@ -66,7 +69,7 @@ def test_rollout_after_outdates_older_machines_once_it_has_passed(lab: Kubeadm, 
     assert outdated(lab) == names
 
 
-def test_conditions_of_an_earlier_generation_neither_converge_nor_permit(lab: Kubeadm) -> None:
+def test_conditions_from_an_earlier_generation_neither_finish_the_rollout_nor_allow_a_permit(lab: Kubeadm) -> None:
     lab.kcp["metadata"]["generation"] = 2
     assert decision(lab.poll()) == "roll"
     lab.outdate()
@@ -109,13 +112,15 @@ def test_external_etcd_needs_no_etcd_condition_for_permit(lab: Kubeadm) -> None:
         ("aax", "12", "cp-1"),
     ],
 )
-def test_the_permit_follows_the_failure_domains(lab: Kubeadm, domains: str, old: str, expected: str) -> None:
+def test_machine_to_permit_is_chosen_by_failure_domain(lab: Kubeadm, domains: str, old: str, expected: str) -> None:
     spread(lab, *domains)
     lab.outdate(*(f"cp-{number}" for number in old))
     assert permitted(lab.poll()) == [expected]
 
 
-def test_delete_annotated_machine_goes_first_and_outdated_one_wins_among_them(lab: Kubeadm) -> None:
+def test_machines_with_delete_annotation_are_permitted_first_and_outdated_ones_before_current_ones(
+    lab: Kubeadm,
+) -> None:
     lab.outdate("cp-1", "cp-3")
     mark(lab, "cp-2")
     assert permitted(lab.poll()) == ["cp-2"]
@@ -131,7 +136,7 @@ def test_a_broken_machine_goes_first_if_all_other_members_are_healthy(lab: Kubea
     assert permitted(lab.poll()) == []
 
 
-def test_replacement_that_never_joined_needs_delete_machine_annotation(lab: Kubeadm) -> None:
+def test_replacement_that_never_joined_gets_removal_permit_only_with_delete_machine_annotation(lab: Kubeadm) -> None:
     lab.outdate()
     del lab.named("cp-3")["status"]["nodeRef"]
     lab.report("cp-3", Ready="False", EtcdMemberHealthy="Unknown")
@@ -147,7 +152,9 @@ def test_replacement_that_never_joined_needs_delete_machine_annotation(lab: Kube
     [("Unknown", "InspectionFailed", None), ("True", "Healthy", None), ("Unknown", "Other", Exit.REFUSED)],
     ids=["failed", "recovered before Ready", "another cause"],
 )
-def test_a_failed_etcd_inspection_grants_nothing_and_is_no_violation(lab: Kubeadm, etcd, reason, code) -> None:
+def test_failed_etcd_inspection_grants_no_permit_and_is_not_a_budget_violation(
+    lab: Kubeadm, etcd, reason, code
+) -> None:
     lab.outdate()
     before = lab.poll()
     for name in ("cp-1", "cp-2", "cp-3"):

@@ -51,7 +51,9 @@ def test_list_is_cached_until_kind_is_invalidated() -> None:
 
 
 def test_list_selects_by_cluster_label_unless_labels_are_given() -> None:
-    """A MachineHealthCheck need not have its Cluster's label, so `""` lists the whole namespace."""
+    """Check that lists select by the cluster label unless `labels=""`, which is needed because a MachineHealthCheck may
+    lack that label.
+    """
     cluster = Plain(machine(name="w-1"), without_label(machine(name="w-2")))
     assert listings(cluster).all(MACHINE, name) == ["w-1"]
     assert listings(cluster).all(MACHINE, name, labels="") == ["w-1", "w-2"]
@@ -80,9 +82,9 @@ def test_cached_list_is_refreshed_when_referenced_object_is_missing(needed: set[
 
 
 def test_list_fetched_in_same_poll_is_not_refetched() -> None:
-    """An object missing from a fresh list does not exist.
+    """Check that a list fetched in the same poll is not fetched again when an object is missing from it.
 
-    Otherwise a deleted owner would cost every poll a second list.
+    Otherwise a deleted owner would cost every poll a second list request.
     """
     cluster = Plain(machine(name="w-1"))
     assert listings(cluster).complete(MACHINE, name, lambda row: row, {"w-9"}) == ["w-1"]

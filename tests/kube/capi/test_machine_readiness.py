@@ -25,8 +25,11 @@ def sight(wire: dict[str, Any], version: str) -> Sight:
 
 
 @BOTH
-def test_a_dead_node_is_not_ready_in_either_version(version: str) -> None:
-    """The v1beta1 Ready condition stays True when the Node dies, so it must not be used."""
+def test_machine_with_dead_node_is_not_ready_in_v1beta1_and_v1beta2(version: str) -> None:
+    """Check that a Machine with a dead Node is not Ready.
+
+    The v1beta1 Ready condition stays True in that case, so it must not be used.
+    """
     dead = {"Ready": ("False", "NotReady"), "NodeHealthy": ("False", "NodeNotHealthy")}
     found = sight(machine(version, seen=dead), version)
     assert found.ready.status is Ready.FALSE
@@ -34,7 +37,7 @@ def test_a_dead_node_is_not_ready_in_either_version(version: str) -> None:
 
 
 @BOTH
-def test_a_missing_condition_is_unknown_and_not_stale(version: str) -> None:
+def test_machine_without_ready_condition_has_unknown_readiness_and_its_status_is_not_stale(version: str) -> None:
     found = sight(machine(version, seen={"Deleting": ("False", "")}), version)
     assert (found.ready.status, found.available) == (Ready.UNKNOWN, Ready.UNKNOWN)
     assert not found.stale
@@ -50,8 +53,11 @@ def test_status_is_stale_when_cluster_api_cannot_inspect_node(version: str, reas
 
 
 @BOTH
-def test_machine_without_node_is_not_stale(version: str) -> None:
-    """Without a Node, Cluster API reports InspectionFailed from the start, and forever if the machine hangs."""
+def test_status_of_machine_without_node_is_not_considered_stale(version: str) -> None:
+    """Check that InspectionFailed does not make the status of a Machine without a Node stale.
+
+    Cluster API reports that reason from the start, and forever if the machine hangs.
+    """
     waits = {"Ready": ("Unknown", "ReadyUnknown"), "NodeHealthy": ("Unknown", "InspectionFailed")}
     item = machine(version, seen=waits)
     del item["status"]["nodeRef"]
@@ -59,7 +65,7 @@ def test_machine_without_node_is_not_stale(version: str) -> None:
 
 
 @BOTH
-def test_a_node_that_reports_nothing_is_not_stale(version: str) -> None:
+def test_machine_status_is_not_stale_when_its_node_health_is_reported_as_unknown(version: str) -> None:
     lost = {"Ready": ("Unknown", "ReadyUnknown"), "NodeHealthy": ("Unknown", "NodeHealthUnknown")}
     assert not sight(machine(version, seen=lost), version).stale
 

@@ -47,7 +47,7 @@ def current(md: PoolRow, *sets: PoolRow, now: datetime = NOW) -> list[str]:
 
 
 @BOTH
-def test_of_equal_sets_the_largest_is_current_then_the_oldest_then_the_first_by_name(version: str) -> None:
+def test_current_machine_set_among_equal_templates_is_the_largest_then_oldest_then_first_by_name(version: str) -> None:
     md = wanted(version)
     assert current(md, one("a", version, replicas=1), one("b", version, replicas=2)) == ["b"]
     assert current(md, one("a", version, made=2), one("b", version, made=1)) == ["b"]
@@ -55,7 +55,7 @@ def test_of_equal_sets_the_largest_is_current_then_the_oldest_then_the_first_by_
 
 
 @BOTH
-def test_duplicate_machine_set_reason_names_the_current_set(version: str) -> None:
+def test_machine_set_with_duplicate_template_is_outdated_with_a_reason_naming_the_current_set(version: str) -> None:
     twin, taken = one("a", version, replicas=1), one("b", version, replicas=2)
     md = wanted(version)
     why = reasons(md, (twin, taken), NOW)

@@ -116,14 +116,16 @@ def test_a_status_is_stale_when_it_is_older_than_the_spec(
     assert row.sight.stale is stale
 
 
-def test_a_machine_that_has_never_been_ready_is_not_stale() -> None:
-    """Without a Ready condition there is no earlier state to fall back on."""
+def test_status_of_machine_without_ready_condition_is_not_considered_stale() -> None:
+    """Check that a Machine without a Ready condition is not stale, because it has no earlier state to fall back on."""
     row = machine_row(machine(generation=2, seen={"NodeHealthy": ("Unknown", "")}), "v1beta2")
     assert row.sight == Sight()
 
 
 @pytest.mark.parametrize(("ready", "healthy"), [("ConnectionDown", ""), ("", "ConnectionDown")])
-def test_connection_down_is_read_from_either_condition_only_while_ready_is_unknown(ready: str, healthy: str) -> None:
+def test_connection_down_reason_on_ready_or_node_healthy_counts_only_while_ready_is_unknown(
+    ready: str, healthy: str
+) -> None:
     def seen(status: str) -> tuple[bool, bool]:
         found = {"Ready": (status, ready), "NodeHealthy": ("Unknown", healthy)}
         sight = machine_row(machine(seen=found), "v1beta2").sight
@@ -158,7 +160,7 @@ def test_infrastructure_ready_follows_provisioned_field(version: str, provisione
 
 @BOTH
 def test_infrastructure_that_broke_after_it_was_provisioned_is_not_ready(version: str) -> None:
-    """Cluster API never resets `infrastructureProvisioned`."""
+    """Check that InfrastructureReady=False overrides `infrastructureProvisioned`, which Cluster API never resets."""
     assert machine_row(machine(version), version).infrastructure_ready
     broken = {**HEALTHY, "InfrastructureReady": ("False", "ServerBroken")}
     assert not machine_row(machine(version, seen=broken), version).infrastructure_ready
@@ -177,7 +179,10 @@ def test_a_deprecated_infrastructure_condition_does_not_override_the_current_one
 
 @BOTH
 def test_ready_node_with_failing_readiness_gate_blocks_remediation(version: str) -> None:
-    """Storage may take hours to rebuild. A reboot would restart that, and a delete could destroy the last good copy."""
+    """Check that a failing readiness gate on a Ready Node blocks remediation.
+
+    Storage may take hours to rebuild: a reboot would restart that, and a delete could destroy the last good copy.
+    """
     assert machine_row(machine(version), version).remediation_blocked_by == ()
     gated = {**HEALTHY, "Ready": ("False", "NotReady"), "StorageSettled": ("False", "Rebuilding")}
     (why,) = machine_row(machine(version, seen=gated), version).remediation_blocked_by
@@ -188,7 +193,10 @@ def test_ready_node_with_failing_readiness_gate_blocks_remediation(version: str)
 
 @BOTH
 def test_ready_node_under_pressure_blocks_remediation(version: str) -> None:
-    """A Node with a full disk still serves. The Machine is not Ready only because of the pressure."""
+    """Check that a Ready Node under pressure, such as a full disk, is not remediated.
+
+    It still serves, although its Machine is not Ready.
+    """
     full = {**HEALTHY, "Ready": ("False", "NotReady"), "NodeHealthy": ("False", "NodeNotHealthy")}
     (why,) = machine_row(machine(version, seen=full), version).remediation_blocked_by
     assert why.startswith("its Node is Ready")
@@ -212,7 +220,7 @@ def test_ready_node_under_pressure_blocks_remediation(version: str) -> None:
     ],
     ids=str,
 )
-def test_a_kubelet_is_silent_when_its_node_is_unknown_or_gone(
+def test_kubelet_counts_as_unresponsive_when_node_readiness_is_unknown_or_node_is_deleted(
     version: str, seen: tuple[str, str] | None, silent: bool
 ) -> None:
     others = {kind: each for kind, each in HEALTHY.items() if kind != "NodeReady"}
@@ -221,14 +229,16 @@ def test_a_kubelet_is_silent_when_its_node_is_unknown_or_gone(
 
 
 @pytest.mark.parametrize(("status", "silent"), [("Unknown", True), ("False", False)])
-def test_silent_kubelet_is_read_from_node_healthy_on_older_cluster_api(status: str, silent: bool) -> None:
+def test_unresponsive_kubelet_is_detected_from_node_healthy_condition_on_older_cluster_api(
+    status: str, silent: bool
+) -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = [{"type": "NodeHealthy", "status": status}]
     assert machine_row(wire, "v1beta1").kubelet_silent is silent
 
 
 @BOTH
-def test_talos_control_plane_remediation_is_blocked_only_by_external_remediation(version: str) -> None:
+def test_only_externally_remediated_condition_blocks_remediation_of_talos_control_plane_machine(version: str) -> None:
     """A TalosControlPlane ignores a MachineHealthCheck's conditions, but an external remediation acts on them."""
 
     def claims(kind: str) -> int:

@@ -20,7 +20,7 @@ PAUSED = "cluster.x-k8s.io/paused"
 
 
 def why(change: Change, pool: Pool = WORKERS) -> str | None:
-    """Apply the change to the API objects, and return why the action is now blocked, or None."""
+    """Apply the change to the API objects, and return why remediating the machine is blocked as a result, or None."""
     made = (wire.cluster(), wire.control_plane(), wire.deployment(), wire.machine())
     objects = {each["kind"]: each for each in made}
     change(objects)

@@ -84,7 +84,7 @@ def wants(server: Served, kind: str = "DevMachine", group: str = INFRASTRUCTURE,
 
 
 @pytest.mark.thorough
-def test_both_versions_give_the_same_snapshot(serve: Serve, clock: StandingClock) -> None:
+def test_cluster_api_v1beta1_and_v1beta2_give_the_same_snapshot(serve: Serve, clock: StandingClock) -> None:
     new, old = (observer(serve(version), clock).poll() for version in ("v1beta2", "v1beta1"))
     assert new == old
     assert len(new.machines) == 6
@@ -97,7 +97,7 @@ def test_both_versions_give_the_same_snapshot(serve: Serve, clock: StandingClock
 
 @pytest.mark.thorough
 @BOTH
-def test_old_and_new_infrastructure_kinds_are_compared_during_rollout(
+def test_machines_of_old_infrastructure_kind_are_outdated_after_template_changes_kind(
     version: str, serve: Serve, clock: StandingClock
 ) -> None:
     server = serve(version, **{DEV: [infrastructure_machine("cp-1-metal", "DevMachine", "v1beta2", "dev-1")]})
@@ -122,7 +122,9 @@ def test_forbidden_infrastructure_kind_marks_pool_unknown_without_error(
     assert not any(kind.name == "DevMachine" for kind in eye.kinds), "nobody watches what may not be read"
 
 
-def test_forbidden_kind_is_retried_only_at_full_relist(serve: Serve, clock: StandingClock) -> None:
+def test_kind_denied_by_rbac_is_retried_only_at_the_periodic_relist_of_all_kinds(
+    serve: Serve, clock: StandingClock
+) -> None:
     server = serve()
     server.denied.add(("list", "metalmachines"))
     eye = observer(server, clock)
@@ -166,7 +168,9 @@ def test_unserved_kind_marks_pool_unknown_and_names_provider_to_install(
 def test_infrastructure_ref_to_non_infrastructure_kind_is_never_read(
     group: str, kind: str, serve: Serve, clock: StandingClock
 ) -> None:
-    """A Machine's spec is untrusted input, and `plan` runs with the user's own permissions."""
+    """Check that a reference to a kind such as Secret is not followed: a Machine's spec is untrusted input, and `plan`
+    runs with the user's own permissions.
+    """
     server = serve()
     server.objects[f"{CAPI}/v1beta2/machines"][0]["spec"]["infrastructureRef"] = {
         "apiGroup": group, "kind": kind, "name": "cluster-talosconfig"
@@ -187,7 +191,9 @@ def test_resource_name_of_kind_comes_from_discovery(serve: Serve, clock: Standin
     assert says(outdated(seen), "BoxTemplate box-0")
 
 
-def test_another_served_version_of_an_infrastructure_kind_is_followed(serve: Serve, clock: StandingClock) -> None:
+def test_poll_switches_to_new_api_version_of_infrastructure_kind_when_old_one_is_removed(
+    serve: Serve, clock: StandingClock
+) -> None:
     server = serve()
     eye = observer(server, clock)
     eye.poll()
@@ -204,8 +210,13 @@ def test_another_served_version_of_an_infrastructure_kind_is_followed(serve: Ser
 # what is not in a list
 
 
-def test_an_object_that_lost_its_label_is_still_compared(serve: Serve, clock: StandingClock) -> None:
-    """The provider gets each object by name, whereas our lists select by label."""
+def test_config_or_infrastructure_machine_without_cluster_label_is_still_checked_for_changes(
+    serve: Serve, clock: StandingClock
+) -> None:
+    """Check that objects without the cluster label are found.
+
+    The Talos provider gets them by name, whereas a poll's list requests select by that label.
+    """
     server = serve()
     for path, item in (
         (METAL, infrastructure_machine("cp-1-metal", template="metal-0")),
@@ -275,7 +286,9 @@ def looks(eye: Observer, *changed: Any) -> bool:
 
 
 @pytest.mark.thorough
-def test_snapshot_is_whole_only_when_poll_listed_every_kind(serve: Serve, clock: StandingClock) -> None:
+def test_snapshot_is_marked_fully_refreshed_only_when_the_poll_listed_every_kind(
+    serve: Serve, clock: StandingClock
+) -> None:
     server = serve()
     eye = observer(server, clock)
     assert looks(eye)
@@ -290,7 +303,9 @@ def test_snapshot_is_whole_only_when_poll_listed_every_kind(serve: Serve, clock:
     assert looks(eye)
 
 
-def test_poll_that_reuses_lists_of_failed_poll_is_not_whole(serve: Serve, clock: StandingClock) -> None:
+def test_snapshot_is_not_marked_fully_refreshed_when_it_reuses_lists_from_a_failed_poll(
+    serve: Serve, clock: StandingClock
+) -> None:
     server = serve()
     eye = observer(server, clock)
     server.denied.add(("list", "machinesets"))
@@ -301,7 +316,9 @@ def test_poll_that_reuses_lists_of_failed_poll_is_not_whole(serve: Serve, clock:
     assert looks(eye, eye.kinds)
 
 
-def test_resource_version_regression_stays_in_all_later_snapshots(serve: Serve, clock: StandingClock) -> None:
+def test_resource_version_going_backwards_is_reported_in_all_later_snapshots(
+    serve: Serve, clock: StandingClock
+) -> None:
     server = serve()
     eye = observer(server, clock)
     assert eye.poll().restored == ""
@@ -314,7 +331,7 @@ def test_resource_version_regression_stays_in_all_later_snapshots(serve: Serve, 
 
 
 @pytest.mark.thorough
-def test_required_conditions_are_read_of_every_machine(serve: Serve, clock: StandingClock) -> None:
+def test_required_conditions_are_evaluated_for_every_machine(serve: Serve, clock: StandingClock) -> None:
     seen = observer(serve(), clock, requiredConditions="Ready, StorageSettled").poll()
     assert {each.unmet for each in seen.machines} == {("StorageSettled is missing",)}
     assert {each.unmet for each in observer(serve(), clock).poll().machines} == {()}
@@ -328,8 +345,13 @@ def test_worker_of_unlisted_machine_set_is_orphaned(serve: Serve, clock: Standin
 
 
 @pytest.mark.parametrize("gone", [False, True], ids=["deleting", "gone"])
-def test_a_departure_is_seen_with_the_scale_down_that_caused_it(gone: bool, serve: Serve, clock: StandingClock) -> None:
-    """The watch may announce the MachineSet later. Until then the removal would seem to have no permit."""
+def test_poll_that_sees_a_machine_removal_also_rereads_the_scaled_down_machine_set(
+    gone: bool, serve: Serve, clock: StandingClock
+) -> None:
+    """Check that MachineSets are listed again when a Machine is removed.
+
+    Their watch event may arrive later, and until then the removal would seem to have no permit.
+    """
     server = serve()
     eye = observer(server, clock)
     eye.poll()

@@ -58,7 +58,9 @@ def test_missing_permission_for_configured_provider_raises_forbidden(lab: Kubead
 
 
 @pytest.mark.parametrize(("denied", "expected"), [("talos", Exit.DONE), ("kubeadm", Exit.FORBIDDEN)])
-def test_preflight_asks_for_the_permissions_of_the_live_kind(lab: Kubeadm, denied: str, expected: Exit) -> None:
+def test_preflight_checks_rbac_for_the_clusters_actual_control_plane_kind_not_the_configured_one(
+    lab: Kubeadm, denied: str, expected: Exit
+) -> None:
     lab.fails = {f"may watch {denied}controlplanes.controlplane.cluster.x-k8s.io in default": Forbidden("no")}
     clock = Mock(**{"now.return_value": NOW, "server_ahead.return_value": NOW - NOW})
     parameters = Parameters(cluster_name="homelab", control_plane_provider=denied)

@@ -35,7 +35,7 @@ CONFIGS = "bootstrap.cluster.x-k8s.io/v1alpha3/talosconfigs"
 
 
 def seen(lab: str, moment: str, path: str) -> list[Any]:
-    """Return the recorded objects of one kind and API version at one moment."""
+    """Return the objects of one kind and API version as recorded from a test cluster at a named point in time."""
     recording = RECORDINGS[lab]
     return [recording["objects"][path][key] for key in recording["moments"][moment]["seen"].get(path, ())]
 
@@ -84,14 +84,14 @@ def test_a_recording_is_small_and_holds_no_secret(lab: str) -> None:
 
 @pytest.mark.parametrize("plural", READERS)
 @EACH
-def test_both_versions_of_one_object_at_one_moment_give_equal_rows(lab: str, moment: str, plural: str) -> None:
+def test_object_recorded_in_v1beta1_and_v1beta2_parses_to_the_same_result(lab: str, moment: str, plural: str) -> None:
     new, old = (read(lab, moment, plural, version) for version in VERSIONS)
     assert new
     assert new == old
 
 
 @EACH
-def test_both_versions_give_the_same_snapshot(lab: str, moment: str) -> None:
+def test_recordings_in_v1beta1_and_v1beta2_give_the_same_snapshot(lab: str, moment: str) -> None:
     assert make_poll(lab, moment, "v1beta1") == make_poll(lab, moment, "v1beta2")
 
 
@@ -131,7 +131,7 @@ ROLLS = [
 EACH_OF_A_ROLL = pytest.mark.parametrize(("lab", "moment", "scope", "shown"), ROLLS)
 
 
-def test_every_moment_was_recorded() -> None:
+def test_recordings_contain_every_expected_rollout_stage() -> None:
     assert {lab: tuple(recording["moments"]) for lab, recording in RECORDINGS.items()} == KEPT
     assert {shown for _, _, _, shown in ROLLS} == SHOWN.keys()
 
@@ -160,7 +160,7 @@ def test_machines_with_old_version_are_outdated(lab: str, moment: str, scope: Sc
     assert (not old and not pool.unfinished) is (shown == "rolled")
 
 
-def test_a_machine_without_conditions_is_unknown_and_not_stale() -> None:
+def test_new_machine_without_conditions_has_unknown_readiness_and_its_status_is_not_stale() -> None:
     parsed = [machine for machine in make_poll("talos", "created").machines if machine.ready == "Unknown"]
     assert parsed
     assert not any(machine.stale or machine.node or machine.foreign for machine in parsed)

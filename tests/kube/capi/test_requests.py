@@ -92,14 +92,14 @@ def test_snapshot_reflects_fetched_objects_and_clock() -> None:
     assert (seen.whole, eye.poll().whole) == (True, False)
 
 
-def test_infrastructure_that_may_not_be_read_leaves_the_control_plane_unknown() -> None:
+def test_control_plane_state_is_unknown_when_rbac_denies_reading_infrastructure_machines() -> None:
     eye = Eye()
     eye.cluster.fails = {"may list metalmachines.infrastructure.cluster.x-k8s.io in fleet": Forbidden()}
     assert [bool(pool.unknown) for pool in eye.poll().pools] == [True, False]
 
 
 def test_unlabelled_config_and_infrastructure_are_fetched_by_name_unless_machine_is_deleting() -> None:
-    """Lists select by the cluster label, which an object may have lost."""
+    """Check that objects without the cluster label are fetched by name, because list requests select by that label."""
     eye = Eye()
     for item in eye.cluster.objects[-2:]:
         del item["metadata"]["labels"]
@@ -129,7 +129,10 @@ def test_missing_control_plane_is_skipped_and_missing_cluster_raises_not_found()
 
 
 def test_infrastructure_kind_of_template_is_listed_before_any_machine_uses_it() -> None:
-    """Otherwise a missing permission would surface hours later, with the first machine of that kind."""
+    """Check that the template's infrastructure kind is listed at once.
+
+    Otherwise a missing permission would surface hours later, with the first machine of that kind.
+    """
     eye = Eye()
     del eye.cluster.objects[2]
     assert "list metalmachines" in eye.asks()
@@ -181,7 +184,7 @@ def test_health_checks_are_found_without_the_label_of_the_cluster() -> None:
 
 
 def test_initial_polls_list_in_a_burst_and_later_ones_are_rate_limited() -> None:
-    """The limit is a burst of 25 lists between two milestones, then nine a minute."""
+    """Check the rate limit on list requests: a burst of 25, then nine a minute."""
     eye = Eye()
     for _ in range(19):
         eye.poll()

@@ -1,4 +1,4 @@
-"""Parsing an API object into a row, with the same result for both API versions."""
+"""Parsing a Cluster API object into its internal record (a row), with the same result for v1beta1 and v1beta2."""
 
 from datetime import timedelta
 
@@ -44,7 +44,7 @@ BOTH = pytest.mark.parametrize("version", VERSIONS)
         ({}, ""),
     ],
 )
-def test_in_place_update_is_detected_from_either_annotation(
+def test_in_place_update_is_detected_from_update_in_progress_or_pending_hooks_annotation(
     version: str, annotations: dict[str, str], updating: str
 ) -> None:
     found = machine_row(machine(version, annotations=annotations), version).updating
@@ -128,7 +128,7 @@ def test_a_control_plane_without_a_version_is_malformed() -> None:
         control_plane_row(wire, "v1alpha3")
 
 
-def test_talos_config_row_contains_no_secret() -> None:
+def test_parsed_talos_config_contains_no_secret_values() -> None:
     wire = {
         "kind": "TalosConfig",
         "metadata": metadata("TalosConfig", "x"),
@@ -146,12 +146,12 @@ def test_failed_remote_connection_probe_is_parsed_as_false(version: str) -> None
     assert cluster_row(wire, version).remote_connection is Ready.FALSE
 
 
-def test_empty_hold_annotation_still_holds_cluster() -> None:
+def test_hold_annotation_with_empty_value_still_counts_as_set() -> None:
     wire = {"kind": "Cluster", "metadata": metadata("Cluster", "homelab", annotations={"capi-rollout/hold": ""})}
     assert cluster_row(wire, "v1beta2").hold == ""
 
 
-def test_awaited_node_message_comes_from_node_healthy_or_ready_summary() -> None:
+def test_waiting_for_node_message_comes_from_node_healthy_condition_or_else_ready_condition() -> None:
     wire = machine()
     del wire["status"]["nodeRef"]
     ready, healthy = wire["status"]["conditions"] = conditions(Ready=("False", ""), NodeHealthy=("Unknown", ""))

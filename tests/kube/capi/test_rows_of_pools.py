@@ -1,4 +1,6 @@
-"""Parsing every field of a pool's row, and the alternative locations of a Cluster's status fields."""
+"""Parsing all fields of MachineSets, MachineDeployments and control planes, and Cluster status fields whose location
+depends on the API version.
+"""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -113,7 +115,9 @@ def test_incomplete_infrastructure_template_reference_is_malformed(field: str) -
 
 
 def test_each_blocking_control_plane_condition_is_reported_with_message_or_reason() -> None:
-    """Older providers name the same conditions differently. Each message is truncated to 200 characters."""
+    """Check that control-plane health conditions are reported under their current names and those of older providers,
+    with messages truncated to 200 characters.
+    """
     wire = control_plane()
     both = ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy")
     names = [name for kind in both for name in (kind, f"{kind}Condition")]
@@ -156,7 +160,7 @@ INITIALIZED = conditions(ControlPlaneInitialized=("True", ""))
         ("v1beta2", {}, False),
     ],
 )
-def test_any_sign_of_an_initialized_control_plane_counts(
+def test_control_plane_counts_as_initialized_if_any_status_field_or_condition_reports_it(
     version: str, status: dict[str, Any], initialized: bool
 ) -> None:
     wire = cluster(version)

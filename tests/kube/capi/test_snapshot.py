@@ -106,7 +106,7 @@ def test_snapshot_has_every_machine_field(version: str) -> None:
 
 
 @BOTH
-def test_machine_without_node_reports_awaited_node(version: str) -> None:
+def test_machine_without_node_carries_the_message_about_the_node_it_waits_for(version: str) -> None:
     wire = control_plane_machine(version)
     del wire["status"]["nodeRef"]
     where = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
@@ -215,7 +215,7 @@ def test_a_control_plane_machine_without_a_version_is_outdated() -> None:
 
 
 def test_machines_and_pools_are_sorted_by_name_and_use_their_own_machine_set() -> None:
-    """The API server's list order is not meaningful."""
+    """Check that a snapshot sorts machines and pools by name, because the API server's list order is not meaningful."""
     deployments, sets, machines = [], [], []
     for name, kubernetes in (("b", "v1.34.0"), ("a", "v1.35.0")):
         deployments.append(deployment())
@@ -243,7 +243,7 @@ def test_machines_and_pools_are_sorted_by_name_and_use_their_own_machine_set() -
 
 
 def test_no_legacy_conditions_note_when_machines_have_no_conditions() -> None:
-    """The note about an old Cluster API applies only if it writes legacy conditions."""
+    """Check that the note about an old Cluster API version appears only if Machines have legacy conditions."""
     bare = machine("v1beta1", seen={})
     bare["status"]["conditions"] = []
     assert assemble(rows("v1beta1"), NOW).notes == assemble(rows("v1beta1", bare), NOW).notes == ()

@@ -22,7 +22,7 @@ def factory(**fields: Any) -> dict[str, Any]:
         (factory(extensions=[], bootloader="a"), factory(bootloader="b"), set()),
     ],
 )
-def test_value_empty_on_one_side_is_reported_by_path_unless_field_also_changed(
+def test_empty_versus_absent_value_is_reported_by_path_unless_the_field_also_really_changed(
     have: dict[str, Any], want: dict[str, Any], apart: set[str]
 ) -> None:
     one, other = talos_fingerprints(have), talos_fingerprints(want)
@@ -38,7 +38,9 @@ def test_value_empty_on_one_side_is_reported_by_path_unless_field_also_changed(
         ([{}, {"name": "a"}], [{"name": "a"}], False),
     ],
 )
-def test_list_elements_ignore_empty_fields_but_keep_their_positions(have: Any, want: Any, equal: bool) -> None:
+def test_list_comparison_ignores_empty_fields_of_elements_but_not_element_order(
+    have: Any, want: Any, equal: bool
+) -> None:
     one, other = (talos_fingerprints(factory(extensions=value)) for value in (have, want))
     assert (talos_differences(one, other) == []) is equal
 

@@ -122,7 +122,7 @@ def canonical(value: Any) -> str:
 @example(one=[[]], other=[{}])
 @example(one=True, other=1)
 @example(one={"a": 1, "b": 2}, other={"b": 2, "a": 1})
-def test_raw_values_of_patches_are_equal_exactly_when_their_json_is(one: Any, other: Any) -> None:
+def test_config_patch_values_compare_equal_exactly_when_their_json_is_equal(one: Any, other: Any) -> None:
     assert (differences(patch(one), patch(other)) == []) is (canonical(one) == canonical(other))
 
 
@@ -184,7 +184,7 @@ def test_change_of_rollout_triggering_field_is_one_difference(version: str, path
     assert len(changed(version, *path, to=ROLLS[path])) == 1
 
 
-def test_verify_uses_same_rollout_triggering_fields() -> None:
+def test_verify_command_and_running_workflow_agree_on_which_template_fields_trigger_a_rollout() -> None:
     assert {path[3:] for path in templates.ROLLS} == {path for path, value in ROLLS.items() if value}
 
 
@@ -235,7 +235,7 @@ def test_missing_field_is_reported_as_absent() -> None:
     assert template_differences(want, have) == tuple(f"{name} {value}, wanted absent" for name, value in fields.items())
 
 
-def test_talos_config_difference_shows_eight_hash_characters_per_side() -> None:
+def test_talos_config_difference_shows_short_hashes_of_actual_and_wanted_value() -> None:
     (told,) = differences({**BASE, "data": "a"}, {**BASE, "data": "b"})
     assert re.fullmatch(r"controlPlaneConfig\.data [0-9a-f]{8}, wanted [0-9a-f]{8}", told)
     assert re.fullmatch(
@@ -243,7 +243,7 @@ def test_talos_config_difference_shows_eight_hash_characters_per_side() -> None:
     )
 
 
-def test_both_versions_of_one_template_are_equal() -> None:
+def test_machine_template_parses_equally_from_v1beta1_and_v1beta2() -> None:
     assert machine_template(deployment("v1beta1")) == machine_template(deployment("v1beta2"))
 
 

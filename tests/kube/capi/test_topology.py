@@ -12,7 +12,7 @@ PREFIX = "topology.cluster.x-k8s.io/"
 
 @pytest.fixture(params=["v1beta2", "v1beta1"])
 def lab(request: pytest.FixtureRequest) -> Kubeadm:
-    """Return a cluster whose topology requests version NEW, which no pool has yet."""
+    """Return a fake ClusterClass cluster whose topology requests Kubernetes version `NEW`, which no pool has yet."""
     lab = Kubeadm(request.param)
     lab.cluster["spec"]["topology"] = {
         "version": NEW,
@@ -27,13 +27,13 @@ def open_scopes(lab: Kubeadm) -> list[str]:
     return [scope for scope in SCOPES if unfinished(lab.poll().snapshot, [scope])]
 
 
-def test_pending_upgrades_are_unfinished(lab: Kubeadm) -> None:
+def test_pools_count_as_unfinished_while_their_topology_upgrade_is_pending(lab: Kubeadm) -> None:
     assert (decision(lab.poll()), open_scopes(lab)) == ("roll", ["control-plane", "workers"])
     lab.set_control_plane_version(NEW)
     assert (decision(lab.poll()), open_scopes(lab)) == ("roll", ["workers"])
 
 
-def test_pending_pools_do_not_count_as_rolling_in_parallel(lab: Kubeadm) -> None:
+def test_pools_waiting_for_topology_upgrade_do_not_count_as_parallel_rollouts(lab: Kubeadm) -> None:
     second = wire.deployment(lab.api, replicas=0)
     second["metadata"] = wire.metadata("", "second")
     second["metadata"]["labels"][f"{PREFIX}deployment-name"] = "a"
@@ -42,7 +42,7 @@ def test_pending_pools_do_not_count_as_rolling_in_parallel(lab: Kubeadm) -> None
     assert decision(lab.poll(enforce=False, budgetScope="cluster")) == "roll"
 
 
-def test_the_strategy_of_a_pending_pool_is_checked_before_the_run(lab: Kubeadm) -> None:
+def test_preflight_checks_rollout_strategy_of_pool_whose_topology_upgrade_is_still_pending(lab: Kubeadm) -> None:
     lab.workers["spec"] |= {"rollout": None, "strategy": None}
     assert "max-surge" in refused_by(lab.poll())
 
@@ -58,7 +58,9 @@ def test_the_run_permits_workers_that_the_topology_changes_later(lab: Kubeadm) -
 
 @pytest.mark.parametrize("control_plane", [OLD, NEW])
 def test_no_worker_permit_while_its_topology_upgrade_is_pending(lab: Kubeadm, control_plane: str) -> None:
-    """Cluster API would not create the replacement."""
+    """Check that no worker gets a permit while its topology upgrade is pending, because Cluster API would not create
+    the replacement.
+    """
     lab.set_control_plane_version(control_plane)
     lab.roll_workers(OLD)
     assert (permitted(lab.poll()), decision(lab.poll())) == ([], "roll")
@@ -76,14 +78,16 @@ def test_workers_are_permitted_between_steps_of_chained_upgrade(lab: Kubeadm) ->
     ("entry", "annotation", "expected"),
     [(1, "defer-upgrade", "converged"), (0, "hold-upgrade-sequence", "converged"), (0, "defer-upgrade", "roll")],
 )
-def test_a_deferred_deployment_is_not_awaited(lab: Kubeadm, entry: int, annotation: str, expected: str) -> None:
+def test_run_does_not_wait_for_machine_deployment_whose_upgrade_is_deferred_by_annotation(
+    lab: Kubeadm, entry: int, annotation: str, expected: str
+) -> None:
     entries = lab.cluster["spec"]["topology"]["workers"]["machineDeployments"]
     entries[entry]["metadata"] = {"annotations": {PREFIX + annotation: ""}}
     lab.set_control_plane_version(NEW)
     assert decision(lab.poll()) == expected
 
 
-def test_a_topology_that_is_not_applied_is_not_converged(lab: Kubeadm) -> None:
+def test_cluster_is_not_converged_until_its_topology_is_reconciled(lab: Kubeadm) -> None:
     lab.cluster["spec"]["topology"]["version"] = OLD
     lab.cluster["metadata"]["generation"] = 2
     assert decision(lab.poll()) == "roll"
@@ -94,7 +98,7 @@ def test_a_topology_that_is_not_applied_is_not_converged(lab: Kubeadm) -> None:
 
 
 @pytest.mark.parametrize(("first_version", "expected"), [(OLD, "set-3"), (NEW, "set-1")])
-def test_one_deployment_is_permitted_and_pending_deployment_does_not_block_it(
+def test_machine_deployment_gets_permit_although_another_one_awaits_its_topology_upgrade(
     lab: Kubeadm, first_version: str, expected: str
 ) -> None:
     lab.cluster["spec"]["topology"]["version"] = "v1.36.0"

@@ -59,7 +59,9 @@ def test_kubelet_is_reported_as_old_only_below_machine_version(kubelet: str, old
 @pytest.mark.parametrize(
     ("key", "sources"), [("receive-machines-from-machinesets", ("a", "b")), ("move-machines-to-machineset", ("set-1",))]
 )
-def test_either_machine_set_names_the_source_of_a_move(key: str, sources: tuple[str, ...]) -> None:
+def test_source_of_in_place_machine_move_is_read_from_sending_or_receiving_machine_set(
+    key: str, sources: tuple[str, ...]
+) -> None:
     item = machine_set()
     assert machine_set_row(item, "v1beta2").move_sources == ()
     item["metadata"]["annotations"] = {PREFIX + key: "a,b"}
@@ -82,7 +84,7 @@ NODE = [check("Ready", "Unknown", timeoutSeconds=300), check("Ready", "False", t
         ("v1beta1", {"unhealthyConditions": [check("Ready", "Unknown", timeout="5m0s")]}, 300),
     ],
 )
-def test_health_check_timeout_is_shortest_that_a_reboot_can_trigger(
+def test_machine_health_check_timeout_is_the_shortest_among_conditions_a_reboot_would_trigger(
     version: str, spec: dict[str, Any], seconds: int | None
 ) -> None:
     item = {"kind": "MachineHealthCheck", "metadata": metadata("MachineHealthCheck", "check"), "spec": spec}

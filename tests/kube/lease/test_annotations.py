@@ -1,5 +1,5 @@
-"""Run state in Lease annotations: each field declares whether it persists, round-trips, and fits at
-any cluster size.
+"""Storing the run state in Lease annotations: every field declares whether it is persisted, persisted fields
+round-trip, and the state fits at any cluster size.
 """
 
 import json
@@ -77,7 +77,7 @@ def test_every_run_state_field_declares_whether_it_is_persisted(name: str) -> No
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_lasting_part_keeps_persisted_fields_and_resets_the_rest(name: str) -> None:
+def test_state_prepared_for_lease_keeps_persisted_fields_and_resets_all_others(name: str) -> None:
     kept = getattr(lasting_part(full()), name)
     assert kept == (getattr(full(), name) if name in LASTING else default(FIELDS[name]))
 
@@ -101,7 +101,9 @@ def test_resumed_pod_keeps_every_persisted_field(name: str) -> None:
 
 @pytest.mark.parametrize("name", LASTING)
 def test_change_of_persisted_field_triggers_lease_write(name: str) -> None:
-    """Fields that change on every poll are exempt: they are written with the next renewal."""
+    """Check that changing a persisted field triggers a Lease write, except for fields that change on every poll, which
+    are written with the next renewal.
+    """
     one, other = lasting_part(full()), lasting_part(replace(full(), **{name: filled(HINTS[name], 7)}))
     if one == other:  # a type with few values
         other = replace(one, **{name: type(getattr(one, name))()})
@@ -141,7 +143,7 @@ def acts(count: int) -> tuple[RemediationRecord, ...]:
 @pytest.mark.parametrize("state", STATES)
 @pytest.mark.parametrize(("count", "deployments", "done"), [(13, 1, 2), (5_000, 300, 100)])
 def test_lease_state_fits_size_limit_for_any_cluster_size(state: str, count: int, deployments: int, done: int) -> None:
-    """The outcome's status message is truncated to 500 characters beforehand."""
+    """Check that the state fits the Lease's size limit, given a status message already truncated to 500 characters."""
     told = parameters()
     before = many(count, machine, deployments)
     now = replace(many(count, STATES[state], deployments), taken_at=after(100))
@@ -169,7 +171,9 @@ def test_lease_state_fits_size_limit_for_any_cluster_size(state: str, count: int
 
 
 def test_duration_estimates_are_dropped_first_when_space_runs_out() -> None:
-    """Near the size limit the estimates are omitted, and the rest of the state stays intact."""
+    """Check that near the Lease's size limit the estimated replacement durations are omitted, and the rest of the state
+    stays intact.
+    """
     paces = {"MachineDeployment w": Pace(timedelta(minutes=9), timedelta(minutes=6), 3)}
     room = bisect_left(range(2_000), True, key=lambda count: not fits(knowing(count)))
     assert read(written(replace(knowing(room - 1), paces=paces))) == knowing(room - 1)
@@ -180,8 +184,10 @@ def knowing(count: int) -> LeaseState:
     return LeaseState(progress=RunState(started_at=NOON, unavailable=frozenset(uid(n) for n in range(count))))
 
 
-def test_oversized_state_is_trimmed_and_marked_forgetful() -> None:
-    """Trimming keeps the fields that name no single machine, and those that rule out a G3 exception."""
+def test_oversized_state_loses_per_machine_fields_and_is_flagged_as_incomplete() -> None:
+    """Check that trimming oversized state keeps the fields that name no single machine, and those that rule out G3, the
+    budget exception for overlapping control-plane machines.
+    """
     memory = replace(lasting_part(full()), forgetful=False, unavailable=frozenset(uid(n) for n in range(5_000)))
     again = read(written(LeaseState(progress_run="run-1", progress_step="workers", progress=memory))).progress
     assert again is not None
@@ -215,7 +221,10 @@ def test_only_last_ten_remediation_records_keep_their_reason() -> None:
 
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
 def test_machines_outside_run_scope_use_no_lease_space(scope: str) -> None:
-    """A control-plane run reads no MachineDeployments, so 5,000 healthy workers appear orphaned to it."""
+    """Check that machines outside the run's scope take no space in the Lease.
+
+    A control-plane run reads no MachineDeployments, so 5,000 healthy workers appear orphaned to it.
+    """
     other = WORKERS if scope == "control-plane" else CP
     stem = "w" if other is WORKERS else "cp"
     theirs = [

@@ -20,7 +20,7 @@ from tests.remediation.bench import LEASE_NAME, MINUTE, UID, Bench, Killed, hang
 RECORDED = json.loads((Path(__file__).parents[1] / "recorded" / "lease-v0.1.0.json").read_text())["leases"]
 NAME = f"{WORKERS}-4"
 RUNNING = {"act-sent": 38.6, "reboot-proven": 45.0}
-"""The recordings taken during the run, with their times in minutes."""
+"""The Lease recordings that were taken while the run was still in progress, each with its simulated time in minutes."""
 
 
 def annotations(lease: Any) -> dict[str, Any]:
@@ -29,7 +29,7 @@ def annotations(lease: Any) -> dict[str, Any]:
 
 
 def until(minute: float, **parameters: str) -> Bench:
-    """Run the current release until its pod is killed at this minute, and return the bench."""
+    """Simulate a run of the current release until its pod is killed at this minute, and return the test harness."""
     bench = Bench(parameters=parameters).roll()
     hang_at_birth(bench, NAME, heals=False)
     bench.simulation.at(minute * MINUTE, kill)
@@ -67,8 +67,11 @@ def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: s
     }
 
 
-def test_pinned_key_takes_precedence_over_legacy_pins_key() -> None:
-    """Both keys can be present after switching between an older and a newer release."""
+def test_pinned_pool_generations_are_read_from_new_key_when_legacy_key_is_also_present() -> None:
+    """Check that the Lease's `pinned` key wins over the legacy `pins` key.
+
+    Both can be present after switching between an older and a newer release.
+    """
     kept = annotations(RECORDED["act-sent"])["progress"]
     pins = {uid: {**pin, "generation": 77} for uid, pin in kept["memory"]["pins"].items()}
     kept["memory"]["pinned"] = pins
@@ -81,7 +84,9 @@ def test_pinned_key_takes_precedence_over_legacy_pins_key() -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("moment", RUNNING)
 def test_run_resumes_from_previous_release_lease(moment: str) -> None:
-    """The previous release rebooted the machine at minute 38. This release deletes it half an hour after that boot."""
+    """Check that a run resumes from the previous release's Lease: that release rebooted a stuck machine at minute 38,
+    and this one deletes it half an hour after the boot.
+    """
     bench = until(RUNNING[moment])
     replaced(bench, moment)
     assert bench.reboots == 1
@@ -110,7 +115,7 @@ def test_previous_release_remediations_count_against_budget() -> None:
 
 
 @pytest.mark.thorough
-def test_previous_release_outcome_makes_next_run_fail_last_run_check() -> None:
+def test_next_run_is_refused_if_previous_release_run_remediated_but_recorded_no_result() -> None:
     bench = until(45)
     replaced(bench, "reboot-proven")
     again = next_run(bench, "another-run")
@@ -128,7 +133,10 @@ def keys(rows: Any) -> set[str]:
 @pytest.mark.thorough
 @pytest.mark.parametrize("moment", RUNNING)
 def test_lease_still_has_every_key_that_previous_release_requires(moment: str) -> None:
-    """The previous release ignores unknown keys, requires these, and treats absent maps as empty."""
+    """Check that the Lease has every key that the previous release requires.
+
+    That release ignores unknown keys and treats absent maps as empty.
+    """
     bench = until(RUNNING[moment])
     ours, theirs = annotations(bench.simulation.get(LEASE, "default", LEASE_NAME)), annotations(RECORDED[moment])
     assert ours.keys() == theirs.keys()
@@ -142,7 +150,7 @@ def test_lease_still_has_every_key_that_previous_release_requires(moment: str) -
         assert keys(list(own)) >= keys(list(other))
 
 
-def test_remediation_states_and_ranks_are_known_to_previous_release() -> None:
+def test_stored_remediation_states_and_machine_progress_stages_are_valid_for_previous_release() -> None:
     known = {"intended", "sent", "unknown", "proven", "not come back", "unproven", "refused"}
     assert {state.value for state in State} <= known
     memory = lease_state_of(RECORDED["act-sent"]).progress

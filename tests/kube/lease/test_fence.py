@@ -83,7 +83,7 @@ def test_first_pod_acquires_precreated_empty_lease(
     assert lease(world)["spec"]["holderIdentity"] == ME
 
 
-def test_later_pod_treats_empty_lease_as_deleted(bench: Bench, world: Simulation) -> None:
+def test_retry_pod_that_finds_an_empty_lease_reports_the_runs_lease_as_deleted(bench: Bench, world: Simulation) -> None:
     put_bare_lease(world, {})
     later = fence(bench)
     assert f"Lease {LEASE_NAME} was deleted" in later.acquire(first_pod=False)
@@ -157,7 +157,7 @@ def test_lease_held_by_finished_workflow_does_not_block(bench: Bench, world: Sim
     ],
     ids=["its outcome", "its act"],
 )
-def test_lease_with_own_state_but_different_holder_is_reported_lost(
+def test_lease_containing_this_runs_state_but_another_holder_is_reported_as_lost(
     bench: Bench, world: Simulation, kept: LeaseState, holder: str, told: str
 ) -> None:
     put_lease(world, kept, holder)
@@ -216,7 +216,9 @@ def test_lease_loss_reports_whether_released_taken_or_deleted(
 
 
 def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None:
-    """Not even a first pod recreates the Lease, because the old one held this run's remediation records."""
+    """Check that a lost Lease is never recreated, even by a run's first pod, because the old one held this run's
+    remediation records.
+    """
     mine = holding(bench)
     faults.drop_lease(world, LEASE_NAME)
     with pytest.raises(Lost):
@@ -225,7 +227,9 @@ def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None
     assert world.find("Lease", LEASE_NAME) is None
 
 
-def test_peek_returns_stored_state_and_no_blocker_for_own_or_free_lease(bench: Bench, world: Simulation) -> None:
+def test_read_only_peek_returns_stored_state_and_no_conflict_for_own_or_unheld_lease(
+    bench: Bench, world: Simulation
+) -> None:
     assert fence(bench).peek() == (LeaseState(), None)
     holding(bench, LeaseState(outcome=outcome(None)))
     assert fence(bench).peek() == (LeaseState(outcome=outcome(None)), None), "it is this run's own"
@@ -238,7 +242,9 @@ def test_peek_returns_stored_state_and_no_blocker_for_own_or_free_lease(bench: B
         fence(bench).peek()
 
 
-def test_held_lease_with_unreadable_annotation_is_lost(bench: Bench, world: Simulation) -> None:
+def test_held_lease_counts_as_lost_when_one_of_its_annotations_cannot_be_parsed(
+    bench: Bench, world: Simulation
+) -> None:
     mine = holding(bench)
     record = world.find("Lease", LEASE_NAME)
     assert record is not None
@@ -261,7 +267,7 @@ def test_held_lease_with_unreadable_annotation_is_lost(bench: Bench, world: Simu
     ],
     ids=["its steps could not say", "its step has said", "another run's"],
 )
-def test_release_records_outcome_only_if_steps_of_this_run_did_not(
+def test_releasing_lease_records_run_result_only_if_no_step_of_this_run_recorded_one(
     bench: Bench, world: Simulation, known: LastRun, stored: tuple[int | None, str, dict[str, int]]
 ) -> None:
     holding(bench, LeaseState(outcome=known))
@@ -279,7 +285,7 @@ def test_only_holder_can_release_lease(bench: Bench, world: Simulation) -> None:
     assert lease(world)["spec"]["holderIdentity"] == OTHER
 
 
-def test_release_keeps_earlier_failed_run_in_outcome(bench: Bench, world: Simulation) -> None:
+def test_releasing_lease_keeps_the_record_of_an_earlier_failed_run(bench: Bench, world: Simulation) -> None:
     earlier, held = LastRun("uid-0", "run-0", {"pool": 1}, 3, "two were down", world.now()), fence(bench)
     held.acquire(first_pod=True)
     held.write(LeaseState(outcome=LastRun(UID, RUN, {}, None, "", world.now(), earlier)))

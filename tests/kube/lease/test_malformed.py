@@ -95,9 +95,9 @@ UNNOTICED = {
     "a number in quotes as a start": ("progress", memory(started_at="1767000000")),
     "a time that no clock shows": ("progress", memory(outage_since="9999-12-31T23:59:59Z")),
 }
-"""Well-typed but invalid contents.
+"""Lease annotation contents that have the right types but are invalid.
 
-If accepted, the last one would crash the step, as no duration can be added to it.
+If accepted, the year-9999 timestamp would crash the step, because adding any duration to it overflows.
 """
 
 
@@ -111,7 +111,10 @@ If accepted, the last one would crash the step, as no duration can be added to i
     ],
 )
 def test_timestamps_are_accepted_only_in_years_2000_to_2999(at: str, readable: bool) -> None:
-    """Other years come from a dead clock battery or a typo, and would give absurd durations or overflow."""
+    """Check that only timestamps from 2000 to 2999 are accepted.
+
+    Others come from a dead clock battery or a typo, and would give absurd durations or overflow.
+    """
     kept = lease(budget=json.dumps(acts(at=at)))
     if readable:
         assert f"{lease_state_of(kept).acts[0].at:%Y-%m-%dT%H:%M:%SZ}" == at
@@ -121,7 +124,9 @@ def test_timestamps_are_accepted_only_in_years_2000_to_2999(at: str, readable: b
 
 
 def command(message: str) -> None:
-    """Assert that the suggested command removes at most the progress annotation."""
+    """Assert that the repair command in the error message removes no Lease annotation other than
+    `capi-rollout/progress`.
+    """
     dropped = re.findall(r"capi-rollout/(\w+)-(?!\w)", message)
     assert set(dropped) <= {"progress"}, message
     assert "kubectl" in message
@@ -178,7 +183,7 @@ def test_truncated_or_corrupted_annotation_is_rejected(name: str) -> None:
             lease_state_of(lease(**{name: more}))
 
 
-def test_same_machine_reboot_in_budget_and_intent_is_rejected_as_duplicate() -> None:
+def test_reboot_of_one_machine_recorded_as_both_completed_and_pending_is_rejected_as_duplicate() -> None:
     with pytest.raises(Malformed, match="capi-rollout/"):
         lease_state_of(lease(budget=json.dumps([ACT]), intent=json.dumps(acts(state="intended", run="run-2"))))
 

@@ -47,7 +47,7 @@ def stolen(world: Simulation) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("restart", [False, True], ids=["one-pod", "restarted-while-it-waited"])
-def test_a_lease_that_was_never_held_is_waited_for_and_then_used(restart: bool) -> None:
+def test_run_waits_for_lease_held_by_another_run_and_acquires_it_when_that_run_ends(restart: bool) -> None:
     bench = hung()
     world = bench.simulation
     held_by_another(world)
@@ -89,7 +89,9 @@ LOSSES: dict[str, Callable[[Simulation], None]] = {
 @pytest.mark.parametrize("restart", [False, True], ids=["one-pod", "restarted"])
 @pytest.mark.parametrize("loss", LOSSES)
 def test_losing_lease_stops_all_remediation(loss: str, restart: bool) -> None:
-    """This holds even after the other holder has ended, because its use of the remediation budget is unknown."""
+    """Check that a run that lost its Lease never remediates again, even after the other holder has ended, because that
+    holder's use of the remediation budget is unknown.
+    """
     bench = hung()
     world = bench.simulation
     world.at(15 * MINUTE, lambda: LOSSES[loss](world))
@@ -114,7 +116,9 @@ def test_later_pod_does_not_recreate_deleted_lease() -> None:
 
 
 def test_first_pod_of_later_step_does_not_recreate_deleted_lease() -> None:
-    """The control-plane step has finished, and its Lease, with this run's remediation records, was deleted since."""
+    """Check that the workers step does not recreate a Lease, with this run's remediation records, that was deleted
+    after the control-plane step.
+    """
     bench = hung()
     world = bench.simulation
     world.put_workflow(RUN, UID, nodes={**pods("control-plane", "Succeeded"), **pods("workers", "Running")})
@@ -139,7 +143,7 @@ def fence(world: Simulation, bench: Bench) -> LeaseLock:
     return LeaseLock(world, world, bench.settings())
 
 
-def test_lease_of_another_holder_with_our_progress_is_lost() -> None:
+def test_lease_with_this_runs_progress_but_another_holder_stays_lost_after_that_holder_ends() -> None:
     bench = Bench()
     world = bench.simulation
     progress = f'{{"run":"{UID}","step":"workers","memory":{{"started_at":"2026-01-05T00:00:00Z"}}}}'

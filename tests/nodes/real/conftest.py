@@ -1,4 +1,7 @@
-"""One lab for all tests. Each test starts from a healthy cluster and leaves one."""
+"""Fixtures for the one test cluster of real nodes that all tests share.
+
+Each test starts and ends with a healthy cluster.
+"""
 
 import pytest
 
@@ -9,7 +12,7 @@ from tests.nodes.lab import Lab
 
 @pytest.fixture(scope="session")
 def created() -> Lab:
-    """Create the lab, unless this daemon has it already."""
+    """Return the test cluster, creating it unless this Docker daemon already has it."""
     assert registry.is_offline(), "these tests need their own Docker daemon; next: scripts/test --nodes"
     name = "nodes"
     if not (nodes.folder(name) / "kubeconfig").exists():

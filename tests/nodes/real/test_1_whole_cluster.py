@@ -1,4 +1,4 @@
-"""One change replaces all six machines."""
+"""A rollout on real nodes that replaces all three control-plane machines and all three workers in one run."""
 
 import pytest
 

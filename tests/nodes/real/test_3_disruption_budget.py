@@ -30,7 +30,7 @@ def ready_pods(api: Server) -> int:
 
 
 @pytest.mark.usefixtures("application")
-def test_a_blocked_drain_holds_the_rollout_until_the_budget_allows_it(lab: Lab) -> None:
+def test_rollout_waits_while_pod_disruption_budget_blocks_a_drain_and_then_finishes(lab: Lab) -> None:
     lab.install()
     before = lab.machines("workers")
     (pod,) = lab.workload.get("pods", "-l", "app=app")

@@ -7,12 +7,12 @@ from tests.replicated.model.safety import judge_safety
 
 
 def judge(history: History) -> list[Finding]:
-    """Return all findings in order of time, including the excused ones."""
+    """Return the safety and progress findings for a cluster history in time order, including the tolerated ones."""
     replacements = replacements_of(history)
     findings = [*judge_safety(history, replacements), *judge_progress(history, replacements)]
     return sorted(findings, key=lambda finding: finding.at)
 
 
 def violations(history: History) -> list[Finding]:
-    """Return the findings that have no excuse."""
+    """Return the findings for a cluster history that the safety model does not tolerate."""
     return [finding for finding in judge(history) if not finding.excuse]

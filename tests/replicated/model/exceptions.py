@@ -1,4 +1,6 @@
-"""The cases in which the rules allow a machine's removal although a check fails (rules 3, 4 and 5)."""
+"""The safety model's exceptions (its rules 3, 4 and 5), which allow removing a machine although a
+health check fails.
+"""
 
 from tests.replicated.model.facts import CHECK_INTERVAL, EVIDENCE_AGE, ROUNDING, History, Machine, State
 from tests.replicated.model.replacements import Replacement
@@ -11,7 +13,9 @@ SKIP_FOR_REPAIR = "rule 5: skipForRepair"
 def exception_for(
     machine: Machine, state: State, at: float, history: History, replacements: list[Replacement]
 ) -> str | None:
-    """Return the exception whose conditions all hold for this machine in this state."""
+    """Return the exception that allows removing this machine despite a failing health check, or
+    None if none applies.
+    """
     if not machine.had_node and not state.pools[machine.pool].control_plane:
         return NEVER_HAD_NODE
     if machine.outdated and not machine.was_ready and is_successor(machine, replacements):

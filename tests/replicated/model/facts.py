@@ -1,9 +1,12 @@
-"""The input and output of the model, as plain data. Times are simulated seconds."""
+"""Data classes for the safety model's input (a cluster's history) and output (findings).
+
+Times are simulated seconds.
+"""
 
 from dataclasses import dataclass, field
 
 EVIDENCE_AGE = 10.0
-"""The documented maximum age of the lists that a decision is based on."""
+"""The documented maximum age, in seconds, of the Kubernetes API data on which a run bases a decision."""
 CHECK_INTERVAL = 5.0
 """The documented pause between two evaluations of a check."""
 ROUNDING = 2.0
@@ -18,7 +21,7 @@ class Settings:
     shared_budget: bool = False
     poll_interval: float = 30
     source_lag: float = 0
-    """How long the source of the check takes to report a change."""
+    """The seconds until a change in the storage's health shows in the result of the health check."""
     admission_lag: float = 0
     """How long the admission policy takes to see a write to the RolloutPermit."""
 
@@ -60,14 +63,20 @@ class Pool:
     spec: str = ""
     bad_spec: bool = False
     can_create: bool = True
-    """False while Cluster API creates no worker because a control-plane upgrade is pending."""
+    """Whether Cluster API can create machines in this pool.
+
+    False for workers while a control-plane upgrade is pending.
+    """
     deleting: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class Copy:
     host: str | None
-    """The machine that holds this copy. None for a lost copy until its rebuild has a target."""
+    """The machine that holds this copy of a volume.
+
+    None if the copy is lost and no machine is chosen to rebuild it yet.
+    """
     lost_with: str | None = None
     """The machine whose deletion wiped this copy. None while the copy is complete."""
 
@@ -114,7 +123,7 @@ class Grant:
     machines: tuple[str, ...]
     """The machines that the controller would delete if it used the permit at once."""
     spec: str = ""
-    """The pool's spec as the run last read it."""
+    """The pool's version and configuration, as the run last read them before it granted the permit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,4 +188,4 @@ class Finding:
     kind: str
     text: str
     excuse: str = ""
-    """The reason why the rules tolerate this finding. Empty for a violation."""
+    """The reason why the safety model tolerates this finding. Empty if the finding is a violation."""

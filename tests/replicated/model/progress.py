@@ -19,7 +19,7 @@ from tests.replicated.model.safety import TOO_RECENT
 
 HOUR, DAY = 3600, 86_400
 GRACE = 120
-"""How late a notification may be, and how long a run may take to fail after the cause."""
+"""The tolerance in seconds for a late notification, and for the delay between a cause and the run's failure."""
 
 
 def judge_progress(history: History, replacements: list[Replacement]) -> Iterator[Finding]:

@@ -1,6 +1,6 @@
-"""Derive from a history when each replacement was open (rule 1).
+"""Derive from a cluster's history when each machine replacement began and ended (rule 1 of the safety model).
 
-A replacement closes here at the earliest time that the rules allow, so a gate that waits longer is never at fault.
+A replacement ends here at the earliest time that the model allows, so a gate that waits longer is never at fault.
 """
 
 import math
@@ -15,12 +15,16 @@ class Replacement:
     pool: str
     departure: Departure
     candidates: set[str] = field(default_factory=set)
-    """The machines created while the replica was missing. After a scale-up, any of them may be the successor."""
+    """The machines that may be the removed machine's successor: all created while it had none (several after a
+    scale-up).
+    """
     successor: str | None = None
     filled: float = math.inf
-    """When the successor became available, or the replica was scaled away."""
+    """The time when the removed machine's successor became available, or a scale-down made a successor unnecessary."""
     rebuilt: float = math.inf
-    """When the storage was first healthy after `filled`."""
+    """The time when the storage was first healthy again after the successor became available or
+    unnecessary (`filled`).
+    """
     closed: float = math.inf
 
     def is_open(self, at: float) -> bool:
@@ -49,9 +53,10 @@ def replacements_of(history: History) -> list[Replacement]:
 
 
 def _open(departure: Departure, found: list[Replacement], proven: set[str]) -> None:
-    """Open a replacement for each departing machine that has been available.
+    """Add a replacement to `found` for each removed machine that has ever been available.
 
-    A departing successor continues its record: in the old entry if it was never available, else in a new one.
+    If the removed machine is itself a successor, the earlier replacement continues if it was never available. Otherwise
+    the earlier one ends and a new one begins.
     """
     for name in departure.machines:
         for earlier in found:
@@ -73,10 +78,10 @@ def _fill(replacement: Replacement, found: list[Replacement], state: State, prov
 
 
 def _soaked(replacement: Replacement, history: History) -> float:
-    """Return when the replacement's soak ends.
+    """Return when the replacement's soak time ends.
 
-    A scale-down does not soak and closes on its checks. So may a departure without a permit, whose record can be
-    inferred.
+    A scale-down has no soak time and ends when its checks pass. The same is allowed for a removal without a permit,
+    because the run may have had to infer its replacement record.
     """
     soaks = replacement.successor and replacement.departure.permit
     return replacement.filled + (history.settings.soak - ROUNDING if soaks else 0)

@@ -46,9 +46,9 @@ def judge_safety(history: History, replacements: list[Replacement]) -> Iterator[
 
 
 def _revocation_cutoff(history: History, at: float) -> float:
-    """Return the latest time at which a change still gets a permit revoked before `at`.
+    """Return the latest time at which a cluster change still lets the run revoke a permit before `at`.
 
-    One pod must be running for the whole reaction time.
+    One pod of the run must be running for the whole reaction time.
     """
     delay = history.settings.poll_interval + EVIDENCE_AGE + history.settings.admission_lag
     cutoff = at - delay
@@ -69,9 +69,9 @@ def _spec_findings(history: History, departure: Departure, permit: Grant) -> Ite
 
 @dataclass
 class Review:
-    """The safety evaluation of one grant or removal.
+    """The safety evaluation of one permit grant or machine removal.
 
-    The run must have acted on everything that was visible by `cutoff`.
+    The run is expected to have reacted to every change that was visible by the time `cutoff`.
     """
 
     history: History
@@ -80,7 +80,7 @@ class Review:
     cutoff: float
 
     def findings(self) -> Iterator[Finding]:
-        """Yield at most one finding per machine and rule. A violation takes precedence over an excused one."""
+        """Yield at most one finding per machine and safety rule, preferring a violation to a tolerated finding."""
         action = "grant for" if isinstance(self.event, Grant) else "removal of"
         for name in self.event.machines:
             machine = self.event.before.machines[name]
@@ -139,7 +139,11 @@ class Review:
                 yield "halted", "the Workflow is suspended or stopped", TOO_RECENT if halt.start > self.cutoff else ""
 
     def _exception(self, machine: Machine) -> str:
-        """Return an exception that held since the cutoff, for this machine or for the one that was first in line."""
+        """Return the exception that allows removing this machine despite a failing check. Empty if there is none.
+
+        An exception counts if it applied at any time since `cutoff`, to this machine or to the one that was then due to
+        be deleted first.
+        """
         context = self.event.at, self.history, self.replacements
         for seen, state in self._recent(machine):
             if found := exception_for(seen, state, *context):
@@ -153,9 +157,9 @@ class Review:
         return ""
 
     def _unless_known(self, copy: Copy) -> str:
-        """Return an excuse if the run could not yet have noticed that this copy is lost or offline.
+        """Return `TOO_RECENT` if the run could not yet have noticed that this volume copy is lost or offline, else "".
 
-        Only the check is certain to reveal an outage. A deletion is visible in the API at once.
+        Only the health check is certain to reveal an outage. A deletion is visible in the API at once.
         """
         if not copy.complete:
             return self._unless_seen(next(each for each in self.history.departures if copy.lost_with in each.machines))
@@ -163,9 +167,9 @@ class Review:
         return TOO_RECENT if down_since + self.history.settings.source_lag + CHECK_INTERVAL > self.cutoff else ""
 
     def _unless_seen(self, departure: Departure) -> str:
-        """Return an excuse if the departure was too recent to notice.
+        """Return `TOO_RECENT` if a machine was deleted too recently for the run to notice, else an empty string.
 
-        Removals under the gate's own permits are never excused.
+        A deletion under one of the gate's own permits never counts as too recent.
         """
         return TOO_RECENT if departure.permit is None and departure.at > self.cutoff else ""
 

@@ -18,14 +18,19 @@ PINNED = {
     *("onExit", "ttlStrategy", "podGC", "artifactGC"),
     *("retryStrategy", "templateDefaults", "automountServiceAccountToken"),
 }
-"""Fields that the WorkflowTemplate now sets, but that earlier releases inherit from `workflowDefaults`."""
+"""Workflow spec fields that this release's WorkflowTemplate sets explicitly.
+
+Templates from earlier releases inherit them from Argo's `workflowDefaults`.
+"""
 
 WITHOUT_EFFECT = {
     *("activeDeadlineSeconds", "automountServiceAccountToken", "daemon", "failFast", "retryStrategy"),
     *("serviceAccountName", "timeout", "container", "containerSet", "dag", "data", "http", "plugin", "resource"),
     *("annotations", "metadata", "name", "parallelism", "priorityClassName", "schedulerName"),
 }
-"""Fields of `templateDefaults` that are pinned, apply to other template types, or cannot change an outcome."""
+"""Fields of Argo's `templateDefaults` that are harmless: the WorkflowTemplate overrides them, they apply to other
+template types, or they cannot change a run's result.
+"""
 
 OFFLOAD, COMPRESSION = "ALWAYS_OFFLOAD_NODE_STATUS", "WORKFLOW_COMPRESSION_ALGORITHM"
 
@@ -40,7 +45,9 @@ _SECURE = (
 _NOT_EVALUATED = "changes the steps; doctor does not evaluate its effect"
 
 Effect = tuple[Mark, str, str]
-"""Severity, the path of a setting, and what it does to a run."""
+"""A finding about an Argo controller setting: its severity, the setting's path, and a description of its effect on
+runs.
+"""
 
 
 def defaults(facts: Facts) -> Iterator[Row]:
@@ -66,9 +73,9 @@ def defaults(facts: Facts) -> Iterator[Row]:
 
 
 def _of_environment(controller: Controller) -> Iterator[Row]:
-    """Check for controller environment variables that hide nodes from the report.
+    """Flag Argo controller environment variables that keep the report step from reading the Workflow's `status.nodes`.
 
-    It reads them from the Workflow's status, where Argo compresses them above 1 MiB.
+    Argo can offload that field, and compresses it above 1 MiB.
     """
     metadata = controller.deployment["metadata"]
     unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"
@@ -117,7 +124,10 @@ def _of_spec(spec: Object) -> Iterator[Effect]:
 
 
 def _of_rounds(spec: Object, template: Object) -> Iterator[Effect]:
-    """Flag a parallelism of 1, because in enforce mode a step runs alongside the pod of a round or a hook."""
+    """Flag an Argo default `parallelism` of 1.
+
+    In enforce mode, hook pods and per-machine progress pods must run alongside the supervising step.
+    """
     for path in (("parallelism",), ("templateDefaults", "parallelism")):
         if whole(spec, *path) == 1 and ROUNDS in _names(template, "spec", "templates"):
             yield Mark.BAD, ".".join(path), "is 1, so no round or hook can run beside its step; use 2 or more"

@@ -1,4 +1,6 @@
-"""Exempt pools: each one exists, and the applied policy exempts the same ones as the config file."""
+"""Checks of the pools that rollout.yaml exempts from the gate: each exists, and the installed admission policy exempts
+the same pools.
+"""
 
 import json
 import re

@@ -1,4 +1,6 @@
-"""Checks for enforce mode: the gate is installed and live, and no override or leftover binding remains."""
+"""Checks for enforce mode: the admission gate is installed and enforcing, no manual override is open, and no unneeded
+policy binding remains.
+"""
 
 from collections.abc import Callable, Iterator
 
@@ -112,9 +114,9 @@ def _install_permit(facts: Facts, cluster: Cluster) -> str:
 
 
 def leftovers(facts: Facts) -> Iterator[Row]:
-    """Check that no watch-mode cluster still has a binding.
+    """Check that no cluster in watch mode has a leftover admission policy binding.
 
-    It would be held forever, because its runs grant no permits.
+    The binding would block the cluster's rollouts forever, because runs in watch mode grant no permits.
     """
     names, site = (binding_name, protection.binding_name), facts.site
     watched = {name(c.namespace, c.name): c for c in site.clusters if not site.enforces(c) for name in names}

@@ -1,4 +1,4 @@
-"""The `checks` of the config file, evaluated once."""
+"""The `doctor` check that reports the current result of each health check configured under `checks` in rollout.yaml."""
 
 import re
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Checks of the applied export: namespaces, ServiceAccounts and their permissions, the
+"""Checks that the generated manifests are installed: namespaces, ServiceAccounts and their permissions, the
 WorkflowTemplate and its image.
 """
 
@@ -64,8 +64,8 @@ def template(facts: Facts, exported: Object) -> Iterator[Row]:
 
 
 def config_maps(facts: Facts, exported: list[Object]) -> Iterator[Row]:
-    """Check that the WorkflowTemplate's ConfigMaps match the export, including the label by which Argo finds
-    parameters.
+    """Check that the installed ConfigMaps match the generated ones in `exported`, including the label that Argo needs
+    to read parameters from them.
     """
     stale = []
     for wanted in exported:
@@ -79,7 +79,11 @@ def config_maps(facts: Facts, exported: list[Object]) -> Iterator[Row]:
 
 
 def _parameters(template: Object) -> list[tuple[str, list[str]]]:
-    """Return the parameter names of the run and of each template, with the value of the `contract` parameter."""
+    """Return the parameter names of the WorkflowTemplate's arguments and of each template's inputs, to detect a
+    template from another release.
+
+    Only the `contract` parameter's value is included.
+    """
     rows = [("arguments", items(template, "spec", "arguments", "parameters"))]
     rows += [(text(each, "name"), items(each, "inputs", "parameters")) for each in items(template, "spec", "templates")]
     return [(where, [f"{text(row, 'name')}={_contract(row)}" for row in found]) for where, found in rows]

@@ -56,7 +56,7 @@ def gates(facts: Facts) -> Iterator[Row]:
 
 
 def release(found: list[Object], image: str, served: str) -> Row:
-    """Check the version and readiness of the first of these Deployments."""
+    """Check that the first Deployment in `found` is ready and runs a supported version of `image`."""
     if not found:
         return unknown(f"served at {served}; no Deployment runs {image}, so its version is unknown")
     version = version_of(found[0], image)
@@ -71,7 +71,10 @@ def release(found: list[Object], image: str, served: str) -> Row:
 
 
 def _will_do(version: Version, least: tuple[Version, ...]) -> bool:
-    """Return whether the version meets the minimum of its own release line, or is newer than all listed lines."""
+    """Return whether a version is supported.
+
+    `least` lists the oldest supported patch of each minor release; later minor releases also pass.
+    """
     own = [each for each in least if each[:2] == version[:2]]
     return version >= (own[0] if own else least[-1])
 

@@ -1,4 +1,6 @@
-"""`protect`: the applied objects equal the export, the policy is in effect, and a Cluster can still be deleted."""
+"""Checks for `protect: true`, which blocks the deletion of pools: its admission policies are installed as generated,
+are enforced, and do not block deleting a whole Cluster.
+"""
 
 from collections.abc import Iterator
 
@@ -62,7 +64,11 @@ def _settings(permit: Object) -> tuple[str | None, str | None]:
 
 
 def _core_controller(facts: Facts) -> Iterator[Row]:
-    """The policy admits the deletions of one user. With another one, a deleted Cluster keeps its pools."""
+    """Check that the Cluster API core controller runs as the one user that the protection policy allows to delete
+    pools.
+
+    Otherwise the pools of a deleted Cluster would never be removed.
+    """
     configured, found = facts.site.cluster_api_user, running(facts, CAPI)
     expected = configured or f"a ServiceAccount named {CORE_ACCOUNT}"
     if not found:

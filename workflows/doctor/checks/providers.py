@@ -62,7 +62,9 @@ def _control_plane(facts: Facts, cluster: Cluster, found: Object) -> Row:
 
 
 def live_adapter(facts: Facts, cluster: Cluster) -> Adapter | None:
-    """Return the adapter with which a run reads the Cluster's control plane; None if there is none."""
+    """Return the provider adapter that reads this Cluster's actual control-plane kind, or None if the kind is
+    unsupported.
+    """
 
     def served(adapter: Adapter) -> Adapter:
         facts.all(adapter.kind, cluster.namespace)
@@ -114,7 +116,10 @@ def account_of(deployment: Object) -> str:
 
 
 def provider_rows(adapter: Adapter, machines: list[Object], found: list[Object]) -> Iterator[Row]:
-    """Check whether the gate can hold the provider of a Cluster's Machines. `found` are its `controllers`."""
+    """Check whether the admission gate can block this control-plane provider from removing Machines.
+
+    `found` are the provider's controller Deployments.
+    """
     if adapter.gate is None:
         yield bad(f"the provider {adapter.provider} cannot be gated")
     elif isinstance(adapter.gate, DeleteGate):
@@ -151,9 +156,10 @@ def _release(adapter: Adapter, gate: AnnotationGate, deployment: Object) -> Row:
 
 
 def _account(facts: Facts, cluster: Cluster, account: str, found: list[Object]) -> Iterator[Row]:
-    """Check that the provider runs as the ServiceAccount whose DELETE the policy gates.
+    """Check that the control-plane provider runs as the ServiceAccount whose Machine deletions the admission policy
+    restricts.
 
-    With any other, the gate is live but blocks nothing.
+    If it runs as any other, the gate appears active but blocks nothing.
     """
     namespace, _, name = account.partition("/")
     policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))

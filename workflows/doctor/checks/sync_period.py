@@ -1,4 +1,6 @@
-"""The `--sync-period` of the controllers that back off, which limits how long a permit stays unused."""
+"""Checks of the Cluster API controllers' `--sync-period`, which bounds how long a controller in retry back-off takes to
+use a new permit.
+"""
 
 import json
 import math
@@ -24,7 +26,10 @@ OPERATOR_GROUP = "operator.cluster.x-k8s.io"
 
 
 def controllers(facts: Facts) -> Iterator[Row]:
-    """Check each controller, then the key `syncPeriod`. Neither affects safety, so no row fails."""
+    """Check each Cluster API controller's `--sync-period`, and that `syncPeriod` in rollout.yaml matches.
+
+    Neither affects safety, so problems are only warnings.
+    """
     site = facts.site
     if not site.enforced:
         yield good("not needed: no cluster is in enforce mode")
@@ -39,7 +44,11 @@ def controllers(facts: Facts) -> Iterator[Row]:
 
 
 def detect(deployments: list[Object], providers: Iterable[str]) -> timedelta | None:
-    """Return the value for `syncPeriod`: the longest period. None if a controller is missing or unreadable."""
+    """Return the longest retry interval among the Cluster API controllers, as the value for `syncPeriod` in
+    rollout.yaml.
+
+    Return None if a controller is missing or its `--sync-period` is malformed.
+    """
     found = {image: [each for each in deployments if container_of(each, image)] for image in _images(providers)}
     try:
         return max(_period(each, image) for image in found for each in found[image]) if all(found.values()) else None
@@ -85,7 +94,11 @@ def _key(configured: str | None, period: timedelta) -> Row:
 
 
 def _patch(deployment: Object, image: str) -> str:
-    """Return the command that sets the flag. The Cluster API Operator would undo a change of its Deployment."""
+    """Return the kubectl command that sets the recommended `--sync-period` on a controller.
+
+    If the Cluster API Operator owns the Deployment, the command patches the owning object, because the Operator would
+    undo a direct change.
+    """
     namespace, name = (text(deployment, "metadata", key) for key in ("namespace", "name"))
     owners = items(deployment, "metadata", "ownerReferences")
     body: object

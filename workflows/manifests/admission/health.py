@@ -56,11 +56,11 @@ _PENDING = {
     MACHINE_DEPLOYMENT: _ROLLING_OUT,
     TALOS_CONTROL_PLANE: f'conditions.MachinesSpecUpToDate == "False" or {_SURPLUS}',
 }
-"""Kind -> Lua that is true while a pool has machines to remove."""
+"""A Lua condition for each pool kind that is true while the pool still has machines to remove."""
 
 LISTED = 50
-"""Maximum number of enforced clusters listed in a health check, because all Argo CD settings must
-fit into argocd-cm.
+"""Maximum number of enforce-mode clusters to name individually in an Argo CD health check's Lua, because all Argo CD
+settings must fit into argocd-cm.
 """
 _CLUSTER = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
 _LOOKUP = f"hints[{_CLUSTER}]"
@@ -98,7 +98,10 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
 
 
 def _exempt(site: Site, scope: Scope) -> str:
-    """Return the entries of a Lua set of NAMESPACE/CLUSTER/POOL. A control plane's POOL is empty."""
+    """Return Lua table entries for the pools that are exempt from the gate, keyed by NAMESPACE/CLUSTER/POOL.
+
+    POOL is empty for a control plane.
+    """
     pools = [(each, name) for each in site.enforced for name in each.exempt.machine_deployments]
     if scope is not Scope.WORKERS:
         pools = [(each, "") for each in site.enforced if each.exempt.control_plane]

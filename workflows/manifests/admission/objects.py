@@ -1,4 +1,4 @@
-"""The gate's objects for a site, in installation order.
+"""Generation of the admission gate's objects (CRD, RolloutPermits, policies and bindings), in installation order.
 
 A binding without its RolloutPermit rejects every update of the cluster's Machines and MachineSets. So bindings are in
 the last sync wave of the gate, which Argo CD prunes first. All waves precede those of a cluster's overlay (-2 to 0).
@@ -26,7 +26,7 @@ _NEVER_PRUNED = {
 
 
 def files(site: Site) -> dict[str, list[Manifest]]:
-    """Return the objects by file name; nothing if no cluster is enforced."""
+    """Return the admission gate's manifests, keyed by file name. Empty if no cluster is in enforce mode."""
     if not site.enforced:
         return {}
     namespaces = dict.fromkeys(cluster.namespace for cluster in site.enforced)
@@ -51,7 +51,10 @@ def definition() -> Manifest:
 
 
 def permit(site: Site, cluster: Cluster) -> Manifest:
-    """Return the RolloutPermit of a cluster. Its metadata holds the settings of `protect`."""
+    """Return a cluster's RolloutPermit manifest.
+
+    With `protect: true`, its metadata also holds the scale-down budget and the exempt pools.
+    """
     head = _metadata(permit_name(cluster.name), -5, {_SYNC_OPTIONS: "SkipDryRunOnMissingResource=true"})
     head |= {"namespace": cluster.namespace, "labels": PART_OF | {CLUSTER_LABEL: cluster.name}}
     if site.protects(cluster):
@@ -68,7 +71,9 @@ def _budget(site: Site, cluster: Cluster) -> dict[str, str]:
 
 
 def protecting(site: Site, namespace: str) -> list[Manifest]:
-    """Return the policies and bindings for the protected clusters of a namespace."""
+    """Return the admission policies and bindings that block pool deletion for a namespace's clusters with `protect:
+    true`.
+    """
     clusters = [each.name for each in site.clusters_in(namespace) if site.protects(each)]
     if not clusters:
         return []

@@ -1,4 +1,6 @@
-"""The specs of the ValidatingAdmissionPolicy and its bindings: a controller's first removal step needs a permit."""
+"""The specs of the gate's ValidatingAdmissionPolicy and its bindings, which reject a controller's first write to remove
+a machine unless it has a permit.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -144,9 +146,9 @@ def _provider_deletes(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -
 
 
 def _is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
-    """Return CEL that tests whether the cluster is in `names`.
+    """Return a CEL expression that is true if the request's cluster is in `names`.
 
-    The policy matches only `clusters`, so a long list is replaced by its negated complement.
+    The policy matches only `clusters`, so a long list is written more briefly as "not one of the others".
     """
     if len(names) > max(SPELLED_OUT, len(clusters) / 2):
         others = sorted(set(clusters) - set(names))
@@ -164,7 +166,9 @@ def _or_exempt(pools: Sequence[str]) -> str:
 
 
 def submit_command(run_namespace: str, namespace: str, cluster: str, scope: Scope) -> str:
-    """Return the command that starts a run for a held rollout."""
+    """Return the `capi-rollout submit` command that starts a run for this cluster, for use in rejection messages and
+    alerts.
+    """
     return cli_hint(f"submit --scope {scope}", cluster, namespace, f"--namespace {run_namespace}")
 
 
@@ -188,13 +192,14 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
     deletes: Sequence[GatedDelete] = (),
     exempt: Sequence[str] = (),
 ) -> Manifest:
-    """Return the policy for the enforced clusters of a namespace.
+    """Return the spec of the gate's ValidatingAdmissionPolicy for a namespace's clusters in enforce mode.
 
-    While the CRD is missing, the API server rejects whatever the policy's own selectors match, without consulting
-    those of a binding. So they name the clusters and honour the Namespace label themselves.
+    While the RolloutPermit CRD is missing, the API server rejects whatever the policy's own selectors match, without
+    consulting those of a binding. So the policy's selectors name the clusters and honour the Namespace's opt-out label
+    themselves.
 
-    `control_planes` maps a cluster to the kind of its control plane, if runs grant permits for that.
-    `exempt` lists the pools that are always open, as CLUSTER/control-plane or CLUSTER/workers/NAME.
+    `control_planes` maps a cluster to the kind of its control plane, if runs grant permits for that. `exempt` lists the
+    pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME.
     """
     clusters = list(clusters)
     variables = _VARIABLES | {"startsUpdate": _starts_update(control_planes, clusters) if control_planes else "false"}
@@ -236,7 +241,10 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
 
 
 def binding_spec(namespace: str, cluster: str) -> Manifest:
-    """Return the binding of one cluster. It fails closed without its RolloutPermit."""
+    """Return the spec of one cluster's ValidatingAdmissionPolicyBinding.
+
+    It denies matching requests if the RolloutPermit is missing.
+    """
     return {
         "policyName": policy_name(namespace),
         "validationActions": ["Deny"],
@@ -250,7 +258,10 @@ def binding_spec(namespace: str, cluster: str) -> Manifest:
 
 
 def match(namespace: str, clusters: Iterable[str]) -> Manifest:
-    """Return the selectors with the server's defaults, which GitOps tools would otherwise report as drift."""
+    """Return an admission policy's selectors for these clusters.
+
+    API server defaults are written out, so that GitOps tools report no drift.
+    """
     return {
         "matchPolicy": "Equivalent",
         "namespaceSelector": {
@@ -262,7 +273,9 @@ def match(namespace: str, clusters: Iterable[str]) -> Manifest:
 
 
 def rule(operation: str, group: str, *resources: str) -> Manifest:
-    """Return a rule for all versions, so that no request needs a conversion webhook."""
+    """Return an admission policy resource rule that matches all API versions, so that no request needs a conversion
+    webhook.
+    """
     return {
         "apiGroups": [group],
         "apiVersions": ["*"],

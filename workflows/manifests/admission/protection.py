@@ -1,7 +1,9 @@
-"""The policies of `protect: true`: a pool that has machines is neither deleted nor scaled down beyond the budget.
+"""The admission policies of `protect: true`, which reject deleting a pool that has machines, or scaling it down by more
+than the budget.
 
-A Scale has no labels, so no selector can tie it to a cluster. It has a policy of its own, which keeps the selectors
-of the first one narrow. Both read the budget and the exempt pools from the metadata of the RolloutPermit.
+A Scale object has no labels, so no selector can tie it to a cluster. The scale subresource therefore has its own
+policy, which lets the main policy keep narrow selectors. Both read the budget and the exempt pools from the metadata of
+the RolloutPermit.
 """
 
 import json
@@ -16,11 +18,16 @@ from workflows.manifests.admission import policy
 from workflows.manifests.metadata import Manifest
 
 BUDGET_LABEL = f"{MARK}protect"
-"""On the RolloutPermit of a protected cluster: how many machines a scale-down may remove at once."""
+"""The label on a protected cluster's RolloutPermit that holds the number of machines a scale-down
+may remove at once.
+"""
 EXEMPT_ANNOTATION = f"{MARK}exempt"
-"""On the same object: the keys of the exempt pools, separated by commas."""
+"""The annotation on a protected cluster's RolloutPermit that lists its exempt pools, separated by commas."""
 PROBE = "capi-rollout protection probe"
-"""The policy rejects this `status.message` of a RolloutPermit, and quotes it."""
+"""A test value for a RolloutPermit's `status.message`.
+
+The protection policy always rejects it, so a dry run shows whether the policy is active.
+"""
 CORE_ACCOUNT = "capi-manager"
 """The name of the ServiceAccount of Cluster API's core controller. Its namespace differs between distributions."""
 TOPOLOGY_NAME = "topology.cluster.x-k8s.io/deployment-name"
@@ -95,17 +102,17 @@ _PROBE = {
 
 
 def policy_name(namespace: str) -> str:
-    """Return the name of the policy for the pools of a namespace."""
+    """Return the name of the admission policy that protects a namespace's pools from deletion."""
     return f"capi-rollout-protect.{namespace}"
 
 
 def binding_name(namespace: str, cluster: str) -> str:
-    """Return the name of a cluster's binding of that policy."""
+    """Return the name of the binding that applies the pool protection policy to one cluster."""
     return f"{policy_name(namespace)}.{cluster}"
 
 
 def scale_name(namespace: str) -> str:
-    """Return the name of the policy for the scale subresource, and of its only binding."""
+    """Return the name shared by the protection policy for the `scale` subresource and its only binding."""
     return f"capi-rollout-protect-scale.{namespace}"
 
 
@@ -115,13 +122,18 @@ def open_command(namespace: str, cluster: str, pool: str) -> str:
 
 
 def generated_name(namespace: str, cluster: str, entry: str) -> str:
-    """Return a shell substitution for the name of the MachineDeployment of a topology entry."""
+    """Return a shell `$(kubectl ...)` expression that looks up the MachineDeployment generated for an entry of a
+    Cluster's `spec.topology`.
+    """
     labels = f"{CLUSTER_LABEL}={cluster},{TOPOLOGY_NAME}={entry}"
     return f"$(kubectl -n {namespace} get machinedeployments -l {labels} -o name | cut -d/ -f2)"
 
 
 def spec(run_namespace: str, namespace: str, clusters: Iterable[str], core_user: str | None = None) -> Manifest:
-    """Return the policy for the protected clusters of a namespace. `core_user` is the config key `clusterApiUser`."""
+    """Return the spec of the admission policy that protects these clusters' pools from deletion and large scale-downs.
+
+    `core_user` is the user name of the Cluster API core controller, from the config key `clusterApiUser`.
+    """
     user = "request.userInfo.username"
     core = f"{user} == '{core_user}'" if core_user else f"{user}.matches('^system:serviceaccount:.+:{CORE_ACCOUNT}$')"
     teardown = f"// Cluster API and Kubernetes delete what a deleted owner leaves.\n{core}\n|| {user} in {_COLLECTORS}"
@@ -149,22 +161,28 @@ def spec(run_namespace: str, namespace: str, clusters: Iterable[str], core_user:
 
 
 def scale_spec(run_namespace: str, namespace: str) -> Manifest:
-    """Return the policy for the scale subresource. A pool's `status.selector` names its cluster."""
+    """Return the spec of the admission policy that limits scale-downs through the `scale` subresource.
+
+    It finds the pool's cluster in `status.selector`.
+    """
     rules = [policy.rule("UPDATE", kind.group, f"{kind.plural}/scale") for kind in POOL_KINDS.values()]
     match = policy.match(namespace, ()) | {"objectSelector": {}, "resourceRules": rules}
     return _spec(match, _SAME_CLUSTER, _OF_A_POOL, [_scale_down(run_namespace, namespace)])
 
 
 def binding_spec(namespace: str, cluster: str) -> Manifest:
-    """Return the binding of one cluster. It fails closed without its RolloutPermit."""
+    """Return the spec of one cluster's binding to the pool protection policy.
+
+    It denies matching requests if the RolloutPermit is missing.
+    """
     return policy.binding_spec(namespace, cluster) | {"policyName": policy_name(namespace)}
 
 
 def scale_binding_spec(namespace: str) -> Manifest:
-    """Return the binding for all protected clusters of a namespace.
+    """Return the spec of the scale policy's single binding, which covers all protected clusters of a namespace.
 
-    It also matches clusters in watch mode, so it must not fail closed. Without its RolloutPermit, the gate holds the
-    machines of a cluster anyway.
+    It also matches clusters in watch mode, so it allows requests if no RolloutPermit is found. The gate holds the
+    machines of a cluster whose RolloutPermit is missing anyway.
     """
     selector = {"matchExpressions": [{"key": BUDGET_LABEL, "operator": "Exists"}]}
     return {
@@ -175,7 +193,7 @@ def scale_binding_spec(namespace: str) -> Manifest:
 
 
 def _text(expression: str) -> str:
-    """Return the value of a CEL expression as a part of a string literal."""
+    """Return a fragment that interpolates a CEL expression's value into a single-quoted CEL string."""
     return f"' + string({expression}) + '"
 
 

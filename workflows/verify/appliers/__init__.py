@@ -1,1 +1,5 @@
-"""Find the appliers in a GitOps tree: Applications, Flux Kustomizations, HelmReleases and unreferenced folders."""
+"""Discovery of what applies the manifests in a GitOps repository: Argo CD Applications, Flux Kustomizations,
+HelmReleases and unreferenced folders.
+
+The code calls each of these an applier.
+"""

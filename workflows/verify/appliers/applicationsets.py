@@ -24,9 +24,10 @@ CHANGING = ("kustomize", "directory", "plugin", "helm")
 
 
 def applications(item: Object, context: Context) -> Iterator[Applier]:
-    """Return an applier for each Application that the ApplicationSet generates.
+    """Return the Applications that an Argo CD ApplicationSet generates, each with the objects that it applies.
 
-    Unresolved parts of the set are errors if they may change machines; otherwise they are noted in the context.
+    Parts of the set that cannot be resolved offline are errors if they may change machines; otherwise they are noted in
+    the context.
     """
     made = list(_made(item, context))
     if not any(each.judged for applier, _ in made for each in applier.objects):
@@ -68,9 +69,11 @@ def _generate(item: Object) -> str:
 
 
 def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
-    """Add the set's unresolved parts to the applier as `unread` findings, if it has objects that verify checks.
+    """Return a generated Application with a finding for each part of its ApplicationSet that cannot be resolved
+    offline.
 
-    The findings are identical for each Application of the set, so they are reported once.
+    None is added if the Application has no objects that `verify` checks. The findings are identical for each
+    Application of the set, so they are reported once.
     """
     if any(each.judged for each in applier.objects):
         unread = [

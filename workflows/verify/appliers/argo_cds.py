@@ -18,7 +18,10 @@ SETTINGS = "argocd-cm"
 
 
 class Spot:
-    """A location in the tree, given by all associated paths, for comparing proximity."""
+    """The location of a manifest in the repository, as a set of related paths.
+
+    It is used to find the nearest Argo CD instance's configuration.
+    """
 
     def __init__(self, paths: Iterable[str]) -> None:
         found = [PurePath(os.path.splitext(path)[0]) for path in paths]
@@ -26,7 +29,11 @@ class Spot:
         self._names = {name for path in found for name in path.parts}
 
     def nearness(self, other: "Spot") -> tuple[int, int]:
-        """Return the number of shared folders, then of shared names, so that argocd/north is near apps/north.yaml."""
+        """Return how close two repository locations are: the number of folders they share, then the number of path
+        components.
+
+        The latter makes argocd/north count as near apps/north.yaml.
+        """
         return len(self._folders & other._folders), len(self._names & other._names)
 
 
@@ -37,7 +44,7 @@ def _spot(applier: Applier, item: Object) -> Spot:
 @dataclass(eq=False)
 class ArgoCd:
     by: Applier
-    """The applier of this instance's argocd-cm ConfigMap."""
+    """The Application, Kustomization or folder that applies this Argo CD instance's argocd-cm ConfigMap."""
     config: Object
 
     @cached_property
@@ -61,10 +68,11 @@ class ArgoCds:
         self._documents = [each for each in documents if each.place.path not in claimed]
 
     def of(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
-        """Return the instances that may apply the item. None represents one whose ConfigMap is not in the tree.
+        """Return the Argo CD instances that may sync this object. None stands for an instance whose argocd-cm is not in
+        the repository.
 
-        If the tree is ambiguous, return all candidates: an extra setting is harmless, but a missing one blocks a sync
-        forever.
+        If the repository is ambiguous, return all candidates: an extra setting is harmless, but a missing one blocks a
+        sync forever.
         """
         if len(self.known) < 2:
             return [*self.known] or [None]
@@ -104,7 +112,11 @@ def _is_config(item: Object) -> bool:
 
 
 def _configs(applier: Applier, patches: list[Object]) -> list[Object]:
-    """Return the applier's argocd-cm ConfigMaps, or else its patches of one from a source that verify does not read."""
+    """Return the argocd-cm ConfigMaps that an Application or Kustomization applies.
+
+    If there are none, return its argocd-cm patches, whose base ConfigMap comes from a source that `verify` does not
+    read.
+    """
     return [*filter(_is_config, applier.objects)] or [item for item in patches if item.path in applier.files]
 
 

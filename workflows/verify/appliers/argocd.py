@@ -41,7 +41,10 @@ _EITHER = re.compile(r"(\{[^{}]*\})")
 
 
 def application(item: Object, context: Context, sign: str = "") -> Applier:
-    """Return the applier for an Application. Sources outside the tree are noted in the context."""
+    """Render an Argo CD Application's sources, and return the objects that it applies with its destination.
+
+    Sources outside the repository are noted in the context.
+    """
     spec = item.root.at("spec") or item.root
     builds = [build for source in _sources(spec) if (build := _build(item, source, spec, context)) is not None]
     target = spec.text("destination", "server") or spec.text("destination", "name")

@@ -1,7 +1,8 @@
-"""Trace Applications, Kustomizations and HelmReleases from the roots down to everything that they apply.
+"""Traversal of the Applications, Flux Kustomizations and HelmReleases in a repository, from the top-level ones down to
+everything that they apply.
 
-One file may reach several clusters, each with its own patches and ConfigMaps, and an applier may apply further
-appliers. Each occurrence (an Arrival) is therefore read separately, starting from those that no other applier applies.
+One file may reach several clusters, each with its own patches and ConfigMaps, and an Application may apply further
+Applications. Each occurrence (an Arrival) is therefore read separately, starting from those that nothing else applies.
 """
 
 import json
@@ -19,18 +20,24 @@ from workflows.yamls.located import Place
 from workflows.yamls.reading import TooMany
 
 MOST = 20_000
-"""The maximum number of applier occurrences in one tree: 100 clusters with 200 applications each."""
+"""The maximum number of Applications, Kustomizations and HelmReleases that `verify` reads in one repository: 100
+clusters with 200 each.
+"""
 
 
 @dataclass(frozen=True, eq=False)
 class Arrival:
     item: Object
     around: list[Object]
-    """The objects that are applied together with the item."""
+    """The other objects that are applied together with this Application, Kustomization or HelmRelease."""
     home: str = ""
-    """For a root applier, the folder of the cluster that it belongs to, if there are several clusters."""
+    """For a top-level Application or Kustomization, the folder of the cluster that it belongs to, if the repository has
+    several clusters.
+    """
     start: str = ""
-    """For a root applier, the file or kustomization folder that a user applies manually to create it."""
+    """For a top-level Application or Kustomization, the file or kustomization folder that a user applies manually to
+    create it.
+    """
 
     @property
     def place(self) -> Place:
@@ -42,7 +49,7 @@ class Arrival:
 
 
 Brought = list[tuple[Applier, list[Arrival]]]
-"""A list of appliers, each paired with the child appliers that it applies."""
+"""A list of Applications, Kustomizations or HelmReleases, each paired with the further ones that it applies."""
 
 
 def is_applier(item: Object) -> bool:
@@ -50,9 +57,10 @@ def is_applier(item: Object) -> bool:
 
 
 def named(first: list[Applier], context: Context) -> list[Applier]:
-    """Return the appliers that objects in the tree define.
+    """Return all the Applications, Flux Kustomizations and HelmReleases that the repository defines, each with the
+    objects that it applies.
 
-    `first` holds all objects before any applier patches them.
+    `first` holds the repository's objects as read directly, before any of those has patched them.
     """
     arrivals = [
         Arrival(item, each.objects, *_begins(each, item)) for each in first for item in each.objects if is_applier(item)
@@ -84,19 +92,25 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
 
 
 def _begins(first: Applier, item: Object) -> tuple[str, str]:
-    """Return the item's home folder, and the file or kustomization folder that a user applies manually."""
+    """Return the folder that holds a top-level Application or Kustomization, and the file or kustomization folder that
+    a user applies manually to create it.
+    """
     return (first.folder, first.folder) if first.builds[0].folders else (os.path.dirname(item.path), item.path)
 
 
 class _Reader:
-    """A cache that reads each applier occurrence (Arrival) only once."""
+    """A cache that renders each occurrence of an Application, Kustomization or HelmRelease only once."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._read: dict[tuple[int, int], tuple[Arrival, Brought, list[Elsewhere]]] = {}
 
     def read(self, arrival: Arrival) -> Brought:
-        """Return the arrival's appliers with their children. Raises TooMany."""
+        """Render one Application, ApplicationSet, Kustomization or HelmRelease, and return each result with the further
+        ones that it applies.
+
+        Raises TooMany if the repository has too many.
+        """
         key = id(arrival.item.root), id(arrival.around)
         if key not in self._read:
             if len(self._read) == MOST:
@@ -110,9 +124,10 @@ class _Reader:
         return self._read[key][1]
 
     def reach(self, start: Arrival) -> Iterator[tuple[Applier, Arrival]]:
-        """Yield the appliers of an arrival and of all its descendants, each with its destination cluster.
+        """Yield an Application or Kustomization and all those that it applies, directly or indirectly, each with its
+        destination cluster.
 
-        An applier that applies itself is yielded once.
+        One that applies itself is yielded once.
         """
         seen = set[tuple[Place, str, str]]()
         ahead = [(start, frozenset((start.place,)), "")]

@@ -1,4 +1,6 @@
-"""Shared state for reading appliers: files, folders, builders and known objects."""
+"""The state that `verify` shares while it renders Argo CD Applications and Flux Kustomizations: files, folders,
+builders and known objects.
+"""
 
 import os
 from collections.abc import Iterator
@@ -18,7 +20,9 @@ from workflows.verify.sources import Sources
 from workflows.yamls.located import Node
 
 MOVING = ("", "HEAD", "main", "master")
-"""Revisions that refer to the verified tree, either now or after it is merged."""
+"""The git revisions in an Argo CD or Flux source that are assumed to mean the checkout being verified, either now or
+after it is merged.
+"""
 OWN = "flux-system"
 """The name of the source that `flux bootstrap` creates for this repository."""
 
@@ -33,10 +37,12 @@ class Context:
     places: Places
     builder: Builder
     flux_builder: Builder
-    """The builder for Flux, which allows files from anywhere in the repository."""
+    """The kustomize builder for Flux Kustomizations, which allows references to files anywhere in the repository."""
     charts: Charts
     known: list[Object]
-    """All objects that may define a source or supply a value."""
+    """All the objects in the repository that may define a Flux or Argo CD source, or supply values to one as a
+    ConfigMap or Secret.
+    """
     folder: str
     """The folder being verified."""
     elsewhere: list[Elsewhere] = field(default_factory=list)
@@ -69,7 +75,9 @@ class Context:
 
     @cached_property
     def pinned(self) -> set[tuple[str, str]]:
-        """Return the (kind, name) of the Flux sources that may have folders that this branch lacks."""
+        """Return the (kind, name) of each Flux source whose content may differ from this checkout, because it pins a
+        revision, follows another branch or includes other repositories.
+        """
         return {(item.kind, item.name) for item in self.known if item.group == FLUX_SOURCE and _has_others(item)}
 
     @cached_property
@@ -88,11 +96,17 @@ class Context:
 
     @property
     def remotes(self) -> set[str]:
-        """Return this repository's git remotes that the tree refers to. Empty if it refers to none."""
+        """Return the git remotes of this checkout that an Argo CD or Flux source in it refers to.
+
+        Empty if there are none.
+        """
         return self.places.remotes & self._addresses
 
     def is_ours(self, url: str) -> bool:
-        """Return whether the URL may be the verified repository. True if no remote is known, so that paths decide."""
+        """Return whether a source URL may refer to the repository being verified.
+
+        If none of its git remotes is known, any URL may, and the caller decides by whether the source's path exists.
+        """
         return not url or "{{" in url or not self.remotes or address(url) in self.remotes
 
     def gone(self, item: Object, at: Node, url: str) -> Build | None:

@@ -31,7 +31,10 @@ def is_kustomization(item: Object) -> bool:
 
 
 def kustomization(item: Object, around: list[Object], context: Context) -> Applier:
-    """Return the applier for a Flux Kustomization. `around` holds the objects that are applied together with it."""
+    """Build a Flux Kustomization and return it with the objects that it applies.
+
+    `around` holds the objects that are applied together with the Kustomization itself.
+    """
     path = item.root.text("spec", "path") or "."
     builds = _builds(item, path, around, context)
     namespace, realm = item.root.text("spec", "targetNamespace"), _kubeconfig(item)
@@ -50,7 +53,10 @@ def _source(item: Object) -> tuple[str, str]:
 
 
 def _builds(item: Object, path: str, around: list[Object], context: Context) -> list[Build]:
-    """Build the Kustomization's path. A missing path is an error; one in another repository is noted in the context."""
+    """Build the folder at a Flux Kustomization's `spec.path`.
+
+    A missing path is an error. A path in another repository is not built, but added to `context.elsewhere`.
+    """
     source = _source(item)
     url, named = context.repositories.get(source, ""), item.root.at("spec", "path")
     if named and source not in context.pinned and (build := context.gone(item, named, url)):
@@ -64,9 +70,9 @@ def _builds(item: Object, path: str, around: list[Object], context: Context) -> 
 
 
 def _is_ours(item: Object, path: str, context: Context) -> bool:
-    """Return whether the item's source is this repository.
+    """Return whether a Flux Kustomization's source is the repository being verified.
 
-    If git and the tree do not show it, infer it from the path.
+    If neither the git remotes nor the manifests show it, infer it from the Kustomization's path.
     """
     kind, name = source = _source(item)
     url = context.repositories.get(source)
@@ -83,7 +89,7 @@ def _is_ours(item: Object, path: str, context: Context) -> bool:
 
 
 def _leads_here(other: Object, source: tuple[str, str], context: Context) -> bool:
-    """Whether another Kustomization of this source has a path that is in the tree."""
+    """Return whether `other` is a Flux Kustomization that uses `source` and whose path exists in this repository."""
     path = os.path.normpath(other.root.text("spec", "path") or ".")
     return (
         is_kustomization(other) and _source(other) == source and path != "." and context.places.find(path) is not None
@@ -145,7 +151,10 @@ def _substitute(item: Object, build: Build, around: list[Object], context: Conte
 
 
 def release(item: Object, around: list[Object], context: Context) -> Applier:
-    """Return the applier for a HelmRelease. A chart outside the tree is noted in the context."""
+    """Render a Flux HelmRelease and return it with the objects that it applies.
+
+    A chart outside this repository is not rendered, but added to `context.elsewhere`.
+    """
     namespace = item.root.text("spec", "targetNamespace") or item.namespace
     chart = item.root.at("spec", "chart", "spec") or item.root.at("spec", "chartRef") or item.root
     source = chart.text("sourceRef", "kind"), chart.text("sourceRef", "name")

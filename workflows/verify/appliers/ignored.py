@@ -14,7 +14,9 @@ ALWAYS = (
     *(".sops.yaml", ".goreleaser.yml", ".flux.yaml", ".travis.yml", ".gitlab-ci.yml", "appveyor.yml", ".drone.yml"),
     *("cloudbuild.yaml", "codeship-services.yml", "codeship-steps.yml", ".github", ".circleci"),
 )
-"""Excluded from every source unless a pattern includes them again (fluxcd/pkg, sourceignore)."""
+"""File and folder names that Flux excludes from every source, unless a pattern includes them (fluxcd/pkg,
+sourceignore).
+"""
 
 
 def is_ignored(file: str, root: str, ignore: str, sources: Sources) -> bool:

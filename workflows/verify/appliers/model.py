@@ -1,4 +1,4 @@
-"""The Applier model: something that applies objects to a cluster, together with those objects."""
+"""The Applier model: an Argo CD Application, Flux object or plain folder, with the objects that it applies."""
 
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -11,7 +11,7 @@ from workflows.yamls.located import Node
 
 
 class Engine(StrEnum):
-    """The GitOps tool whose ordering rules govern an applier."""
+    """The GitOps tool that applies a set of objects, which determines the order in which they are applied."""
 
     ARGO_CD = "Argo CD"
     FLUX = "Flux"
@@ -28,23 +28,23 @@ class Applier:
     engine: Engine
     builds: list[Build]
     by: Object | None = None
-    """The object that defines this applier. None for a folder or kustomization that no object refers to."""
+    """The Application, Kustomization or HelmRelease object itself. None for a folder that no such object refers to."""
     namespace: str = ""
     """The default namespace for objects that specify none."""
     realm: str = ""
-    """An identifier of the destination cluster. Equal realms mean one cluster; different realms may mean two."""
+    """An identifier of the destination cluster. Equal values mean the same cluster; different values may mean two."""
     seat: str = ""
-    """The realm (cluster) that holds the defining object, and in which its controller runs."""
+    """An identifier of the cluster in which the Argo CD or Flux object itself lives and its controller runs."""
     reached: bool = True
-    """False if nothing applies this applier, while other appliers in the tree apply the machines."""
+    """False if nothing deploys this Argo CD or Flux object, while others in the repository apply the machine pools."""
     sign: str = ""
-    """A discriminator between the Applications that one ApplicationSet generates."""
+    """A value that distinguishes the Applications that one ApplicationSet generates."""
     home: str = ""
-    """The folder of the root applier from which this one descends. Each cluster has one."""
+    """The folder of the top-level Application or Kustomization from which this one descends. Each cluster has one."""
     guess: str = ""
-    """A group key, set if an ApplicationSet leaves the folder or namespace unresolved.
+    """A grouping key for an Application whose folder or namespace could not be resolved from its ApplicationSet.
 
-    Only appliers with the same key are known to overlap.
+    Only Applications with the same key are known to overlap.
     """
 
     @cached_property
@@ -69,25 +69,29 @@ class Applier:
 
     @property
     def identity(self) -> str:
-        """Return an identifier that is stable across content changes.
+        """Return an identifier of this applier that stays the same when the objects that it applies change.
 
-        All plain folders share one; file names separate them.
+        All plain folders share one identifier; their file names distinguish them.
         """
         return "folder" if self.label.startswith("folder ") else f"{self.label} {self.sign} {self.home}"
 
     @property
     def by_flux(self) -> Object | None:
-        """Return the defining Flux object, or None if this is not a Flux applier."""
+        """Return the Flux Kustomization or HelmRelease that this instance represents, or None if it is neither."""
         return self.by if self.engine in (Engine.FLUX, Engine.HELM) else None
 
     @property
     def by_unseen_flux(self) -> bool:
-        """Whether only a Flux object outside the tree can apply this, so that its order and settings are unknown."""
+        """Return whether only a Flux object outside this repository can apply these objects, in an unknown order and
+        with unknown settings.
+        """
         return self.engine is Engine.FLUX and self.by is None
 
     @property
     def suspended(self) -> bool:
-        """Return whether the Flux object is suspended, as is usual when another one replaces it."""
+        """Return whether the Flux Kustomization or HelmRelease has `spec.suspend` set, as is usual when it is being
+        replaced.
+        """
         return self.by_flux is not None and self.by_flux.root.text("spec", "suspend") == "True"
 
     def key(self, item: Object) -> tuple[str, str, str, str]:
@@ -104,7 +108,9 @@ def _is_local(item: Object) -> bool:
 
 @dataclass
 class Elsewhere:
-    """Content that is applied from a source that verify does not read."""
+    """Manifests or values that Argo CD or Flux takes from a source that `verify` does not read, such as another
+    repository.
+    """
 
     by: Object
     what: str

@@ -25,7 +25,10 @@ _INDEXED = re.compile(r"\{\{-?\s*index \.([\w.]+) (\d+)\s*-?\}\}")
 
 
 def values_of(generator: Node, known: Values, context: Context) -> list[Values]:
-    """Return the parameters of each generated Application, or one empty entry if the values are not in the tree."""
+    """Return the parameters of each Application that an ApplicationSet generator produces.
+
+    Return one empty entry if the parameters cannot be determined from the repository.
+    """
     selector = generator.at("selector")
     found = _generated(generator, known, context)
     return [each for each in found if selector is None or not each or _selects(selector, each)]
@@ -80,9 +83,10 @@ def _directories(git: Node, context: Context) -> Iterator[Values]:
 
 
 def _files(git: Node, context: Context) -> Iterator[Values]:
-    """Yield each mapping in the git generator's files, with the file's path parameters.
+    """Yield the parameters that a git file generator produces: each mapping in each file, plus that file's path
+    parameters.
 
-    An empty file yields only those.
+    An empty file yields only its path parameters.
     """
     wanted, unwanted = _patterns(git.items("files"))
     for file in context.files:
@@ -95,7 +99,7 @@ def _files(git: Node, context: Context) -> Iterator[Values]:
 
 
 def _patterns(entries: list[Node]) -> list[list[str]]:
-    """Return two lists of path patterns: included and excluded."""
+    """Split a git generator's path patterns into two lists: included and excluded."""
     return [
         [entry.text("path") for entry in entries if (entry.text("exclude") == "True") is excluded]
         for excluded in (False, True)
@@ -116,7 +120,10 @@ def _extended(values: Values, generator: Node) -> Values:
 
 
 def _product(generators: list[Node], context: Context) -> list[Values]:
-    """Return the product of a matrix's generators. The second may use the first one's values, which take precedence."""
+    """Return all parameter combinations of a matrix generator's child generators.
+
+    The second child may use the first one's values, which take precedence.
+    """
     found: list[Values] = [{}]
     for generator in generators:
         before, found = found, []

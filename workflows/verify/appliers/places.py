@@ -23,7 +23,9 @@ class Places:
         self._roots = [top, *above] if top else above
         self.remotes = {address(each) for each in remotes}
         self._at: dict[str, str] = {}
-        """Maps the real path of each folder with files, at or below the verified one, to its path as given."""
+        """Maps the real path of each non-empty folder under verification to the form of that path that the caller
+        passed.
+        """
         for at in {os.path.dirname(path) or "." for path in paths}:
             while (real := self._place(at)) not in self._at:
                 self._at[real] = at

@@ -1,5 +1,6 @@
-"""Infer the management cluster of each root applier, which a user applies manually to an unstated cluster.
+"""Infer which management cluster each root is applied to.
 
+A root is a top-level Argo CD Application or Flux Kustomization, which a user applies manually to an unstated cluster.
 Roots in different folders belong to different clusters. Roots in one folder share a cluster, unless they each define an
 object that a cluster has only once. In that case each file is assigned to the first cluster that has none of its
 objects.
@@ -20,24 +21,31 @@ from workflows.verify.objects import APPLIERS, Key, Object
 ONCE = {*APPLIERS, *((kind.group, kind.name) for kind in (CLUSTER, WORKFLOW_TEMPLATE_KIND)), ("", "ConfigMap")}
 """Kinds whose objects are never defined twice for one cluster. Among ConfigMaps, this holds only for argocd-cm."""
 Brought = dict[tuple[str, Key], str]
-"""Maps (realm, object key) to the kustomization or file that defines the object."""
+"""Maps (destination cluster, object key) to the kustomization or file that defines the object."""
 
 
 @dataclass(frozen=True, eq=False)
 class Root:
     item: Object
     home: str
-    """The folder of the root applier."""
+    """The folder of this top-level Argo CD Application or Flux Kustomization."""
     start: str
     """The file or kustomization folder that a user applies manually."""
     appliers: list[Applier]
-    """The root applier and all its descendants."""
+    """This top-level Argo CD Application or Flux Kustomization, and all those that it deploys
+    directly or indirectly.
+    """
     brings: bool
-    """Whether the root applies other appliers."""
+    """Whether this top-level Application or Kustomization deploys further Applications,
+    Kustomizations or HelmReleases.
+    """
 
 
 def sites(roots: list[Root]) -> dict[Root, str]:
-    """Return an identifier of each root's management cluster, or "" if the clusters cannot be distinguished."""
+    """Map each top-level Application or Kustomization to an identifier of its management cluster.
+
+    The identifier is "" if the clusters cannot be distinguished.
+    """
     several = _are_several(roots)
     groups: dict[str, dict[str, list[Root]]] = {}
     for root in roots:
@@ -51,13 +59,16 @@ def sites(roots: list[Root]) -> dict[Root, str]:
 
 
 def _are_several(roots: list[Root]) -> bool:
-    """Return whether the roots span clusters: two share a name, or roots with child appliers are in several folders."""
+    """Return whether the top-level Applications or Kustomizations belong to more than one management cluster.
+
+    They do if two share a name, or if those that deploy further Applications or Kustomizations are in several folders.
+    """
     keys = {root.item.key for root in roots}
     return len(keys) < len(roots) or len({root.home for root in roots if root.brings}) > 1
 
 
 def _signs(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
-    """Return a cluster identifier for each start path in one folder.
+    """Return a management cluster identifier for each manually applied file or kustomization in the folder `home`.
 
     The first cluster uses the folder's name, so that adding a cluster does not change its identifier.
     """
@@ -85,7 +96,9 @@ def _brought(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
 
 
 def _contradict(brought: list[Brought]) -> bool:
-    """Return whether two roots define the same once-per-cluster object in different places."""
+    """Return whether two top-level Applications or Kustomizations define the same once-per-cluster object in different
+    places.
+    """
     seen: Brought = {}
     for each in brought:
         once = {key: place for key, place in each.items() if _is_there_once(key[1])}

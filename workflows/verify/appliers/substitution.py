@@ -32,7 +32,9 @@ class Variables:
         self.values: dict[str, str] = {}
         self.unknown: list[str] = []
         self.guessed: set[str] = set()
-        """Variables used in verified objects that an unreadable source may set to another value."""
+        """Variables that are used in verified objects and may be overridden by a `substituteFrom` source that cannot be
+        read.
+        """
         self.broken: list[Node] = []
         """Strings with invalid variable syntax, on which Flux fails."""
         self.unset: dict[str, Node] = {}

@@ -1,4 +1,6 @@
-"""Appliers for folders and kustomizations that no object in the tree refers to, but that a user may apply."""
+"""Collect the folders and kustomizations that no Argo CD or Flux object refers to, but that a user
+may apply manually.
+"""
 
 import os
 from collections import Counter
@@ -11,7 +13,9 @@ from workflows.verify.objects import grouped
 
 
 def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> list[Applier]:
-    """Return an applier for each unreferenced kustomization and each group of unlisted files."""
+    """Return an Applier for each kustomization, and each group of plain files, that nothing in the repository refers
+    to.
+    """
     found = [Applier(f"kustomization {each}", Engine.UNKNOWN, [context.builder.build(each)]) for each in roots]
     for folder, paths in _groups(context, loose, top).items():
         items = [item for path in paths for item in context.sources.objects(path)]
@@ -24,7 +28,7 @@ def _groups(context: Context, paths: list[str], top: str) -> dict[str, list[str]
     """Group the files that may be applied together, by folder.
 
     All files form one group, except folders that duplicate another folder's object or that contain such folders. Those
-    are treated as separate sites.
+    are treated as separate installations.
     """
     parts = ((os.path.relpath(path, top).partition("/"), path) for path in paths)
     below = grouped((os.path.normpath(f"{top}/{first}") if deeper else top, path) for (first, deeper, _), path in parts)

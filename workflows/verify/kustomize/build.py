@@ -20,7 +20,7 @@ class Build:
     folder: str
     objects: list[Object] = field(default_factory=list)
     generators: list[Object] = field(default_factory=list)
-    """ksops generators, the inherited ones included."""
+    """The ksops (SOPS-encrypted Secret) generators of this kustomization and of its bases."""
     moves: list[Move] = field(default_factory=list)
     problems: list[Finding] = field(default_factory=list)
     """Findings for errors that would fail kustomize, and for features that verify cannot evaluate."""
@@ -31,12 +31,13 @@ class Build:
     partial: bool = False
     """Whether further objects come from sources that verify does not read."""
     prints: str = ""
-    """The command that prints this build, if `kustomize build` of the folder does not."""
+    """The shell command that reproduces this build's output. Empty if that is plain `kustomize build` of the folder."""
     _added: set[int] = field(default_factory=set, compare=False)
 
     def add(self, other: "Build") -> None:
-        """Merge everything but the objects from another build, without duplicates: a base may be included several
-        times.
+        """Merge another build's problems, files and other details, but not its objects, into this build.
+
+        Duplicates are skipped, because a base may be included several times.
         """
         self.generators += [each for each in other.generators if id(each) not in self._added]
         self.moves += [each for each in other.moves if id(each) not in self._added]
@@ -52,7 +53,9 @@ class Build:
         self.problems.append(finding("build", place.path, place, text, next=command))
 
     def misfit(self, place: Place, error: NoFit, text: str = "") -> None:
-        """Record a build error, unless it is about a missing object that may come from an unread source."""
+        """Record a build error, unless it is about a missing object that may come from a source that `verify` does not
+        read.
+        """
         if not (isinstance(error, Absent) and self.partial):
             self.stop(place, f"{text}{error}")
 

@@ -20,9 +20,9 @@ from workflows.yamls.located import Node
 
 
 class Builder:
-    """A builder of kustomizations.
+    """A reimplementation of `kustomize build`.
 
-    If `restricted`, files must be in or below their kustomization's folder, as by default.
+    If `restricted`, files must be in or below their kustomization's folder, which is kustomize's default.
     """
 
     def __init__(self, sources: Sources, *, restricted: bool = True) -> None:
@@ -34,7 +34,10 @@ class Builder:
     def build(
         self, folder: str, overlay: Overlay | None = None, content: Node | None = None, prints: str = ""
     ) -> Build:
-        """Build a folder's kustomization, or `content` if given. `prints` is the command that prints the same build."""
+        """Build a folder's kustomization, or the kustomization `content` if given.
+
+        `prints` is the shell command with which a user can reproduce the build.
+        """
         alone = overlay is None
         if alone and folder in self._built:
             return self._built[folder]

@@ -81,7 +81,8 @@ def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
 
 
 def appended(there: dict[Identity, Object], more: list[Object]) -> list[tuple[Object, str]]:
-    """Add the objects to the index, and return the duplicates with a message on where each was first defined.
+    """Add the objects in `more` to the index `there`, and return each duplicate with a message that locates its first
+    definition.
 
     Raises TooMany.
     """

@@ -67,7 +67,11 @@ def _is_target(target: Node, item: Object) -> bool:
 
 
 def configured(sources: Sources, folder: str, content: Node, build: Build) -> list[str]:
-    """The keys of the kustomization that its configurations, or those of its bases, turn on fields of their own."""
+    """Return the kustomization's keys, such as `namePrefix`, that a `configurations` file extends to further object
+    fields.
+
+    The `configurations` files of its bases count too.
+    """
     own = {at: each for at in build.folders if (each := sources.kustomization(at))} | {folder: content}
     files = [os.path.normpath(f"{at}/{entry.value}") for at in own for entry in own[at].items("configurations")]
     keys = {key for file in files for document in sources.documents(file) or [] for key in document.entries()}

@@ -17,7 +17,10 @@ _SEPARATOR = re.compile(r"^---[ \t]+[^#\s]", re.MULTILINE)
 
 
 class Reader:
-    """A reader of a kustomization's files. If `restricted`, they must be in or below its folder, as by default."""
+    """A reader of the files that a kustomization refers to.
+
+    If `restricted`, they must be in or below its folder, which is kustomize's default.
+    """
 
     def __init__(self, sources: Sources, *, restricted: bool) -> None:
         self.sources = sources
@@ -109,7 +112,9 @@ class Reader:
 
 
 def _is_url(file: str, entry: Node, build: Build, level: Level) -> bool:
-    """Return whether the file is a URL, and report it as unread if so. kustomize would download it."""
+    """Return whether the file is a URL, and if so record a finding that `verify` does not read it. kustomize would
+    download it.
+    """
     if remote := file.startswith(("http://", "https://")):
         build.unread(entry.place, f"{file} is not on this disk, and is not read", level)
     return remote

@@ -35,7 +35,9 @@ _REPEATED = re.compile(r"[*+{]")
 
 
 def effective(item: Object, namespace: str) -> str:
-    """Return the object's effective namespace according to kustomize."""
+    """Return the namespace by which kustomize identifies the object: `default` if empty, a placeholder if
+    cluster-scoped.
+    """
     return "_non_namespaceable_" if (item.group, item.kind) in CLUSTER_SCOPED else namespace or "default"
 
 

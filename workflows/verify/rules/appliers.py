@@ -1,6 +1,7 @@
-"""Rules about appliers: content that verify cannot read, objects that are never applied, and objects applied twice.
+"""Rules about how Argo CD and Flux apply objects: content that `verify` cannot read, and objects applied never or
+twice.
 
-A further rule covers `namespace:`, which moves every object as in kustomize, even one that deliberately names another
+A further rule covers a kustomization's `namespace:`, which moves every object, even one that deliberately names another
 namespace.
 """
 
@@ -25,7 +26,7 @@ OTHERS = frozenset(
         ("fluxcd.controlplane.io", "ResourceSet"),
     }
 )
-"""Applier kinds that verify does not follow: those of k3s, Fleet and the Flux operator."""
+"""Kinds of k3s, Fleet and the Flux operator that deploy other objects, which `verify` does not read."""
 OURS = "capi-rollout"
 """A substring of the name of every orchestrator object, in particular its Roles."""
 
@@ -55,7 +56,10 @@ def unread(tree: Tree) -> Iterator[Finding]:
 
 
 def elsewhere(tree: Tree) -> Iterator[Finding]:
-    """Yield warnings for content applied from outside the tree, one per applier kind to avoid hundreds."""
+    """Yield warnings for manifests that are applied from outside the repository.
+
+    There is one warning per applying kind, such as HelmRelease, to avoid hundreds.
+    """
     others = [Elsewhere(item, "what it makes", item.root) for item in tree.written if (item.group, item.kind) in OTHERS]
     for kind, several in grouped((each.by.kind, each) for each in (*tree.elsewhere, *others)).items():
         first = several[0]
@@ -98,7 +102,10 @@ def ignored(tree: Tree) -> Iterator[Finding]:
 
 
 def twice(tree: Tree) -> Iterator[Finding]:
-    """Yield an error for objects that are applied twice. Two appliers would overwrite each other forever."""
+    """Yield an error for objects that are applied twice.
+
+    Two Applications or Kustomizations would overwrite each other forever.
+    """
     seen: dict[tuple[str, Key], tuple[Applier, Object]] = {}
     both: dict[tuple[str, str], list[tuple[Applier, Object, Applier, Object]]] = {}
     for applier, item in ((applier, item) for applier, item in tree.judged if item.judged and not applier.suspended):
@@ -114,7 +121,10 @@ def twice(tree: Tree) -> Iterator[Finding]:
 
 
 def _where(applier: Applier) -> str:
-    """Return a key for the applier's target cluster. Each unreferenced folder may be meant for a different cluster."""
+    """Return a key for the cluster to which an Application, Kustomization or folder is applied.
+
+    Each folder that nothing refers to gets its own key, since it may be meant for a different cluster.
+    """
     return applier.label if applier.by is None else applier.realm + applier.guess
 
 

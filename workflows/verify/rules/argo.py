@@ -59,7 +59,9 @@ def md_upsert(tree: Tree) -> Iterator[Finding]:
 
 
 def _watches_workers(tree: Tree, applier: Applier, dependency: Node) -> bool:
-    """Return whether a Sensor dependency watches MachineDeployments, by the EventSource of its management cluster."""
+    """Return whether a Sensor dependency refers to an EventSource in the same cluster that watches
+    MachineDeployments.
+    """
     sources = tree.meant(applier, dependency.text("eventSourceName"), lambda item: item.is_a(EVENT_SOURCE))
     return any(
         source.root.text("spec", "resource", dependency.text("eventName"), "resource") == MACHINE_DEPLOYMENT.plural

@@ -15,14 +15,14 @@ TEMPLATES = {
     *(each.bootstrap_template for each in ADAPTERS if each.immutable_bootstrap),
 }
 METADATA = "spec.template.metadata"
-"""The path that may change in any template. Cluster API's contract makes only spec.template.spec immutable."""
+"""The field path that may change in any Cluster API template. The contract makes only spec.template.spec immutable."""
 DATA = "Metal3DataTemplate"
 """The Metal3 template for a machine's data. Its webhook rejects changes to metaData and networkData."""
 IN_PLACE = {
     "Metal3MachineTemplate": ("spec.nodeReuse", "spec.template.spec.automatedCleaningMode"),
     DATA: ("spec.clusterName", "spec.templateReference"),
 }
-"""Further fields that the provider allows to change, by kind.
+"""The template fields, besides metadata, that the infrastructure provider allows to change in place, by kind.
 
 Metal3's controller copies both machine template fields to existing machines, and nodeReuse lets it roll out without a
 spare machine.
@@ -30,9 +30,9 @@ spare machine.
 
 
 def immutable(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
-    """Yield an error for each template changed in place.
+    """Yield an error for each immutable Cluster API template that was edited since the commit `since`.
 
-    Its webhook rejects the change; without a webhook, old and new machines would differ silently.
+    The provider's webhook rejects such a change; without a webhook, old and new machines would differ silently.
     """
     for (_, item), (_, old) in both(tree, before):
         if change := refused(item, old):
@@ -60,10 +60,11 @@ def diff(since: str, place: Place) -> str:
 
 
 def both(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Applied]]:
-    """Yield (new, old) for each object in both trees, matched by applier and file, or else by name if it has moved.
+    """Yield the (new, old) versions of each object that exists in both the current and the earlier tree.
 
-    Objects with the same name in two sites are not compared with each other. Making a namespace explicit does not
-    create a different object.
+    Objects are matched by their file and by the Application or Kustomization that applies them, or by name if they have
+    moved. Objects with the same name in two installations are not compared. Making a namespace explicit does not create
+    a different object.
     """
     was = {_where(*each): each for each in before.applied}
     is_ = {_where(*each) for each in tree.applied}

@@ -21,7 +21,7 @@ CONCURRENCY = "topology.cluster.x-k8s.io/upgrade-concurrency"
 
 @dataclass(frozen=True)
 class Seen:
-    """A Cluster in either the old or the new tree."""
+    """A ClusterClass-based Cluster as defined in the repository either before or after the change being verified."""
 
     tree: Tree
     applier: Applier
@@ -68,9 +68,9 @@ def _reasons(now: Seen, pool: Node, was: Seen, old: Node) -> Iterator[Place]:
 def _other_template(
     reference: Reference | None, template: Object | None, old_reference: Reference | None, old: Object | None
 ) -> Iterator[Place]:
-    """Yield the location of a template change that causes a rollout.
+    """Yield the file and line of a change to a pool's ClusterClass template that causes a rollout.
 
-    If a template is not in the tree, a new name counts.
+    If the template itself is not in the repository, a changed template name counts as such a change.
     """
     if reference is None or old_reference is None:
         return

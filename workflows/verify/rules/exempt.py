@@ -1,4 +1,7 @@
-"""The pools that the WorkflowTemplate in the tree exempts. Runs accept any strategy and size of those."""
+"""Find the pools that the repository's WorkflowTemplate lists as `exempt`.
+
+Runs accept any strategy and size for those.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -17,7 +20,10 @@ from workflows.verify.tree import Tree, name_of
 
 
 def run_values(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Mapping[str, str]:
-    """Return the parameters of a cluster's runs. Empty if its management cluster has no WorkflowTemplate."""
+    """Return the Workflow parameters that runs for a cluster would get from the WorkflowTemplate in the repository.
+
+    Empty if no WorkflowTemplate is applied to that cluster's management cluster.
+    """
 
     def find(kind: Kind, name: str) -> dict[str, object] | None:
         named = tree.around(applier, name_of).get(name, [])
@@ -30,7 +36,10 @@ def run_values(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Ma
 
 
 def is_exempt(tree: Tree, applier: Applier, item: Object, pool: Object) -> bool:
-    """Return whether runs exempt the pool. `item` is the pool itself, or the Cluster whose topology describes it."""
+    """Return whether the pool is listed in the `exempt` parameter of its cluster's runs.
+
+    `item` is the pool itself, or the Cluster whose topology describes it.
+    """
     cluster = item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
     keys = run_values(tree, applier, item.namespace or applier.namespace, cluster).get("exempt", "").split(",")
     if item.is_a(CLUSTER):  # the topology controller appends a random suffix to the name

@@ -22,7 +22,7 @@ class Fixed:
     kind: Kind
     field: tuple[str, ...]
     version: str = ""
-    """The API version to which this entry is limited. Empty for all versions."""
+    """The API version in which the field is immutable. Empty if it is immutable in all versions."""
     may_change: bool = False
     """Whether the field's value may change, so that only its removal is rejected."""
 
@@ -66,9 +66,9 @@ def _refused(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str
 
 
 def _other_templates(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str]]:
-    """Yield each ClusterClass template whose kind changed.
+    """Yield a location and message for each ClusterClass template reference whose kind changed.
 
-    Only bootstrap templates may (ClusterClassesAreCompatible).
+    Cluster API allows that only for bootstrap templates (ClusterClassesAreCompatible).
     """
     if item.is_a(CLUSTER_CLASS):
         before = templates_of(old)
@@ -80,9 +80,9 @@ def _other_templates(item: Object, old: Object, since: str) -> Iterator[tuple[Pl
 
 
 def _lost(item: Object, old: Object) -> Iterator[tuple[Place, str]]:
-    """Yield each new selector label that existing machines lack.
+    """Yield a location and message for each new MachineDeployment selector label that its existing machines lack.
 
-    No webhook rejects it, but machines keep their labels.
+    No webhook rejects such a change, but the machines keep their old labels.
     """
     if not item.is_a(MACHINE_DEPLOYMENT):
         return

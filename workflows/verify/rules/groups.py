@@ -28,7 +28,7 @@ MOVED = (
     *((MACHINE_DEPLOYMENT, "v1beta2", (*at, "apiVersion"), (*at, "apiGroup")) for at in (CONFIG, INFRASTRUCTURE)),
     (CLUSTER, "v1beta2", ("spec", "controlPlaneRef", "apiVersion"), ("spec", "controlPlaneRef", "apiGroup")),
 )
-"""Required fields that have moved: kind, the API version that moved it, the old path, the new path."""
+"""Required fields that moved between API versions, as (kind, API version that moved it, old path, new path)."""
 
 
 def misspelt(tree: Tree) -> Iterator[Finding]:
@@ -49,17 +49,18 @@ def misspelt(tree: Tree) -> Iterator[Finding]:
 
 @lru_cache(1024)
 def _nearest_kind(group: str, written: str) -> str | None:
-    """Return the checked kind that differs by at most two added or dropped letters, or None.
+    """Return the known kind of which `written` is probably a misspelling, or None.
 
-    Real kinds differ by more.
+    A misspelling differs by at most two added or dropped letters. Real kinds differ by more.
     """
     names = (kind.name for kind in JUDGED if kind.group == group)
     return next((name for name in names if sum(each[0] in "+-" for each in ndiff(written, name.lower())) <= 2), None)
 
 
 def _means(item: Object, kind: Kind) -> bool:
-    """Return whether apiVersion is a likely mistake for the kind's: incomplete, another Cluster API
-    group, or a typo.
+    """Return whether the object's apiVersion is probably a mistaken form of the one that `kind` requires.
+
+    It may be incomplete, name another Cluster API group, or contain a typo.
     """
     group = (item.group or item.version).lower()
     sibling = f".{group}".endswith(f".{CLUSTER.group}")

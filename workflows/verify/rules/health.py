@@ -55,9 +55,9 @@ def _flux_waits(tree: Tree, of_workers: Applier, of_control_plane: Applier) -> I
 def _argo_cd_waits(
     tree: Tree, applier: Applier, workers: Object, checks: dict[ArgoCd | None, Node | None]
 ) -> Iterator[Finding]:
-    """Yield findings if Argo CD would wait for the workers.
+    """Yield findings if Argo CD would wait for a MachineDeployment to be healthy before it applies the control plane.
 
-    `checks` caches the health check of each Argo CD instance.
+    `checks` caches the MachineDeployment health check of each Argo CD instance.
     """
     for argo_cd in tree.argo_cds.of(applier, workers):
         if argo_cd not in checks:

@@ -12,7 +12,10 @@ from workflows.verify.rules import topology
 from workflows.verify.tree import Tree
 
 BOOT = timedelta(minutes=20)
-"""The minimum startup timeout. A slow server takes 20 to 30 minutes to be wiped, installed and restarted."""
+"""The lowest MachineHealthCheck node startup timeout that causes no warning.
+
+A slow server takes 20 to 30 minutes to be wiped, installed and restarted.
+"""
 FIELDS = {
     "v1beta2": ("spec", "checks", "nodeStartupTimeoutSeconds"),
     "v1beta1": ("spec", "nodeStartupTimeout"),

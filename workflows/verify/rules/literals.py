@@ -28,9 +28,9 @@ def secrets_in(template: str, path: str) -> Iterator[Object]:
 
 
 def _written_out(text: str, path: str, before: int) -> Node:
-    """Parse a mapping, omitting values with template actions.
+    """Parse a YAML mapping from a Helm template, omitting values that contain `{{ }}`.
 
-    Entries are parsed singly: the whole is rarely valid YAML.
+    Entries are parsed one by one, because the whole template is rarely valid YAML.
     """
     found: dict[str, Node] = {}
     for entry in ENTRY.finditer(text):

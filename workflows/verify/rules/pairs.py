@@ -1,4 +1,4 @@
-"""Determine which objects must be applied before others, and how appliers order them."""
+"""Determine which Cluster API objects must be applied before others, and how Argo CD and Flux order them."""
 
 from collections.abc import Iterator
 
@@ -11,12 +11,13 @@ from workflows.verify.tree import PLACEHOLDER, Applied, Tree
 from workflows.yamls.located import Node
 
 NO_POOL = "\0"
-"""A sentinel that replaces the cluster name for objects that are not MachineDeployments."""
+"""The sentinel key under which irrelevant objects are put when objects are grouped by cluster or control-plane name."""
 
 
 def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
-    """Return ordered pairs: a bootstrap template before its MachineDeployments, and those before
-    their control plane.
+    """Return the pairs of objects that must be applied in order.
+
+    A bootstrap template precedes its MachineDeployments, and those precede their control plane.
     """
     # A name with an unfilled clusterctl variable links objects only within one template.
     found = ((first, then) for first, then in _pairs(tree) if first[0] is then[0] or PLACEHOLDER not in then[1].name)

@@ -41,7 +41,9 @@ def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 
 def gated(tree: Tree, applier: Applier, item: Object) -> bool:
-    """Return whether the tree applies an enforce-mode binding for the object's cluster."""
+    """Return whether the repository applies the gate (an admission policy binding with `Deny`) for the object's
+    cluster.
+    """
     cluster = item.name if item.is_a(CLUSTER) else cluster_of(item)
     return any(
         owner.realm == applier.realm

@@ -30,7 +30,10 @@ PUBLIC = re.compile(
 )
 """Matches certificates and public keys, which are not secret."""
 KEPT = "--encrypted-regex '^(data|stringData)$'"
-"""The sops flag that encrypts only the data. Without it, kind and name are encrypted and the file cannot be applied."""
+"""The sops flag that encrypts only a Secret's data.
+
+Without it, kind and name are encrypted too and the file cannot be applied.
+"""
 ARGO_CD = "argocd.argoproj.io/secret-type"
 OPEN_TO_ARGO_CD = frozenset(
     {

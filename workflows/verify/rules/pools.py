@@ -37,7 +37,7 @@ BLANK_POOL = Pool(
     min_ready=timedelta(0),
     gated=False,
 )
-"""A default Pool, to be completed with the strategy and size from a manifest."""
+"""A Pool with placeholder values, into which a manifest's strategy and replica count are copied for validation."""
 
 
 def pools(tree: Tree) -> Iterator[Finding]:
@@ -56,7 +56,11 @@ def pools(tree: Tree) -> Iterator[Finding]:
 
 
 def _judged(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterator[Finding]:
-    """Yield a pool's findings. Runs accept any exempt pool, and in enforce mode an OnDelete MachineDeployment."""
+    """Yield findings about a pool's rollout strategy and size.
+
+    An exempt pool is reported only if it is malformed. In enforce mode, an OnDelete MachineDeployment is only a
+    warning.
+    """
     for found in _pool(pool):
         if found.rule == "malformed" or not is_exempt(tree, applier, item, pool):
             accepted = found.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT) and gated(tree, applier, item)
@@ -97,7 +101,10 @@ def _strategy_path(item: Object) -> tuple[str, ...]:
 
 
 def _size(item: Object) -> int:
-    """Cluster API begins with the autoscaler's least. A MachineDeployment is judged with at least one machine."""
+    """Return the replica count with which to validate a pool: at least 1 for a MachineDeployment.
+
+    If an autoscaled MachineDeployment sets no replicas, use the autoscaler's minimum, as Cluster API does.
+    """
     least, most = (item.root.text("metadata", "annotations", f"{AUTOSCALER}-{which}-size") for which in ("min", "max"))
     if item.is_a(MACHINE_DEPLOYMENT) and most and least.isdecimal() and not item.root.text("spec", "replicas"):
         return max(int(least), 1)

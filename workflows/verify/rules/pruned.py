@@ -1,4 +1,7 @@
-"""Detect pools and Clusters that a commit stops applying. Renaming a pool is not a rolling update."""
+"""Detect pools and Clusters that a commit removes from Argo CD or Flux, so that they may be pruned.
+
+This includes renaming a pool, which is not a rolling update.
+"""
 
 from collections.abc import Iterator
 
@@ -14,7 +17,7 @@ PRUNES = {
     "ApplicationSet": ("spec", "template", "spec", "syncPolicy", "automated", "prune"),
     "Kustomization": ("spec", "prune"),
 }
-"""The path of the prune setting for each applier kind."""
+"""The field path of the prune setting in an Argo CD Application or ApplicationSet, or a Flux Kustomization."""
 KEPT = {
     True: ("kustomize.toolkit.fluxcd.io/prune", "disabled"),
     False: ("argocd.argoproj.io/sync-options", "Prune=false"),
@@ -32,7 +35,10 @@ def pruned(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 
 def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object | None]]:
-    """Yield each Cluster or pool that is no longer applied, with its former applier and that applier's object today."""
+    """Yield each Cluster or pool that the earlier tree applied and the current one does not.
+
+    Each item is (former Applier, dropped object, current version of the Application or Kustomization that applied it).
+    """
     by = {each.identity: each.by for each in tree.appliers if each.by and each.by.kind in PRUNES}
     broken = {each.identity for each in tree.appliers if any(one.level is Level.ERROR for one in each.problems)}
     for applier, item in before.applied:
@@ -43,7 +49,10 @@ def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object 
 
 
 def _realms(tree: Tree, applier: Applier, item: Object) -> list[str]:
-    """Return the realms (clusters) to which the object is applied. A file that has lost its applier counts for none."""
+    """Return identifiers of the clusters to which the tree applies the object.
+
+    A file that no Application or Kustomization refers to any longer does not count.
+    """
     named = (each for each in tree.around(applier, name_of).get(item.name, []) if each[1].key[:2] == item.key[:2])
     same = (other for other, each in named if same_namespace(other.key(each)[2], applier.key(item)[2]))
     return [other.realm for other in same if other.by or not applier.by]

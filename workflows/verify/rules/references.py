@@ -106,9 +106,10 @@ def _reference(item: Object, *path: str | int) -> Iterator[Reference]:
 
 
 def references(tree: Tree) -> Iterator[Finding]:
-    """Yield a finding for each dangling reference.
+    """Yield a finding for each reference to a Cluster API object that is not in the repository.
 
-    Appliers with an `unread` error are skipped, because replacements or name references may rewrite their names.
+    Builds that use unsupported kustomize features are skipped, because replacements or name references may rewrite the
+    names.
     """
     opaque = {by for by in tree.subjects for each in by.problems if (each.rule, each.level) == ("unread", Level.ERROR)}
     for applier, item in tree.judged:

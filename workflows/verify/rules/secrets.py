@@ -54,7 +54,9 @@ def _decrypts(by: Object) -> bool:
 
 
 def _not_decrypted(judged: set[Applier], item: Object, appliers: list[Applier]) -> Iterator[Finding]:
-    """Yield errors for an encrypted Secret that is in no build, or whose own appliers do not decrypt it."""
+    """Yield errors for an encrypted Secret that is in no build, or that Argo CD or Flux would apply without decrypting
+    it.
+    """
     named = [each for each in appliers if each.by]  # a folder that merely lists the file too applies nothing
     subjects = [each for each in named or appliers if each in judged]
     if not appliers and judged:

@@ -1,4 +1,4 @@
-"""Which ServerClass and Servers of Sidero Metal patch the configuration of which pool."""
+"""Determine which Sidero Metal ServerClass and Servers patch the Talos configuration of each pool."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -19,9 +19,9 @@ class SideroPool:
     """The TalosControlPlane or TalosConfigTemplate that holds `spec`."""
     spec: Node
     server_class: Object | None
-    """None if it is not in the tree."""
+    """The ServerClass from which the pool takes its servers. None if it is not in the repository."""
     server_name: str
-    """The Server's name if the machine template refers to a single one, else empty."""
+    """The name of the Server, if the pool's machine template refers to one specific Server. Empty otherwise."""
 
     def takes(self, server: Object) -> bool | None:
         """Return whether the pool can be given this server; None if unknown, since labels may be set outside git."""

@@ -31,7 +31,10 @@ def patches(tree: Tree) -> Iterator[Finding]:
 
 
 def _of_server(server: Object, pools: Sequence[sidero.SideroPool], chains: "_Chains") -> Iterator[Finding]:
-    """Yield a Server's patch findings: errors if its pool rejects them, warnings if only some possible pools do."""
+    """Yield findings for a Sidero Server's Talos patches, applied on top of those of each pool that may use the Server.
+
+    Errors become warnings if the Server's pool is uncertain and only some of the possible pools are affected.
+    """
     results = []
     for pool in pools:
         if (takes := pool.takes(server)) is not False:
@@ -43,7 +46,9 @@ def _of_server(server: Object, pools: Sequence[sidero.SideroPool], chains: "_Cha
 
 
 class _Chains:
-    """Applies patches in their real order: the pool's, then the ServerClass's, then the Server's."""
+    """A validator that applies Talos patches in their real order: the pool's, then the ServerClass's, then the
+    Server's.
+    """
 
     def __init__(self, tree: Tree) -> None:
         self._sources = tree.sources
@@ -67,7 +72,9 @@ class _Chains:
             yield from (level("talos-patch", set_by[id(node)], node.place, text) for node, text in found)
 
     def _documents(self, spec: Node) -> list[Node]:
-        """Return a configuration's documents in order: its own `data`, configPatches, then strategicPatches."""
+        """Return a Talos config spec's YAML documents in the order applied: `data`, `configPatches`, then
+        `strategicPatches`.
+        """
 
         def inline(entry: Node | None) -> list[Node]:
             return self._sources.try_inline(entry)[0] if entry and isinstance(entry.value, str) else []

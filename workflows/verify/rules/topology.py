@@ -22,7 +22,7 @@ NO_SURGE = {"rollingUpdate": {"maxSurge": 0}}
 """A valid placeholder strategy for when the tree does not determine one, so that the size can still be checked."""
 HEALTH = ("healthCheck", "machineHealthCheck")
 ON = ("enabled", "enable")
-"""The key that enables a health check. As in HEALTH, the v1beta2 name comes first and the v1beta1 name second."""
+"""The names of the key that enables a health check in a Cluster's topology: in v1beta2, then in v1beta1."""
 NO_MACHINES = {"infrastructureCluster", "machinePoolClass"}
 """ClusterClass patch targets that do not affect the control plane or MachineDeployments."""
 
@@ -58,9 +58,9 @@ def made_from(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]
 
 
 def unseen(tree: Tree, applier: Applier, cluster: Object) -> Iterator[str]:
-    """Yield the reasons why the pools cannot be fully verified.
+    """Yield the reasons why the pools of a ClusterClass-based Cluster cannot be fully verified.
 
-    Patches are not evaluated: an extension may supply them.
+    ClusterClass patches are one such reason. They are not evaluated, since a runtime extension may supply them.
     """
     found = class_of(tree, applier, cluster)
     if found is None:
@@ -79,8 +79,9 @@ def _touches_machines(patch: Node) -> bool:
 
 
 def deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """Yield the MachineDeployments of a Cluster's topology, with the strategy of the Cluster, its
-    class or the default.
+    """Yield the MachineDeployments that a Cluster's topology describes.
+
+    Each takes its rollout strategy from the Cluster, else from the ClusterClass, else the default.
     """
     cluster_class = class_of(tree, applier, cluster)
     for pool in pools_of(cluster):
@@ -120,7 +121,10 @@ def _nested(path: tuple[str, ...], content: Node) -> Node:
 
 
 def health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """Yield the MachineHealthChecks of a Cluster's topology. The control plane's requires `machineInfrastructure`."""
+    """Yield the MachineHealthChecks that a Cluster's topology describes.
+
+    The control plane has one only if its ClusterClass sets `machineInfrastructure`.
+    """
     found = class_of(tree, applier, cluster)
     parts: list[tuple[str, Node | None, Node | None]] = [
         (pool.text("name"), pool, pool_class(found, pool)) for pool in pools_of(cluster)

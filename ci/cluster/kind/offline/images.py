@@ -1,4 +1,6 @@
-"""Images for Docker: the base of the step image, a load balancer, and a node with every image that its pods need."""
+"""Build Docker images offline: the Python base image, a load balancer, and a kind node with all its pods' images
+preloaded.
+"""
 
 import re
 import shutil
@@ -19,16 +21,16 @@ NODE = "localhost/kind-node:offline"
 ARGO = {"workflow-controller": "workflow-controller", "argoexec": "argoexec", "argocli": "argo"}
 """The binary in each Argo image, by image name."""
 HAPROXY = "kindest/haproxy:v20230606-42a2262b"
-"""The default of Cluster API's Docker backend."""
+"""The load balancer image that Cluster API's Docker backend uses by default."""
 IPTABLES = re.compile(
     r"\./(s?bin|lib|lib64|usr/lib64/.*|(usr/sbin|etc/alternatives)/(x|ip|ip6)tables.*"
     r"|usr/lib/[^/]+/(xtables/.*|(ld-linux|lib(c|m|mnl|nftnl|xtables|ip[46]tc|nfnetlink|netfilter_conntrack)\.so).*))"
 )
-"""The files of Debian that iptables needs."""
+"""Matches the paths in a Debian root file system that iptables needs."""
 
 
 def python_base() -> None:
-    """Build a Debian image with Python, named as the Containerfile's base.
+    """Build a Debian image with Python, and tag it with the name in the Containerfile's FROM line.
 
     Its pip installs from a local wheel folder.
     """

@@ -1,4 +1,6 @@
-"""Provide what registries and GitHub would serve, in the Docker daemon of engine.sh."""
+"""Provide local substitutes for the images and release manifests that registries and GitHub would serve, for offline
+tests.
+"""
 
 import os
 from pathlib import Path
@@ -13,7 +15,11 @@ def is_offline() -> bool:
 
 
 def provide(folder: Path) -> dict[str, str]:
-    """Build the images once per daemon, write the releases into `folder`, and return the variables that select them."""
+    """Build the offline images once per Docker daemon, and write the Argo and Cluster API release manifests into
+    `folder`.
+
+    Return the environment variables that make the kind setup use them.
+    """
     if not docker.shows("docker", "images", "--quiet", images.NODE):
         images.python_base()
         images.load_balancer()

@@ -28,7 +28,9 @@ def image_of(provider: capi.Provider) -> str:
 
 
 def argo_manifest(folder: Path) -> Path:
-    """Write install.yaml as Argo's Makefile does, but with a controller that reacts after 2 s instead of 10 s."""
+    """Write Argo Workflows' install.yaml as its Makefile does, but with a controller requeue time of 2 s instead of 10
+    s.
+    """
     objects = argo.manifests("cluster-install")
     controller = only("Deployment", (each for each in objects if each["metadata"]["name"] == "workflow-controller"))
     controller["spec"]["template"]["spec"]["containers"][0]["env"].append(

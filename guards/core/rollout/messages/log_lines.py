@@ -6,8 +6,9 @@ from guards.core.verdict import Finding, Verdict
 from guards.shared.hooks import parse_hooks
 
 MOST_PODS = 10
-"""An upper bound for the pods that one machine needs without hooks, even after a wait, so progress
-is never overstated.
+"""The most pods that one machine's replacement needs, excluding hooks but including a wait.
+
+Progress estimates use it, so that they never overstate progress.
 """
 
 
@@ -20,7 +21,8 @@ def lines(verdict: Verdict) -> list[str | Finding]:
 def progress(poll: Poll) -> tuple[int, int]:
     """Return the step's contribution to the Workflow's progress, as (done, total).
 
-    With rounds, it represents the pods that are yet to run.
+    If the Workflow shows separate steps for each machine, this estimates the pods yet to run. Otherwise it counts
+    machines.
     """
     through, total = _machines(poll)
     if not (poll.memory.workflow.display.active or poll.memory.rounds_ended):

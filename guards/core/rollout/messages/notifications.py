@@ -93,7 +93,7 @@ def _held(poll: Poll, verdict: Verdict) -> Iterator[Message]:
 def waiting(poll: Poll, verdict: Verdict, scope: Scope) -> Iterator[Message]:
     """Yield urgent notifications for a workers' budget violation, overdue waits, a pause or a stall.
 
-    A pause or stall is notified once per milestone after which progress stopped.
+    A pause or stall is notified once, and again only after further progress.
     """
     last, namespace = poll.memory.progress[scope], poll.parameters.cluster_namespace
     if violation := poll.memory.workers_violation:
@@ -123,7 +123,10 @@ def _overdue(poll: Poll) -> Iterator[Message]:
 
 
 def _way_out(poll: Poll, wait: Wait) -> str:
-    """Return the override for the held machine, or the command that closes the last replacement."""
+    """Return the command with which an operator can skip this wait.
+
+    It permits the blocked machine's removal or, after the last machine, deletes its replacement record.
+    """
     held = (m for turn in plan(poll) if wait in turn.waits for removal in turn.removals for m in removal.machines)
     if machine := next(held, None):
         return gate_commands.override(poll, machine)
@@ -138,7 +141,10 @@ def urgent_message(poll: Poll, key: str, text: str, *commands: str) -> Message:
 
 
 def last_message(parameters: Parameters, result: Result, now: datetime) -> Message:
-    """Return the notification of the run's result. The last step and `report` give it the same ID."""
+    """Return the notification of the run's result.
+
+    It has the same deduplication ID whether the last step or the `report` step sends it.
+    """
     if result.exit is Exit.DONE:
         return _message(parameters, now, Event.FINISHED, "", result.sentence)
     commands = result.commands

@@ -31,7 +31,10 @@ def remarks(poll: Poll) -> Iterator[Finding]:
 
 
 def _explained(poll: Poll) -> Iterator[Finding]:
-    """Yield why machines that are down do not violate the budget: a handover (G3) or an outage (G4)."""
+    """Yield why machines that are down do not violate the budget.
+
+    Either a starting control-plane machine overlaps with a deleting one (G3), or the cluster is unreachable (G4).
+    """
     for counts in budgets(poll):
         if counts.handover is not None:
             yield _handover(counts.handover, counts, poll)

@@ -34,7 +34,7 @@ def control_plane_violations(poll: Poll) -> Iterator[Finding]:
 
 
 def workers_violations(poll: Poll) -> Iterator[Finding]:
-    """Yield the violations of rolling workers in a control-plane run, which reports them and keeps supervising."""
+    """Yield the workers' budget violations during a control-plane-only run, which reports them and continues."""
     if (counts := other_budget(poll)) and counts.label == Scope.WORKERS:
         pools = (pool for pool in poll.snapshot.pools_of(Scope.WORKERS) if not is_paused(pool))
         ungated = (pool for pool in pools if not poll.parameters.enforce or is_open(poll.snapshot, pool))
@@ -62,14 +62,20 @@ def over_budget(counts: Counts, poll: Poll) -> Iterator[Finding]:
 
 
 def _over_budget_in_slots(poll: Poll) -> Iterator[str]:
-    """Yield each budget with more missing replicas than allowed, not counting those that G3, G4 or scaling explain."""
+    """Yield the label of each budget with more missing replicas than allowed.
+
+    Replicas explained by an allowed control-plane overlap (G3), an outage (G4) or scaling do not count.
+    """
     for counts in filter(None, (*budgets(poll), other_budget(poll))):
         if counts.unexplained_slots > counts.allowed:
             yield counts.label
 
 
 EMPTY_SLOTS = Sustained("G5", _over_budget_in_slots, looks=3, period=timedelta(seconds=30), in_every_step=True)
-"""The G5 condition. It must persist, because a gap of seconds between the old and the new machine is normal."""
+"""The condition of rule G5: more replicas are missing or unavailable than the budget allows.
+
+It must persist, because a gap of seconds between the old and the new machine is normal.
+"""
 
 SUSTAINED_VIOLATIONS = (EMPTY_SLOTS,)
 """The budget violations that must persist over several polls. A streak is tracked only for those listed here."""

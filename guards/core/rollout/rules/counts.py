@@ -46,14 +46,19 @@ class Counts:
 
     @property
     def explained(self) -> int:
-        """Return how many not Ready machines are excused by a handover (G3), an outage (G4) or scaling."""
+        """Return how many not Ready machines do not count against the budget.
+
+        These are explained by an allowed overlap of a starting and a deleting control-plane machine (G3), an outage
+        (G4) or scaling.
+        """
         return len(self._excused())
 
     @property
     def unexplained_slots(self) -> int:
-        """Return the number of missing replicas that G3, G4 and scaling do not excuse.
+        """Return how many missing replicas count against the budget.
 
-        A deleting surplus machine occupies no replica, so it excuses none.
+        Those explained by an allowed control-plane overlap (G3), an outage (G4) or scaling do not. A deleting surplus
+        machine occupies no replica, so it explains none.
         """
         return self.missing - self.uncreated - sum(m.deleting_since is None for m in self._excused())
 
@@ -160,7 +165,7 @@ def _uncreated(pool: Pool, poll: Poll) -> int:
 
 
 def handover_ends_in(counts: Counts, poll: Poll) -> timedelta | None:
-    """Return the time left for the control-plane handover (G3) in these counts, or None if there is none."""
+    """Return how much longer a starting and a deleting control-plane machine may overlap (G3), or None if none do."""
     if counts.handover is None or poll.memory.handover is None:
         return None
     return max(timedelta(0), ends_in(poll.memory.handover, poll))

@@ -1,4 +1,7 @@
-"""Handle the pools that this run does not roll out: exempt ones, and in enforce mode those with another strategy."""
+"""Adjust the snapshot for pools that the run does not roll out.
+
+These are exempt pools and, in enforce mode, worker pools whose strategy is OnDelete or unsupported.
+"""
 
 from dataclasses import replace
 
@@ -9,7 +12,7 @@ from guards.shared.canary import pool_key
 
 
 def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
-    """Return the snapshot with exemptions and worker strategies applied, as the rules see it. Idempotent."""
+    """Return the snapshot adjusted for exempt pools and for OnDelete or unsupported worker strategies. Idempotent."""
     for pool in snapshot.pools:
         if pool_key(pool.scope, pool.name) in parameters.exempt:
             snapshot = _exempt(snapshot, pool)
@@ -35,7 +38,8 @@ def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
 def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
     """Flag a worker pool's unsupported strategy, or treat an OnDelete pool's machines as up to date.
 
-    An operator replaces the machines of an OnDelete pool. They still use the budget and open replacement records.
+    An operator replaces the machines of an OnDelete pool. They still count against the budget, and their replacements
+    are tracked.
     """
     if pool.strategy.type != "OnDelete":
         wrong = "; ".join(each.text for each in strategy_of(pool))

@@ -24,7 +24,7 @@ def due_hooks(poll: Poll, step: Scope) -> Iterator[str]:
 
 
 def has_failed_hook(poll: Poll) -> bool:
-    """Return whether a hook of the latest rounds has failed, even if the step has ended them since."""
+    """Return whether a hook failed for one of the most recent machine replacements, even one that has since ended."""
     latest = {each.number for each in poll.memory.rounds}
     return any(run.failure and run.round in latest for run in poll.memory.workflow.display.hooks)
 

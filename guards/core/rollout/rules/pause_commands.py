@@ -52,7 +52,7 @@ def is_held(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def pause_commands(snapshot: Snapshot) -> tuple[str, ...]:
-    """Return the kubectl commands that stop the pools which are neither held by the gate nor paused and idle."""
+    """Return the kubectl commands that pause the rolling pools, except those already stopped by the gate or a pause."""
     annotate = f"kubectl -n {snapshot.cluster.namespace} annotate"
     return pause_updates(snapshot) + tuple(
         f"{annotate} {target} {PAUSED_ANNOTATION}=true {_KEPT_BY_FLUX}"

@@ -59,7 +59,7 @@ def supported_versions(poll: Poll) -> Iterator[Finding]:
 
 
 def provider_fits(poll: Poll) -> Iterator[Finding]:
-    """Refuse a run that cannot read the control plane, or an enforced run whose gate does not cover it."""
+    """Refuse a run if the control plane does not match `controlPlaneProvider`, or the gate does not cover it."""
     snapshot, pools = poll.snapshot, poll.snapshot.pools_of(Scope.CONTROL_PLANE)
     if snapshot.wrong_provider and not pools and poll.parameters.reads(Scope.CONTROL_PLANE):
         yield Finding("provider", snapshot.wrong_provider, f"Cluster {snapshot.cluster.name}")
@@ -241,7 +241,10 @@ def down_by_itself(machine: Machine, poll: Poll) -> bool:
 
 
 def may_come_back(machine: Machine, poll: Poll) -> bool:
-    """Return whether the closed gate makes it safe to wait for the machine: it failed recently, or it is surplus."""
+    """Return whether to wait for an unavailable machine in enforce mode: it failed recently, or it is surplus.
+
+    Waiting is safe because the gate blocks removals meanwhile.
+    """
     recent = bool(machine.node) and unchanged_for(machine, poll) < poll.parameters.repair_after
     return poll.parameters.enforce and (recent or machine.uid in spare(poll))
 

@@ -41,8 +41,8 @@ def changed(poll: Poll) -> Iterator[Finding]:
 def supervised(poll: Poll) -> dict[str, int]:
     """Return the last generation that this run supervised, by pool UID.
 
-    Empty if the run ends only because of a mid-run change, a hold that waiting cannot lift or a failed hook. The next
-    run may then start without `--acknowledge`, unless the budget was violated.
+    Empty if the run ends only because of a mid-run change, a blocked removal that waiting cannot resolve or a failed
+    hook. The next run may then start without `--acknowledge`, unless the budget was violated.
     """
     final = dead_end(poll) or hook_failure(poll, Scope.WORKERS) or has_failed_hook(poll)
     is_another = poll.memory.pinned and (any(changed(poll)) or final) and not any(violations(poll))

@@ -1,6 +1,6 @@
-"""What a pool must look like to roll without a spare machine: judged where it is seen, and where it is written.
+"""Check that a pool's rollout strategy and size allow a rollout without a spare machine.
 
-Preflight asks of the live objects, `capi-rollout verify` of the files in git.
+Preflight applies these checks to the live objects, and `capi-rollout verify` to the manifests in Git.
 """
 
 import re
@@ -14,9 +14,9 @@ MAX_SURGE, MAX_UNAVAILABLE = ("rollingUpdate", "maxSurge"), ("rollingUpdate", "m
 
 
 def resolve(value: int | str | None, replicas: int, default: int, *, up: bool) -> int | None:
-    """Resolve maxSurge or maxUnavailable against replicas as Cluster API does.
+    """Convert maxSurge or maxUnavailable to a machine count as Cluster API does.
 
-    None if it is no number or percentage.
+    Return None if the value is neither a number nor a percentage.
     """
     if value is None:
         return default

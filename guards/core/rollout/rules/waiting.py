@@ -1,4 +1,7 @@
-"""The effect of deliberate waits on a step: they pause its timeouts, may delay its end, and may suspend the run."""
+"""Decide how intentional delays (soak, checks, approvals, windows) affect a step.
+
+They pause its timeouts, may delay its end, and may suspend the run.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -29,7 +32,7 @@ from guards.shared.naming import PATIENCE
 SHORTEST_SUSPENSION = timedelta(minutes=1)
 """The shortest wait for which the run is suspended. A shorter one is not worth starting new pods."""
 MOST_SUSPENSIONS = 50
-"""The maximum number of suspensions, after which timed waits keep their pod.
+"""The maximum number of times that a run is suspended. Later timed waits keep the pod running instead.
 
 Argo fails a Workflow whose templates are nested 100 deep.
 """
@@ -47,14 +50,14 @@ def unclosed(poll: Poll, step: Scope) -> list[Replacement]:
 
 
 def closing_waits(poll: Poll, step: Scope) -> tuple[Wait, ...]:
-    """Return the waits that follow the last machine of the step's pools."""
+    """Return the hook, soak and health check waits that remain after the step's last machine has been replaced."""
     if unfinished(poll.snapshot, poll.up_to(step)):
         return ()
     return tuple(dict.fromkeys(wait for each in unclosed(poll, step) for wait in waits_to_close(poll, each)))
 
 
 def only_waits(poll: Poll, step: Scope) -> tuple[Wait, ...]:
-    """Return the deliberate waits of the step if it waits for nothing else."""
+    """Return the step's intentional delays, such as soak or approval, if nothing else is pending. Otherwise empty."""
     first = _first_in_line(poll, step)
     found = first.waits if first else closing_waits(poll, step)
     if not found or wanted(poll, step):
@@ -106,9 +109,10 @@ def suspension(poll: Poll, step: Scope) -> Wait | None:
 
 
 def blocks_the_fleet(poll: Poll, step: Scope) -> Wait | None:
-    """Return a suspending wait that frees the run's place in the fleet's semaphore, or None.
+    """Return a wait that suspends a long-blocked run, so that another cluster's run can start. None otherwise.
 
-    This applies once a check or precondition has been failing, or a wait restarting, for a long time.
+    Suspending frees the run's place in the fleet's semaphore. It applies once a check or precondition has been failing,
+    or a soak or `stableFor` period restarting, for a long time.
     """
     found = only_waits(poll, step)
     failing = next(iter([*filter(is_precondition, found), *filter(is_failing, found), *restarted(poll, found)]), None)
@@ -122,7 +126,10 @@ def blocks_the_fleet(poll: Poll, step: Scope) -> Wait | None:
 
 
 def with_waits(poll: Poll, step: Scope) -> Poll:
-    """Record the current deliberate waits. When they end, the step's timeouts restart."""
+    """Record in the run state the current intentional delays, such as soak or approval.
+
+    When they end, the step's timeouts restart.
+    """
     if not poll.parameters.enforce:
         return poll
     memory, since = poll.memory, poll.memory.waiting_since
@@ -140,5 +147,5 @@ def with_waits(poll: Poll, step: Scope) -> Poll:
 
 
 def active_time(poll: Poll) -> timedelta:
-    """Return how long the run has lasted without its deliberate waits."""
+    """Return how long the run has lasted, excluding intentional delays such as soak time or approval."""
     return (poll.memory.waiting_since or poll.now) - poll.memory.started_at - poll.memory.waited

@@ -23,9 +23,9 @@ def may_need_a_person(wait: Wait) -> bool:
 
 
 def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime | None:
-    """Return the next value of `RunState.held_since`.
+    """Return since when the run has been waiting on something that may need an operator, or None if it is not.
 
-    A briefly passing check or a flapping machine does not reset it.
+    This is the next value of `RunState.held_since`. A briefly passing check or a flapping machine does not reset it.
     """
     waits, since = tuple(waits), poll.memory.held_since
     if any(_was_approved(poll, each) for each in poll.memory.waits):
@@ -37,7 +37,10 @@ def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime |
 
 
 def stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime | None:
-    """Return the next value of `RunState.stable_at`, keeping it while an unavailable machine hides the waits."""
+    """Return when the health checks were first expected to complete `stableFor` (the next `RunState.stable_at`).
+
+    The value is kept while an unavailable machine temporarily blocks the rollout instead.
+    """
     if moving or _without_checks(waits) or any(map(is_failing, waits)):
         return None
     ends = (each.until for each in waits if each.rule == "check" and each.until)
@@ -45,7 +48,7 @@ def stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime 
 
 
 def restarted(poll: Poll, waits: Iterable[Wait]) -> list[Wait]:
-    """Return the soak times and the `stableFor` periods that should have ended earlier."""
+    """Return the soak and `stableFor` waits that have restarted and therefore run past their expected end."""
     due = poll.memory.stable_at
 
     def is_late(wait: Wait) -> bool:

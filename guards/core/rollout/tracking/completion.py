@@ -14,7 +14,7 @@ from guards.shared.text import printable
 
 NAMED = 4
 REASONS_LIMIT = 640
-"""The number of characters shared by the reasons in a message, which lists at most NAMED machines."""
+"""The maximum total length of the per-machine reasons in a status message, split among the machines that it names."""
 
 
 def outdated(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
@@ -58,7 +58,10 @@ def _rolled(poll: Poll) -> Iterator[str]:
 
 
 ROLLED = Sustained("done", _rolled, looks=3, period=timedelta(seconds=30))
-"""The completion condition. It must persist, because conditions flap and controllers report before they finish."""
+"""The condition that a scope's machines are all up to date and available.
+
+It must hold over several polls, because conditions flap and controllers report before they finish.
+"""
 
 
 def done_since(poll: Poll, scope: Scope) -> datetime | None:
@@ -101,7 +104,10 @@ def _pool(snapshot: Snapshot, pool: Pool) -> list[str]:
 
 
 def blocker(snapshot: Snapshot, pool: Pool) -> str:
-    """Return why the controller of an unfinished pool does not go on, unless a machine in transition explains it."""
+    """Return the controller's reported reason why the pool's rollout is blocked, or "" if there is none.
+
+    The reason is omitted while an unavailable machine of a full-sized pool explains the delay.
+    """
     machines = snapshot.machines_in(pool)
     if not pool.blocked or not snapshot.once(_all_pools)[pool.scope, pool.name]:
         return ""

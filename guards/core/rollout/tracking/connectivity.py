@@ -1,8 +1,9 @@
-"""Handle stale machine status and connectivity outages by falling back on the last known state.
+"""Fall back on each machine's last known state while its status is stale or the cluster is unreachable.
 
-Completion, convergence and remediation use only the current poll (`is_ready`, `is_available`). Only G2 and G5, which
-would end a run, accept the last known state: for a machine that has been stale for up to a minute (`counts_as_ready`),
-and during a workload API outage for each machine that was last seen available (`explained_by_outage`).
+Completion, convergence and remediation use only the current poll (`is_ready`, `is_available`). Only the budget rules G2
+and G5, which would end a run, accept the last known state: for a machine that has been stale for up to a minute
+(`counts_as_ready`), and during a workload API outage for each machine that was last seen available
+(`explained_by_outage`).
 """
 
 from collections.abc import Iterable, Iterator
@@ -66,8 +67,9 @@ def explained_by_outage(machine: Machine, memory: RunState) -> bool:
 
 
 def _was_handed_over(machine: Machine, memory: RunState) -> bool:
-    """Return whether a handover (G3) excused the machine before the outage, and its status has not
-    been updated since.
+    """Return whether the machine was allowed to be not Ready before the outage, and has had no status update since.
+
+    Rule G3 allows that for a new control-plane machine that is still starting while the next one is deleting.
     """
     if memory.handover is None or memory.handover.starting != machine.uid:
         return False
@@ -153,7 +155,7 @@ def note_seen(poll: Poll) -> RunState:
 def _seen(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:
     """Yield each machine's UID and last known Ready value.
 
-    A machine that stays stale outside an outage has failed, and a later outage does not excuse it.
+    A machine whose status stays stale while the cluster is reachable counts as not Ready, even during a later outage.
     """
     memory = poll.memory
     for machine in machines:

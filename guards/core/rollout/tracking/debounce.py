@@ -33,8 +33,9 @@ class Sustained:
         return streak.since if streak and streak.lasted(poll.now, self.looks, period or self.period) else None
 
     def is_awaited(self, poll: Poll, scope: Scope) -> bool:
-        """Return whether the condition holds for something relevant to this scope's step, but not
-        yet for long enough.
+        """Return whether the condition currently holds, but not yet for the required number of polls and time.
+
+        Only this scope is considered, unless `in_every_step` is set.
         """
         begun = [of for name, of in poll.memory.sustained if name == self.name and (self.in_every_step or of == scope)]
         return any(self.since(poll, of) is None for of in begun)

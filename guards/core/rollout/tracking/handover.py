@@ -1,7 +1,8 @@
-"""The G3 handover: the provider deletes the next control-plane machine once the new one has a Node and an etcd member.
+"""Track handovers (rule G3): a new control-plane machine is still starting while the next one is deleting.
 
-The provider does not wait for Ready, so a pair of one deleting and one starting machine is normal for a limited time.
-The pair is recorded when it is first seen, and later commits or reverts do not affect it.
+The provider deletes the next machine once the new one has a Node and an etcd member, without waiting for Ready, so this
+overlap is normal for a limited time. The pair is recorded when it is first seen, and later commits or reverts do not
+affect it.
 """
 
 from dataclasses import replace
@@ -15,7 +16,10 @@ from guards.parameters import Scope
 
 
 def note_handover(poll: Poll) -> RunState:
-    """Record a new handover pair in the run state, and drop a finished one. Runs after `note_seen`."""
+    """Record a new overlap of a starting and a deleting control-plane machine, and drop one that has ended.
+
+    Runs after `note_seen`.
+    """
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.memory
     poll = replace(poll, memory=_without_what_is_over(poll))
@@ -34,7 +38,11 @@ def note_handover(poll: Poll) -> RunState:
 
 
 def _missed(poll: Poll) -> Handover | None:
-    """Infer a handover that no poll saw before the outage: the provider has moved on from a new machine with a Node."""
+    """Infer an overlap of a starting and a deleting control-plane machine that no poll saw because of an outage.
+
+    The evidence is that the provider has gone on to the next machine after the new one got a Node. None without such
+    evidence.
+    """
     machines, known = poll.snapshot.machines_of(Scope.CONTROL_PLANE), poll.memory.handover
     deleting = [m for m in machines if m.deleting_since is not None]
     joined = [m for m in machines if m not in deleting and _is_starting(m, poll.memory) and _is_new(m, poll)]
@@ -55,7 +63,7 @@ def _without_what_is_over(poll: Poll) -> RunState:
 
 
 def handed_over(poll: Poll) -> Machine | None:
-    """Return the starting machine that a handover (G3) excuses at this poll, or None."""
+    """Return the new control-plane machine that may still be starting while the next one is deleting (G3), or None."""
     pair, known = _pair(poll), poll.memory.handover
     if pair is None or known is None or (known.deleting, known.starting) != (pair[0].uid, pair[1].uid):
         return None
@@ -64,7 +72,7 @@ def handed_over(poll: Poll) -> Machine | None:
 
 
 def ends_in(handover: Handover, poll: Poll) -> timedelta:
-    """Return the time left of the handover's grace period. Zero or negative if it has expired."""
+    """Return how much longer a starting and a deleting control-plane machine may overlap. Zero or less if expired."""
     return poll.parameters.handover_grace - (poll.now - handover.since)
 
 
@@ -80,7 +88,7 @@ def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
 
 
 def _may_begin(starting: Machine, poll: Poll) -> bool:
-    """Return whether a handover may be recorded for this starting machine.
+    """Return whether this not Ready control-plane machine is a new one that may overlap with the next deletion.
 
     The machine must be up to date or, since a commit may have outdated it, the newest one. It must also be young or
     created during this run, however slowly it starts: an older machine may have been Ready before.
@@ -103,5 +111,8 @@ def _is_starting(machine: Machine, memory: RunState) -> bool:
 
 
 def _lasts(handover: Handover, memory: RunState, machines: tuple[Machine, ...]) -> bool:
-    """Return whether the handover continues: its deleting machine still exists, or an outage hides the state."""
+    """Return whether the overlap of a starting and a deleting control-plane machine may still be going on.
+
+    It is while the deleting machine exists, or an outage hides the state.
+    """
     return memory.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)

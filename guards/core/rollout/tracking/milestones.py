@@ -58,9 +58,9 @@ def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
 
 
 def _reached(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
-    """Describe the milestones reached since the previous poll. Empty if there are none.
+    """Describe the lifecycle stages that the scope's machines reached since the previous poll. Empty if none.
 
-    Flapping does not count, because ranks only rise. A Ready machine that is missing from a restored run state was
+    Flapping does not count, because stages only advance. A Ready machine that is missing from a restored run state was
     already Ready, because `lasting_part` stores only the others.
     """
     before, resumed = poll.memory.milestones, poll.memory.looked_at is None

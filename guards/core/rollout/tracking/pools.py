@@ -10,7 +10,7 @@ from guards.parameters import Scope
 
 
 def pin(pool: Pool) -> Pin:
-    """Return a pin (the pool's fixed properties for this run) that treats the pool as fully scaled and rolling."""
+    """Return a record of the pool's generation, replicas and strategy, assuming it is fully scaled and rolling out."""
     return Pin(pool.kind, pool.name, pool.scope, pool.generation, pool.replicas, pool.strategy)
 
 
@@ -21,7 +21,7 @@ def is_replacing(poll: Poll, pool: Pool) -> bool:
 
 
 def is_bystander(poll: Poll, known: Pin) -> bool:
-    """Return whether the pool is idle and may therefore change during the run.
+    """Return whether the pool has had no machines to replace, so that its replicas or strategy may change mid-run.
 
     An idle control plane may change only while another pool rolls out.
     """
@@ -29,12 +29,15 @@ def is_bystander(poll: Poll, known: Pin) -> bool:
 
 
 def filled(known: Pin) -> int:
-    """Return the number of replicas that have had a Ready machine."""
+    """Return how many of the pool's desired replicas have had a Ready machine, which is fewer during a scale-up."""
     return known.replicas - known.unfilled
 
 
 def note_pins(poll: Poll) -> RunState:
-    """Record the fixed properties (pins) of new pools, and update the others. Runs after `note_milestones`."""
+    """Record each pool's generation, replicas and strategy when first seen, and update the existing records.
+
+    Runs after `note_milestones`.
+    """
     known = poll.memory.pinned
     rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
     pins = {
@@ -48,7 +51,7 @@ def note_pins(poll: Poll) -> RunState:
 
 
 def _first(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
-    """Return the pin for a pool that this run sees for the first time.
+    """Return the initial record of generation, replicas and strategy for a pool that the run has not seen before.
 
     A single poll cannot distinguish a scale-up from replacements, so a scale-up is assumed only if the run concerns
     another pool.

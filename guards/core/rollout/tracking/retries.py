@@ -7,24 +7,31 @@ from guards.core.poll import Poll
 from guards.core.run_state import Attempts, Milestone, Rank, RunState
 
 RETRIES = 1
-"""The number of consecutive replacements that may be lost, such as to a manual delete, before
-milestones stop counting.
+"""The number of consecutive new machines that may be lost, for example to a manual delete, in one pool.
+
+After that, further new machines no longer count as progress.
 """
 
 
 def note_attempts(poll: Poll) -> RunState:
-    """Update each pool's replacement attempts. Runs before `note_milestones`, which records new machines."""
+    """Count the machines that each pool has created since its rollout last advanced, to detect a replacement loop.
+
+    Runs before `note_milestones`, which records new machines.
+    """
     return replace(poll.memory, attempts={pool.uid: _attempts(poll, pool) for pool in poll.snapshot.pools})
 
 
 def lost(poll: Poll, pool: Pool) -> int:
-    """Count the machines created since the pool last advanced that are no longer starting."""
+    """Count the pool's failed replacements: machines created since it last advanced that are no longer starting."""
     known = poll.memory.attempts.get(pool.uid)
     return max(0, known.created - _starting(poll, pool)) if known else 0
 
 
 def repeats(milestone: Milestone, lost_machines: int) -> bool:
-    """Return whether a milestone only repeats earlier attempts. Becoming Ready is allowed one more retry."""
+    """Return whether so many new machines were lost in a row that this lifecycle stage no longer counts as progress.
+
+    Becoming Ready is allowed one more retry.
+    """
     return lost_machines > RETRIES + (milestone.rank is Rank.READY)
 
 

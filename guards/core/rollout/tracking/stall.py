@@ -49,9 +49,10 @@ def _last_progress(poll: Poll, scope: Scope) -> Progress:
 
 
 def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
-    """Return the scope and those it may wait for, whether or not the run covers them.
+    """Return the scope and the scopes that it may have to wait for, whether or not the run covers them.
 
-    Workers wait for the control plane. Behind a gate, a shared budget or an open replacement reverses that.
+    Workers wait for the control plane. In enforce mode the control plane also waits for workers, if they share a budget
+    or a worker's replacement is unfinished.
     """
     shared = poll.parameters.enforce and poll.parameters.budget_scope is BudgetScope.CLUSTER
     replacing = any(each.scope is Scope.WORKERS and each.departed_at for each in open_replacements(poll))
@@ -59,7 +60,10 @@ def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
 
 
 def _settling(poll: Poll, scopes: tuple[Scope, ...]) -> Iterator[timedelta]:
-    """Yield the settle time of each pool in which that wait is running, or ended less than `stuckAfter` ago."""
+    """Yield the time that a Ready machine needs to count as available, for each pool that is waiting for that.
+
+    Pools in which that wait ended less than `stuckAfter` ago are included.
+    """
     for pool in (pool for scope in scopes for pool in poll.snapshot.pools_of(scope)):
         wait = _settle_time(poll, pool)
         ready = (m.ready_since for m in poll.snapshot.machines_in(pool) if is_ready(m) and m.ready_since)

@@ -1,7 +1,7 @@
 """Derive a pool's typical replacement durations from its Machines' timestamps, for the next rollout's estimates.
 
-Machines are replaced one at a time, so the time between two creations is one turn: the removal of an old machine and
-the start of its successor.
+Machines are replaced one at a time, so the time between two creations (`turn`) covers the removal of an old machine and
+the start of its replacement.
 """
 
 from collections.abc import Iterable, Mapping
@@ -34,7 +34,10 @@ def _median(durations: Iterable[timedelta]) -> timedelta | None:
 
 
 def learnt(known: Mapping[str, Pace], poll: Poll) -> dict[str, Pace]:
-    """Return `known` updated with the pools that this run saw finish. An aborted rollout is not representative."""
+    """Return the `known` replacement durations, updated for each pool whose rollout this run saw finish.
+
+    An aborted rollout is not representative.
+    """
     began = poll.memory.started_at + poll.snapshot.server_ahead
     paces = dict(known)
     for pool in poll.pools:

@@ -16,7 +16,10 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 
 TRANSITIONS = 4
-"""The number of update starts and ends (two full updates) that count as progress without a smaller backlog."""
+"""How many starts and ends of in-place updates count as progress while the pool's remaining work does not shrink.
+
+This corresponds to two full updates.
+"""
 
 
 def note_updates(poll: Poll) -> RunState:

@@ -1,1 +1,4 @@
-"""One adapter per control-plane kind and API version. Export code imports them, so none may import guards.core."""
+"""Adapters for the supported control-plane kinds, one per kind and API version.
+
+The manifest generator imports them, so none may import guards.core.
+"""

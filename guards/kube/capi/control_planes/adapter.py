@@ -48,7 +48,10 @@ class State:
     etcd_healthy: bool = False
     held_up: tuple[str, ...] = ()
     blocked: str = ""
-    """The provider's reason for not scaling. Like `etcd_healthy` and `held_up`, see guards.core.model.Pool."""
+    """The provider's reported reason for being unable to create or remove a Machine. Empty if there is none.
+
+    This field, `etcd_healthy` and `held_up` correspond to those of guards.core.model.Pool.
+    """
     config: Fingerprints | None = None
     """The bootstrap configuration that its machines should have, if the adapter compares it."""
     rollout_after: datetime | None = None
@@ -105,7 +108,10 @@ class ControlPlane:
     paused: str = ""
     """The control plane or its Cluster as `Kind name`, if one is paused."""
     events: Mapping[str, MachineEvent] | None = None
-    """The event that `explaining_event` asked for, by Machine name. None if events cannot be read."""
+    """The Kubernetes event in which the provider explains why a Machine is waiting, by Machine name.
+
+    `Adapter.explaining_event` selects it. None if events cannot be read.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +140,11 @@ class Adapter(ABC):
     bootstrap: Kind
     bootstrap_template: Kind
     compares_origins: bool
-    """Whether `assess` needs each Member's `origin` and `config`. Only then are the bootstrap kinds granted."""
+    """Whether this adapter finds outdated machines by comparing their templates and bootstrap configs itself.
+
+    Only then does `assess` need each Member's `origin` and `config`, and the steps' Role allow reading the bootstrap
+    kinds.
+    """
     strategy_path: Path
     infrastructure_path: Path
     version_path: Path = ("spec", "version")
@@ -161,7 +171,7 @@ class Adapter(ABC):
     event: str
     """The prefix of this kind's event names in the EventSource."""
     labelled: bool = True
-    """Whether the trigger finds the Cluster by the cluster-name label instead of the owner reference."""
+    """Whether the Argo Events Sensor finds the Cluster by the cluster-name label instead of the owner reference."""
 
     @property
     def version(self) -> str:
@@ -178,7 +188,7 @@ class Adapter(ABC):
 
     @property
     def kinds(self) -> tuple[Kind, ...]:
-        """The kinds that a run reads."""
+        """Return the Kubernetes kinds that a run reads for this control-plane provider."""
         return (self.kind, self.bootstrap) if self.compares_origins else (self.kind,)
 
     @property
@@ -187,7 +197,7 @@ class Adapter(ABC):
 
     @property
     def granted(self) -> tuple[Kind, ...]:
-        """The kinds that the steps' Role grants."""
+        """Return this provider's Kubernetes kinds that the Role of the workflow's steps may read."""
         return (*self.kinds, self.bootstrap_template) if self.compares_origins else self.kinds
 
     def explaining_event(self, member: Member) -> str:

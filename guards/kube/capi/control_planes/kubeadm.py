@@ -127,7 +127,7 @@ def _eligible(members: list[Member], outdated: Mapping[str, tuple[str, ...]]) ->
 
 
 def _in_fullest_domain(eligible: list[Member], members: Collection[Member], domains: tuple[str, ...]) -> Member:
-    """Return the oldest eligible machine of the failure domain that KCP picks.
+    """Return the oldest eligible machine of the failure domain from which KubeadmControlPlane removes next.
 
     KCP breaks a tie anew at each reconcile, by the iteration order of a Go map. That mostly favours the domain listed
     last, and gives each one a chance, so a permit that stays on this machine is used after a few retries.

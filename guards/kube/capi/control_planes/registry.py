@@ -45,7 +45,7 @@ POOL_KINDS = KINDS | {MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT}
 
 
 def pool_kind(kind: str, provider: str) -> Kind:
-    """Return the kind of a guards.core.model.Pool, at the versions of the provider that it was read for."""
+    """Return the Kubernetes kind of a pool, limited to the API versions that the given provider uses."""
     versions = tuple(each.version for each in of_kind(kind) if each.provider == provider)
     return replace(POOL_KINDS[kind], versions=versions or POOL_KINDS[kind].versions)
 

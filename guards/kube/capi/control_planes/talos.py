@@ -19,7 +19,7 @@ CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")
 
 @dataclass(frozen=True, kw_only=True)
 class Talos(Adapter):
-    """The adapter for TalosControlPlane, whose provider removes machines in the default order.
+    """The adapter for Sidero Labs' TalosControlPlane, which removes marked, then outdated, then oldest machines.
 
     The provider writes no UpToDate condition, so its comparison is reimplemented here.
     """
@@ -83,7 +83,7 @@ def _differences(member: Member, wanted: State) -> Iterator[str]:
 
 
 def _empty_fields(control_plane: ControlPlane) -> str:
-    """Return the config fields that are empty on one side and absent on the other, for any machine.
+    """Return the config fields that are empty in the control plane and absent in a TalosConfig, or the reverse.
 
     Only the provider treats this as a change. An example is `controlPlaneConfig.configPatches`.
     """

@@ -20,12 +20,15 @@ _CLEANUP_BEGUN = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
 _HOOK_STAGE, _DRAIN_STAGES = "WaitingForPreTerminateHook", ("DrainingNode", "WaitingForVolumeDetach")
 
 _SERVED_WITHIN = timedelta(minutes=3)
-"""The time within which the hook should be released.
+"""The time within which the provider should release a Machine's etcd pre-terminate hook.
 
-Unless it holds for quorum, the provider needs 2 minutes and a retry.
+Unless it is waiting to protect quorum, the provider needs 2 minutes and a retry.
 """
 _DELETED_WITHIN = timedelta(minutes=15)
-"""The time limit for the whole deletion, used if Cluster API does not record when the hook was reached."""
+"""The expected maximum duration of a Machine's whole deletion.
+
+It is used if Cluster API does not record when the deletion reached the pre-terminate hook.
+"""
 _EVENT_CURRENT = timedelta(minutes=36)
 """The time for which an event counts as current. A recurring event is rewritten only every 30 minutes."""
 
