@@ -26,7 +26,7 @@ WORKERS = f"cluster.x-k8s.io/deployment-name={NAME}-workers"
 @pytest.fixture(scope="module")
 def talos(management: Management) -> Iterator[str]:
     """Provide a settled Talos cluster. Tests pause it while they check a refusal, so that no rollout starts."""
-    lab.create("talos", NAME)  # not in LABS: its control plane must have just been created
+    lab.create("talos", NAME)  # its control plane must have just been created
     # Paused, because on a busy host the control plane is up before a preflight process has started.
     with changed(management, CLUSTER, {"spec": {"paused": True}}, {"spec": {"paused": None}}):
         wait_for("bootstrapping", lambda: "bootstrapping" in ask(management)[1], 30, 0.5)

@@ -61,7 +61,7 @@ def api() -> Iterator[FakeApi]:
     served.close()
 
 
-Poll = Callable[..., Result]
+Resync = Callable[..., Result]
 
 
 def serve(api: FakeApi, *found: dict[str, Any], namespace: str = "default") -> None:
@@ -76,7 +76,7 @@ def serve(api: FakeApi, *found: dict[str, Any], namespace: str = "default") -> N
 
 
 @pytest.fixture
-def poll(api: FakeApi, tmp_path: Path) -> Iterator[Poll]:
+def poll(api: FakeApi, tmp_path: Path) -> Iterator[Resync]:
     connection = connect(str(kubeconfig(tmp_path / "kubeconfig", api.url)), None)
     client = Client(connection, Limits(1, 1, 1, 200_000, 1))
 
@@ -97,7 +97,7 @@ def workflow(name: str) -> dict[str, Any]:
     return {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": metadata}
 
 
-def test_created_workflow_has_the_controller_instance_id_label(api: FakeApi, poll: Poll) -> None:
+def test_created_workflow_has_the_controller_instance_id_label(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("homelab-control-plane"))
     accept(api, "capi-homelab-control-plane-2b1c5f0e-g7")
 
@@ -107,7 +107,7 @@ def test_created_workflow_has_the_controller_instance_id_label(api: FakeApi, pol
     assert run["metadata"]["labels"]["workflows.argoproj.io/controller-instanceid"] == "platform"
 
 
-def test_control_plane_generation_without_a_run_gets_a_workflow(api: FakeApi, poll: Poll) -> None:
+def test_control_plane_generation_without_a_run_gets_a_workflow(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("homelab-control-plane"))
     accept(api, "capi-homelab-control-plane-2b1c5f0e-g7")
 
@@ -140,7 +140,7 @@ def test_control_plane_generation_without_a_run_gets_a_workflow(api: FakeApi, po
     ]
 
 
-def test_existing_workflow_is_not_created_again(api: FakeApi, poll: Poll) -> None:
+def test_existing_workflow_is_not_created_again(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp"))
     api.replies["GET", f"{WORKFLOWS}/capi-cp-2b1c5f0e-g7"] = (200, workflow("capi-cp-2b1c5f0e-g7"))
 
@@ -150,7 +150,7 @@ def test_existing_workflow_is_not_created_again(api: FakeApi, poll: Poll) -> Non
     assert says(ending.sentence, "default/cp", "already has run")
 
 
-def test_workflow_created_concurrently_by_sensor_is_not_an_error(api: FakeApi, poll: Poll) -> None:
+def test_workflow_created_concurrently_by_sensor_is_not_an_error(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp"))
     api.replies["POST", WORKFLOWS] = status(409, "already exists", reason="AlreadyExists")
 
@@ -170,13 +170,13 @@ LEFT = {
 
 
 @pytest.mark.parametrize("case", LEFT)
-def test_no_run_for_deleting_unlabelled_or_long_unchanged_control_plane(case: str, api: FakeApi, poll: Poll) -> None:
+def test_no_run_for_deleting_unlabelled_or_long_unchanged_control_plane(case: str, api: FakeApi, poll: Resync) -> None:
     serve(api, LEFT[case])
 
     assert (poll().exit, api.posts()) == (Exit.DONE, [])
 
 
-def test_spec_age_comes_from_the_newest_managed_fields_entry(api: FakeApi, poll: Poll) -> None:
+def test_spec_age_comes_from_the_newest_managed_fields_entry(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp", manager(OLD), manager(YOUNG), manager(OLD)))
     accept(api, "capi-cp-2b1c5f0e-g7")
 
@@ -185,7 +185,7 @@ def test_spec_age_comes_from_the_newest_managed_fields_entry(api: FakeApi, poll:
 
 @pytest.mark.parametrize("managers", [[manager(None)], [{"operation": "Update"}]], ids=["no time", "no fields"])
 def test_backstop_starts_no_run_and_suggests_submit_if_the_time_of_the_last_spec_change_is_unknown(
-    managers: list[Any], api: FakeApi, poll: Poll
+    managers: list[Any], api: FakeApi, poll: Resync
 ) -> None:
     serve(api, control_plane("cp", *managers))
 
@@ -195,7 +195,7 @@ def test_backstop_starts_no_run_and_suggests_submit_if_the_time_of_the_last_spec
     assert ending.sentence.endswith("next: capi-rollout submit --cluster homelab --cluster-namespace default")
 
 
-def test_namespace_without_control_planes_is_reported_and_succeeds(api: FakeApi, poll: Poll) -> None:
+def test_namespace_without_control_planes_is_reported_and_succeeds(api: FakeApi, poll: Resync) -> None:
     serve(api)
 
     ending = poll()
@@ -204,7 +204,7 @@ def test_namespace_without_control_planes_is_reported_and_succeeds(api: FakeApi,
     assert says(ending.sentence, "no TalosControlPlane", "namespace default")
 
 
-def test_unreadable_namespace_or_control_plane_does_not_block_other_runs(api: FakeApi, poll: Poll) -> None:
+def test_unreadable_namespace_or_control_plane_does_not_block_other_runs(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("broken", generation="seven"), control_plane("new", generation=0), control_plane("cp"))
     api.replies["GET", f"{GROUP}/v1alpha3/namespaces/closed/taloscontrolplanes"] = status(403, "no", reason="Forbidden")
     accept(api, "capi-cp-2b1c5f0e-g7")
@@ -230,7 +230,7 @@ FAILURES = {
 
 
 @pytest.mark.parametrize("case", FAILURES)
-def test_api_failure_gives_its_exit_code_and_names_the_control_plane(case: str, api: FakeApi, poll: Poll) -> None:
+def test_api_failure_gives_its_exit_code_and_names_the_control_plane(case: str, api: FakeApi, poll: Resync) -> None:
     verb, path, answer, code = FAILURES[case]
     serve(api, control_plane("cp"))
     api.replies[verb, path] = answer
@@ -256,7 +256,7 @@ def test_backstop_subprocess_starts_a_run_and_exits_0(api: FakeApi, tmp_path: Pa
     assert len(api.posts()) == 1
 
 
-def test_cluster_name_of_kubeadm_control_plane_comes_from_owner_reference(api: FakeApi, poll: Poll) -> None:
+def test_cluster_name_of_kubeadm_control_plane_comes_from_owner_reference(api: FakeApi, poll: Resync) -> None:
     version = {"apiVersion": "controlplane.cluster.x-k8s.io/v1beta2"}
     owned = control_plane("cp", labels={}, ownerReferences=[{"kind": "Cluster", "name": "edge"}])
     found = {"kind": "KubeadmControlPlaneList", "metadata": {"resourceVersion": "10"}}

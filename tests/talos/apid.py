@@ -21,7 +21,7 @@ from tests.talos.pki import Authority, Pair
 
 AnyMethod = methods.Method[Any, Any]
 Answer = Message | GRPCError | Callable[[Stream[Any, Any]], Awaitable[None]]
-RemediationRecord = Callable[[socket.socket, threading.Event], None]
+SocketBehavior = Callable[[socket.socket, threading.Event], None]
 METHODS: dict[str, AnyMethod] = {
     value.path.rpartition("/")[2]: value for value in vars(methods).values() if isinstance(value, methods.Method)
 }
@@ -140,7 +140,7 @@ class Machines:
 
         self._await(start())
 
-    def misbehave(self, address: str, act: RemediationRecord, tls: ssl.SSLContext | None = None) -> None:
+    def misbehave(self, address: str, act: SocketBehavior, tls: ssl.SSLContext | None = None) -> None:
         """Start a server at the address that passes each raw connection to `act` instead of speaking gRPC.
 
         `act` also gets an event that is set when the test ends.

@@ -17,14 +17,14 @@ from tests.talos.test_greeting import SETTINGS
 from tests.talos.test_talosconfig import FILE
 
 HOME = "127.0.0.1"
-RemediationRecord = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
-Poll = Callable[[Connection], Awaitable[None]]
+StreamBehavior = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
+ClientCall = Callable[[Connection], Awaitable[None]]
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 """The connection preface of every HTTP/2 client (RFC 9113, 3.4)."""
 
 
 def connected(
-    authority: Authority, act: RemediationRecord, poll: Poll, tls: bool = True, limits: Limits | None = None
+    authority: Authority, act: StreamBehavior, poll: ClientCall, tls: bool = True, limits: Limits | None = None
 ) -> Connection:
     """Open a test server whose handler is `act`, run `poll` on a client connection to it, and return the connection."""
     ours = judged(FILE, talosconfig(authority).encode(), NOW).tls
