@@ -219,6 +219,8 @@ class Run:
             for pod in self.management.list("pods", self.namespace, labels):
                 if f"-{step}-" in pod["metadata"]["name"] and pod["status"].get("phase") == "Running":
                     return str(pod["metadata"]["name"])
+            if step in ("control-plane", "workers") and self.output("preflight", "decision") == "converged":
+                raise LabFailed(f"the commit came after the preflight of {self.name}")
             return None
 
         return str(wait_for(f"a running pod of {self.name}, step {step}", running))
