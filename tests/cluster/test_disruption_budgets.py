@@ -105,6 +105,8 @@ def test_precondition_fails_exactly_for_pdbs_that_forbid_eviction_when_all_pods_
             )
 
         def settled() -> bool:
+            # A pod's change wakes only one of two budgets that select it.
+            management.kubectl("-n", namespace, "annotate", "pdb", "--all", "--overwrite", f"test/sync={uuid4().hex}")
             healthy = {
                 each["metadata"]["name"]: each["status"]["currentHealthy"]
                 for each in management.list("poddisruptionbudgets", namespace)
