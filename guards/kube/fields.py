@@ -137,6 +137,11 @@ def created(item: Object) -> datetime:
     return found
 
 
+def is_deleting(item: Object) -> bool:
+    """Return whether the object has a deletionTimestamp."""
+    return instant(item, "metadata", "deletionTimestamp") is not None
+
+
 def seconds(item: Object, *path: str) -> timedelta | None:
     """Return the non-negative int32 number of seconds at the path as a duration, or None if it is absent."""
     value = whole(item, *path)

@@ -1,17 +1,13 @@
 """The fields that the infrastructure machines of all bare-metal providers have in common."""
 
 from guards.core.hosts import Claim
-from guards.kube.fields import instant, items, required, text
+from guards.kube.fields import is_deleting, items, required, text
 from guards.kube.ports import Object
 
 
 def key(item: Object, *path: str) -> tuple[str, str]:
     """Return the namespace and name in the metadata or reference at `path`."""
     return text(item, *path, "namespace"), text(item, *path, "name")
-
-
-def is_deleting(item: Object) -> bool:
-    return instant(item, "metadata", "deletionTimestamp") is not None
 
 
 def machine_of(item: Object, namespace: str) -> str:

@@ -11,6 +11,7 @@ from guards.core.gate.images import Image, Problem, at_url, public
 from guards.core.gate.installer import installer
 from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
+from guards.kube.access import SIDERO
 from guards.kube.fields import items, mapping, text
 from guards.kube.ports import Object
 from guards.probes.context import SECONDS, Context
@@ -20,7 +21,6 @@ from guards.shared.text import printable
 
 REMEMBERED = timedelta(minutes=10)
 """How long an image that was found, or that needs credentials, is not requested again."""
-_SIDERO = "metal.sidero.dev"
 _ENDINGS = {
     Status.FAILED: ("does not exist", "; publish it, or correct the address in git"),
     Status.UNKNOWN: ("may be missing", "; make it reachable from the step pods"),
@@ -111,7 +111,7 @@ def patches_of(*specs: Object) -> Iterator[object]:
 
 
 def _sidero(context: Context, kind: str, name: str) -> Object:
-    return context.listed(context.cluster.discovered(_SIDERO, kind), "").get(name, {})
+    return context.listed(context.cluster.discovered(SIDERO, kind), "").get(name, {})
 
 
 def _environment(context: Context, pool: Pool, name: str) -> Iterator[Outcome]:

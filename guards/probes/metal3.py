@@ -9,10 +9,10 @@ from guards.core.hosts import Host, HostState, Inventory, Problem, Template
 from guards.core.model import Pool
 from guards.kube.access import CAPI, INFRASTRUCTURE, METAL3
 from guards.kube.capi.conditions import condition
-from guards.kube.fields import annotation, flag, items, label, mapping, string_map, strings, text, texts
+from guards.kube.fields import annotation, flag, is_deleting, items, label, mapping, string_map, strings, text, texts
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.probes.consumers import claim, is_deleting, key, machine_of, wants_host
+from guards.probes.consumers import claim, key, machine_of, wants_host
 from guards.probes.context import Context
 from guards.shared.text import printable
 from guards.shared.values import Ready, Reference

@@ -9,7 +9,7 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.references import Reference
 from guards.kube.capi.templates import machine_template
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
-from guards.kube.fields import instant, items, mapping, text
+from guards.kube.fields import is_deleting, items, mapping, text
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.context import Context
@@ -40,7 +40,7 @@ def references(context: Context, pool: Pool) -> Iterator[Outcome]:
         except Forbidden:
             yield _unreadable_template(context, pool, named)
         else:
-            if found is None or instant(found, "metadata", "deletionTimestamp"):
+            if found is None or is_deleting(found):
                 yield _missing_template(context, pool, named, deleting=found is not None)
             else:
                 spec = mapping(found, "spec", "template", "spec")

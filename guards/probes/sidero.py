@@ -7,9 +7,9 @@ from typing import TypeVar
 from guards.core.hosts import Host, HostState, Inventory, Problem, Template
 from guards.core.model import Pool
 from guards.kube.access import INFRASTRUCTURE, SIDERO
-from guards.kube.fields import at, flag, mapping, required, text, texts
+from guards.kube.fields import at, flag, is_deleting, mapping, required, text, texts
 from guards.kube.ports import Object
-from guards.probes.consumers import claim, is_deleting, key, machine_of, wants_host
+from guards.probes.consumers import claim, key, machine_of, wants_host
 from guards.probes.context import Context
 from guards.shared.text import printable
 

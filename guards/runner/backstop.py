@@ -15,10 +15,11 @@ from guards.kube.argo.triggered import triggered_run
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.served import first_served
 from guards.kube.errors import Conflict, KubeError, Malformed, NotFound
-from guards.kube.fields import instant, items, label, mapping, required, text, whole
+from guards.kube.fields import instant, is_deleting, items, label, mapping, required, text, whole
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import BackstopParameters
+from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
 
 _NEXT = {
@@ -94,8 +95,7 @@ def _follow(
     namespace = parameters.workflow_namespace
     seen = f"{generation} {decision.why}"
     if decision.need is Need.UNKNOWN:
-        where = f"--cluster {generation.cluster} --cluster-namespace {generation.namespace}"
-        return Report(f"{seen}; next: capi-rollout submit {where}", Exit.REFUSED)
+        return Report(f"{seen}; next: {cli_hint('submit', generation.cluster, generation.namespace)}", Exit.REFUSED)
     if decision.need is Need.NOTHING:
         return Report(seen)
     values = {
@@ -137,7 +137,7 @@ def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
             uid=required(item, "metadata", "uid"),
             generation=generation,
             cluster=(label(item, CLUSTER_LABEL) or "") if labelled else _owning_cluster(item),
-            deleting=instant(item, "metadata", "deletionTimestamp") is not None,
+            deleting=is_deleting(item),
             changed_at=_changed_at(item),
             kind=kind,
             labelled=labelled,

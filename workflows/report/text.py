@@ -5,6 +5,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
+from guards.core.wording import plural
 from guards.shared.durations import format_duration
 from guards.shared.text import printable
 from workflows.live.screen import about, starter
@@ -99,7 +100,7 @@ def when(report: Report) -> str:
     parts = [
         f"{report.began_at:%Y-%m-%d %H:%M} to {clock(report.ended_at)} UTC",
         f"queued for {about(queued)}" if queued > timedelta(minutes=1) else "",
-        "" if count is None else f"{count} machine{'s' * (count != 1)} replaced",
+        "" if count is None else f"{plural(count, 'machine')} replaced",
         f"{updated} updated in place" if updated else "",
     ]
     return ", ".join(filter(None, parts))

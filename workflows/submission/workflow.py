@@ -14,6 +14,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, NotServed, Unauthenticated, Unreachable
 from guards.kube.fields import label
 from guards.kube.ports import Object
+from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE, RunMetadata, instance_labels, run_metadata
 from workflows.live.outcome import Follower
 from workflows.live.run import read_run
@@ -91,8 +92,8 @@ def blocked_by(client: Backend, target: Target) -> str:
     except KubeError:
         return ""
     name = next((run.name for run in runs if run.suspension and run.suspension.needs_approval), None)
-    where = f"--cluster {target.parameters.cluster_name} --cluster-namespace {target.parameters.cluster_namespace}"
-    notice = f"the run is queued until {name} is approved or stopped. Next: capi-rollout explain {where}"
+    explain = cli_hint("explain", target.parameters.cluster_name, target.parameters.cluster_namespace)
+    notice = f"the run is queued until {name} is approved or stopped. Next: {explain}"
     return notice if name else ""
 
 

@@ -19,6 +19,7 @@ from guards.kube.errors import KubeError, Malformed, NotFound
 from guards.kube.fields import describe, flag, instant, items, mapping, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
+from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
 from guards.shared.semaphore import QUEUES
 from guards.shared.stages import CONCLUDE, ROUNDS
@@ -182,8 +183,8 @@ def _of_finished(steps: list[Step]) -> Result | None:
 
 def _stopped_while_waiting(parameters: Parameters) -> Result:
     stopped = "the run was stopped while it was suspended, so the rollout stays held"
-    again = f"--cluster {parameters.cluster_name} --cluster-namespace {parameters.cluster_namespace}"
-    return Result(Exit.INTERRUPTED, f"{stopped}; next: capi-rollout submit {again}")
+    again = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace)
+    return Result(Exit.INTERRUPTED, f"{stopped}; next: {again}")
 
 
 def read_steps(workflow: Object) -> list[Step]:

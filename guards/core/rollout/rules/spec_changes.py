@@ -16,6 +16,7 @@ from guards.core.run_state import Pin
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
 from guards.parameters import Scope
+from guards.shared.cli_hints import cli_hint
 
 
 def changed(poll: Poll) -> Iterator[Finding]:
@@ -81,7 +82,6 @@ def refusal(findings: list[Finding], snapshot: Snapshot) -> Verdict:
         return Verdict(
             Exit.REFUSED,
             f"{why}; the budget is not exceeded, and Cluster API continues to scale and roll out. Next: when kubectl "
-            f"-n {cluster.namespace} get machines shows the desired count, capi-rollout submit --cluster "
-            f"{cluster.name}",
+            f"-n {cluster.namespace} get machines shows the desired count, {cli_hint('submit', cluster.name)}",
         )
     return Verdict(Exit.REFUSED, f"{why}.", commands=pause_commands(snapshot))
