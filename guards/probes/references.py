@@ -28,33 +28,37 @@ def references(context: Context, pool: Pool) -> Iterator[Outcome]:
     else:
         secrets += _secrets_in(mapping(context.object_of(pool), *context.adapter_of(pool).config_path))
     for named in templates:  # grows with the templates that these refer to
-        try:
-            found = context.template(named)
-        except NotServed as error:
-            message = (
-                f"the kind of {named} is not served ({error}); install its provider, or correct the reference in git"
-            )
-            yield Outcome("missing-template", Status.FAILED, str(pool), named.name, message)
-        except Unauthenticated:
-            raise
-        except Forbidden:
-            yield _unreadable_template(context, pool, named)
-        else:
-            if found is None or is_deleting(found):
-                yield _missing_template(context, pool, named, deleting=found is not None)
+        spec = _spec_of(context, pool, named)
+        if isinstance(spec, Outcome):
+            yield spec
+            continue
+        secrets += _secrets_in(spec) if named.group == BOOTSTRAP else []
+        for key, name, namespace in _metal3_references(named, spec):
+            if namespace not in ("", context.namespace):
+                message = f"{key} of {named} is in another namespace"
+                yield Outcome("missing-secret", Status.SKIPPED, str(pool), name, message)
+            elif key == "dataTemplate":
+                templates.append(Reference(named.group, "Metal3DataTemplate", name))
             else:
-                spec = mapping(found, "spec", "template", "spec")
-                secrets += _secrets_in(spec) if named.group == BOOTSTRAP else []
-                for key, name, namespace in _metal3_references(named, spec):
-                    if namespace not in ("", context.namespace):
-                        message = f"{key} of {named} is in another namespace"
-                        yield Outcome("missing-secret", Status.SKIPPED, str(pool), name, message)
-                    elif key == "dataTemplate":
-                        templates.append(Reference(named.group, "Metal3DataTemplate", name))
-                    else:
-                        secrets.append((name, ""))
+                secrets.append((name, ""))
     for name, key in dict.fromkeys(secrets):
         yield from _secret(context, pool, name, key)
+
+
+def _spec_of(context: Context, pool: Pool, named: Reference) -> Object | Outcome:
+    """Return a template's `spec.template.spec`, or the precondition result if it is missing or unreadable."""
+    try:
+        found = context.template(named)
+    except NotServed as error:
+        message = f"the kind of {named} is not served ({error}); install its provider, or correct the reference in git"
+        return Outcome("missing-template", Status.FAILED, str(pool), named.name, message)
+    except Unauthenticated:
+        raise
+    except Forbidden:
+        return _unreadable_template(context, pool, named)
+    if found is None or is_deleting(found):
+        return _missing_template(context, pool, named, deleting=found is not None)
+    return mapping(found, "spec", "template", "spec")
 
 
 def _unreadable_template(context: Context, pool: Pool, named: Reference) -> Outcome:

@@ -77,10 +77,11 @@ def _turn(
     deliberate: list[Wait] = []
     for removal in found:
         hold = first_hold(Request(poll, pool, removal, claimed, (*earlier, *((pool, each) for each in allowed))))
-        if hold and (causes := _causes_of(hold, poll, pool, removal)):
-            final = next(precondition_holds(poll, pool, removal), None)
-            holds += [final] if final else []
-            deliberate += [] if final else causes
+        causes = _causes_of(hold, poll, pool, removal) if hold else []
+        if causes and (final := next(precondition_holds(poll, pool, removal), None)):
+            holds.append(final)
+        elif causes:
+            deliberate += causes
         elif hold:
             holds.append(hold)
         elif its_waits := waits(poll, pool, removal):

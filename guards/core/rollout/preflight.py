@@ -104,8 +104,10 @@ def _dead_ends(poll: Poll) -> list[Finding]:
 
     If fixing it needs a Git commit, return all failed preconditions, so that one commit can fix them.
     """
-    end = dead_end(poll)
-    return [] if end is None else (end.rule in NEEDS_COMMIT and reasons_not_to_start(poll)) or [end]
+    if (end := dead_end(poll)) is None:
+        return []
+    failed = reasons_not_to_start(poll) if end.rule in NEEDS_COMMIT else []
+    return failed or [end]
 
 
 def step_may_begin(poll: Poll, ledger: LeaseState) -> Result | None:
