@@ -26,8 +26,9 @@ from guards.kube.api.permissions import (
     used_kinds,
 )
 from guards.kube.argo import suspensions, timelines
+from guards.kube.argo.nodes import nodes_by_id, queue_nodes, retried
 from guards.kube.argo.rounds import display_of, pools_shown
-from guards.kube.argo.workflow import nodes_by_id, queue_nodes, result_of_run, retried
+from guards.kube.argo.workflow import result_of_run
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.events import announce_end
 from guards.kube.capi.observe import Observer

@@ -25,8 +25,9 @@ from guards.core.verdict import Finding, Verdict
 from guards.core.wording import few
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
+from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import display_of
-from guards.kube.argo.workflow import is_suspended, nodes_by_id, why_not_running
+from guards.kube.argo.workflow import is_suspended, why_not_running
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.kube.errors import Forbidden, KubeError

@@ -13,8 +13,8 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
+from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import shown, supervisor_of
-from guards.kube.argo.workflow import nodes_by_id
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.fields import text
 from guards.kube.lease.annotations import lease_state_of

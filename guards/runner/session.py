@@ -14,7 +14,7 @@ from guards.core.run_state import RunState, Streak, WorkflowState, acted, longer
 from guards.core.verdict import Result, Wait
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.workflow import attempts
+from guards.kube.argo.nodes import attempts
 from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
 from guards.kube.lease.annotations import fits
 from guards.kube.lease.lock import RENEW_EVERY, LeaseLock, Lost

@@ -21,7 +21,8 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import suspensions
 from guards.kube.argo.event_output import output
-from guards.kube.argo.workflow import is_suspended, read_steps
+from guards.kube.argo.nodes import read_steps
+from guards.kube.argo.workflow import is_suspended
 from guards.kube.capi.events import announce_wait
 from guards.kube.errors import NotFound
 from guards.kube.fields import text

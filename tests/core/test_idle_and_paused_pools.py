@@ -8,7 +8,7 @@ from guards.core.lease_state import LastRun, LeaseState
 from guards.core.model import Machine, Pool, Snapshot, Strategy
 from guards.core.rollout.advance import advance
 from guards.core.rollout.messages.notifications import waiting
-from guards.core.rollout.preflight import last_run
+from guards.core.rollout.rules.last_run import last_run
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from guards.kube.argo.workflow import pods_of
+from guards.kube.argo.nodes import pods_of
 from guards.kube.lease.lock import LeaseLock
 from guards.simulator import faults
 from tests.gate.harness import CP, LEASE, Cluster, Killed, Run

@@ -5,7 +5,7 @@ import pytest
 from guards.core.verdict import Decision
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import suspensions, timelines
-from guards.kube.argo.workflow import pods_of, read_steps
+from guards.kube.argo.nodes import pods_of, read_steps
 from guards.shared.naming import triggered_workflow
 from guards.simulator import faults, permits
 from tests.gate.harness import LEASE

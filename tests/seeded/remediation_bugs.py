@@ -341,7 +341,7 @@ BUGS = (
     ),
     Bug(
         "n-last-run",
-        PREFLIGHT,
+        "guards/core/rollout/rules/last_run.py",
         "if last is not None and not poll.parameters.acknowledge:",
         "if False:",
         L + "test_exhausted_remediation_budget_also_blocks_later_runs",

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from guards.kube.argo.workflow import read_steps
+from guards.kube.argo.nodes import read_steps
 from tests.status.world import node, run
 from workflows.live.run import Run, read_run
 

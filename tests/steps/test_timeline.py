@@ -18,8 +18,8 @@ from hypothesis import strategies as st
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
+from guards.kube.argo.nodes import nodes_of
 from guards.kube.argo.timelines import NOTHING, lines
-from guards.kube.argo.workflow import nodes_of
 from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.kube.ports import Object
 from guards.output.journal import Journal

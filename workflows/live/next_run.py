@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from guards.core.rollout.preflight import last_run
+from guards.core.rollout.rules.last_run import last_run
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from workflows.live.insight import ours

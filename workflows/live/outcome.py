@@ -13,8 +13,9 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.argo import suspensions
+from guards.kube.argo.nodes import nodes_of, oldest_first, read_steps
 from guards.kube.argo.queue import Queued, waiting_since
-from guards.kube.argo.workflow import is_suspended, nodes_of, of_message, oldest_first, read_steps, without_slot
+from guards.kube.argo.workflow import is_suspended, of_message, without_slot
 from guards.kube.errors import NotFound, Unreachable
 from guards.kube.fields import text
 from guards.kube.ports import Object

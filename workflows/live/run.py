@@ -9,9 +9,10 @@ from enum import StrEnum
 from guards.core.verdict import Result
 from guards.kube.argo import suspensions
 from guards.kube.argo.history import replaced, updated
+from guards.kube.argo.nodes import STEPS, nodes_by_id, nodes_of, read_steps
 from guards.kube.argo.queue import waiting_since
 from guards.kube.argo.rounds import PHASES
-from guards.kube.argo.workflow import STEPS, is_suspended, nodes_by_id, nodes_of, read_steps
+from guards.kube.argo.workflow import is_suspended
 from guards.kube.fields import annotation, created, instant, items, label, required, text
 from guards.kube.ports import Object
 from guards.shared.semaphore import QUEUE, QUEUES

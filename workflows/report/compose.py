@@ -7,9 +7,9 @@ from itertools import groupby
 from guards.core.gate.accounting import gate_of
 from guards.core.history import Ended, Event, PermitChanged, ReplacementChanged, Reported
 from guards.kube.argo.history import history
+from guards.kube.argo.nodes import pods_of
 from guards.kube.argo.queue import stays
 from guards.kube.argo.timelines import log_of
-from guards.kube.argo.workflow import pods_of
 from guards.kube.fields import created, instant
 from guards.kube.ports import Object
 from workflows.live.document import run_status

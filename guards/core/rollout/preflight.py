@@ -1,21 +1,22 @@
 """Preflight: decide whether a run may start. The first matching case wins, in the order of docs/rules.md."""
 
-from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate import commands
 from guards.core.gate.accounting import counted, is_open
-from guards.core.gate.findings import summary, ways_out
+from guards.core.gate.findings import ways_out
 from guards.core.gate.plan import dead_end, has_work
-from guards.core.gate.preconditions import NEEDS_COMMIT, disabled_probes, reasons_not_to_start
+from guards.core.gate.preconditions import NEEDS_COMMIT, reasons_not_to_start
 from guards.core.gate.records import is_guarded
-from guards.core.lease_state import LastRun, LeaseState, with_history
-from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, age, allowed, is_hidden, is_paused, is_settling, may_be_starting
+from guards.core.lease_state import LeaseState, with_history
+from guards.core.model import Machine
+from guards.core.poll import Poll, age, allowed, is_hidden, is_settling, may_be_starting
+from guards.core.rollout.messages.opening import describe_rollout, no_workers
 from guards.core.rollout.rules.budget import control_plane_violations, violations
 from guards.core.rollout.rules.counts import Counts, budgets
 from guards.core.rollout.rules.exemptions import left_to_delete
+from guards.core.rollout.rules.last_run import last_run
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.rollout.rules.requirements import (
     budget_left,
@@ -29,16 +30,11 @@ from guards.core.rollout.rules.scaling import is_scaling, may_be_scaling
 from guards.core.rollout.rules.waiting import unclosed
 from guards.core.rollout.tracking.completion import awaits_topology, is_outdated, newest_transition, unfinished
 from guards.core.rollout.tracking.connectivity import KEPT_LIMIT, counts_as_down, is_unreachable
-from guards.core.rollout.tracking.pools import is_replacing
-from guards.core.rollout.tracking.updates import update_warnings
 from guards.core.verdict import Decision, Finding, Result
 from guards.core.wording import names, with_causes
 from guards.exits import Exit
-from guards.parameters import Scope, required_of
-from guards.shared.canary import pool_key
-from guards.shared.check_specs import decode
+from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
-from guards.shared.text import printable
 
 SETTLED = timedelta(seconds=30)
 """The time for which a cluster must be unchanged to count as converged. Otherwise it is watched until it is stable."""
@@ -67,7 +63,7 @@ def preflight(poll: Poll, ledger: LeaseState, newer_run: str | None, holder: str
         return at_rest
     refused = refusals(poll, ledger, holder)
     refused += ways_out(poll) if any(violations(poll)) else ()
-    return _refuse(poll, refused) if refused else _proceed(f"{where}: {_plan(poll)}")
+    return _refuse(poll, refused) if refused else _proceed(f"{where}: {describe_rollout(poll)}")
 
 
 def _is_within_budget(poll: Poll) -> bool:
@@ -120,41 +116,6 @@ def step_may_begin(poll: Poll, ledger: LeaseState) -> Result | None:
         return _bootstrapping(poll, f"Cluster {name}: control plane is not initialised yet")
     refused = [*configuration(poll), *last_run(poll, ledger)]
     return _refuse(poll, refused) if refused else None
-
-
-def last_run(poll: Poll, ledger: LeaseState) -> Iterator[Finding]:
-    """Refuse a run if an earlier run failed for the same generations, until an operator passes `--acknowledge`."""
-    last = ledger.outcome
-    if last is not None and not poll.parameters.acknowledge:
-        for ended in filter(None, (last, last.earlier)):
-            yield from _bad_end(ended, poll, ledger)
-
-
-def _bad_end(ended: LastRun, poll: Poll, ledger: LeaseState) -> Iterator[Finding]:
-    if ended.run == poll.parameters.workflow_uid or ended.exit == Exit.DONE:
-        return
-    supervised = [pool for pool in poll.pools if pool.uid in ended.generations]  # its scope may have been smaller
-    changed = (pool for pool in supervised if ended.generations[pool.uid] != pool.generation)
-    if not supervised or not all(_has_only_scaled(pool, poll, ledger) for pool in changed):
-        return
-    if not unfinished(poll.snapshot, {pool.scope for pool in supervised}):
-        return  # the failed rollout has since completed
-    acts = [str(act) for act in ledger.acts if act.run == ended.run]
-    if ended.exit not in (Exit.REFUSED, Exit.TIMED_OUT) and not acts:
-        return
-    done = f", after {'; '.join(acts)}" if acts else ""
-    yield Finding(
-        "last-run",
-        f"the last run for the same specs ({ended.workflow}) ended at {ended.at:%Y-%m-%d %H:%M} UTC{done}: "
-        f"{printable(ended.sentence.removesuffix('.'), 500)}; check the machines, then submit with --acknowledge",
-    )
-
-
-def _has_only_scaled(pool: Pool, poll: Poll, ledger: LeaseState) -> bool:
-    """Return whether an idle worker pool was merely resized, which does not fix another pool's failed rollout."""
-    pins = ledger.progress.pinned if ledger.progress else {}
-    idle = pool.uid in pins and pins[pool.uid].idle and not is_replacing(poll, pool)
-    return idle and pool.scope is Scope.WORKERS and not all(each.idle for each in pins.values())
 
 
 def refused_too_soon(poll: Poll, ledger: LeaseState) -> str | None:
@@ -234,7 +195,7 @@ def _at_rest(poll: Poll, where: str, ledger: LeaseState) -> Result | None:
     if left := left_to_delete(replace(snapshot, pools=poll.pools)):
         return _end(Decision.CONVERGED, f"{where}: nothing to do; {'; '.join(left)}")
     total = sum(pool.replicas for pool in poll.pools)
-    without = "".join(f" ({remark})" for remark in _no_workers(poll))
+    without = "".join(f" ({remark})" for remark in no_workers(poll))
     return _end(
         Decision.CONVERGED, f"{where}: all {total} machines are up to date and available, nothing to do{without}"
     )
@@ -278,44 +239,6 @@ def _has_failed(machine: Machine, poll: Poll) -> bool:
 def _is_on_the_way(counts: Counts) -> bool:
     """Return whether no more machines are deleting, missing or starting than the budget allows."""
     return len(counts.deleting) <= counts.allowed and counts.unexplained_slots <= counts.allowed
-
-
-def _plan(poll: Poll) -> str:
-    """Describe how many machines of each pool will be replaced, and why."""
-    parts = []
-    for pool in poll.pools:
-        old = [m for m in poll.snapshot.machines_in(pool) if m.outdated]
-        why = sorted({reason for machine in old for reason in machine.outdated})
-        why = why or [*pool.unknown, *pool.unfinished]
-        if old or why:
-            verb = "update in place" if any(each.moves for each in pool.sets) else "replace"
-            parts.append(f"{pool}: {len(old)} of {pool.replicas} to {verb} ({'; '.join(why[:3])})")
-    unseen = "the workload API to be reachable" if is_unreachable(poll.snapshot) else "stability"
-    still = "; ".join(unfinished(poll.snapshot, poll.scopes_with_pools)) or unseen
-    parts = parts or [f"nothing is outdated, waiting for {still}"]
-    parts += [f"{pool} stays paused" for pool in poll.parked if is_paused(pool)]
-    parts += [f"enforced: {summary(poll)}"] if poll.parameters.enforce else []
-    if poll.parameters.enforce and has_work(poll) and (off := disabled_probes(poll)):
-        parts += [f"preconditions not checked: {', '.join(off)}"]
-    return " · ".join([*parts, *_no_workers(poll), *_ungated(poll), *map(str, update_warnings(poll))])
-
-
-def _ungated(poll: Poll) -> list[str]:
-    """Return a warning for worker pools that do not wait for storage: Cluster API continues once a Node is Ready."""
-    checked = {check.pool for check in decode(poll.parameters.checks)}
-    workers = (pool for pool in poll.pools if pool.scope is Scope.WORKERS and not pool.gated)
-    open_pools = [pool.name for pool in workers if checked.isdisjoint(("", pool_key(pool.scope, pool.name)))]
-    if not open_pools or required_of(poll.parameters.required_conditions, Scope.WORKERS):
-        return []
-    return [f"no wait for storage in {', '.join(open_pools)} (set readinessGates or minReadySeconds: docs/storage.md)"]
-
-
-def _no_workers(poll: Poll) -> list[str]:
-    """Return a remark if the run covers all scopes but there are no MachineDeployments, so that
-    this is not overlooked.
-    """
-    empty = poll.parameters.scope is Scope.ALL and not poll.snapshot.pools_of(Scope.WORKERS)
-    return ["no MachineDeployments"] if empty else []
 
 
 def without_gate(poll: Poll, why: str) -> Result:

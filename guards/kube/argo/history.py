@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from guards.core.history import Dropped, Ended, Event, MachineChanged
 from guards.kube import legacy
 from guards.kube.argo.event_output import end_of, events_of, output
+from guards.kube.argo.nodes import nodes_of, pods_of
 from guards.kube.argo.timelines import log_of
-from guards.kube.argo.workflow import nodes_of, pods_of
 from guards.kube.fields import created, instant
 from guards.kube.ports import Object
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.kube.argo.workflow import nodes_of, oldest_first, queue_nodes
+from guards.kube.argo.nodes import nodes_of, oldest_first, queue_nodes
 from guards.kube.fields import instant, text
 from guards.kube.ports import Object
 from guards.shared.durations import format_duration

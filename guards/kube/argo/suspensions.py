@@ -5,7 +5,7 @@ from datetime import datetime
 
 from guards.core.verdict import Approval, Wait
 from guards.kube.argo.event_output import input_of, output
-from guards.kube.argo.workflow import nodes_of, position
+from guards.kube.argo.nodes import nodes_of, position
 from guards.kube.fields import instant, items, mapping, text
 from guards.kube.ports import Object
 from guards.shared.suspension import APPROVAL, INDEFINITE, RELEASED, SUSPEND, WAIT, WAITING, WINDOW

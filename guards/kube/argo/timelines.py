@@ -6,8 +6,8 @@ from contextlib import suppress
 from datetime import UTC, datetime
 
 from guards.kube.argo.event_output import output
+from guards.kube.argo.nodes import executions, oldest_first, pods_of
 from guards.kube.argo.queue import stays
-from guards.kube.argo.workflow import executions, oldest_first, pods_of
 from guards.kube.fields import created, text
 from guards.kube.ports import Object
 

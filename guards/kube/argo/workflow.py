@@ -1,12 +1,7 @@
 """Determine the result of the run's own Workflow from its nodes, as the exit hook sees them."""
 
-import base64
-import gzip
-import json
 import re
-import zlib
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.verdict import Decision, Finding, Result
@@ -14,48 +9,31 @@ from guards.exits import Exit
 from guards.kube import legacy
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.event_output import end_of, output
-from guards.kube.argo.rounds import hook_runs, is_referenced, template_of
-from guards.kube.errors import KubeError, Malformed, NotFound
-from guards.kube.fields import describe, flag, instant, items, mapping, text
+from guards.kube.argo.nodes import FAILED, STEPS, Step, nodes_by_id, nodes_of, oldest_first, queue_nodes, read_steps
+from guards.kube.argo.rounds import hook_runs, template_of
+from guards.kube.errors import KubeError, NotFound
+from guards.kube.fields import flag, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
-from guards.shared.semaphore import QUEUES
 from guards.shared.stages import CONCLUDE, ROUNDS
 from guards.shared.suspension import SUSPEND, WAIT
 
-STEPS = ("preflight", "control-plane", "workers", WAIT)
 SETTLE = timedelta(seconds=30)
 """The time allowed for Argo's controller to store the nodes that just finished. After that the outcome is unknown."""
 
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
-_INDEX = re.compile(r"\[(\d+)\]")
 _OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
 """The pattern of Argo node names inside the exit handler or the per-machine steps.
 
 Failures there are not those of user-added steps. The supervising step evaluates failures of the per-machine steps.
 """
 _GOOD = ("Succeeded", "Skipped", "Omitted")
-_BAD = ("Failed", "Error")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
 """The node types that can fail on their own. A group node only repeats the failure of a member."""
 _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGED, Decision.SCALING)
 """The preflight decisions with which a run succeeds immediately. Any other decision, or none, does not qualify."""
-
-
-@dataclass(frozen=True, slots=True)
-class Step:
-    """The result of one step: its phase, and the message and outputs of its last attempt."""
-
-    name: str
-    phase: str
-    message: str
-    summary: str
-    decision: str
-    node: Object = field(default_factory=dict, compare=False, repr=False)
-    """The Workflow node of the step's last attempt."""
-    pods: int = field(default=0, compare=False)
 
 
 def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Result:
@@ -97,7 +75,7 @@ def _with_after_rollout(workflow: Object, result: Result) -> Result:
     nodes = nodes_by_id(workflow)
     failures = [each.failure for each in hook_runs(nodes) if each.phase is Phase.AFTER_ROLLOUT and each.failure]
     ended = ((template_of(node), text(node, "type"), text(node, "phase")) for node in nodes.values())
-    if any(name == CONCLUDE and kind == "Retry" and phase in _BAD for name, kind, phase in ended):
+    if any(name == CONCLUDE and kind == "Retry" and phase in FAILED for name, kind, phase in ended):
         failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
     if not failures:
         return result
@@ -118,7 +96,7 @@ def _added_step_failure(workflow: Object) -> Result | None:
     failed = oldest_first(
         node
         for node_id, node in nodes.items()
-        if text(node, "phase") in _BAD
+        if text(node, "phase") in FAILED
         and text(node, "type") in _DOES_WORK
         and text(node, "templateName") not in STEPS
         and node_id not in attempt_ids
@@ -131,17 +109,12 @@ def _added_step_failure(workflow: Object) -> Result | None:
     return Result(Exit.BUG, f"{seen}; next: argo logs -n {text(workflow, 'metadata', 'namespace')} {name}")
 
 
-def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
-    """Return the nodes that wait for the fleet's semaphore. A run in watch mode skips them."""
-    return [node for node in nodes if text(node, "templateName") in QUEUES and text(node, "type") == "Steps"]
-
-
 def without_slot(workflow: Object) -> Result | None:
     """Return the result of a run that ended while waiting for the `maxConcurrentClusters` semaphore, else None.
 
     Raises Malformed.
     """
-    failed = (node for node in queue_nodes(nodes_of(workflow)) if text(node, "phase") in _BAD)
+    failed = (node for node in queue_nodes(nodes_of(workflow)) if text(node, "phase") in FAILED)
     if (node := next((each for each in failed if not each.get("children")), None)) is None:
         return None
     if text(workflow, "spec", "shutdown"):
@@ -153,7 +126,7 @@ def without_slot(workflow: Object) -> Result | None:
 
 def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
     steps = read_steps(workflow)
-    if failed := next((step for step in steps if step.phase in _BAD), None):
+    if failed := next((step for step in steps if step.phase in FAILED), None):
         result = _failure(failed)
         by_stop = text(workflow, "spec", "shutdown") and result.exit in (Exit.INTERRUPTED, Exit.BUG)
         return _stopped_while_waiting(parameters) if failed.name == WAIT and by_stop else result
@@ -187,95 +160,6 @@ def _stopped_while_waiting(parameters: Parameters) -> Result:
     return Result(Exit.INTERRUPTED, f"{stopped}; next: {again}")
 
 
-def read_steps(workflow: Object) -> list[Step]:
-    """Return the results of the Workflow's steps, oldest first, omitting executions that were later repeated.
-
-    A preflight restarts the run. Inside the workers' scope, it restarts only that scope.
-    """
-    found: list[Step] = []
-    for name, nodes in executions(workflow):
-        step = _step(name, nodes)
-        if name == "preflight":
-            outside = [each for each in found if _is_of_workers(step) and not _is_of_workers(each)]
-            found = [each for each in outside if each.name != name or each.phase in _BAD]
-        elif any(each.name == name for each in found):
-            found = [each for each in found if each.name not in (name, WAIT)]
-        found.append(step)
-    return found
-
-
-def _is_of_workers(step: Step) -> bool:
-    return "].workers[" in text(step.node, "name")
-
-
-def attempts(workflow: Object, steps: Iterable[str]) -> int:
-    """Count the pods started for these steps so far, including the current one."""
-    return sum(text(node, "type") == "Pod" and text(node, "templateName") in steps for node in nodes_of(workflow))
-
-
-def retried(workflow: Object, step: str) -> bool:
-    """Return whether the step's latest execution has had more than one pod."""
-    return any(each.name == step and each.pods > 1 for each in read_steps(workflow))
-
-
-def position(node: Object) -> tuple[int, ...]:
-    """Return the indices in the node's path. They sort the nodes in the order in which Argo runs them."""
-    return tuple(map(int, _INDEX.findall(text(node, "name"))))
-
-
-def executions(workflow: Object) -> list[tuple[str, list[Object]]]:
-    """Return the step and the nodes of each execution, oldest first. A step is executed again after each wait."""
-    found: dict[tuple[tuple[int, ...], int], list[Object]] = {}
-    for node in nodes_of(workflow):
-        name = text(node, "templateName")
-        optional = name in ("preflight", WAIT) and text(node, "phase") in ("Skipped", "Omitted")
-        if name in STEPS and text(node, "type") not in ("Steps", "StepGroup", "Suspend") and not optional:
-            found.setdefault((position(node), STEPS.index(name)), []).append(node)
-    return [(STEPS[key[1]], found[key]) for key in sorted(found)]
-
-
-def pods_of(workflow: Object) -> Iterator[tuple[str, Object]]:
-    """Yield the step and the node of each attempt, oldest first. The exit hook is not among them."""
-    for step, nodes in executions(workflow):
-        yield from ((step, pod) for pod in oldest_first(nodes) if text(pod, "type") == "Pod")
-
-
-def nodes_of(workflow: Object) -> list[Object]:
-    """Return the Workflow's Argo nodes, except those inside a `templateRef` hook. Raises Malformed."""
-    return [node for node in nodes_by_id(workflow).values() if not is_referenced(node)]
-
-
-def nodes_by_id(workflow: Object) -> Object:
-    """Return all of the Workflow's nodes by ID, unpacking them if necessary.
-
-    Argo compresses them (gzip, base64) if the Workflow would exceed 1 MiB. Raise Malformed if they cannot be unpacked
-    or are offloaded to Argo's database: unreadable nodes must not be mistaken for none.
-    """
-    packed = text(workflow, "status", "compressedNodes")
-    found = mapping(workflow, "status", "nodes") or (_unpacked(packed) if packed else {})
-    if not found and text(workflow, "status", "offloadNodeStatusVersion"):
-        raise Malformed(
-            "the Workflow has its nodes in Argo's database, expected them in its status: set "
-            "ALWAYS_OFFLOAD_NODE_STATUS=false in the workflow-controller"
-        )
-    if not all(isinstance(node, dict) for node in found.values()):
-        raise Malformed(f"{describe(workflow)}: status.nodes has values that are not objects")
-    return found
-
-
-def _unpacked(packed: str) -> Object:
-    try:
-        found = json.loads(gzip.decompress(base64.b64decode(packed)))
-    except gzip.BadGzipFile as error:  # Argo 4.1 can also use zstd and brotli
-        raise Malformed(
-            "status.compressedNodes of the Workflow: not gzip (unset WORKFLOW_COMPRESSION_ALGORITHM in the "
-            "workflow-controller), expected base64 of gzip of JSON"
-        ) from error
-    except (ValueError, OSError, EOFError, zlib.error) as error:
-        raise Malformed(f"status.compressedNodes of the Workflow: {error}, expected base64 of gzip of JSON") from error
-    return mapping({"nodes": found}, "nodes")
-
-
 def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str | None:
     """Return why this pod may no longer act, such as a finished step or a stopped Workflow, or None if it may."""
     where = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
@@ -295,28 +179,6 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
 def is_suspended(workflow: Object) -> bool:
     """Return whether the Workflow has Argo's Suspend set, which does not affect running pods. Raises Malformed."""
     return flag(workflow, "spec", "suspend")
-
-
-def _step(name: str, nodes: list[Object]) -> Step:
-    """Build a Step from its nodes. With a retryStrategy, a step is one Retry node plus one node per attempt."""
-    over = next((node for node in nodes if text(node, "type") == "Retry"), None)
-    attempts = oldest_first(node for node in nodes if node is not over)
-    last = attempts[-1] if attempts else over
-    assert last is not None
-    outputs = {text(row, "name"): text(row, "value") for row in items(last, "outputs", "parameters")}
-    return Step(
-        name=name,
-        phase=text(over or last, "phase"),
-        message=text(last, "message") or text(over or last, "message"),
-        summary=outputs.get("summary", ""),
-        decision=outputs.get("decision", ""),
-        node=last,
-        pods=sum(text(node, "type") == "Pod" for node in nodes),
-    )
-
-
-def oldest_first(nodes: Iterable[Object]) -> list[Object]:
-    return sorted(nodes, key=lambda node: str(instant(node, "startedAt")))
 
 
 def _failure(step: Step) -> Result:

@@ -6,7 +6,8 @@ import pytest
 
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
-from guards.kube.argo.workflow import attempts, judge
+from guards.kube.argo.nodes import attempts
+from guards.kube.argo.workflow import judge
 from guards.kube.errors import Malformed
 from tests.core.builders import parameters
 

@@ -15,7 +15,8 @@ import pytest
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.workflow import attempts, of_message, read_steps, result_of_run, why_not_running
+from guards.kube.argo.nodes import attempts, read_steps
+from guards.kube.argo.workflow import of_message, result_of_run, why_not_running
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.ports import Clock
 from tests.core.builders import parameters

@@ -1,0 +1,50 @@
+"""The status message with which a run starts: what it will replace, and what it does not check."""
+
+from guards.core.gate.findings import summary
+from guards.core.gate.plan import has_work
+from guards.core.gate.preconditions import disabled_probes
+from guards.core.poll import Poll, is_paused
+from guards.core.rollout.tracking.completion import unfinished
+from guards.core.rollout.tracking.connectivity import is_unreachable
+from guards.core.rollout.tracking.updates import update_warnings
+from guards.parameters import Scope, required_of
+from guards.shared.canary import pool_key
+from guards.shared.check_specs import decode
+
+
+def describe_rollout(poll: Poll) -> str:
+    """Describe how many machines of each pool will be replaced, and why."""
+    parts = []
+    for pool in poll.pools:
+        old = [m for m in poll.snapshot.machines_in(pool) if m.outdated]
+        why = sorted({reason for machine in old for reason in machine.outdated})
+        why = why or [*pool.unknown, *pool.unfinished]
+        if old or why:
+            verb = "update in place" if any(each.moves for each in pool.sets) else "replace"
+            parts.append(f"{pool}: {len(old)} of {pool.replicas} to {verb} ({'; '.join(why[:3])})")
+    unseen = "the workload API to be reachable" if is_unreachable(poll.snapshot) else "stability"
+    still = "; ".join(unfinished(poll.snapshot, poll.scopes_with_pools)) or unseen
+    parts = parts or [f"nothing is outdated, waiting for {still}"]
+    parts += [f"{pool} stays paused" for pool in poll.parked if is_paused(pool)]
+    parts += [f"enforced: {summary(poll)}"] if poll.parameters.enforce else []
+    if poll.parameters.enforce and has_work(poll) and (off := disabled_probes(poll)):
+        parts += [f"preconditions not checked: {', '.join(off)}"]
+    return " · ".join([*parts, *no_workers(poll), *_ungated(poll), *map(str, update_warnings(poll))])
+
+
+def _ungated(poll: Poll) -> list[str]:
+    """Return a warning for worker pools that do not wait for storage: Cluster API continues once a Node is Ready."""
+    checked = {check.pool for check in decode(poll.parameters.checks)}
+    workers = (pool for pool in poll.pools if pool.scope is Scope.WORKERS and not pool.gated)
+    open_pools = [pool.name for pool in workers if checked.isdisjoint(("", pool_key(pool.scope, pool.name)))]
+    if not open_pools or required_of(poll.parameters.required_conditions, Scope.WORKERS):
+        return []
+    return [f"no wait for storage in {', '.join(open_pools)} (set readinessGates or minReadySeconds: docs/storage.md)"]
+
+
+def no_workers(poll: Poll) -> list[str]:
+    """Return a remark if the run covers all scopes but there are no MachineDeployments, so that
+    this is not overlooked.
+    """
+    empty = poll.parameters.scope is Scope.ALL and not poll.snapshot.pools_of(Scope.WORKERS)
+    return ["no MachineDeployments"] if empty else []

@@ -1,0 +1,48 @@
+"""Refuse a run after an earlier one has failed for the same specs."""
+
+from collections.abc import Iterator
+
+from guards.core.lease_state import LastRun, LeaseState
+from guards.core.model import Pool
+from guards.core.poll import Poll
+from guards.core.rollout.tracking.completion import unfinished
+from guards.core.rollout.tracking.pools import is_replacing
+from guards.core.verdict import Finding
+from guards.exits import Exit
+from guards.parameters import Scope
+from guards.shared.text import printable
+
+
+def last_run(poll: Poll, ledger: LeaseState) -> Iterator[Finding]:
+    """Refuse a run if an earlier run failed for the same generations, until an operator passes `--acknowledge`."""
+    last = ledger.outcome
+    if last is not None and not poll.parameters.acknowledge:
+        for ended in filter(None, (last, last.earlier)):
+            yield from _bad_end(ended, poll, ledger)
+
+
+def _bad_end(ended: LastRun, poll: Poll, ledger: LeaseState) -> Iterator[Finding]:
+    if ended.run == poll.parameters.workflow_uid or ended.exit == Exit.DONE:
+        return
+    supervised = [pool for pool in poll.pools if pool.uid in ended.generations]  # its scope may have been smaller
+    changed = (pool for pool in supervised if ended.generations[pool.uid] != pool.generation)
+    if not supervised or not all(_has_only_scaled(pool, poll, ledger) for pool in changed):
+        return
+    if not unfinished(poll.snapshot, {pool.scope for pool in supervised}):
+        return  # the failed rollout has since completed
+    acts = [str(act) for act in ledger.acts if act.run == ended.run]
+    if ended.exit not in (Exit.REFUSED, Exit.TIMED_OUT) and not acts:
+        return
+    done = f", after {'; '.join(acts)}" if acts else ""
+    yield Finding(
+        "last-run",
+        f"the last run for the same specs ({ended.workflow}) ended at {ended.at:%Y-%m-%d %H:%M} UTC{done}: "
+        f"{printable(ended.sentence.removesuffix('.'), 500)}; check the machines, then submit with --acknowledge",
+    )
+
+
+def _has_only_scaled(pool: Pool, poll: Poll, ledger: LeaseState) -> bool:
+    """Return whether an idle worker pool was merely resized, which does not fix another pool's failed rollout."""
+    pins = ledger.progress.pinned if ledger.progress else {}
+    idle = pool.uid in pins and pins[pool.uid].idle and not is_replacing(poll, pool)
+    return idle and pool.scope is Scope.WORKERS and not all(each.idle for each in pins.values())

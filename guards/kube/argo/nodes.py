@@ -1,0 +1,154 @@
+"""Read a Workflow's Argo nodes, and group them into the run's steps and their attempts."""
+
+import base64
+import gzip
+import json
+import re
+import zlib
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+
+from guards.kube.argo.rounds import is_referenced
+from guards.kube.errors import Malformed
+from guards.kube.fields import describe, instant, items, mapping, text
+from guards.kube.ports import Object
+from guards.shared.semaphore import QUEUES
+from guards.shared.suspension import WAIT
+
+STEPS = ("preflight", "control-plane", "workers", WAIT)
+
+
+_INDEX = re.compile(r"\[(\d+)\]")
+
+
+FAILED = ("Failed", "Error")
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """The result of one step: its phase, and the message and outputs of its last attempt."""
+
+    name: str
+    phase: str
+    message: str
+    summary: str
+    decision: str
+    node: Object = field(default_factory=dict, compare=False, repr=False)
+    """The Workflow node of the step's last attempt."""
+    pods: int = field(default=0, compare=False)
+
+
+def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
+    """Return the nodes that wait for the fleet's semaphore. A run in watch mode skips them."""
+    return [node for node in nodes if text(node, "templateName") in QUEUES and text(node, "type") == "Steps"]
+
+
+def read_steps(workflow: Object) -> list[Step]:
+    """Return the results of the Workflow's steps, oldest first, omitting executions that were later repeated.
+
+    A preflight restarts the run. Inside the workers' scope, it restarts only that scope.
+    """
+    found: list[Step] = []
+    for name, nodes in executions(workflow):
+        step = _step(name, nodes)
+        if name == "preflight":
+            outside = [each for each in found if _is_of_workers(step) and not _is_of_workers(each)]
+            found = [each for each in outside if each.name != name or each.phase in FAILED]
+        elif any(each.name == name for each in found):
+            found = [each for each in found if each.name not in (name, WAIT)]
+        found.append(step)
+    return found
+
+
+def _is_of_workers(step: Step) -> bool:
+    return "].workers[" in text(step.node, "name")
+
+
+def attempts(workflow: Object, steps: Iterable[str]) -> int:
+    """Count the pods started for these steps so far, including the current one."""
+    return sum(text(node, "type") == "Pod" and text(node, "templateName") in steps for node in nodes_of(workflow))
+
+
+def retried(workflow: Object, step: str) -> bool:
+    """Return whether the step's latest execution has had more than one pod."""
+    return any(each.name == step and each.pods > 1 for each in read_steps(workflow))
+
+
+def position(node: Object) -> tuple[int, ...]:
+    """Return the indices in the node's path. They sort the nodes in the order in which Argo runs them."""
+    return tuple(map(int, _INDEX.findall(text(node, "name"))))
+
+
+def executions(workflow: Object) -> list[tuple[str, list[Object]]]:
+    """Return the step and the nodes of each execution, oldest first. A step is executed again after each wait."""
+    found: dict[tuple[tuple[int, ...], int], list[Object]] = {}
+    for node in nodes_of(workflow):
+        name = text(node, "templateName")
+        optional = name in ("preflight", WAIT) and text(node, "phase") in ("Skipped", "Omitted")
+        if name in STEPS and text(node, "type") not in ("Steps", "StepGroup", "Suspend") and not optional:
+            found.setdefault((position(node), STEPS.index(name)), []).append(node)
+    return [(STEPS[key[1]], found[key]) for key in sorted(found)]
+
+
+def pods_of(workflow: Object) -> Iterator[tuple[str, Object]]:
+    """Yield the step and the node of each attempt, oldest first. The exit hook is not among them."""
+    for step, nodes in executions(workflow):
+        yield from ((step, pod) for pod in oldest_first(nodes) if text(pod, "type") == "Pod")
+
+
+def nodes_of(workflow: Object) -> list[Object]:
+    """Return the Workflow's Argo nodes, except those inside a `templateRef` hook. Raises Malformed."""
+    return [node for node in nodes_by_id(workflow).values() if not is_referenced(node)]
+
+
+def nodes_by_id(workflow: Object) -> Object:
+    """Return all of the Workflow's nodes by ID, unpacking them if necessary.
+
+    Argo compresses them (gzip, base64) if the Workflow would exceed 1 MiB. Raise Malformed if they cannot be unpacked
+    or are offloaded to Argo's database: unreadable nodes must not be mistaken for none.
+    """
+    packed = text(workflow, "status", "compressedNodes")
+    found = mapping(workflow, "status", "nodes") or (_unpacked(packed) if packed else {})
+    if not found and text(workflow, "status", "offloadNodeStatusVersion"):
+        raise Malformed(
+            "the Workflow has its nodes in Argo's database, expected them in its status: set "
+            "ALWAYS_OFFLOAD_NODE_STATUS=false in the workflow-controller"
+        )
+    if not all(isinstance(node, dict) for node in found.values()):
+        raise Malformed(f"{describe(workflow)}: status.nodes has values that are not objects")
+    return found
+
+
+def _unpacked(packed: str) -> Object:
+    try:
+        found = json.loads(gzip.decompress(base64.b64decode(packed)))
+    except gzip.BadGzipFile as error:  # Argo 4.1 can also use zstd and brotli
+        raise Malformed(
+            "status.compressedNodes of the Workflow: not gzip (unset WORKFLOW_COMPRESSION_ALGORITHM in the "
+            "workflow-controller), expected base64 of gzip of JSON"
+        ) from error
+    except (ValueError, OSError, EOFError, zlib.error) as error:
+        raise Malformed(f"status.compressedNodes of the Workflow: {error}, expected base64 of gzip of JSON") from error
+    return mapping({"nodes": found}, "nodes")
+
+
+def _step(name: str, nodes: list[Object]) -> Step:
+    """Build a Step from its nodes. With a retryStrategy, a step is one Retry node plus one node per attempt."""
+    over = next((node for node in nodes if text(node, "type") == "Retry"), None)
+    attempts = oldest_first(node for node in nodes if node is not over)
+    last = attempts[-1] if attempts else over
+    assert last is not None
+    outputs = {text(row, "name"): text(row, "value") for row in items(last, "outputs", "parameters")}
+    return Step(
+        name=name,
+        phase=text(over or last, "phase"),
+        message=text(last, "message") or text(over or last, "message"),
+        summary=outputs.get("summary", ""),
+        decision=outputs.get("decision", ""),
+        node=last,
+        pods=sum(text(node, "type") == "Pod" for node in nodes),
+    )
+
+
+def oldest_first(nodes: Iterable[Object]) -> list[Object]:
+    return sorted(nodes, key=lambda node: str(instant(node, "startedAt")))
