@@ -10,6 +10,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.history import PermitChanged, ReplacementChanged
+from guards.core.outcomes import Probed
 from guards.core.rounds import Display
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding, Verdict, Wait
@@ -18,6 +19,7 @@ from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.runner.gatekeeper import Gatekeeper, why_not_live
 from guards.runner.session import LeaseSession
 from guards.shared.naming import GATES_DELETE
+from guards.shared.preconditions import Probe
 from tests.core.builders import NOON, WORKERS, after
 from tests.hooks.polls import BEFORE, in_round, ran
 from tests.permits.api_server import NAME, ApiServer
@@ -89,6 +91,15 @@ def test_poll_that_changes_no_permit_writes_nothing_to_the_api():
     step.after_poll()
     assert (step.after_poll(whole=False), step.requests) == (WAIT, [])
     assert (step.after_poll(), step.requests, len(step.events)) == (WAIT, ["probe"], 1)
+
+
+@pytest.mark.parametrize(("age", "verdict", "permits"), [(0, WAIT, [CP1]), (1, RELIST, [])])
+def test_permit_is_granted_only_if_preconditions_were_evaluated_for_the_same_poll(age, verdict, permits):
+    step = Step(cp=OLD, preconditions="references")
+    poll = step.poll()
+    passed = Probed(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()})
+    poll = replace(poll, snapshot=replace(poll.snapshot, probed=passed))
+    assert (step.keeper.after_poll(poll, WAIT), step.unrevoked) == (verdict, permits)
 
 
 def test_permit_is_granted_only_after_all_objects_are_listed_again():
