@@ -23,8 +23,8 @@ from guards.simulator.timing import NEVER
 CONDITIONS_GRACE = timedelta(minutes=5)
 """How long Cluster API keeps the last node conditions without contact (--remote-conditions-grace-period)."""
 
-NODE_GRACE = 40.0
-"""Seconds without a heartbeat until Kubernetes marks a Node Unknown."""
+NODE_GRACE = 50.0
+"""Seconds without a heartbeat until Kubernetes marks a Node Unknown (--node-monitor-grace-period)."""
 
 RETRY = 10.0
 """Seconds until a controller or a starting etcd member retries a failed operation."""

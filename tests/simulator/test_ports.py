@@ -142,7 +142,7 @@ def test_dead_node_changes_v1beta2_ready_but_not_deprecated_v1beta1_ready() -> N
     simulation = Simulation(timings=LAB)
     faults.power_loss(simulation, f"{WORKERS}-1")
     assert simulation.down_now("workers") == 1, "down at once"
-    simulation.advance(39)
+    simulation.advance(49)
     assert ready(machines(simulation, WORKERS)[0]) == "True", "and not seen yet"
     simulation.advance(2)
     item = machines(simulation, WORKERS)[0]
