@@ -4,23 +4,19 @@ import math
 from functools import partial
 from io import StringIO
 
-from guards.core.verdict import Decision, Result, Wait
-from guards.exits import RETRIED
+from guards.core.verdict import Result, Wait
 from guards.kube.argo.suspensions import node_for
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator import LAB, SimulatedTalos, Simulation, faults, permits
 from guards.steps import Environment, run_step
+from tests.driver import retried, run_in_order
 from tests.gate.judge import Judge
 
 LEASE = "capi-rollout-homelab"
 CP, W = ["cp-1", "cp-2", "cp-3"], ["w-1", "w-2", "w-3"]
 NEW = "v1.35.1"
 DEADLOCK = 12 * 3600
-
-
-class Killed(BaseException):
-    """A simulated pod death, after which Argo retries the step."""
 
 
 class Abandoned(BaseException):
@@ -174,12 +170,7 @@ class Run:
         return result
 
     def _round(self) -> Result:
-        result = self._retried("preflight")
-        if result.decision is Decision.ROLL:
-            for step in ("control-plane", "workers"):
-                if result.exit == 0 and not result.suspension and self.parameters.scope in ("all", step):
-                    result = self._retried(step)
-        return result
+        return run_in_order(self._retried, self.parameters.scope)
 
     def _suspend(self, result: Result) -> None:
         self.suspension = result.suspension
@@ -194,15 +185,7 @@ class Run:
         self.publish()
 
     def _retried(self, verb: str) -> Result:
-        for _ in range(50):
-            try:
-                result = self.step(verb)
-                if result.exit not in RETRIED:
-                    return result
-            except Killed:
-                self.fail_pod()
-            self.cluster.advance(10)
-        raise AssertionError(f"{verb} never finishes")
+        return retried(partial(self.step, verb), self.cluster.advance, self.fail_pod)
 
     def node_name(self, verb: str) -> str:
         return f"{self.name}{'[2].continue' * len(self.suspensions)}[0].roll[0].{verb}"

@@ -9,7 +9,8 @@ import pytest
 from guards.kube.argo.nodes import pods_of
 from guards.kube.lease.lock import LeaseLock
 from guards.simulator import faults
-from tests.gate.harness import CP, LEASE, Cluster, Killed, Run
+from tests.driver import Killed
+from tests.gate.harness import CP, LEASE, Cluster, Run
 from tests.gate.test_expected_waits import pages
 
 pytestmark = pytest.mark.thorough

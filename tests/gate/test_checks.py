@@ -13,7 +13,8 @@ from guards.checks.monitor import Monitor
 from guards.checks.outcome import Outcome, State
 from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.simulator import faults
-from tests.gate.harness import Cluster, Killed, Run
+from tests.driver import Killed
+from tests.gate.harness import Cluster, Run
 from tests.gate.test_expected_waits import pages
 
 STABLE, REBUILD = 120, 900

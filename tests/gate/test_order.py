@@ -5,7 +5,8 @@ arrive during a run.
 import pytest
 
 from guards.simulator import faults, permits
-from tests.gate.harness import CP, NEW, Cluster, Killed, Run, W
+from tests.driver import Killed
+from tests.gate.harness import CP, NEW, Cluster, Run, W
 
 
 @pytest.mark.thorough

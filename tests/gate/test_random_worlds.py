@@ -8,7 +8,8 @@ import pytest
 from guards.kube.errors import Unreachable
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import LAB, faults
-from tests.gate.harness import NEW, Cluster, Killed
+from tests.driver import Killed
+from tests.gate.harness import NEW, Cluster
 
 pytestmark = pytest.mark.thorough
 

@@ -8,7 +8,8 @@ from guards.kube.errors import Unreachable
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults, gaps
 from guards.simulator.timing import NEVER
-from tests.gate.harness import Cluster, Killed, Run
+from tests.driver import Killed
+from tests.gate.harness import Cluster, Run
 
 
 @pytest.fixture

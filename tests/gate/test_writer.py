@@ -6,7 +6,8 @@ import pytest
 
 from guards.kube.errors import Unreachable
 from guards.simulator import faults, permits
-from tests.gate.harness import CP, LEASE, Cluster, Killed, Run, W
+from tests.driver import Killed
+from tests.gate.harness import CP, LEASE, Cluster, Run, W
 
 
 def grants_something(body):

@@ -7,6 +7,7 @@ import math
 from guards.core.verdict import Decision, Result
 from guards.exits import RETRIED
 from guards.kube.argo.suspensions import node_for
+from tests.driver import run_in_order
 from tests.gate.harness import Abandoned, Cluster, Run
 
 
@@ -31,11 +32,7 @@ class WatchedRun(Run):
     def execute(self, seconds: float = math.inf) -> "WatchedRun":
         self.cluster.abandon_at = self.cluster.seconds + seconds
         try:
-            result = self._at(f"{self.name}[0].preflight", "preflight")
-            for index, scope in enumerate(("control-plane", "workers"), 1):
-                goes_on = result.exit == 0 and result.decision in (None, Decision.ROLL)
-                if goes_on and self.parameters.scope in ("all", scope):
-                    result = self._scope(f"{self.name}[{index}].{scope}", scope)
+            result = run_in_order(self._top_level, self.parameters.scope)
         except Abandoned:
             return self
         finally:
@@ -53,6 +50,10 @@ class WatchedRun(Run):
 
     def node_name(self, verb: str) -> str:
         return self.path
+
+    def _top_level(self, step: str) -> Result:
+        path = f"{self.name}[{('preflight', 'control-plane', 'workers').index(step)}].{step}"
+        return self._at(path, step) if step == "preflight" else self._scope(path, step)
 
     def _scope(self, path: str, scope: str, *, waited: bool = False) -> Result:
         kind = "queue" if self.queue else "supervise"

@@ -20,7 +20,7 @@ from guards.output.journal import Journal
 from guards.parameters import RoundParameters
 from guards.runner.rounds import run_round
 from guards.steps import Environment, run_step
-from tests.gate.harness import Killed
+from tests.driver import retried
 from tests.gate.judge import Grant, available
 from tests.gate.watched import WatchedRun, inputs
 from tests.replacement.lab import Lab
@@ -147,11 +147,7 @@ class HookedRun(WatchedRun):
 
         Its exit code is no reason to retry: after `argo stop`, it returns that of the interrupted step.
         """
-        while True:
-            try:
-                return self.step("report")
-            except Killed:
-                self.fail_pod()
+        return retried(lambda: self.step("report"), self.cluster.advance, self.fail_pod, exits=())
 
     def _after_rollout(self, path: str) -> None:
         lab, journal = self.cluster, Outputs()

@@ -10,7 +10,7 @@ import pytest
 
 from guards.kube.errors import Unreachable
 from guards.simulator import LAB
-from tests.gate.harness import Killed
+from tests.driver import Killed
 from tests.gate.test_random_worlds import disturb
 from tests.hooks.argo import AFTER, ALL, BEFORE, START, Hooked
 

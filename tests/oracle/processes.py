@@ -9,22 +9,23 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from functools import partial
 from io import StringIO
 from typing import Any
 
-from guards.exits import RETRIED, Exit
+from guards.core.verdict import Result
+from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.ports import Object
 from guards.output.journal import Journal
-from guards.parameters import SCOPES, Parameters
+from guards.parameters import Parameters
 from guards.simulator import SimulatedTalos, Simulation
 from guards.steps import Environment, run_step
+from tests.driver import Killed, retried, run_in_order
 from tests.oracle.evidence import everything
 from tests.oracle.judge import Judge
 
 OF_A_POD = {"workflowNamespace": "argo", "nodeName": "elsewhere"}
-POD_START = 10.0
-"""Seconds from the end of one pod to the first poll of the next."""
 WRITES = frozenset(("create", "update", "delete"))
 RULE = re.compile(r"\[([A-Za-z][A-Za-z0-9-]*)\]")
 
@@ -33,10 +34,6 @@ Pause = tuple[int, Callable[["Stage"], None]]
 """A simulated freeze of a process: the number of the API request (from 1) before which it freezes, and a callback to
 run meanwhile.
 """
-
-
-class Killed(BaseException):
-    """A simulated SIGKILL. Any cleanup request that the process still attempts raises it again."""
 
 
 @dataclass
@@ -206,30 +203,26 @@ def play(stage: Stage, settings: Mapping[str, str] | None = None) -> Run:
     own = OF_A_POD | {"workflowName": stage.run, "workflowUid": f"uid-of-{stage.run}"}
     parameters = Parameters.model_validate({"clusterName": "homelab"} | own | dict(settings or {}))
     said, run = StringIO(), Run(Exit.BUG, "")
-    for step in ("preflight", *(str(scope) for scope in SCOPES)):
-        ending = _step(step, stage, parameters, said)
-        run.exit, run.sentence, run.ended[step] = ending.exit, ending.sentence, ending.exit
-        run.decision = run.decision or str(ending.decision or "")
-        if ending.exit != Exit.DONE or run.decision != "roll":
-            break
+
+    def step(name: str) -> Result:
+        result = retried(partial(_attempt, name, stage, parameters, said), stage.simulation.advance)
+        run.ended[name], run.decision = result.exit, run.decision or str(result.decision or "")
+        return result
+
+    last = run_in_order(step, parameters.scope)
     stage.ended()
+    run.exit, run.sentence = last.exit, last.sentence
     run.log, run.moments, run.acted = said.getvalue(), stage.moments, stage.acted
     return run
 
 
-def _step(step: str, stage: Stage, parameters: Parameters, said: StringIO) -> Any:
-    """Run one step, restarting it after a kill or an exit code that Argo retries."""
-    while True:
-        stage.started(step)
-        process = Process(stage)
-        said.write(f"-- {step} starts after {stage.simulation.engine.seconds:.0f} s\n")
-        talos = Machines(stage, process) if stage.talos else None
-        try:
-            ending = run_step(step, Environment(process, process, Journal(said), talos), parameters)
-            if ending.exit not in RETRIED:
-                return ending
-        except Killed:
-            pass
-        finally:
-            process.end()
-        stage.simulation.advance(POD_START)
+def _attempt(step: str, stage: Stage, parameters: Parameters, said: StringIO) -> Result:
+    """Run one pod of a step."""
+    stage.started(step)
+    process = Process(stage)
+    said.write(f"-- {step} starts after {stage.simulation.engine.seconds:.0f} s\n")
+    talos = Machines(stage, process) if stage.talos else None
+    try:
+        return run_step(step, Environment(process, process, Journal(said), talos), parameters)
+    finally:
+        process.end()

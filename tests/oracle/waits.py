@@ -21,7 +21,8 @@ from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.shared.naming import DELETE_MACHINE, UPDATE_IN_PROGRESS
 from guards.simulator import LAB, faults
 from guards.simulator.records import MachineRecord, Pool, Template
-from tests.gate.harness import Abandoned, Cluster, Killed, Run
+from tests.driver import Killed
+from tests.gate.harness import Abandoned, Cluster, Run
 from tests.gate.judge import available, leaving
 from tests.gate.test_expected_waits import pages
 

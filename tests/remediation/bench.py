@@ -15,6 +15,7 @@ from guards.simulator.scenarios import CONTROL_PLANE, NEW_VERSION, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step
+from tests.driver import Killed
 
 RUN, UID = "capi-homelab-x7k2p", "11111111-2222-3333-4444-555555555555"
 MINUTE = 60.0
@@ -91,10 +92,6 @@ class Bench:
     @property
     def text(self) -> str:
         return self.said.getvalue()
-
-
-class Killed(BaseException):
-    """A simulated kill of the pod, which leaves no status message."""
 
 
 def kill() -> None:

@@ -11,7 +11,8 @@ from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.steps import run_step
-from tests.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, Killed, hang_at_birth, kill
+from tests.driver import Killed
+from tests.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, hang_at_birth, kill
 from tests.remediation.leases import put_lease
 
 WORKER = f"{WORKERS}-4"

@@ -4,7 +4,8 @@ import pytest
 
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
-from tests.remediation.bench import MINUTE, Bench, Killed, hang_at_birth, kill, with_node
+from tests.driver import Killed
+from tests.remediation.bench import MINUTE, Bench, hang_at_birth, kill, with_node
 
 pytestmark = pytest.mark.thorough
 NAME = f"{WORKERS}-4"

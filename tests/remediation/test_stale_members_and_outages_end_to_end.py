@@ -11,7 +11,8 @@ from guards.simulator import faults
 from guards.simulator.etcd import EtcdMember
 from guards.simulator.scenarios import CONTROL_PLANE
 from guards.simulator.simulation import Simulation
-from tests.remediation.bench import MINUTE, Bench, Killed, hang_at_birth, in_etcd, kill
+from tests.driver import Killed
+from tests.remediation.bench import MINUTE, Bench, hang_at_birth, in_etcd, kill
 
 NEW = f"{CONTROL_PLANE}-4"
 

@@ -16,7 +16,8 @@ from guards.kube.errors import Unreachable
 from guards.simulator.scenarios import WORKERS
 from tests.core import builders
 from tests.core.builders import NOON, after, down, machine, parameters, snapshot, stale
-from tests.remediation.bench import MINUTE, Bench, Killed, hang_at_birth, kill
+from tests.driver import Killed
+from tests.remediation.bench import MINUTE, Bench, hang_at_birth, kill
 
 
 @pytest.mark.thorough

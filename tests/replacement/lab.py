@@ -11,7 +11,8 @@ from guards.checks.monitor import Monitor
 from guards.checks.outcome import Outcome, State
 from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.simulator import faults, lifecycle, permits
-from tests.gate.harness import Abandoned, Killed, Run
+from tests.driver import Killed
+from tests.gate.harness import Abandoned, Run
 from tests.replacement.observed import Observed
 
 HOUR, DAY = 3600, 86400

@@ -8,7 +8,8 @@ from types import SimpleNamespace
 
 from guards.simulator import LAB, Simulation
 from guards.simulator.records import Template
-from tests.gate.harness import Abandoned, Killed, Run
+from tests.driver import retried
+from tests.gate.harness import Abandoned, Run
 from tests.gate.test_checks import CHECK, Checked
 from tests.replicated.scenario import Scenario
 
@@ -144,11 +145,5 @@ class Workflow(Run):
             self._end_suspension("Failed")
         self.cluster.advance(POD_START)
         self.exit = 1
-        while True:
-            try:
-                self.step("report")
-                break
-            except Killed:
-                self.fail_pod()
-                self.cluster.advance(POD_START)
+        retried(lambda: self.step("report"), self.cluster.advance, self.fail_pod, exits=())
         self.publish("Failed")

@@ -6,7 +6,7 @@ from random import Random
 
 from guards.simulator import faults, lifecycle
 from guards.simulator.records import MachineRecord, Pool
-from tests.gate.harness import Killed
+from tests.driver import Killed
 from tests.replicated.cluster import Stopped, Workflow
 from tests.replicated.model.facts import Interval
 from tests.replicated.recorder import BAD_SPECS, Recorder, stuck_step

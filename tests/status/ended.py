@@ -7,18 +7,15 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from guards.core.verdict import Decision, Result
+from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.output.journal import Journal
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE
 from guards.steps import Environment, run_step
+from tests.driver import Killed, retried, run_in_order
 from tests.status.world import RUN, Person, attempts, node, parameters, put, run, world
-
-
-class Killed(BaseException):
-    """Raised inside the simulation: the step's pod dies without outputs, and Argo retries the step."""
 
 
 def ended(scenario: str, folder: Path, queued: float = 0, **arguments: str) -> Person:
@@ -32,9 +29,9 @@ def finish(simulation: Person, folder: Path, queued: float = 0, **given: str) ->
     own = parameters(workflowName=RUN, workflowNamespace=RUN_NAMESPACE, workflowUid=uid, **given)
     simulation.advance(queued)
     pods: list[dict[str, Any]] = []
-    verbs = ["preflight", "control-plane", "workers"]
-    while verbs:
-        verb, began = verbs[0], simulation.now()
+
+    def attempt(verb: str) -> Result:
+        began = simulation.now()
         started = {"startedAt": f"{began:%Y-%m-%dT%H:%M:%SZ}"}
         _show(simulation, [*pods, node(verb, "Running") | started], "Running")
         journal = Journal(io.StringIO(), outputs=folder / verb)
@@ -42,10 +39,12 @@ def finish(simulation: Person, folder: Path, queued: float = 0, **given: str) ->
             end = run_step(verb, Environment(simulation, simulation, journal), own)
         except Killed:
             pods.append(node(verb, "Error", "pod deleted") | started)
-            continue
+            raise
         pods.append(_pod(verb, folder / verb, end, began, simulation.now()))
         _show(simulation, pods, "Running")
-        verbs = verbs[1:] if end.exit is Exit.DONE and end.decision in (None, Decision.ROLL) else []
+        return end
+
+    run_in_order(lambda verb: retried(lambda: attempt(verb), simulation.advance), own.scope)
     began = simulation.now()
     end = run_step(
         "report", Environment(simulation, simulation, Journal(io.StringIO(), outputs=folder / "report")), own

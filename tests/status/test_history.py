@@ -15,7 +15,8 @@ from guards.output.journal import Journal
 from guards.simulator.scenarios import NEW_VERSION, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.core.builders import after
-from tests.status.ended import Killed, ended, finish
+from tests.driver import Killed
+from tests.status.ended import ended, finish
 from tests.status.world import RUN, Person, parameters, reader, world
 from workflows.live.run import read_run
 from workflows.report.compose import compose

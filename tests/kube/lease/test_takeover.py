@@ -11,7 +11,8 @@ from guards.kube.lease.lock import LeaseLock
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
-from tests.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, Killed, hang_at_birth, kill
+from tests.driver import Killed
+from tests.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, hang_at_birth, kill
 from tests.remediation.leases import OTHER, held_by_another
 
 NAME = f"{WORKERS}-4"
